@@ -109,6 +109,15 @@ export const STATE_GROUPS: readonly StateGroup[] = [
   {
     title: "changes of the ring",
     states: {
+      "founders 1": "cluster begun with one node",
+      "founders 2": "cluster begun with two nodes",
+      "spare started": "spare machine added",
+      "machine died": "machine dead for good",
+      "write acknowledged in a wave": "write acknowledged during a wave",
+      "read of a session in a wave": "read in a session during a wave",
+      "hint delivered in a wave": "hint delivered during a wave",
+      "tombstone reaped in a wave": "tombstone reaped during a wave",
+      "crash in a wave": "crash during a wave",
       "order ordered": "order taken",
       "ring step begin": "wave begun",
       "ring step switch": "reads turned to the next owners",

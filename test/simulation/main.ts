@@ -12,7 +12,7 @@
 import { execFileSync } from "node:child_process";
 import { createSystemHasher } from "../../runtimes/shared/system-hasher.ts";
 import { readCommandLine } from "../support/command-line.ts";
-import { type Figures, tableOf } from "./figures.ts";
+import { addFigures, type Figures, figuresOf, tableOf } from "./figures.ts";
 import onceFailing from "./found-seeds.json" with { type: "json" };
 import { runCanary } from "./mutant-runs.ts";
 import { PROFILES, type Profile } from "./profile.ts";
@@ -21,8 +21,8 @@ import { runSeeds, serveSeeds } from "./seed-jobs.ts";
 import { addToTotals, digestOfCode, freshSeeds, nameOfTotal, readTotals } from "./totals.ts";
 
 const SMOKE_SEEDS = 40;
-/** Each portion has processes of its own, whose code must grow warm: with 500 that was a sixth of the time. */
-const PORTION_SEEDS = 3_000;
+/** Results are added up in portions: an interrupted run with --table loses less than so many. */
+const PORTION_SEEDS = 200;
 
 function print(text: string): void {
   process.stdout.write(`${text}\n`);
@@ -71,29 +71,49 @@ function printTable(figures: Figures): void {
 }
 
 /** Returns how many failed. */
-async function many(
+async function inPortions(
   seeds: readonly number[],
   profile: Profile,
   jobs: number,
-  onFigures: (figures: Figures) => void = printTable,
+  onPortion: (figures: Figures, seeds: readonly number[]) => void,
 ): Promise<number> {
+  if (seeds.length === 0) return 0;
   print(
     `${seeds.length} seeds from ${seeds[0]} profile=${profile} commit=${commit()} jobs=${jobs}`,
   );
   const replayAs = profile === "full" ? "" : ` --profile ${profile}`;
-  const failed: SeedResult[] = [];
-  const figures = await runSeeds(seeds, profile, jobs, (result) => {
+  let failed = 0;
+  let portion: SeedResult[] = [];
+  let sinceMs = performance.now();
+  const endPortion = (): void => {
+    onPortion(
+      figuresOf(portion, performance.now() - sinceMs),
+      portion.map(({ seed }) => seed),
+    );
+    portion = [];
+    sinceMs = performance.now();
+  };
+  await runSeeds(seeds, profile, jobs, (result) => {
+    if (portion.push(result) === PORTION_SEEDS) endPortion();
     if (result.violations.length === 0) return;
-    failed.push(result);
+    failed++;
     printVerdict(result);
     print(`  replay: npm run sim -- --seed ${result.seed}${replayAs} --trace`);
   });
-  onFigures(figures);
-  return failed.length;
+  if (portion.length > 0) endPortion();
+  return failed;
+}
+
+/** Prints the figures of these seeds. Returns how many failed. */
+async function many(seeds: readonly number[], profile: Profile, jobs: number): Promise<number> {
+  const portions: Figures[] = [];
+  const failed = await inPortions(seeds, profile, jobs, (figures) => portions.push(figures));
+  if (portions.length > 0) printTable(portions.reduce(addFigures));
+  return failed;
 }
 
 /** Runs what FILE does not have yet, in portions, so that an interrupted run keeps what it has done. */
-async function addTo(
+function addTo(
   file: string,
   profile: Profile,
   first: number,
@@ -103,14 +123,10 @@ async function addTo(
   const digest = digestOfCode();
   const fresh = freshSeeds(readTotals(file)[nameOfTotal(digest, profile)], first, count);
   print(`${count - fresh.length} of these seeds have been run on this code before`);
-  let failed = 0;
-  for (let at = 0; at < fresh.length; at += PORTION_SEEDS) {
-    const seeds = fresh.slice(at, at + PORTION_SEEDS);
-    failed += await many(seeds, profile, jobs, (figures) => {
-      addToTotals(file, digest, profile, commit(), seeds, figures);
-    });
-  }
-  return failed;
+  const at = commit();
+  return inPortions(fresh, profile, jobs, (figures, seeds) => {
+    addToTotals(file, digest, profile, at, seeds, figures);
+  });
 }
 
 function showTotals(file: string): void {
@@ -124,20 +140,20 @@ function showTotals(file: string): void {
 async function smoke(jobs: number): Promise<void> {
   const foundIn = (profile: Profile): number[] =>
     onceFailing.filter((entry) => (entry.profile ?? "full") === profile).map((entry) => entry.seed);
-  const small = foundIn("smoke");
-  const seeds = foundIn("full");
-  for (let seed = 1; seeds.length < SMOKE_SEEDS; seed++)
-    if (!seeds.includes(seed)) seeds.push(seed);
-  const changing = foundIn("ring");
-  const failed =
-    (await many(seeds, "full", jobs)) +
-    (await many(small, "smoke", jobs)) +
-    (await many(changing, "ring", jobs));
+  const full = foundIn("full");
+  for (let seed = 1; full.length < SMOKE_SEEDS; seed++) if (!full.includes(seed)) full.push(seed);
+  let ran = 0;
+  let failed = 0;
+  for (const profile of PROFILES) {
+    const seeds = profile === "full" ? full : foundIn(profile);
+    ran += seeds.length;
+    failed += await many(seeds, profile, jobs);
+  }
   const canary = await runCanary();
   print(canary.text);
   const bad = failed + (canary.caught ? 0 : 1);
   // What scripts/test.mjs counts.
-  const all = seeds.length + small.length + changing.length + 1;
+  const all = ran + 1;
   print(`${all - bad} passed, ${bad} failed`);
   process.exitCode = bad === 0 ? 0 : 1;
 }

@@ -95,6 +95,8 @@ export interface RingOptions {
   readonly wishMs: number;
   /** Weights of: join, leave, die for ever, replace, give up, stay after all, another weight, other copies. */
   readonly wishes: readonly number[];
+  /** Short worlds begin with a wish that moves units. `kind` is its place in `wishes`. */
+  readonly firstWish?: { readonly kind: number; readonly afterMs: number };
   readonly waveUnitsMax: number;
   /** A wave waits so long for a member that is silent. */
   readonly awayMs: number;

@@ -1,14 +1,24 @@
-/** Which worlds are drawn: `full` has everything but changes of the ring, `smoke` is small, in `ring` machines come and go. */
+/**
+ * Which worlds are drawn: `full` has everything but changes of the ring, in `ring` machines come and go. `smoke` and `ring-smoke`
+ * are their small kinds.
+ */
 import { drawOptions } from "./draw-options.ts";
 import { drawRing } from "./draw-ring.ts";
+import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import type { SimOptions } from "./options.ts";
 
-export type Profile = "full" | "smoke" | "ring";
+export type Profile = "full" | "smoke" | "ring" | "ring-smoke";
 
-export const PROFILES = ["full", "smoke", "ring"] as const satisfies readonly Profile[];
+export const PROFILES = [
+  "full",
+  "smoke",
+  "ring",
+  "ring-smoke",
+] as const satisfies readonly Profile[];
 
 export function drawWorld(seed: number, profile: Profile): SimOptions {
   if (profile === "ring") return drawRing(seed);
+  if (profile === "ring-smoke") return drawRingSmoke(seed);
   return profile === "full" ? drawOptions(seed) : drawSmoke(seed);
 }

@@ -3,7 +3,6 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { createSystemHasher } from "../../runtimes/shared/system-hasher.ts";
-import { type Figures, figuresOf } from "./figures.ts";
 import type { Profile } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 
@@ -13,6 +12,8 @@ const MAIN = fileURLToPath(new URL("./main.ts", import.meta.url));
  * hangs for good is a loop of promise jobs, in which no virtual time passes and no deadline comes.
  */
 const SEED_LIMIT_MS = 120_000;
+/** The limit is counted in ticks: a run that was suspended for an hour has missed one of them, and goes on. */
+const TICK_MS = 1_000;
 
 /** Runs all seeds, `jobs` at a time; `onResult` sees each as it ends. */
 export async function runSeeds(
@@ -20,25 +21,22 @@ export async function runSeeds(
   profile: Profile,
   jobs: number,
   onResult: (result: SeedResult) => void,
-): Promise<Figures> {
-  const results: SeedResult[] = [];
-  const startMs = performance.now();
+): Promise<void> {
+  let done = 0;
   let next = 0;
   const lane = async (): Promise<void> => {
     const child = startChild(MAIN, profile);
     try {
       for (let at = next++; at < seeds.length; at = next++) {
         const result = await child.run(seeds[at] as number);
-        results.push(result);
         onResult(result);
-        showProgress(results.length, seeds.length);
+        showProgress(++done, seeds.length);
       }
     } finally {
       child.end();
     }
   };
   await Promise.all(Array.from({ length: Math.min(jobs, seeds.length) }, lane));
-  return figuresOf(results, performance.now() - startMs);
 }
 
 interface SeedChild {
@@ -52,8 +50,8 @@ interface SeedChild {
  * a job of its own: a quarter less for each seed.
  */
 const NODE_FLAGS = [
-  "--min-semi-space-size=16",
-  "--max-semi-space-size=32",
+  "--min-semi-space-size=64",
+  "--max-semi-space-size=64",
   "--stack-trace-limit=0",
   "--single-threaded",
 ];
@@ -78,10 +76,12 @@ export function startChild(main: string, profile: Profile = "full"): SeedChild {
   child.on("exit", (code) => reject?.(new Error(`a simulator process ended with ${code}`)));
   return {
     run: async (seed) => {
-      const timer = setTimeout(() => {
+      let ticks = 0;
+      const timer = setInterval(() => {
+        if (++ticks * TICK_MS < SEED_LIMIT_MS) return;
         reject?.(new Error(`seed ${seed} took more than ${SEED_LIMIT_MS} ms`));
         child.kill("SIGKILL");
-      }, SEED_LIMIT_MS);
+      }, TICK_MS);
       try {
         const line = await new Promise<string>((onLine, onEnd) => {
           resolve = onLine;
@@ -90,7 +90,7 @@ export function startChild(main: string, profile: Profile = "full"): SeedChild {
         });
         return JSON.parse(line) as SeedResult;
       } finally {
-        clearTimeout(timer);
+        clearInterval(timer);
         resolve = null;
         reject = null;
       }

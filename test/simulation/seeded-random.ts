@@ -14,6 +14,7 @@ const SALTS = {
   "time of file calls": 0xe7037ed1,
   "files that rot": 0x94d049bb,
   "options of a ring that changes": 0xbf58476d,
+  "options of a small ring": 0x7feb352d,
   wishes: 0x369dea0f,
   "gateways of a ring that changes": 0xb5297a4d,
   "how many cuts at steps": 0x68e31da5,

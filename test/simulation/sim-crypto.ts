@@ -3,6 +3,7 @@
  * digest), without the strength. Nobody in here forges anything by luck, and SHA-256 was a fifth of a seed's time. What
  * the real one computes is held by test/runtime/ and the golden conversations.
  */
+import { equalBytes, utf8Encode } from "../../src/core/base/bytes.ts";
 import type { Crypto } from "../../src/env/crypto.ts";
 
 const DIGEST_BYTES = 32;
@@ -73,8 +74,8 @@ export const simCrypto: Crypto = {
   },
   // HMAC joins its parts: they are joined here too, so that framing mistakes stay what they are.
   hmacSha256: (key, ...parts) => mix(DIGEST_BYTES, [key, joined(parts)]),
-  hkdfSha256: (key, salt, info, bytes) => mix(bytes, [key, salt, new TextEncoder().encode(info)]),
-  equal: (a, b) => a.length === b.length && a.every((byte, i) => byte === b[i]),
+  hkdfSha256: (key, salt, info, bytes) => mix(bytes, [key, salt, utf8Encode(info)]),
+  equal: equalBytes,
 };
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {

@@ -3,6 +3,7 @@
  * has a delay of its own) and is cut in one direction or both. It never changes a byte: peers authenticate what they send.
  */
 
+import { bodyBytes } from "../../src/core/base/slab.ts";
 import type { Timer } from "../../src/env/clock.ts";
 import type { PeerRequest, PeerResponse, Transport } from "../../src/env/transport.ts";
 import { TransportError } from "../../src/env/transport.ts";
@@ -181,7 +182,7 @@ export class SimNetwork {
       const ageMs = clock.monotonicMs() - call.sentMs;
       const onResponse = this.#parts.onTake(target.index, call.request, ageMs);
       // A listener reads into memory of its own.
-      target.peer({ path, auth, body: body.slice() }).then(
+      target.peer({ path, auth, body: bodyBytes.copy(body) }).then(
         (response) => {
           onResponse(response);
           this.#answer(call, target, response, id);
@@ -214,7 +215,7 @@ export class SimNetwork {
         call.done = true;
         call.timeout?.cancel();
         this.#parts.onHeard(call.from, call.to, { request: call.request, response });
-        call.resolve({ ...response, body: response.body.slice() });
+        call.resolve({ ...response, body: bodyBytes.copy(response.body) });
       });
     });
   }

@@ -24,6 +24,7 @@ import { FaultAtlas } from "./fault-atlas.ts";
 import { Ledger } from "./ledger.ts";
 import { observedDisk } from "./observed-disk.ts";
 import { fewestOwners, type SimOptions } from "./options.ts";
+import { Meanwhile } from "./ring/meanwhile.ts";
 import { LAYOUT_META, RingBook } from "./ring/ring-book.ts";
 import { SeededRandom, streamOf } from "./seeded-random.ts";
 import { SetBacks } from "./set-backs.ts";
@@ -46,7 +47,7 @@ export const SECRET = utf8Encode("a secret of the simulator: 32 bytes or more");
 
 export class World {
   readonly options: SimOptions;
-  readonly clock = new VirtualClock();
+  readonly clock = new VirtualClock({ isSealed: true });
   readonly trace: Trace;
   readonly nodes: SimNode[] = [];
   readonly network: SimNetwork;
@@ -155,6 +156,8 @@ export class World {
     for (const node of this.nodes) {
       if (node.role === "storage" && node.index >= founders) node.part = "spare";
     }
+    this.count(`founders ${founders}`);
+    const meanwhile = new Meanwhile(this);
     const ring = new RingBook({
       ledger: this.ledger,
       nodes: this.nodes,
@@ -163,6 +166,7 @@ export class World {
       count: (event) => this.count(event),
       trace: (text) => this.trace.add(this.nowMs, text),
       report: (checker, text) => this.violate(checker, text),
+      onNewest: (layout) => meanwhile.step(layout),
       onMoves: (key, newOwners) => {
         for (const node of newOwners) this.losses.join(node, key);
       },

@@ -78,12 +78,30 @@ function drainMicrotasks(): Promise<void> {
   });
 }
 
+/**
+ * The same without a turn of the event loop, which was a tenth of a seed's time: Node runs what a promise job has asked for with
+ * `nextTick` only when no such job is left. REQUIRES: called from a promise job.
+ */
+function drainMicrotasksOfNode(): Promise<void> {
+  return new Promise((resolve) => {
+    process.nextTick(resolve);
+  });
+}
+
+const IS_NODE = !("Bun" in globalThis || "Deno" in globalThis);
+
 export class VirtualClock implements Clock {
+  readonly #drain: () => Promise<void>;
   readonly #heap = new EventHeap();
   #nowMs = 0;
   #order = 0;
   #endOfTurn: (() => void)[] = [];
   #running = false;
+
+  /** `isSealed`: nothing under this clock waits for a real file, socket or timer. */
+  constructor({ isSealed = false } = {}) {
+    this.#drain = isSealed && IS_NODE ? drainMicrotasksOfNode : drainMicrotasks;
+  }
 
   wallMs(): number {
     return WALL_START_MS + this.#nowMs;
@@ -155,7 +173,8 @@ export class VirtualClock implements Clock {
     if (this.#running) throw new Error("Cannot run a virtual clock from inside its own run");
     this.#running = true;
     try {
-      await this.#settle();
+      await drainMicrotasks();
+      if (this.#endOfTurn.length > 0) await this.#endTurns();
       for (let event = this.#heap.peek(); event !== undefined; event = this.#heap.peek()) {
         if (event.atMs > untilMs) break;
         this.#heap.pop();
@@ -163,8 +182,9 @@ export class VirtualClock implements Clock {
         if (act === null) continue;
         this.#nowMs = event.atMs;
         act();
-        if (event.then === "jobs") await drainMicrotasks();
-        else if (event.then === "turn") await this.#settle();
+        if (event.then === "nothing") continue;
+        await this.#drain();
+        if (event.then === "turn" && this.#endOfTurn.length > 0) await this.#endTurns();
       }
       this.#nowMs = Math.max(this.#nowMs, untilMs);
     } finally {
@@ -181,14 +201,13 @@ export class VirtualClock implements Clock {
     }
   }
 
-  /** Promise jobs first, then the ends of the turn, until there is neither: all at the present virtual time. */
-  async #settle(): Promise<void> {
-    await drainMicrotasks();
+  /** The ends of the turn, then their promise jobs, until there is neither: all at the present virtual time. */
+  async #endTurns(): Promise<void> {
     while (this.#endOfTurn.length > 0) {
       const acts = this.#endOfTurn;
       this.#endOfTurn = [];
       for (const act of acts) act();
-      await drainMicrotasks();
+      await this.#drain();
     }
   }
 }

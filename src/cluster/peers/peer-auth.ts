@@ -10,9 +10,11 @@ import {
   base64UrlDecode,
   base64UrlEncode,
   concatBytes,
-  utf8Encode,
+  utf8Length,
+  utf8Write,
 } from "../../core/base/bytes.ts";
 import { type NodeId, parseNodeId } from "../../core/base/ids.ts";
+import { passingBytes } from "../../core/base/slab.ts";
 import type { Crypto } from "../../env/crypto.ts";
 import type { Keyring } from "./keyring.ts";
 
@@ -47,6 +49,14 @@ export function joinFields(...fields: readonly string[]): string {
   return fields.join(FIELD_END);
 }
 
+/** Cut from a slab: each call to a peer needs four of them. */
+function signedBytes(context: string, header: string): Uint8Array {
+  const text = context + LINE_END + header;
+  const bytes = passingBytes.take(utf8Length(text));
+  utf8Write(bytes, 0, text);
+  return bytes;
+}
+
 /** Appends the MAC over a purpose, some facts and the header itself. */
 export function sealHeader(
   crypto: Crypto,
@@ -54,7 +64,7 @@ export function sealHeader(
   context: string,
   header: string,
 ): string {
-  const mac = crypto.hmacSha256(key, utf8Encode(context + LINE_END + header));
+  const mac = crypto.hmacSha256(key, signedBytes(context, header));
   return header + FIELD_END + base64UrlEncode(mac);
 }
 
@@ -70,7 +80,7 @@ export function openHeader(
   const given = decodeBase64Url(sealed.slice(end + 1));
   if (given?.length !== MAC_BYTES) return undefined;
   const header = sealed.slice(0, end);
-  const mac = crypto.hmacSha256(key, utf8Encode(context + LINE_END + header));
+  const mac = crypto.hmacSha256(key, signedBytes(context, header));
   return crypto.equal(mac, given) ? header : undefined;
 }
 

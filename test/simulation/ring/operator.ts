@@ -92,6 +92,9 @@ export class Operator {
         next();
       });
     };
+    const { firstWish } = ring;
+    if (firstWish !== undefined)
+      this.#kit.later(firstWish.afterMs, () => this.#wish(firstWish.kind));
     next();
   }
 
@@ -144,6 +147,7 @@ export class Operator {
   }
 
   #enter(spare: SimNode): void {
+    this.#world.count("spare started");
     spare.part = "here";
     this.#world.boot(spare.index);
   }
@@ -188,6 +192,7 @@ export class Operator {
       return;
     }
     const node = this.#random.pick(choices);
+    world.count("machine died");
     this.#say(`die ${node.index} for ${by?.index ?? "-"}`);
     this.#kit.down(node);
     const keys = atlas.keysAt(node.index);

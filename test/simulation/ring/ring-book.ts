@@ -22,6 +22,7 @@ export interface RingBookParts {
   readonly count: (event: string) => void;
   readonly trace: (text: string) => void;
   readonly report: Report;
+  readonly onNewest: (layout: ActiveLayout) => void;
   /** Told when a key's unit begins to move, before any node has copied anything of it. */
   readonly onMoves: (key: KeyState, newOwners: readonly number[]) => void;
 }
@@ -79,6 +80,7 @@ export class RingBook {
       if (layout.member(id) === undefined) this.#judgeRemoved(this.indexOf(id));
     }
     this.#newest = layout;
+    this.#parts.onNewest(layout);
     this.onStep(layout, knows);
   }
 

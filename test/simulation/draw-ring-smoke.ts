@@ -1,0 +1,45 @@
+/**
+ * Small worlds whose ring changes, for many seeds in little time. They begin with one to three nodes and have four machines at most.
+ * All of them have faults, and one wave moves all that is to move.
+ */
+import { drawFaults } from "./draw-options.ts";
+import { drawSmoke } from "./draw-smoke.ts";
+import type { SimOptions } from "./options.ts";
+import { streamOf } from "./seeded-random.ts";
+
+/** By the number of founders, weights of: join, leave, die for ever, replace. A node that is alone can only be joined. */
+const FIRST_WISHES = { 1: [1], 2: [6, 3, 1], 3: [4, 3, 1, 1] };
+
+export function drawRingSmoke(seed: number): SimOptions {
+  const small = drawSmoke(seed);
+  const random = streamOf(seed, "options of a small ring");
+  const founders = random.pick([1, 2, 3] as const);
+  const safetyMs = random.integer(3_000, 5_000);
+  return {
+    ...small,
+    nodes: founders + (founders === 1 ? random.integer(1, 2) : 1),
+    safetyMs,
+    gossipIntervalMs: random.integer(1_000, 2_000),
+    antiEntropyIntervalMs: random.integer(2_000, 4_000),
+    ring: {
+      founders,
+      wishMs: safetyMs / random.between(1, 3),
+      wishes: [6, 4, 2, 2, 1, 1, 1, 1],
+      firstWish: {
+        kind: random.weighted(FIRST_WISHES[founders]),
+        afterMs: random.between(100, 600),
+      },
+      waveUnitsMax: 4_096,
+      awayMs: 2_000,
+      stepCuts: 0,
+    },
+    faults: { ...drawFaults(random, 2 * safetyMs), rollBackMs: 0, powerCutMs: 0 },
+    workload: {
+      ...small.workload,
+      operations: random.integer(20, 30),
+      races: 0,
+      valuesInFiles: 0,
+      sessions: random.chance(0.4),
+    },
+  };
+}
