@@ -48,6 +48,18 @@ export interface NetworkParts {
   ) => void;
 }
 
+/** A request, or the answer to it, at the end of its way. */
+export interface Passage {
+  /** Who has asked whom, also of an answer. */
+  readonly from: number;
+  readonly to: number;
+  readonly request: PeerRequest;
+  readonly response: PeerResponse | null;
+  readonly arrive: () => void;
+  /** The connection breaks instead. */
+  readonly breakOff: () => void;
+}
+
 interface Call {
   readonly sentMs: number;
   readonly from: SimProcess;
@@ -79,6 +91,8 @@ export class SimNetwork {
   readonly #slow = new Map<number, number>();
   #faulty = false;
   messages = 0;
+  /** In a directed schedule: decides whether each message arrives, and when. */
+  director: ((passage: Passage) => void) | null = null;
 
   constructor(parts: NetworkParts) {
     this.#parts = parts;
@@ -159,11 +173,24 @@ export class SimNetwork {
       count("message lost");
       return;
     }
-    clock.afterPlainly(delayMs, () => this.#arrive(call, id));
+    this.#travel(call, null, delayMs, () => this.#arrive(call, id));
     if (this.#faulty && random.chance(options.duplicate)) {
       count("message duplicated");
       clock.afterPlainly(this.#delayMs(from.index, to) * 2, () => this.#arrive(call, id));
     }
+  }
+
+  #travel(call: Call, response: PeerResponse | null, delayMs: number, arrive: () => void): void {
+    const { clock } = this.#parts;
+    const { director } = this;
+    if (director === null) {
+      clock.afterPlainly(delayMs, arrive);
+      return;
+    }
+    const { from, to, request } = call;
+    const breakOff = (): void => this.#fail(call, true, "connection reset");
+    const passage = { from: from.index, to, request, response, arrive, breakOff };
+    clock.after(delayMs, () => director(passage));
   }
 
   #arrive(call: Call, id: number): void {
@@ -208,7 +235,7 @@ export class SimNetwork {
       count("answer lost");
       return;
     }
-    clock.afterPlainly(delayMs, () => {
+    this.#travel(call, response, delayMs, () => {
       if (!call.from.alive || call.done) return;
       call.from.deliver(() => {
         if (call.done) return;
