@@ -6,7 +6,7 @@ import { drawFaults, drawNetwork, drawRaces, drawWorkload } from "./draw-options
 import type { FaultOptions, RingOptions, SimOptions } from "./options.ts";
 import { type SeededRandom, streamOf } from "./seeded-random.ts";
 
-const CALM: FaultOptions = {
+export const CALM: FaultOptions = {
   ...{ crashMs: 0, crashMidTurn: 0, crashAtStart: 0, downForMs: 200 },
   ...{ partitionMs: 0, partitionForMs: 200, partitionShapes: ["lone"], oneWay: 0 },
   ...{ flapMs: 0, slowNodeMs: 0, forgetRowMs: 0, loseDatabaseMs: 0, restoreMs: 0, loseNewestMs: 0 },

@@ -3,7 +3,7 @@
  * npm run sim -- --seeds N [--first M] [--jobs J]   many, over child processes, with figures
  * npm run sim -- --seeds N --table FILE        the same, added to the totals of FILE; seeds that are in it are not run again
  * npm run sim -- --table FILE                  the totals of FILE as a table
- * npm run sim -- --smoke                       the seeds that once failed, some fresh ones, and a canary (npm run ok)
+ * npm run sim -- --smoke                       the seeds that once failed, fresh ones, the directed schedules, a canary (npm run ok)
  * npm run sim -- ... --profile smoke           small worlds with the commonest faults; without it `full`, with everything
  * npm run sim -- --seed N --hash               the trace hash alone, for comparisons between runtimes
  *
@@ -12,6 +12,7 @@
 import { execFileSync } from "node:child_process";
 import { createSystemHasher } from "../../runtimes/shared/system-hasher.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { runSchedules, SCHEDULES } from "./directed/run-schedule.ts";
 import { addFigures, type Figures, figuresOf, tableOf } from "./figures.ts";
 import onceFailing from "./found-seeds.json" with { type: "json" };
 import { runCanary } from "./mutant-runs.ts";
@@ -149,11 +150,12 @@ async function smoke(jobs: number): Promise<void> {
     ran += seeds.length;
     failed += await many(seeds, profile, jobs);
   }
+  failed += await runSchedules(SCHEDULES, 1, await createSystemHasher());
   const canary = await runCanary();
   print(canary.text);
   const bad = failed + (canary.caught ? 0 : 1);
   // What scripts/test.mjs counts.
-  const all = ran + 1;
+  const all = ran + SCHEDULES.length + 1;
   print(`${all - bad} passed, ${bad} failed`);
   process.exitCode = bad === 0 ? 0 : 1;
 }
@@ -184,7 +186,7 @@ const COMMAND_LINE = {
       description:
         "Add to the totals of FILE, and leave out seeds that are in it; alone: print them",
     },
-    smoke: { type: "flag", description: "Seeds that once failed, some fresh ones, and a canary" },
+    smoke: { type: "flag", description: "Seeds that once failed, fresh ones, schedules, a canary" },
     serve: { type: "flag", hidden: true, description: "Run seeds as told on the standard input" },
   },
 } as const;

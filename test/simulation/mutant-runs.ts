@@ -1,4 +1,5 @@
-/** Plants one bug at a time in a copy of the tree and runs seeds there until a checker speaks. */
+/** Plants one bug at a time in a copy of the tree and runs its schedule there, or seeds until a checker speaks. */
+import { execFile } from "node:child_process";
 import {
   cpSync,
   mkdirSync,
@@ -11,22 +12,27 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { Mutation } from "./mutation.ts";
+import { promisify } from "node:util";
+import type { Violation } from "./checkers/report.ts";
+import { editsOf, type Mutation } from "./mutation.ts";
 import { MUTATIONS } from "./mutations.ts";
-import { startChild } from "./seed-jobs.ts";
+import { runtimeFlagsOfChild, SEED_LIMIT_MS, startChild } from "./seed-jobs.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const SEEDS_MAIN = "test/simulation/main.ts";
+const SCHEDULES_MAIN = "test/simulation/directed/main.ts";
 
 export interface MutantVerdict {
   readonly mutation: Mutation;
   /** How many seeds it took; null when none of them caught it. */
   readonly seeds: number | null;
   readonly checker: string;
+  /** What the checker has said, or why there is no catch. */
+  readonly text: string;
 }
 
 /** A copy of what a run needs; packages are linked, not copied. */
 class TreeCopy {
-  readonly main: string;
   readonly #root: string;
 
   constructor() {
@@ -37,24 +43,27 @@ class TreeCopy {
     }
     cpSync(join(ROOT, "package.json"), join(this.#root, "package.json"));
     symlinkSync(join(ROOT, "node_modules"), join(this.#root, "node_modules"));
-    this.main = join(this.#root, "test/simulation/main.ts");
   }
 
   /** @throws Error when the text to be replaced is not there exactly once. */
-  async with<T>(mutation: Mutation, run: () => Promise<T>): Promise<T> {
-    const path = join(this.#root, mutation.file);
-    const source = readFileSync(path, "utf8");
-    const parts = source.split(mutation.find);
-    if (parts.length !== 2) {
-      throw new Error(
-        `Cannot plant "${mutation.name}": its text occurs ${parts.length - 1} times in ${mutation.file}`,
-      );
-    }
-    writeFileSync(path, parts.join(mutation.replace));
+  async with<T>(mutation: Mutation, run: (root: string) => Promise<T>): Promise<T> {
+    const sources = new Map<string, string>();
     try {
-      return await run();
+      for (const { file, find, replace } of editsOf(mutation)) {
+        const path = join(this.#root, file);
+        const source = readFileSync(path, "utf8");
+        if (!sources.has(path)) sources.set(path, source);
+        const parts = source.split(find);
+        if (parts.length !== 2) {
+          throw new Error(
+            `Cannot plant "${mutation.name}": its text occurs ${parts.length - 1} times in ${file}`,
+          );
+        }
+        writeFileSync(path, parts.join(replace));
+      }
+      return await run(this.#root);
     } finally {
-      writeFileSync(path, source);
+      for (const [path, source] of sources) writeFileSync(path, source);
     }
   }
 
@@ -63,24 +72,63 @@ class TreeCopy {
   }
 }
 
-async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Promise<MutantVerdict> {
-  return tree.with(mutation, async () => {
-    const child = startChild(tree.main, mutation.profile);
-    let seed = 1;
-    try {
-      for (; seed <= seedsMax; seed++) {
-        const { violations } = await child.run(seed);
-        const [first] = violations;
-        if (first !== undefined) return { mutation, seeds: seed, checker: first.checker };
-      }
-      return { mutation, seeds: null, checker: "" };
-    } catch (error) {
-      // The process ended, or a loop of promise jobs kept it from ever ending the seed.
-      return { mutation, seeds: seed, checker: `the seed never ends: ${String(error)}` };
-    } finally {
-      child.end();
+/** The first violation, and the seed of its world. */
+type Finding = Pick<Violation, "checker" | "text"> & { readonly seed: number };
+
+/** What went wrong here says nothing of the checkers: a schedule was not played to its end, or a process ended or hung. */
+const NO_CHECKERS = new Set(["schedule", "process"]);
+
+async function play(root: string, schedule: string): Promise<Finding | null> {
+  const args = [...runtimeFlagsOfChild(), join(root, SCHEDULES_MAIN), "--json", "--only", schedule];
+  try {
+    const { stdout } = await promisify(execFile)(process.execPath, args, {
+      timeout: SEED_LIMIT_MS,
+    });
+    const [first] = JSON.parse(stdout) as Violation[];
+    return first === undefined ? null : { ...first, seed: 1 };
+  } catch (error) {
+    return { checker: "process", text: String(error), seed: 1 };
+  }
+}
+
+async function search(
+  root: string,
+  { schedule, profile, hangs }: Mutation,
+  from: number,
+  to: number,
+): Promise<Finding | null> {
+  if (schedule !== undefined) return play(root, schedule);
+  const child = startChild(join(root, SEEDS_MAIN), profile);
+  let seed = from;
+  try {
+    for (; seed <= to; seed++) {
+      const [first] = (await child.run(seed)).violations;
+      if (first !== undefined) return { ...first, seed };
     }
-  });
+    return null;
+  } catch (error) {
+    return { checker: hangs ? "the seed never ends" : "process", text: String(error), seed };
+  } finally {
+    child.end();
+  }
+}
+
+/** What the code without a planted bug does, by world: many bugs are caught in the same one. */
+const controls = new Map<string, Promise<Finding | null>>();
+
+/** A catch counts only if the same world passes without the bug. */
+async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Promise<MutantVerdict> {
+  const missed = (text: string): MutantVerdict => ({ mutation, seeds: null, checker: "", text });
+  const found = await tree.with(mutation, (root) => search(root, mutation, 1, seedsMax));
+  if (found === null) return missed("no checker has spoken");
+  const { seed, checker, text } = found;
+  if (NO_CHECKERS.has(checker)) return missed(text);
+  const world = `${mutation.schedule ?? mutation.profile ?? "full"} ${seed}`;
+  const control = controls.get(world) ?? search(ROOT, mutation, seed, seed);
+  controls.set(world, control);
+  const without = await control;
+  if (without !== null) return missed(`${world} fails without the bug, too: ${without.text}`);
+  return { mutation, seeds: seed, checker, text };
 }
 
 /** Each mutation in turn; `onVerdict` sees each as it ends. */
@@ -115,7 +163,7 @@ export async function runCanary(): Promise<{ readonly caught: boolean; readonly 
     caught = verdict.seeds !== null;
     text = caught
       ? `canary caught after ${verdict.seeds} seeds by ${verdict.checker}`
-      : `canary NOT caught in ${CANARY_SEEDS} seeds: ${verdict.mutation.name}`;
+      : `canary NOT caught in ${CANARY_SEEDS} seeds: ${verdict.mutation.name}: ${verdict.text}`;
   });
   return { caught, text };
 }

@@ -17,9 +17,10 @@ const chosen = MUTATIONS.filter((mutation) => mutation.name.includes(values.only
 const verdicts: MutantVerdict[] = [];
 await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
   verdicts.push(verdict);
-  const { mutation, seeds, checker } = verdict;
-  const found = seeds === null ? "NOT CAUGHT" : `${String(seeds).padStart(4)} seeds   ${checker}`;
-  process.stdout.write(`${mutation.name.padEnd(70)} ${found}\n`);
+  const { mutation, seeds, checker, text } = verdict;
+  const where = mutation.schedule ?? `${seeds} seeds`;
+  const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(19)} ${checker}`;
+  process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
 });
 const missed = verdicts.filter((verdict) => verdict.seeds === null).length;
 process.stdout.write(`${verdicts.length - missed} caught, ${missed} not caught\n`);

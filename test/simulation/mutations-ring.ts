@@ -1,67 +1,132 @@
-/**
- * The rules of a ring that changes under data, each left out once. Caught in worlds whose ring changes. What each rule is for
- * says docs/ring-changes.md.
- */
+/** The rules of docs/ring-changes.md for the steps of a wave, and those of the electors, each left out once. */
 import type { Mutation } from "./mutation.ts";
 
-const IN_WAVES: readonly Omit<Mutation, "profile">[] = [
+export const RING_MUTATIONS: readonly Mutation[] = [
   {
-    name: "ring: writes go to the next owners only",
-    file: "src/core/layout/unit-owners.ts",
-    find: "return { writes: [present, next], reads:",
-    replace: "return { writes: [next], reads:",
-  },
-  {
-    name: "ring: writes go to the present owners only, while others copy",
-    file: "src/core/layout/unit-owners.ts",
-    find: "return { writes: [present, next], reads:",
-    replace: 'return { writes: phase === "copying" ? [present] : [present, next], reads:',
-  },
-  {
-    name: "ring: writes go to the next owners only, once they are read",
-    file: "src/core/layout/unit-owners.ts",
-    find: "return { writes: [present, next], reads:",
-    replace: 'return { writes: phase === "copying" ? [present, next] : [next], reads:',
-  },
-  {
-    name: "ring: reads turn to the next owners before all of these have copied",
+    name: "ring: reads turn before anybody has copied",
+    schedule: "stayer-lacks",
     file: "src/core/waves/next-step.ts",
     find: "const lacking = facts.filter(({ copied }) => copied !== wave.id);",
-    replace: "const lacking = facts.filter(({ copied }) => copied < 0);",
+    replace: "const lacking = [];",
   },
   {
-    name: "ring: a wave ends as soon as reads have turned",
+    name: "ring: reads turn when the new owners alone have copied",
+    schedule: "stayer-lacks",
     file: "src/core/waves/next-step.ts",
-    find: "    if (present.length - late.length < blockOf(present.length))\n      for (const owner of late) waitsFor.add(owner);\n",
+    find: "const lacking = facts.filter(({ copied }) => copied !== wave.id);",
+    replace:
+      "const lacking = facts.filter(({ owner, copied }) => copied !== wave.id && !present.includes(owner));",
+  },
+  {
+    name: "ring: a wave ends before the present owners know that reads have turned",
+    schedule: "one-set-only",
+    file: "src/core/waves/next-step.ts",
+    find: "if (present.length - late.length < blockOf(present.length))",
+    replace: "if (false)",
+  },
+  {
+    name: "ring: a wave ends while the next owners are in doubt",
+    schedule: "loss-after-switch",
+    file: "src/core/waves/next-step.ts",
+    find: "return copied !== wave.id || version < moved;",
+    replace: "return version < moved;",
+  },
+  {
+    name: "ring: a wave is given up although reads have turned",
+    schedule: "late-abort",
+    file: "src/core/waves/wave-steps.ts",
+    find: 'const isCopying = before.wave?.phase === "copying";',
+    replace: "const isCopying = before.wave !== null;",
+    also: [
+      {
+        file: "src/core/layout/change-checks.ts",
+        find: "if (!isRight) return",
+        replace: "if (!isRight && !hasEnded) return",
+      },
+    ],
+  },
+  {
+    name: "ring: a wave waits for a dead new owner",
+    schedule: "newcomer-dies",
+    file: "src/core/waves/next-step.ts",
+    find: "isHopeless ||= away.some(({ owner }) => !present.includes(owner));",
     replace: "",
   },
   {
-    name: "ring: a wave that needs a dead node is never given up",
+    name: "ring: a wave waits for next owners that have no majority",
+    schedule: "stayer-dies",
     file: "src/core/waves/next-step.ts",
-    find: "    const away = facts.filter(({ isAway }) => isAway);",
-    replace: "    const away = facts.filter(({ isAway, owner }) => isAway && owner === undefined);",
+    find: "isHopeless ||= next.length - away.length < majorityOf(next.length);",
+    replace: "",
   },
   {
-    name: "ring: electors change only with a wave",
+    // A wave exchanges all owners at once, so there is no line to take away: this one exchanges the living first.
+    name: "ring: a dead owner leaves after those that live",
+    schedule: "dead-owner",
     file: "src/core/waves/next-step.ts",
-    find: "return newWave(input) ?? newElectors(input) ?? removal(input)",
-    replace: "return newWave(input) ?? (newElectors(input), null) ?? removal(input)",
+    find: "for (const [partition, next] of wanted.entries()) {",
+    replace:
+      "for (const [partition, target] of wanted.entries()) {\nconst going = present[partition].filter((owner) => !target.includes(owner));\nconst dead = going.filter((owner) => !factsOf(owner).isUp);\nconst next = dead.length < going.length ? [...dead, ...target.slice(dead.length)] : target;",
   },
   {
     name: "ring: a leaver is removed with what it holds",
+    schedule: "only-copy",
     file: "src/core/waves/next-step.ts",
-    find: "const mayGo = emptyUnder === current.version || (isLost && !isUp);",
-    replace: "const mayGo = emptyUnder >= 0 || (isLost && !isUp);",
+    find: "emptyUnder === current.version ||",
+    replace: "true ||",
   },
   {
     name: "ring: a leaver is removed that was empty under an older layout",
+    schedule: "leaver-behind",
     file: "src/core/waves/next-step.ts",
-    find: "const mayGo = emptyUnder === current.version || (isLost && !isUp);",
-    replace: "const mayGo = emptyUnder > 0 || (isLost && !isUp);",
+    find: "emptyUnder === current.version ||",
+    replace: "emptyUnder > 0 ||",
+  },
+  {
+    name: "ring: electors change only with a wave",
+    schedule: "elector-leaves",
+    file: "src/core/waves/next-step.ts",
+    find: " ?? newElectors(input)",
+    replace: "",
+  },
+  {
+    name: "ring: a node that recovers becomes an elector",
+    schedule: "successor-recovers",
+    file: "src/core/waves/next-step.ts",
+    find: "return isUp && mayVote;",
+    replace: "return isUp;",
+  },
+  {
+    name: "ring: an elector votes that has forgotten its promises",
+    schedule: "forgotten-vote",
+    file: "src/cluster/layout/acceptor.ts",
+    find: "const current = this.#layouts.current();",
+    replace: "const current = this.#layouts.known();",
+    also: [
+      {
+        file: "src/cluster/layout/acceptor.ts",
+        find: "if (this.#layouts.abstainsThrough >= version)",
+        replace: "if (false)",
+      },
+      {
+        file: "src/cluster/layout/acceptor.ts",
+        find: "if (!this.#mayVote())",
+        replace: "if (!this.#mayVote() && !this.#layouts.recovering)",
+      },
+    ],
+  },
+  {
+    name: "ring: nobody finishes a layout that was accepted and not decided",
+    schedule: "orphaned-vote",
+    file: "src/cluster/layout/admission.ts",
+    find: "Math.max(layouts.frozenForMs(), acceptor.undecidedForMs())",
+    replace: "layouts.frozenForMs()",
+  },
+  {
+    name: "ring: a node acts by a layout before it is durable",
+    schedule: "two-behind",
+    file: "src/cluster/layout/layout-store.ts",
+    find: "this.#meta.set(DOCUMENT, next.encoded);",
+    replace: "this.#env.clock.after(500, () => this.#meta.set(DOCUMENT, next.encoded));",
   },
 ];
-
-export const RING_MUTATIONS: readonly Mutation[] = IN_WAVES.map((mutation) => ({
-  ...mutation,
-  profile: "ring",
-}));

@@ -2,6 +2,7 @@ import type { Mutation } from "./mutation.ts";
 import { ANSWER_MUTATIONS } from "./mutations-answers.ts";
 import { MOVING_MUTATIONS } from "./mutations-moving.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
+import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RING_MUTATIONS } from "./mutations-ring.ts";
 import { VALUE_MUTATIONS } from "./mutations-values.ts";
 
@@ -152,6 +153,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "the cache keeps what a full disk rolled back",
+    hangs: true,
     file: "src/storage/store.ts",
     find: "this.#cache.rolledBack(ids);",
     replace: "",
@@ -183,6 +185,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REPAIR_MUTATIONS,
   ...ANSWER_MUTATIONS,
   ...VALUE_MUTATIONS,
+  ...REQUEST_MUTATIONS,
   ...RING_MUTATIONS,
   ...MOVING_MUTATIONS,
 ];

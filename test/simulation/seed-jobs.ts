@@ -11,7 +11,7 @@ const MAIN = fileURLToPath(new URL("./main.ts", import.meta.url));
  * A seed that takes longer hangs: the child is killed and the seed has failed. Generous, because a busy machine is no bug; what
  * hangs for good is a loop of promise jobs, in which no virtual time passes and no deadline comes.
  */
-const SEED_LIMIT_MS = 120_000;
+export const SEED_LIMIT_MS = 120_000;
 /** The limit is counted in ticks: a run that was suspended for an hour has missed one of them, and goes on. */
 const TICK_MS = 1_000;
 
@@ -56,7 +56,7 @@ const NODE_FLAGS = [
   "--single-threaded",
 ];
 
-function runtimeFlagsOfChild(): readonly string[] {
+export function runtimeFlagsOfChild(): readonly string[] {
   if ("Deno" in globalThis) return ["run", "-A"];
   return "Bun" in globalThis ? [] : NODE_FLAGS;
 }

@@ -1,0 +1,105 @@
+/** Schedules in which a next owner lacks an acknowledged write, and must not be asked before it has it. */
+import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
+import type { Stage } from "./stage.ts";
+
+/** The wave gets time to turn reads to this node, its only next owner. */
+async function readWhenTurned(stage: Stage, owner: number): Promise<void> {
+  await stage.allow(() => stage.phase !== "copying");
+  await stage.read([owner]);
+}
+
+/** Returns when the node has found the layout again. It hears no other owner, so it stays in doubt. */
+async function putInDoubt(stage: Stage, node: number): Promise<() => void> {
+  const unheard = stage.traffic.lose(({ kind, from }) => kind === "scan" && from === node);
+  stage.loseDatabase(node);
+  await stage.until("the layout is found", () => !stage.world.node(node).abstains);
+  return unheard.lift;
+}
+
+export const COPYING_SCHEDULES = [
+  {
+    // The one owner that stays has missed a write, and cannot copy.
+    name: "stayer-lacks",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.write([A, B]);
+      stage.traffic.lose(({ kind }) => kind === "unitRows");
+      await stage.beginWave([C]);
+      await readWhenTurned(stage, C);
+    },
+  },
+  {
+    // D reaches C, which has missed a write, and B, which has lost it with its database.
+    name: "poor-sources",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.write([A, B]);
+      await putInDoubt(stage, B);
+      stage.traffic.lose(({ kind, to }) => kind === "unitRows" && to === A);
+      await stage.beginWave([D]);
+      await readWhenTurned(stage, D);
+    },
+  },
+  {
+    // The source does not know of the wave, and acknowledges a write alone after it was asked for its rows.
+    name: "source-behind",
+    owners: [A],
+    async play(stage) {
+      stage.keepBehind(A);
+      await stage.beginWave([D]);
+      await stage.allow();
+      await stage.write([A]);
+      await readWhenTurned(stage, D);
+    },
+  },
+  {
+    // D has copied in a wave that is given up. It misses a write, and the same wave begins again.
+    name: "second-try",
+    owners: [A],
+    async play(stage) {
+      await stage.beginWave([D]);
+      const copying = stage.stopSteps();
+      await stage.allow();
+      await stage.call(Z, (control) => control.abort());
+      await stage.write([A]);
+      stage.traffic.lose(({ kind }) => kind === "unitRows");
+      copying.lift();
+      await stage.order({ takeIn: true });
+      await stage.reach("copying");
+      await readWhenTurned(stage, D);
+    },
+  },
+  {
+    // The only next owner loses its database after reads have turned to it. The present owners still have everything.
+    name: "loss-after-switch",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.write([A, B, C]);
+      await stage.beginWave([B]);
+      await stage.reach("switched");
+      const switched = stage.stopSteps();
+      await stage.allow();
+      stage.traffic.lose(({ kind }) => kind === "heldRows" || kind === "unitRows");
+      const letHear = await putInDoubt(stage, B);
+      switched.lift();
+      await stage.allow();
+      letHear();
+      await stage.until("doubt ends", () => !stage.world.node(B).inDoubt);
+      await stage.read([B]);
+    },
+  },
+  {
+    // The new owner loses its database while another next owner is down. The present owners are enough to end its doubt.
+    name: "doubt-beside-crash",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.write([A, B]);
+      await stage.beginWave([B, C, D]);
+      await stage.reach("switched");
+      stage.world.crash(C);
+      stage.loseDatabase(D);
+      await stage.expect("the wave ends without C", () => stage.phase === "over");
+      await stage.read([D, B]);
+    },
+  },
+] as const satisfies readonly Schedule[];

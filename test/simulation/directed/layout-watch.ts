@@ -1,0 +1,73 @@
+/** The checkers `layouts` and `regions`. They compare messages and hints with the documents that lie on the disks. */
+import { decodeLayout } from "../../../src/cluster/layout/layout-codec.ts";
+import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import { equalBytes } from "../../../src/core/base/bytes.ts";
+import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
+import { isHintShelf } from "../holdings.ts";
+import { LAYOUT_META } from "../ring/ring-book.ts";
+import type { World } from "../world.ts";
+import type { Message } from "./traffic.ts";
+
+/** Their first field is the layout version under which they were made. */
+const ABOUT_DATA = new Set<Message["kind"]>(["read", "write", "hint", "unitRows", "heldRows"]);
+
+export class LayoutWatch {
+  readonly #world: World;
+  /** By version, as it was stored first. */
+  readonly #decided = new Map<number, { bytes: Uint8Array; generation: number }>();
+  /** By node: what it has stored last. */
+  readonly #stored = new Map<number, LayoutDocument>();
+  /** Requests that came to a node of a higher generation. */
+  readonly #fenced = new WeakSet<WireFields>();
+
+  constructor(world: World) {
+    this.#world = world;
+    const { ledger } = world;
+    const { onNoted } = ledger;
+    ledger.onNoted = (node, name) => {
+      onNoted(node, name);
+      if (name === LAYOUT_META) this.#judgeDocument(node);
+    };
+    ledger.onCommitted.push((node, _key, _context, shelf) => {
+      if (isHintShelf(shelf)) this.#judgeHint(node, shelf);
+    });
+  }
+
+  /** Nobody acts by a layout that a crash would take back, or executes a request of a generation that was overruled. */
+  judge({ from, to, kind, fields, answer }: Message): void {
+    if (!ABOUT_DATA.has(kind)) return;
+    const version = fields[0] as number;
+    if (answer === "done" && this.#fenced.has(fields)) {
+      this.#world.violate("layouts", `node ${to} executes a ${kind} of an older generation`);
+    }
+    if (answer !== null) return;
+    if (version > (this.#stored.get(from)?.version ?? 0)) {
+      this.#world.violate("layouts", `node ${from} acts by layout ${version}, not on its disk`);
+    }
+    const generation = this.#decided.get(version)?.generation ?? 0;
+    if (generation < (this.#stored.get(to)?.generation ?? 0)) this.#fenced.add(fields);
+  }
+
+  /** One version has one document. */
+  #judgeDocument(node: number): void {
+    const bytes = this.#world.node(node).disk.meta(LAYOUT_META);
+    if (bytes === undefined) return;
+    const document = decodeLayout(bytes);
+    const { version, generation } = document;
+    this.#stored.set(node, document);
+    const first = this.#decided.get(version);
+    if (first === undefined) this.#decided.set(version, { bytes, generation });
+    else if (!equalBytes(first.bytes, bytes)) {
+      this.#world.violate("layouts", `node ${node} stores a second layout of version ${version}`);
+    }
+  }
+
+  /** Under a policy that names regions, a hint lies in the region of the owner that it is for. */
+  #judgeHint(node: number, shelf: string): void {
+    const policy = this.#stored.get(node)?.policies["default"];
+    if (policy === undefined || !("regions" in policy)) return;
+    const owner = this.#world.nodes.find(({ id }) => shelf.endsWith(id));
+    if (owner?.region === this.#world.node(node).region) return;
+    this.#world.violate("regions", `node ${node} stands in for ${owner?.index} of another region`);
+  }
+}

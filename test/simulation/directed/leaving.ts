@@ -1,0 +1,99 @@
+/** Schedules of rows that lie at a node which owns them no more, and of nodes that leave. */
+import { decodeLayout } from "../../../src/cluster/layout/layout-codec.ts";
+import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
+import { ownedBy, type Stage } from "./stage.ts";
+import type { Rule } from "./traffic.ts";
+
+const ALONE = "w=1&sloppy=false";
+const REAPING = { messageLifeMs: 2_000, graceMs: 4_000, contextEntriesMax: 64 };
+
+/** The elector on duty has found that a leaver may go, and the others have not accepted that yet. */
+function holdRemoval(stage: Stage): Rule {
+  return stage.traffic.hold(
+    ({ kind, fields }) =>
+      kind === "accept" && decodeLayout(fields[4] as Uint8Array).removed.length > 0,
+  );
+}
+
+export const LEAVING_SCHEDULES = [
+  {
+    // A leaver has the only copy of a write. Nobody copies from it, and for a time it cannot hand over.
+    name: "only-copy",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.write([A], ALONE);
+      stage.traffic.lose(
+        ({ kind, to }) => kind === "heldRows" || (kind === "unitRows" && to === A),
+      );
+      await stage.order({ ...ownedBy([B, C, D]), leave: [stage.world.node(A).id] });
+      await stage.reach("copying");
+      await stage.reach("over");
+      await stage.allow();
+    },
+  },
+  {
+    // D hands over what it has copied in vain. The answer comes when the unit is its own after all.
+    name: "unit-returns",
+    owners: [A],
+    async play(stage) {
+      await stage.write([A]);
+      await stage.beginWave([D]);
+      const copying = stage.stopSteps();
+      await stage.until("D has copied", () => stage.hasRow(D));
+      const late = stage.traffic.hold(({ kind, answer }) => kind === "heldRows" && answer !== null);
+      await stage.call(Z, (control) => control.abort());
+      await stage.until("A says that it holds the row", () => late.met() > 0);
+      copying.lift();
+      await stage.order({ takeIn: true });
+      await stage.reach("switched");
+      late.lift();
+      await stage.allow(undefined, 0);
+      await stage.read([D]);
+    },
+  },
+  {
+    // A says that it holds nothing, under a layout in which it is still an owner. Then it takes a write.
+    name: "leaver-behind",
+    owners: [A, B, C],
+    async play(stage) {
+      stage.keepBehind(A);
+      const removal = holdRemoval(stage);
+      await stage.order({ ...ownedBy([B, C, D]), leave: [stage.world.node(A).id] });
+      await stage.reach("copying");
+      await stage.reach("over");
+      await stage.allow(() => removal.met() > 0);
+      await stage.write([A], ALONE);
+      removal.lift();
+      await stage.allow();
+    },
+  },
+  {
+    // A put needs a stand-in, and the only node that is no owner has just said that it holds nothing.
+    name: "parting-hint",
+    owners: null,
+    world: { nodes: 4, regions: 1, copies: 3 },
+    async play(stage) {
+      const removal = holdRemoval(stage);
+      await stage.order({ leave: [stage.world.node(C).id] });
+      await stage.until("C may go", () => removal.met() > 0);
+      await stage.tryWrite([A], "w=2&sloppy=true");
+      removal.lift();
+      await stage.allow();
+    },
+  },
+  {
+    // The new owners would like to forget a delete, while the old one still has the value.
+    name: "left-over-value",
+    owners: [A],
+    world: { nodes: 3, reaping: REAPING },
+    async play(stage) {
+      await stage.write([A]);
+      const kept = stage.traffic.lose(({ kind }) => kind === "heldRows");
+      await stage.move([Z, B]);
+      await stage.write([B, Z], "w=2&sloppy=false", "delete");
+      await stage.allow(undefined, REAPING.graceMs + 8 * REAPING.messageLifeMs);
+      kept.lift();
+      await stage.expect("the delete is forgotten", () => !stage.hasRow(B));
+    },
+  },
+] as const satisfies readonly Schedule[];

@@ -1,0 +1,32 @@
+/** npm run sim:directed [-- --only NAME,NAME] [--seeds N] [--first M] [--trace]: exit code 1 on any violation. */
+import { createSystemHasher } from "../../../runtimes/shared/system-hasher.ts";
+import { readCommandLine } from "../../support/command-line.ts";
+import { runSchedule, runSchedules, SCHEDULES } from "./run-schedule.ts";
+
+const names = SCHEDULES.map(({ name }) => name);
+const values = await readCommandLine({
+  name: "npm run sim:directed --",
+  description: "Plays the orders of events in which only a rule of the ring prevents harm",
+  options: {
+    only: { type: "choices", of: names, default: names.join(), description: "These schedules" },
+    seeds: { type: "count", default: 1, description: "Each so often, with other delays" },
+    first: { type: "count", default: 1, min: 0, description: "The first of --seeds" },
+    trace: { type: "flag", description: "All that happened" },
+    json: { type: "flag", hidden: true, description: "The violations alone, a line for each run" },
+  },
+});
+const hasher = await createSystemHasher();
+const chosen = SCHEDULES.filter(({ name }) => values.only.includes(name));
+if (values.json) {
+  for (const schedule of chosen) {
+    const { violations } = await runSchedule(schedule, values.first, hasher);
+    process.stdout.write(`${JSON.stringify(violations)}\n`);
+  }
+} else {
+  let failed = 0;
+  for (let seed = values.first; seed < values.first + values.seeds; seed++) {
+    failed += await runSchedules(chosen, seed, hasher, values.trace);
+  }
+  process.stdout.write(`${chosen.length * values.seeds - failed} passed, ${failed} failed\n`);
+  process.exitCode = failed === 0 ? 0 : 1;
+}

@@ -1,0 +1,115 @@
+/** Schedules of gets and puts that meet the steps of a wave. */
+import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
+
+export const REQUEST_SCHEDULES = [
+  {
+    // A is two steps behind and B one. Both have missed a write, and both mean the same two sets of owners.
+    name: "two-behind",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.beginWave([B, C, D]);
+      stage.keepBehind(A);
+      await stage.reach("switched");
+      stage.keepBehind(B);
+      await stage.reach("over");
+      await stage.write([C, D]);
+      await stage.read([A, B]);
+    },
+  },
+  {
+    // A get outlives two waves. B answers before the unit has come back to it, and C, which has missed all, after.
+    name: "there-and-back",
+    owners: [A, B, C],
+    // Longer than the waves take, and shorter than the 20 s for which healing waits for an answer.
+    world: { requestTimeoutMs: 18_000 },
+    async play(stage) {
+      const { traffic, world } = stage;
+      traffic.lose(({ kind }) => kind === "heldRows");
+      const behind = stage.keepBehind(B);
+      await stage.move([A, C, D]);
+      await stage.write([A, D]);
+      traffic.hold(({ kind, to }) => kind === "read" && to === A);
+      const slow = traffic.hold(({ kind, to }) => kind === "read" && to === C);
+      const answered = stage.beginRead(B);
+      await stage.until("B asks C", () => slow.met() > 0);
+      const away = stage.cutOff(C);
+      behind.lift();
+      await stage.move([A, B, C]);
+      away.lift();
+      await stage.until("C knows", () => world.ring?.versionOf(C) === stage.layout.version);
+      slow.lift();
+      if (!(await answered())) throw new Error("The get has not outlived the waves");
+    },
+  },
+  {
+    // In each step a put reaches a majority of one set only, and a get asks a majority of the other.
+    name: "one-set-only",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.beginWave([B, C, D]);
+      const copying = stage.stopSteps();
+      await stage.allow();
+      await stage.tryWrite([C, D]);
+      await stage.read([A, B]);
+      await stage.tryWrite([A, B]);
+      stage.keepBehind(A);
+      stage.keepBehind(B);
+      copying.lift();
+      await stage.reach("switched");
+      await stage.read([C, D]);
+      await stage.allow(() => stage.phase === "over");
+      await stage.tryWrite([C, D]);
+      await stage.read([A, B]);
+    },
+  },
+  {
+    // From one copy to three: A alone is a majority of the present owners, and not of the next ones.
+    name: "more-copies",
+    owners: [A],
+    async play(stage) {
+      await stage.beginWave([A, B, C]);
+      const copying = stage.stopSteps();
+      await stage.allow();
+      await stage.tryWrite([A]);
+      copying.lift();
+      await stage.reach("switched");
+      await stage.read([B, C]);
+    },
+  },
+  {
+    // The operator stops a change after reads have turned, and the new owner does not hear of it.
+    name: "late-abort",
+    owners: [A],
+    async play(stage) {
+      await stage.beginWave([D]);
+      await stage.reach("switched");
+      stage.stopSteps();
+      stage.keepBehind(D);
+      await stage.call(Z, (control) => control.abort());
+      await stage.tryWrite([A]);
+      await stage.read([D]);
+    },
+  },
+  {
+    // Z is forced to go on alone. The others live after all, and A calls it under the layout that was overruled.
+    name: "forced",
+    owners: [Z, A, B],
+    world: { nodes: 3 },
+    async play(stage) {
+      stage.keepBehind(A);
+      const alone = stage.cutOff(Z);
+      await stage.call(Z, (control) => control.force([]));
+      await stage.until("the layout is forced", () => stage.layout.generation > 0);
+      alone.lift();
+      await stage.tryWrite([A, Z]);
+    },
+  },
+  {
+    // An owner is out of reach, and so is its region. Nodes of other regions could take its hint.
+    name: "region-away",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.tryWrite([A, B], "w=3&sloppy=true");
+    },
+  },
+] as const satisfies readonly Schedule[];

@@ -1,0 +1,77 @@
+/** Plays a schedule. Then the world is healed and judged as a random one is. */
+import type { Hasher } from "../../../src/core/base/hasher.ts";
+import { judgeFinalState } from "../checkers/final-state.ts";
+import { Faults } from "../faults/faults.ts";
+import { formCluster } from "../forming.ts";
+import { heal } from "../healing.ts";
+import { Workload } from "../workload/workload.ts";
+import { World } from "../world.ts";
+import { COPYING_SCHEDULES } from "./copying.ts";
+import { DECIDING_SCHEDULES } from "./deciding.ts";
+import { LEAVING_SCHEDULES } from "./leaving.ts";
+import { REQUEST_SCHEDULES } from "./requests.ts";
+import { type Schedule, worldOf } from "./schedule.ts";
+import { Stage } from "./stage.ts";
+
+export const SCHEDULES = [
+  ...REQUEST_SCHEDULES,
+  ...COPYING_SCHEDULES,
+  ...LEAVING_SCHEDULES,
+  ...DECIDING_SCHEDULES,
+] as const;
+
+export type ScheduleName = (typeof SCHEDULES)[number]["name"];
+
+/** A schedule that cannot be played to its end is a violation named `schedule`. */
+export async function runSchedule(
+  schedule: Schedule,
+  seed: number,
+  hasher: Hasher,
+  keepTrace = false,
+): Promise<World> {
+  const world = new World(worldOf(schedule, seed), hasher, keepTrace);
+  try {
+    await play(world, schedule);
+  } catch (error) {
+    if (world.violations.length === 0) world.violate("schedule", String(error));
+  }
+  return world;
+}
+
+async function play(world: World, schedule: Schedule): Promise<void> {
+  const workload = new Workload(world);
+  const stage = new Stage(world, workload);
+  await formCluster(world);
+  if (schedule.owners !== null) await stage.move(schedule.owners);
+  await schedule.play(stage);
+  if (world.violations.length > 0) return;
+  stage.traffic.liftAll();
+  const faults = new Faults(world, workload);
+  faults.stop();
+  await heal(world, workload, faults);
+  if (world.violations.length === 0) judgeFinalState(world);
+}
+
+/** Prints a line for each, and returns how many have failed. */
+export async function runSchedules(
+  schedules: readonly Schedule[],
+  seed: number,
+  hasher: Hasher,
+  keepTrace = false,
+): Promise<number> {
+  let failed = 0;
+  for (const schedule of schedules) {
+    const { violations, trace, nowMs } = await runSchedule(schedule, seed, hasher, keepTrace);
+    const lines = violations.map(({ checker, text }) => `  ${checker}: ${text}`);
+    if (violations.length > 0) {
+      failed++;
+      lines.push(
+        `  replay: npm run sim:directed -- --only ${schedule.name} --first ${seed} --trace`,
+      );
+    }
+    const verdict = violations.length === 0 ? "ok" : "VIOLATED";
+    const head = `${schedule.name} seed=${seed} virtual=${Math.round(nowMs / 1_000)}s ${verdict}`;
+    process.stdout.write(`${[...(trace.lines ?? []), head, ...lines].join("\n")}\n`);
+  }
+  return failed;
+}

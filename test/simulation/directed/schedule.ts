@@ -1,0 +1,39 @@
+/** A directed schedule: one order of events, played by real nodes, in which a rule of the ring is all that prevents harm. */
+import { CALM } from "../draw-ring.ts";
+import type { SimOptions } from "../options.ts";
+import type { Stage } from "./stage.ts";
+
+/** Node numbers. Z has the lowest id, so it is the elector that takes the steps of each wave. */
+export const [Z, A, B, C, D] = [0, 1, 2, 3, 4] as const;
+
+export interface Schedule {
+  readonly name: string;
+  /** Who owns all units when it begins; null leaves them where the cluster has put them. */
+  readonly owners: readonly number[] | null;
+  /** What differs from five nodes, each in a region of its own. */
+  readonly world?: Partial<SimOptions>;
+  /** It only acts, and offers a wrong node the chance to do harm. Checkers judge. */
+  readonly play: (stage: Stage) => Promise<void>;
+}
+
+/** A world with one key, in which nothing goes wrong by chance. The seed decides delays and the nodes' own choices. */
+export function worldOf({ world = {} }: Schedule, seed: number): SimOptions {
+  const { nodes = 5 } = world;
+  return {
+    ...{ seed, nodes, gateways: 0, regions: nodes, copies: 1, partitions: 16 },
+    ...{ cacheBytes: 1_048_576, durability: "power", diskBytes: 0, skewMs: 0, driftPpm: 0 },
+    ...{ gossipIntervalMs: 1_500, requestTimeoutMs: 1_000, antiEntropyIntervalMs: 5_000 },
+    ...{ safetyMs: 0, scrubIntervalMs: 0, hintAgeMs: 0, reaping: null, namespace: null },
+    ring: { founders: nodes, wishMs: 0, wishes: [], waveUnitsMax: 16, awayMs: 2_000, stepCuts: 0 },
+    network: {
+      ...{ loseRequest: 0, loseAnswer: 0, duplicate: 0 },
+      ...{ nearMs: 1, farMs: [], jitter: 1, slowOneIn: 0, turnMs: 0 },
+    },
+    faults: CALM,
+    workload: {
+      ...{ operations: 0, keys: 1, burst: 1, clients: 1, sessions: false, mix: [], races: 0 },
+      ...{ largeValues: 0, valuesInFiles: 0, expiring: 0, deletedTwice: 0 },
+    },
+    ...world,
+  };
+}

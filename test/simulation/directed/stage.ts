@@ -1,0 +1,235 @@
+/**
+ * What a schedule can do: give orders, call as a client, stop messages, and break machines. Nothing repairs a replica behind its
+ * back: until it ends there is no anti-entropy, and a write reaches only the nodes that it names.
+ */
+import { RING_SILENT_MS } from "../../../src/cluster/members/cluster-limits.ts";
+import {
+  NO_ORDER,
+  type OrderOutcome,
+  type RingControl,
+  type RingOrder,
+} from "../../../src/cluster/ring/ring-control.ts";
+import { RING_ACTS } from "../../../src/cluster/ring/ring-proposal.ts";
+import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
+import type { KeyAnswer } from "../client-call.ts";
+import type { KeyState } from "../key-state.ts";
+import { copiesOf } from "../ring/owner-sets.ts";
+import { neededOf, STRICT_READ, type Terms } from "../terms.ts";
+import type { Workload } from "../workload/workload.ts";
+import type { World } from "../world.ts";
+import { LayoutWatch } from "./layout-watch.ts";
+import { type Message, type Rule, Traffic } from "./traffic.ts";
+
+type Phase = "copying" | "switched" | "over";
+
+/** For what must happen. */
+const LIMIT_MS = 60_000;
+/** For what must not happen: the elector on duty looks several times, and each worker runs. */
+const CHANCE_MS = 4_000;
+const STEP_MS = 20;
+/** The answers to these tell of a newer layout. */
+const ASKS_FOR_NEWS = new Set<Message["kind"]>(["layout", "join", "prepare", "accept"]);
+
+/** All units are to be at these nodes. REQUIRES: each node is in a region of its own. */
+export function ownedBy(owners: readonly number[]): Partial<RingOrder> {
+  const regions = Object.fromEntries(owners.map((node) => [`region-${node}`, 1]));
+  return { policies: { default: { regions } } };
+}
+
+export class Stage {
+  readonly world: World;
+  readonly traffic: Traffic;
+  readonly key: KeyState;
+  readonly #workload: Workload;
+  /** Whom the present put reaches. */
+  #reached: readonly number[] = [];
+
+  constructor(world: World, workload: Workload) {
+    this.world = world;
+    this.#workload = workload;
+    this.key = world.ledger.key("key-0");
+    const watch = new LayoutWatch(world);
+    this.traffic = new Traffic(
+      (message) => watch.judge(message),
+      (text) => world.trace.add(world.nowMs, text),
+    );
+    world.network.director = (passage) => this.traffic.direct(passage);
+    this.traffic.lose(({ kind }) => kind === "treeRoots");
+    this.traffic.lose(({ kind, to }) => kind === "write" && !this.#reached.includes(to));
+  }
+
+  /** The newest one that any node has stored. */
+  get layout(): LayoutDocument {
+    const document = this.world.ring?.newest?.document;
+    if (document === undefined) throw new Error("There is no layout yet");
+    return document;
+  }
+
+  get phase(): Phase {
+    return this.layout.change?.wave?.phase ?? "over";
+  }
+
+  /** Lets the world run until `done`, or for so long. @throws Error once a checker has spoken: the rest would prove nothing. */
+  async allow(done: () => boolean = () => false, forMs = CHANCE_MS): Promise<void> {
+    const { world } = this;
+    const endMs = world.nowMs + forMs;
+    while (!done() && world.nowMs < endMs && world.violations.length === 0) {
+      await world.clock.run(world.nowMs + STEP_MS);
+    }
+    // What has just happened becomes known.
+    await world.clock.run(world.nowMs + STEP_MS);
+    if (world.violations.length > 0) throw new Error("A checker has spoken");
+  }
+
+  /** What the schedule needs in order to go on. @throws Error when it does not happen. */
+  async until(what: string, done: () => boolean): Promise<void> {
+    await this.allow(done, LIMIT_MS);
+    if (!done()) throw new Error(`Not within ${LIMIT_MS} virtual ms: ${what}`);
+  }
+
+  /** What the cluster has promised to get done. */
+  async expect(what: string, done: () => boolean): Promise<void> {
+    await this.allow(done, LIMIT_MS);
+    if (!done()) this.world.violate("liveness", `not within ${LIMIT_MS} ms: ${what}`);
+  }
+
+  reach(phase: Phase): Promise<void> {
+    return this.until(`the wave is ${phase}`, () => this.phase === phase);
+  }
+
+  /** An operator calls a node, whatever comes of it. */
+  async call(
+    at: number,
+    act: (control: RingControl) => Promise<OrderOutcome>,
+  ): Promise<OrderOutcome> {
+    const control = this.world.controlOf(at);
+    if (control === null) throw new Error(`Node ${at} does not run`);
+    let isAnswered = false;
+    const outcome = act(control);
+    const note = (): void => {
+      isAnswered = true;
+    };
+    outcome.then(note, note);
+    await this.until("the operator is answered", () => isAnswered);
+    return outcome;
+  }
+
+  tryOrder(at: number, order: Partial<RingOrder>): Promise<OrderOutcome> {
+    const whole = { ...NO_ORDER, acceptsFewerCopies: true, ...order };
+    return this.call(at, (control) => control.order(whole, null));
+  }
+
+  /** At the first node. @throws Error when it is not taken. */
+  async order(order: Partial<RingOrder>): Promise<void> {
+    const outcome = await this.tryOrder(0, order);
+    if (outcome.status !== "ordered") throw new Error(`An order is refused: ${outcome.reason}`);
+  }
+
+  /** Returns when the wave to these owners has just begun. */
+  async beginWave(owners: readonly number[]): Promise<void> {
+    await this.order(ownedBy(owners));
+    await this.reach("copying");
+  }
+
+  async move(owners: readonly number[]): Promise<void> {
+    await this.beginWave(owners);
+    await this.reach("over");
+  }
+
+  /** The electors hear of no progress, so the wave stays in its step. */
+  stopSteps(): Rule {
+    return this.traffic.lose(
+      ({ kind, fields }) => kind === "ring" && fields[0] === RING_ACTS.report,
+    );
+  }
+
+  /** The node hears of no newer layout, and works on under the one that it has. */
+  keepBehind(node: number): Rule {
+    return this.traffic.lose(({ from, to, kind, answer }) => {
+      if (to === node) return kind === "decided";
+      return from === node && (ASKS_FOR_NEWS.has(kind) || answer === "stale_layout");
+    });
+  }
+
+  cutOff(node: number): Rule {
+    return this.traffic.lose(({ from, to }) => from === node || to === node);
+  }
+
+  /** A write at the first of the nodes, which reaches no owner but them. True when it is acknowledged. */
+  async tryWrite(
+    nodes: readonly [number, ...number[]],
+    query = STRICT_READ,
+    kind: "put" | "delete" = "put",
+  ): Promise<boolean> {
+    const call = { kind, key: this.key, node: nodes[0], known: null, terms: this.#termsOf(query) };
+    this.#reached = nodes;
+    const isDone = await this.#begin((onAnswer) => this.#workload.write({ ...call, onAnswer }))();
+    this.#reached = [];
+    return isDone;
+  }
+
+  /** @throws Error unless it is acknowledged. */
+  async write(...call: Parameters<Stage["tryWrite"]>): Promise<void> {
+    if (!(await this.tryWrite(...call))) throw new Error(`A write at ${call[0]} is refused`);
+  }
+
+  /** A strict get at the first of the nodes, which hears nobody but them. It may be refused; it must not be stale. */
+  async read(nodes: readonly [number, ...number[]]): Promise<void> {
+    const deaf = this.traffic.lose(({ kind, to }) => kind === "read" && !nodes.includes(to));
+    await this.beginRead(nodes[0])();
+    deaf.lift();
+  }
+
+  /** What it returns waits for the answer. */
+  beginRead(node: number): () => Promise<boolean> {
+    const call = { key: this.key, node, terms: this.#termsOf(STRICT_READ) };
+    return this.#begin((onAnswer) => this.#workload.read({ ...call, onAnswer }));
+  }
+
+  hasRow(node: number): boolean {
+    return this.world.node(node).rowOf(this.key) !== undefined;
+  }
+
+  /** The node starts again with an empty database. */
+  loseDatabase(index: number): void {
+    this.#wipe(index);
+    this.world.node(index).forgotten = true;
+    this.world.boot(index);
+  }
+
+  /** Returns when the others have noticed. */
+  async burnDown(index: number): Promise<void> {
+    this.#wipe(index);
+    this.world.node(index).part = "gone";
+    this.world.ring?.look(index);
+    await this.untilMissed();
+  }
+
+  /** Whoever has been silent since now is taken for down. */
+  untilMissed(): Promise<void> {
+    return this.allow(undefined, RING_SILENT_MS + CHANCE_MS);
+  }
+
+  #wipe(index: number): void {
+    const { world } = this;
+    world.crash(index);
+    world.setBacks.noticed(index);
+    world.node(index).disk.lose();
+  }
+
+  #termsOf(query: string): Terms {
+    const needed = neededOf(query, copiesOf(this.key));
+    return { query, needed, strict: query.includes("sloppy=false") };
+  }
+
+  #begin(call: (onAnswer: (answer: KeyAnswer | null) => void) => void): () => Promise<boolean> {
+    let isDone: boolean | null = null;
+    call((answer) => {
+      isDone = answer !== null && answer.status < 400;
+    });
+    return async () => {
+      await this.until("the client is answered", () => isDone !== null);
+      return isDone === true;
+    };
+  }
+}

@@ -1,0 +1,125 @@
+/** The rules of docs/ring-changes.md that gets and puts keep, each left out once. */
+import type { Edit, Mutation } from "./mutation.ts";
+
+type Edits = Edit & Pick<Mutation, "also">;
+
+/** A node executes an older request if `condition` holds of two layouts: `asked`, the request's, and `held`, its own. */
+function executedIf(condition: string): Edits {
+  return {
+    file: "src/replication/data-gate.ts",
+    find: "  if (held.moved === 0 || version < held.moved ||",
+    replace: `const asked = globalThis.layouts.get(version);
+      const owners = (layout, part) => JSON.stringify(layout.owners("default", 0)[part]);
+      const same = (part) => owners(asked, part) === owners(held, part);
+      if (held.moved === 0 || (version < held.moved && !(${condition})) ||`,
+    // As if each request brought its layout along.
+    also: [
+      {
+        file: "src/core/layout/active-layout.ts",
+        find: "this.document = document;",
+        replace:
+          "this.document = document; (globalThis.layouts ??= new Map()).set(document.version, this);",
+      },
+    ],
+  };
+}
+
+/** While a unit moves, a put needs so many of each `set` of owners of which `condition` holds. */
+function needing(count: string, condition: string): Edits {
+  return {
+    file: "src/replication/routing/plan.ts",
+    find: "requirements.push(required.requirement);",
+    replace: `const [present, next] = writes;
+      const isCopying = route.owners.reads === present;
+      requirements.push(next !== undefined && ${condition}
+        ? { ...required.requirement, groups: [], needed: Math.min(set.length, ${count}) }
+        : required.requirement);`,
+    // The W that the sibling records would be asked of each set all the same.
+    also: [{ file: "src/replication/routing/plan.ts", find: "if (isMet && ", replace: "if (" }],
+  };
+}
+
+export const REQUEST_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "ring: a request of any older layout is executed",
+    schedule: "two-behind",
+    ...executedIf("true"),
+  },
+  {
+    name: "ring: an older request is executed if both sets are the same",
+    schedule: "two-behind",
+    ...executedIf('same("writes")'),
+  },
+  {
+    name: "ring: an older request is executed if sets and step are the same",
+    schedule: "there-and-back",
+    ...executedIf('same("writes") && same("reads")'),
+  },
+  {
+    name: "ring: an older get is executed if it asks the same owners",
+    schedule: "there-and-back",
+    ...executedIf('same("reads")'),
+  },
+  {
+    name: "ring: a request of another generation is executed",
+    schedule: "forced",
+    ...executedIf("asked.document.generation !== held.document.generation"),
+  },
+  {
+    name: "ring: a get counts answers from before a refusal",
+    schedule: "there-and-back",
+    file: "src/replication/get/reader.ts",
+    find: 'if (result.outcome === "stale-layout") continue;',
+    replace:
+      'if (result.outcome === "stale-layout") { request.key.heard = result.answers; continue; }',
+    also: [
+      {
+        file: "src/replication/get/read-round.ts",
+        find: "    const bodyBytesMax = this.#dataAsked",
+        replace:
+          "if (this.#key.heard?.has(node)) return this.#count(node, this.#key.heard.get(node));\nconst bodyBytesMax = this.#dataAsked",
+      },
+    ],
+  },
+  {
+    name: "ring: reads ask the next owners while these copy",
+    schedule: "stayer-lacks",
+    file: "src/core/layout/unit-owners.ts",
+    find: 'reads: phase === "copying" ? present : next,',
+    replace: "reads: next,",
+  },
+  {
+    name: "ring: writes need the next owners only",
+    schedule: "one-set-only",
+    ...needing("0", "set === present"),
+  },
+  {
+    name: "ring: writes need the present owners only, while others copy",
+    schedule: "one-set-only",
+    ...needing("0", "set === next && isCopying"),
+  },
+  {
+    name: "ring: writes need the next owners only, once they are read",
+    schedule: "one-set-only",
+    ...needing("0", "set === present && !isCopying"),
+  },
+  {
+    name: "ring: writes need as many next owners as present ones",
+    schedule: "more-copies",
+    ...needing("requirements[0].needed", "set === next"),
+  },
+  {
+    name: "ring: a leaver takes hints",
+    schedule: "parting-hint",
+    file: "src/core/layout/active-layout.ts",
+    find: "        !this.#leaving.has(node) &&\n",
+    replace: "",
+  },
+  {
+    name: "ring: a node stands in outside its region",
+    schedule: "region-away",
+    file: "src/core/layout/active-layout.ts",
+    find: 'const pinned = "regions" in compiled.policy ? region : "";',
+    replace: 'const pinned = "";',
+  },
+];
