@@ -86,6 +86,8 @@ export async function etcd(workspace: Workspace, program: string, port: number):
         "listen-peer-urls": url(peerPort + i),
         "initial-advertise-peer-urls": url(peerPort + i),
         "initial-cluster": all,
+        // Version 3.4, which Debian 12 has, writes to a file only with this one.
+        logger: "zap",
         "log-level": "error",
         "log-outputs": join(workspace.path, `etcd-${i}.log`),
       };
