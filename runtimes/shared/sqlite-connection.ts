@@ -1,4 +1,10 @@
-import type { SqliteDatabase, SqliteStatement, SqlRow, SqlValue } from "../../src/env/sqlite.ts";
+import {
+  IN_MEMORY,
+  type SqliteDatabase,
+  type SqliteStatement,
+  type SqlRow,
+  type SqlValue,
+} from "../../src/env/sqlite.ts";
 import { hasRoomBeside } from "./disk-room.ts";
 import { makeOwnersFile } from "./owners-file.ts";
 import { toSqliteError } from "./sqlite-errors.ts";
@@ -33,7 +39,7 @@ export function openSqlite(
   { readOnly }: { readonly readOnly: boolean },
   open: () => LibraryDatabase,
 ): SqliteDatabase {
-  if (!readOnly) makeOwnersFile(path);
+  if (!readOnly && path !== IN_MEMORY) makeOwnersFile(path);
   return new Connection(open, () => hasRoomBeside(path));
 }
 

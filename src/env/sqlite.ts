@@ -45,3 +45,6 @@ export interface SqliteDriver {
    */
   open(path: string, options?: { readonly readOnly: boolean }): SqliteDatabase;
 }
+
+/** In the place of a path: a database without a file, which ends with its connection. */
+export const IN_MEMORY = ":memory:";

@@ -3,11 +3,12 @@ import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../en
 const PAGE_BYTES = 4096;
 /** Bytes of a row's small columns and of the frame around it in a page. */
 const ROW_OVERHEAD_BYTES = 64;
-/**
- * Pages in the log after which it is moved into the database: 8 MiB. Less, and hot pages are moved again and again; more, and one
- * move takes more than some 50 ms.
- */
+/** Pages in the log after which it is moved into the database in any case: 8 MiB, for which all requests wait some 50 ms. */
 const DUE_PAGES = 2000;
+/** As a rule it is moved at so few, in some 4 ms. */
+const FEW_PAGES = 128;
+/** But only after so many commits: a move takes three syncs, and on a slow disk these are all that counts. */
+const FEW_COMMITS = 16;
 
 /** Counts, by estimate, what is in the log, and moves it into the database. */
 export class LogPages {
@@ -15,6 +16,7 @@ export class LogPages {
   readonly #duePages: number;
   #pages: number;
   #open = 0;
+  #commits = 0;
 
   /**
    * @param bytes how long the log is.
@@ -29,6 +31,7 @@ export class LogPages {
 
   /** @param isTight on a full disk the log has the room that it has taken before, and not a page more than that. */
   isDue(isTight: boolean): boolean {
+    if (this.#pages >= FEW_PAGES && this.#commits >= FEW_COMMITS) return true;
     return this.#pages >= (isTight ? this.#duePages / 2 : this.#duePages);
   }
 
@@ -43,6 +46,7 @@ export class LogPages {
 
   committed(): void {
     this.#pages += this.#open + 1;
+    this.#commits++;
   }
 
   gaveBack(pages: number): void {
@@ -57,6 +61,7 @@ export class LogPages {
 
   move(): void {
     this.#pages = 0;
+    this.#commits = 0;
     try {
       this.#checkpoint.all();
     } catch (error) {

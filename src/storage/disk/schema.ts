@@ -151,8 +151,8 @@ export function configureConnection(database: SqliteDatabase, durability: Durabi
   if (pragmaNumber(database, "auto_vacuum") !== AUTO_VACUUM_INCREMENTAL) {
     database.exec("PRAGMA auto_vacuum=INCREMENTAL");
   }
-  const mode = database.prepare("PRAGMA journal_mode=WAL").get();
-  if (mode?.["journal_mode"] !== "wal") {
+  const mode = database.prepare("PRAGMA journal_mode=WAL").get()?.["journal_mode"];
+  if (mode !== "wal" && mode !== "memory") {
     throw new SqliteError(
       "other",
       "Cannot use a write-ahead log here: the file system does not support it",

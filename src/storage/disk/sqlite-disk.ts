@@ -127,15 +127,12 @@ export class SqliteDisk implements Disk {
   get(namespace: number, key: Uint8Array): DiskRow | undefined {
     const row = this.#malformed.get(namespace, key);
     if (row === undefined) return undefined;
-    return {
-      namespace,
-      key,
-      place: numberOf(row["place"]),
-      sequence: numberOf(row["sequence"]),
-      ...unpackHead(row["head"]),
-      body: bytesOf(row["body"]),
-      valueBytes: countedBytesOf(row["bytes"]),
-    };
+    const { headSum, minted, head } = unpackHead(row["head"]);
+    const place = numberOf(row["place"]);
+    const sequence = numberOf(row["sequence"]);
+    const body = bytesOf(row["body"]);
+    const valueBytes = countedBytesOf(row["bytes"]);
+    return { namespace, key, place, sequence, headSum, minted, head, body, valueBytes };
   }
 
   put(row: DiskRow, replacedBytes?: number | null): void {
@@ -333,8 +330,8 @@ export class SqliteDisk implements Disk {
 
   #account(old: number | null, bytes: number, written = bytes): void {
     this.#counter.bytes += bytes - (old ?? 0);
-    // What goes is mostly from many places, and changes a page of the index as well.
-    this.#log.wrote(bytes === 0 ? 2 : 1, written);
+    // What comes or goes is mostly from many places, and changes a page of the index as well.
+    this.#log.wrote(old === null || bytes === 0 ? 2 : 1, written);
   }
 
   #numbered(sequence: number): void {

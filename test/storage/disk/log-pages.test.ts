@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { IN_MEMORY } from "../../../src/env/sqlite.ts";
 import { LogPages } from "../../../src/storage/disk/log-pages.ts";
 import { systemDriver, temporaryDirectory } from "../../support/sqlite-drivers.ts";
 
@@ -17,4 +18,21 @@ test("the log is due before the database would need more room than is held for i
   expect([isDue(MIB / 2, 2 * MIB), isDue(MIB / 2, 2 * MIB, true)]).toEqual([false, true]);
   database.close();
   directory.remove();
+});
+
+test("a short log is due once enough commits share the cost of its move, and then counts anew", () => {
+  const database = driver.open(IN_MEMORY);
+  const log = new LogPages(database, 0, undefined);
+  const commitsUntilDue = (rowsEach: number): number => {
+    let commits = 0;
+    for (; !log.isDue(false); commits++) {
+      log.begin();
+      log.wrote(rowsEach);
+      log.committed();
+    }
+    log.move();
+    return commits;
+  };
+  expect([1, 25, 256].map(commitsUntilDue)).toEqual([64, 16, 8]);
+  database.close();
 });
