@@ -172,8 +172,7 @@ export class Store implements RecordStore {
       return cached;
     }
     this.#cacheMisses++;
-    const found = this.#reader.read(key);
-    if (found.state === "record") this.#cache.set(key.id, found);
+    const found = this.#reader.read(key, this.#cache);
     this.#absentId = found.state === "absent" ? key.id : null;
     return found;
   }
@@ -193,7 +192,8 @@ export class Store implements RecordStore {
     const { sequence, isDurable } = this.#writer.write(key, row, old, () => this.checkRow(key));
     const digest = this.#changes.wrote(key, old, head, isDurable);
     const encodedBytes = head.length + (valueBytes ?? body.length);
-    this.#cache.set(key.id, { state: "record", record, minted, sequence, encodedBytes, digest });
+    const found = { state: "record", record, minted, sequence, encodedBytes, digest } as const;
+    this.#cache.add(key.id, found, row);
     if (body.length > LARGE_VALUE_BYTES) this.#mover.wrote(key, record);
     this.#absentId = null;
     this.#reader.forget(key.id);

@@ -53,23 +53,27 @@ export class RowDigester {
   }
 }
 
-export function digestFromBytes(bytes: Uint8Array): RowDigest {
+export function digestFromBytes(bytes: Uint8Array, at = 0): RowDigest {
   return {
-    w0: wordAt(bytes, 0),
-    w1: wordAt(bytes, 4),
-    w2: wordAt(bytes, 8),
-    w3: wordAt(bytes, 12),
+    w0: wordAt(bytes, at),
+    w1: wordAt(bytes, at + 4),
+    w2: wordAt(bytes, at + 8),
+    w3: wordAt(bytes, at + 12),
   };
 }
 
 /** 16 bytes, big-endian. */
 export function digestToBytes(digest: RowDigest): Uint8Array {
   const bytes = new Uint8Array(DIGEST_BYTES);
-  writeU32(bytes, 0, digest.w0);
-  writeU32(bytes, 4, digest.w1);
-  writeU32(bytes, 8, digest.w2);
-  writeU32(bytes, 12, digest.w3);
+  writeDigest(bytes, 0, digest);
   return bytes;
+}
+
+export function writeDigest(bytes: Uint8Array, at: number, digest: RowDigest): void {
+  writeU32(bytes, at, digest.w0);
+  writeU32(bytes, at + 4, digest.w1);
+  writeU32(bytes, at + 8, digest.w2);
+  writeU32(bytes, at + 12, digest.w3);
 }
 
 export function equalDigests(a: RowDigest, b: RowDigest): boolean {

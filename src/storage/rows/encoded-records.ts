@@ -3,8 +3,8 @@ import { readU32, readU64, writeU32, writeU64 } from "../../core/base/big-endian
 import { keptBytes } from "../../core/base/slab.ts";
 import { decodeRecord, encodeBody, encodeHead } from "../../core/records/record-codec.ts";
 import { MINTED_BYTES, readMinted, writeMinted } from "../disk/row-bytes.ts";
-import { DIGEST_BYTES, digestFromBytes, digestToBytes } from "../disk/row-digest.ts";
-import type { FoundRecord } from "./row-reader.ts";
+import { digestFromBytes, writeDigest } from "../disk/row-digest.ts";
+import type { FoundRecord, RowBytes } from "./row-reader.ts";
 
 /** Records are written one behind another into arrays of this size; what is larger gets one of its own. */
 const SEGMENT_BYTES = 256 * 1024;
@@ -72,7 +72,7 @@ export class EncodedRecords {
     const bodyAt = headAt + readU32(bytes, at + AT.headBytes);
     // Values outlive the segment; what is decoded from the head is copied by that.
     const body = keptBytes.copy(bytes.subarray(bodyAt, bodyAt + readU32(bytes, at + AT.bodyBytes)));
-    const digest = digestFromBytes(bytes.subarray(at + AT.digest, at + AT.digest + DIGEST_BYTES));
+    const digest = digestFromBytes(bytes, at + AT.digest);
     return {
       state: "record",
       record: decodeRecord(bytes.subarray(headAt, bodyAt), body),
@@ -83,32 +83,30 @@ export class EncodedRecords {
     };
   }
 
-  /** Keeps the record, unless it is too large. One that is here already is only written anew when it would go soon. */
-  set(id: string, found: FoundRecord): void {
+  /**
+   * Keeps the record, unless it is too large. It takes the place of an older one of its key if it fits there and that place does not
+   * go soon: so a key that is written again and again pushes out no others. `row`: its bytes, for a caller who has them.
+   */
+  set(id: string, found: FoundRecord, row?: RowBytes): void {
     const place = this.#places.get(id);
-    if (place !== undefined) {
-      const segment = this.#segmentOf(place);
-      const isSame = readU64(segment.bytes, (place % STEPS) * STEP_BYTES) === found.sequence;
-      if (isSame && this.#number - segment.number < this.#segments.length / 2) return;
-    }
-    const head = encodeHead(found.record);
-    const body = encodeBody(found.record);
+    const old = place === undefined ? null : this.#lasting(place);
+    const oldAt = ((place ?? 0) % STEPS) * STEP_BYTES;
+    if (old !== null && readU64(old, oldAt + AT.sequence) === found.sequence) return;
+    const head = row?.head ?? encodeHead(found.record);
+    const body = row?.body ?? encodeBody(found.record);
     const length = FIXED_BYTES + head.length + body.length;
+    if (old !== null && length <= roomAt(old, oldAt)) {
+      writeEntry(old, oldAt, found, head, body);
+      return;
+    }
     if (length > this.#bytesMax / FRACTION_MAX) {
       this.#places.delete(id);
       return;
     }
     const segment = this.#roomFor(length);
-    const { bytes, used: at } = segment;
-    writeU64(bytes, at + AT.sequence, found.sequence);
-    writeU64(bytes, at + AT.encodedBytes, found.encodedBytes);
-    writeU32(bytes, at + AT.headBytes, head.length);
-    writeU32(bytes, at + AT.bodyBytes, body.length);
-    if (found.digest !== null) bytes.set(digestToBytes(found.digest), at + AT.digest);
-    if (found.minted !== null) writeMinted(bytes, at + AT.minted, found.minted);
-    bytes.set(head, at + FIXED_BYTES);
-    bytes.set(body, at + FIXED_BYTES + head.length);
-    segment.used += Math.ceil(length / STEP_BYTES) * STEP_BYTES;
+    const at = segment.used;
+    writeEntry(segment.bytes, at, found, head, body);
+    segment.used += inSteps(length);
     segment.ids.push(id);
     this.#bytes += ENTRY_BYTES;
     this.#places.set(id, segment.slot * STEPS + at / STEP_BYTES);
@@ -130,6 +128,13 @@ export class EncodedRecords {
 
   clear(): void {
     while (this.#segments.length > 0) this.#dropOldest();
+  }
+
+  /** The bytes of the place's segment; null when it is among the next to go. */
+  #lasting(place: number): Uint8Array | null {
+    const { bytes, number } = this.#segmentOf(place);
+    const isYoung = this.#number - number < this.#segments.length / 2;
+    return isYoung || this.#bytes < this.#bytesMax / 2 ? bytes : null;
   }
 
   #segmentOf(place: number): Segment {
@@ -169,6 +174,34 @@ export class EncodedRecords {
     this.#freeSlots.push(segment.slot);
     this.#bytes -= segment.bytes.length + segment.ids.length * ENTRY_BYTES;
   }
+}
+
+function writeEntry(
+  bytes: Uint8Array,
+  at: number,
+  found: FoundRecord,
+  head: Uint8Array,
+  body: Uint8Array,
+): void {
+  writeU64(bytes, at + AT.sequence, found.sequence);
+  writeU64(bytes, at + AT.encodedBytes, found.encodedBytes);
+  writeU32(bytes, at + AT.headBytes, head.length);
+  writeU32(bytes, at + AT.bodyBytes, body.length);
+  for (let i = AT.digest; i < FIXED_BYTES; i++) bytes[at + i] = 0;
+  if (found.digest !== null) writeDigest(bytes, at + AT.digest, found.digest);
+  if (found.minted !== null) writeMinted(bytes, at + AT.minted, found.minted);
+  bytes.set(head, at + FIXED_BYTES);
+  bytes.set(body, at + FIXED_BYTES + head.length);
+}
+
+/** What an entry may take in the place of this one. */
+function roomAt(bytes: Uint8Array, at: number): number {
+  const inRow = readU32(bytes, at + AT.headBytes) + readU32(bytes, at + AT.bodyBytes);
+  return Math.min(inSteps(FIXED_BYTES + inRow), bytes.length - at);
+}
+
+function inSteps(length: number): number {
+  return Math.ceil(length / STEP_BYTES) * STEP_BYTES;
 }
 
 function isZero({ w0, w1, w2, w3 }: NonNullable<FoundRecord["digest"]>): boolean {

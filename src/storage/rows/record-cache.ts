@@ -3,7 +3,7 @@ import { largeBytesOf, largeNamesIn } from "../../core/records/large-value.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { EncodedRecords } from "./encoded-records.ts";
-import type { FoundRecord } from "./row-reader.ts";
+import type { FoundRecord, RowBytes } from "./row-reader.ts";
 
 /**
  * What a cached record costs beyond recordBytes: key text, map entry, list links, and that V8 spends some 300 bytes on
@@ -19,20 +19,27 @@ const DECODED_SHARE = 3 / 8;
 const DECODED_BYTES_MAX = 24 * 1024 * 1024;
 
 /**
- * One of so many hits of records that are not decoded makes its record one that is: what is hot has such a hit soon, and the others do not push
- * each other out.
+ * Once there is no room left among the decoded records, only one of so many hits of others makes its record one of them. What is hot has such a
+ * hit soon, and the others do not push each other out: each that goes is garbage that only a full collection finds.
  */
-const ENCODED_HITS = 8;
+const ENCODED_HITS = 32;
+/** A record with more bytes is kept decoded from the first: its objects are few beside them, and copying them is not worth it. */
+const COPIED_BYTES_MAX = 4096;
 
 /**
- * The records read or written last, by key id, and for a rollback those that the open transaction has replaced. The hottest are decoded. When they make
- * room for others they go on as bytes, which take a fifth of the memory, and next to nothing of a collection's time.
+ * The records read or written last, by key id, and for a rollback those that the open transaction has replaced. They come in as bytes, which take a fifth
+ * of the memory, and next to nothing of a collection's time. Only those that are read again and again are kept decoded.
  */
 export class RecordCache {
   readonly #records: LRUCache<string, FoundRecord>;
   readonly #encoded: EncodedRecords;
   readonly #decodedBytesMax: number;
   #encodedHits = 0;
+  /** The record that was met last and is not among the decoded ones: a write looks at what it replaces twice. */
+  #last: FoundRecord | undefined;
+  #lastId: string | null = null;
+  /** It is to be kept decoded, unless it was only read to be replaced: the next call tells. */
+  #isLastHot = false;
   readonly #recordBytesMax: number;
   /** Two lists: a map cost each overwrite a tenth. */
   readonly #replaced: FoundRecord[] = [];
@@ -63,19 +70,47 @@ export class RecordCache {
   }
 
   get(id: string): FoundRecord | undefined {
+    if (this.#isLastHot && this.#lastId !== null && this.#last !== undefined) {
+      this.#keepDecoded(this.#lastId, this.#last);
+    }
+    this.#isLastHot = false;
     const decoded = this.#records.get(id);
     if (decoded !== undefined) return decoded;
-    const found = this.#encoded.get(id);
-    if (found !== undefined && ++this.#encodedHits % ENCODED_HITS === 0) this.set(id, found);
+    const found = this.#decode(id);
+    if (found === undefined) return undefined;
+    const isFull = this.#records.calculatedSize + COPIED_BYTES_MAX > this.#decodedBytesMax;
+    this.#isLastHot = !isFull || ++this.#encodedHits % ENCODED_HITS === 0;
     return found;
   }
 
   /** Without making it the one used last. */
   peek(id: string): FoundRecord | undefined {
-    return this.#records.peek(id) ?? this.#encoded.get(id);
+    return this.#records.peek(id) ?? this.#decode(id);
   }
 
-  set(id: string, found: FoundRecord): void {
+  /** A record that was just written, or read from the disk. */
+  add(id: string, found: FoundRecord, row: RowBytes): void {
+    if (found.encodedBytes > COPIED_BYTES_MAX) {
+      this.#keepDecoded(id, found);
+      return;
+    }
+    this.#records.delete(id);
+    this.#isLastHot = false;
+    this.#encoded.set(id, found, row);
+    this.#lastId = id;
+    this.#last = found;
+  }
+
+  #decode(id: string): FoundRecord | undefined {
+    if (id !== this.#lastId) {
+      this.#last = this.#encoded.get(id);
+      this.#lastId = id;
+    }
+    return this.#last;
+  }
+
+  #keepDecoded(id: string, found: FoundRecord): void {
+    this.#lastId = null;
     const size = memoryBytes(found.record) + id.length + ENTRY_BYTES;
     if (size <= this.#decodedBytesMax) this.#records.set(id, found, { size });
     else {
@@ -85,6 +120,7 @@ export class RecordCache {
   }
 
   delete(id: string): void {
+    this.#lastId = null;
     this.#records.delete(id);
     this.#encoded.delete(id);
   }
@@ -95,10 +131,12 @@ export class RecordCache {
       // As bytes there may be an older one, which must not come back in its place.
       if (largeNamesIn(record).includes(name)) this.delete(id);
     }
+    this.#lastId = null;
     this.#encoded.deleteLarge();
   }
 
   clear(): void {
+    this.#lastId = null;
     this.#records.clear();
     this.#encoded.clear();
   }
@@ -124,7 +162,7 @@ export class RecordCache {
   rolledBack(ids: readonly string[]): void {
     for (const id of ids) this.delete(id);
     this.#replaced.forEach((found, i) => {
-      this.set(this.#replacedIds[i] as string, found);
+      this.#keepDecoded(this.#replacedIds[i] as string, found);
     });
     this.committed();
   }

@@ -40,6 +40,9 @@ export type FoundRecord = Extract<StoredRecord, { state: "record" }> & {
   digest: RowDigest | null;
 };
 
+/** A record as record-codec.ts writes it. */
+export type RowBytes = Pick<DiskRow, "head" | "body">;
+
 /** A row that is about to be replaced. */
 export interface ReplacedRow {
   readonly head: Uint8Array;
@@ -86,7 +89,11 @@ export class RowReader {
     this.#areHere = areHere;
   }
 
-  read(key: Key): FoundRecord | typeof ABSENT | typeof UNKNOWN {
+  /** `cache` gets a sound record, with its bytes. */
+  read(
+    key: Key,
+    cache?: { add(id: string, found: FoundRecord, row: RowBytes): void },
+  ): FoundRecord | typeof ABSENT | typeof UNKNOWN {
     let row: DiskRow | undefined;
     try {
       row = this.#disk.get(key.namespace, key.bytes);
@@ -98,18 +105,28 @@ export class RowReader {
       this.#checkPlace(row);
       return this.#unknown(key, "the row's checksum does not match");
     }
+    let record: CausalRecord;
     try {
-      const record = decodeRecord(row.head, row.body);
+      record = decodeRecord(row.head, row.body);
       if (!valuesIntact(this.#hasher, record))
         return this.#unknown(key, "a value's hash does not match");
       if (!this.#areHere(record))
         return this.#unknown(key, "the file of a large value is missing, damaged or cut off");
-      const encodedBytes = row.head.length + bodyBytesOf(row);
-      const { minted, sequence } = row;
-      return { state: "record", record, minted, sequence, encodedBytes, digest: null };
     } catch (error) {
       return this.#unknown(key, error instanceof Error ? error.message : String(error));
     }
+    const encodedBytes = row.head.length + bodyBytesOf(row);
+    const { minted, sequence } = row;
+    const found: FoundRecord = {
+      state: "record",
+      record,
+      minted,
+      sequence,
+      encodedBytes,
+      digest: null,
+    };
+    cache?.add(key.id, found, row);
+    return found;
   }
 
   /** @throws SqliteError when pages cannot be read: a list with a hole would look complete. */

@@ -71,12 +71,14 @@ export class RowWriter {
   #put(key: Key, sequence: number, parts: RowParts, old: Replaced): void {
     const { record, minted, head, body, valueBytes } = parts;
     const { namespace, bytes } = key;
-    const row = { namespace, key: bytes, place: placeOf(key.hash), sequence, minted, head };
+    const place = placeOf(key.hash);
+    const headSum = this.#checksum.sum({ namespace, key: bytes, place, sequence, minted, head });
     if (old !== null && old !== "unknown" && "record" in old) this.#remember(key.id, old);
     // A row that cannot be trusted may stand in a wrong place, which an overwrite would leave as it is.
     if (old === "unknown") this.#disk.delete(namespace, bytes);
     const replaced = old === null || old === "unknown" ? null : old.encodedBytes;
-    this.#disk.put({ ...row, headSum: this.#checksum.sum(row), body, valueBytes }, replaced);
+    const row = { namespace, key: bytes, place, sequence, minted, head, headSum, body, valueBytes };
+    this.#disk.put(row, replaced);
     this.#changed(key, old, record);
   }
 }

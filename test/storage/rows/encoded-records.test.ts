@@ -27,7 +27,22 @@ function found(n: number, valueBytes = 20): FoundRecord {
   };
 }
 
+function add(cache: RecordCache, id: string, one: FoundRecord): void {
+  cache.add(id, one, { head: encodeHead(one.record), body: encodeBody(one.record) });
+}
+
 describe("records kept as bytes", () => {
+  test("a key that is written again and again pushes out no others, and spoils no neighbour", () => {
+    const records = new EncodedRecords(100_000);
+    for (let n = 1; n <= 3; n++) records.set(`1/k${n}`, found(n, 60));
+    for (let n = 4; n < 2_000; n++) {
+      const next = found(n, n < 100 ? 40 + n : 20);
+      records.set("1/k2", next);
+      expect(records.get("1/k2")).toEqual(next);
+    }
+    expect([records.get("1/k1"), records.get("1/k3")]).toEqual([found(1, 60), found(3, 60)]);
+  });
+
   test("come back as they were", () => {
     const records = new EncodedRecords(100_000);
     for (let n = 1; n <= 50; n++) records.set(`1/k${n}`, found(n, n * 10));
@@ -74,7 +89,7 @@ describe("the cache of records", () => {
         cache.delete(id);
         newest.delete(id);
       } else {
-        cache.set(id, found(n));
+        add(cache, id, found(n));
         newest.set(id, n);
       }
       const sequence = (n % 2 === 0 ? cache.get(other) : cache.peek(other))?.sequence;
@@ -85,20 +100,32 @@ describe("the cache of records", () => {
 
   test("forgets a record that names a file together with what the key had before", () => {
     const cache = new RecordCache(30_000);
-    cache.set("1/k", found(1));
-    for (let n = 2; n <= 30; n++) cache.set(`1/k${n}`, found(n));
+    add(cache, "1/k", found(1));
+    for (let n = 2; n <= 30; n++) add(cache, `1/k${n}`, found(n));
     const { record, ...rest } = found(31);
     const value = { name: "f".repeat(24), node: null };
     const siblings = record.siblings.map((sibling) => ({ ...sibling, value, valueBytes: 2 ** 22 }));
-    cache.set("1/k", { ...rest, record: { ...record, siblings } });
+    add(cache, "1/k", { ...rest, encodedBytes: 2 ** 22, record: { ...record, siblings } });
     cache.deleteNaming(value.name);
     expect(cache.get("1/k")).toBeUndefined();
     expect(cache.get("1/k2")?.sequence).toBe(2);
   });
 
+  test("keeps decoded what is read, and not what is only read to be replaced", () => {
+    const cache = new RecordCache(1_000_000);
+    for (let n = 1; n <= 100; n++) {
+      cache.get(`1/k${n % 10}`);
+      add(cache, `1/k${n % 10}`, found(n));
+    }
+    expect(cache.size).toBe(10);
+    const first = cache.get("1/k1");
+    cache.get("1/k2");
+    expect(cache.get("1/k1")).toBe(first as FoundRecord);
+  });
+
   test("keeps several times as many as it has decoded", () => {
     const cache = new RecordCache(1_000_000);
-    for (let n = 1; n <= 1_500; n++) cache.set(`1/k${n}`, found(n, 100));
+    for (let n = 1; n <= 1_500; n++) add(cache, `1/k${n}`, found(n, 100));
     for (let n = 1; n <= 1_500; n++) expect(cache.peek(`1/k${n}`)?.sequence).toBe(n);
   });
 });
