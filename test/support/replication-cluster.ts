@@ -82,6 +82,7 @@ export interface FakeNode {
     readonly kind: MessageKind;
     readonly fields: WireFields;
     readonly timeoutMs: number;
+    readonly company: string | undefined;
   }[];
 }
 
@@ -342,7 +343,7 @@ export class ReplicationCluster {
   #channelOf(from: NodeId, sent: FakeNode["sent"]): PeerChannel {
     return {
       send: (to, kind, fields, options) => {
-        sent.push({ to, kind, fields, timeoutMs: options.timeoutMs });
+        sent.push({ to, kind, fields, timeoutMs: options.timeoutMs, company: options.company });
         return new Promise((resolve, reject) => {
           this.clock.after(1, () => {
             this.#deliver(from, to, kind, fields, options.timeoutMs).then(resolve, reject);

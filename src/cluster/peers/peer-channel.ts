@@ -97,6 +97,11 @@ export interface SendOptions {
    * sent as requests come in, each in a callback of its own.
    */
   readonly gather?: "jobs" | "turn";
+  /**
+   * In the direct lane, messages of one event-loop turn that name the same company share a request. It is answered when the slowest of
+   * them is done, so they should wait for the same things.
+   */
+  readonly company?: string | undefined;
 }
 
 /** Sends one message to a member and returns the fields of its answer. */

@@ -2,28 +2,21 @@ import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
+import { DirectLane } from "./direct-lane.ts";
 import type { Keyring } from "./keyring.ts";
 import { PeerCaller } from "./peer-caller.ts";
 import {
   MESSAGE_KINDS,
   type MessageKind,
   type PeerChannel,
-  PeerError,
   type SendOptions,
   type WireFields,
 } from "./peer-channel.ts";
-import { encodeRequest, estimateWireBytes, PEER_MESSAGE_BYTES_MAX } from "./peer-codec.ts";
 import { PeerLane } from "./peer-lane.ts";
-import { asPeerError, expired, type PendingMessage, settleWith, tooLarge } from "./peer-message.ts";
 import type { CallerIdentity } from "./peer-sessions.ts";
 import { newPeerStats, type PeerStats, peerMetrics } from "./peer-stats.ts";
 import { ShedGate } from "./shed-gate.ts";
 
-/**
- * How many messages of the direct lane may be under way to one peer. That is well below the receiver's replay window.
- * Further ones are refused.
- */
-const DIRECT_MAX = 512;
 /** Sessions with addresses whose node is not known yet. The oldest is forgotten. */
 const ADDRESSES_MAX = 64;
 
@@ -52,7 +45,7 @@ interface Peer {
   readonly caller: PeerCaller;
   readonly gate: ShedGate;
   readonly lane: PeerLane;
-  directUnderWay: number;
+  readonly direct: DirectLane;
 }
 
 /** The sending side of the peer protocol. One of them serves all modules of a node. */
@@ -61,7 +54,7 @@ export class PeerClient implements PeerChannel {
   readonly #options: PeerClientOptions;
   readonly #identity: CallerIdentity;
   readonly #peers = new Map<NodeId, Peer>();
-  readonly #byAddress = new Map<string, PeerCaller>();
+  readonly #byAddress = new Map<string, DirectLane>();
 
   #sessionLostMs = Number.NEGATIVE_INFINITY;
   readonly #onSessionLost = (): void => {
@@ -86,7 +79,7 @@ export class PeerClient implements PeerChannel {
     if (options.lane === "batch") {
       return peer.lane.send(MESSAGE_KINDS[kind], fields, timeoutMs, options.gather);
     }
-    return this.#sendDirect(peer, kind, fields, timeoutMs);
+    return peer.direct.send(MESSAGE_KINDS[kind], fields, timeoutMs, options.company);
   }
 
   sendTo(
@@ -95,8 +88,8 @@ export class PeerClient implements PeerChannel {
     fields: WireFields,
     timeoutMs: number,
   ): Promise<WireFields> {
-    const caller = this.#byAddress.get(url) ?? this.#addAddress(url);
-    return this.#sendAlone(caller, kind, fields, timeoutMs);
+    const lane = this.#byAddress.get(url) ?? this.#addAddress(url);
+    return lane.send(MESSAGE_KINDS[kind], fields, timeoutMs);
   }
 
   /** The 99th percentile of recent answers of the node, their time in the queue included. 0 before the first. */
@@ -140,68 +133,9 @@ export class PeerClient implements PeerChannel {
     for (const peer of this.#peers.values()) peer.lane.close();
   }
 
-  async #sendDirect(
-    peer: Peer,
-    kind: MessageKind,
-    fields: WireFields,
-    timeoutMs: number,
-  ): Promise<WireFields> {
-    if (peer.directUnderWay >= DIRECT_MAX) {
-      this.stats.overloaded++;
-      throw new PeerError("refused", "overloaded", "Not sent: too much is under way to this peer");
-    }
-    peer.directUnderWay++;
-    try {
-      return await this.#sendAlone(peer.caller, kind, fields, timeoutMs);
-    } finally {
-      peer.directUnderWay--;
-    }
-  }
-
-  async #sendAlone(
-    caller: PeerCaller,
-    kind: MessageKind,
-    fields: WireFields,
-    timeoutMs: number,
-  ): Promise<WireFields> {
-    const { clock } = this.#options.env;
-    const queuedMs = clock.monotonicMs();
-    const deadlineMs = queuedMs + timeoutMs;
-    const isProbe = kind === "probe";
-    if (!(isProbe ? caller.isOpen : caller.hasSession))
-      await caller.greetWithin(timeoutMs, isProbe);
-    const leftMs = Math.ceil(deadlineMs - clock.monotonicMs());
-    if (leftMs <= 0) throw this.#expired();
-    const bytes = estimateWireBytes(fields);
-    if (bytes > PEER_MESSAGE_BYTES_MAX) throw tooLarge(bytes);
-    this.stats.messages++;
-    const number = MESSAGE_KINDS[kind];
-    const clusterId = this.#options.clusterId() ?? "";
-    let answer: Awaited<ReturnType<PeerCaller["call"]>>;
-    try {
-      const body = encodeRequest(clusterId, [number, leftMs, fields]);
-      answer = await caller.call(body, queuedMs, leftMs, isProbe);
-    } catch (error) {
-      throw asPeerError(error);
-    }
-    return new Promise((resolve, reject) => {
-      const message: PendingMessage = {
-        kind: number,
-        fields,
-        bytes,
-        queuedMs,
-        deadlineMs,
-        resolve,
-        reject,
-        settled: false,
-      };
-      settleWith([message], answer);
-    });
-  }
-
-  #expired(): PeerError {
-    this.stats.expired++;
-    return expired();
+  #newDirectLane(caller: PeerCaller): DirectLane {
+    const { env, clusterId } = this.#options;
+    return new DirectLane({ env, caller, clusterId, stats: this.stats });
   }
 
   #addPeer(node: NodeId): Peer {
@@ -210,7 +144,7 @@ export class PeerClient implements PeerChannel {
     const onSession = () => gate.open();
     const caller = this.#newCaller(node, () => addressOf(node), onSession);
     const lane = new PeerLane({ env, caller, clusterId, stats: this.stats, gate });
-    const peer: Peer = { caller, gate, lane, directUnderWay: 0 };
+    const peer: Peer = { caller, gate, lane, direct: this.#newDirectLane(caller) };
     this.#peers.set(node, peer);
     return peer;
   }
@@ -232,8 +166,10 @@ export class PeerClient implements PeerChannel {
       ...(onRejected !== undefined && { onRejected }),
       ...(meet !== undefined && {
         meet: (peer, url) => {
+          // A lane of its own: the other one may be full of messages that wait for this meeting.
+          const lane = this.#newDirectLane(caller);
           const probe: Probe = (fields, timeoutMs) =>
-            this.#sendAlone(caller, "probe", fields, timeoutMs);
+            lane.send(MESSAGE_KINDS.probe, fields, timeoutMs);
           return meet(peer, probe, url);
         },
       }),
@@ -241,13 +177,13 @@ export class PeerClient implements PeerChannel {
     return caller;
   }
 
-  #addAddress(url: string): PeerCaller {
-    const caller = this.#newCaller(null, () => url);
+  #addAddress(url: string): DirectLane {
+    const lane = this.#newDirectLane(this.#newCaller(null, () => url));
     for (const oldest of this.#byAddress.keys()) {
       if (this.#byAddress.size < ADDRESSES_MAX) break;
       this.#byAddress.delete(oldest);
     }
-    this.#byAddress.set(url, caller);
-    return caller;
+    this.#byAddress.set(url, lane);
+    return lane;
   }
 }

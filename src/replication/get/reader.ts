@@ -12,7 +12,7 @@ import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import type { ReadAnswer } from "../messages/data-messages.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure, GetOutcome, GetRequest } from "../replica/requests.ts";
-import { type Plan, planOf } from "../routing/plan.ts";
+import { planOf } from "../routing/plan.ts";
 import { type Route, votersOf } from "../routing/route.ts";
 import { fetchValues, lacksValue } from "./fetch-values.ts";
 import { mergeAnswers } from "./merge-answers.ts";
@@ -22,6 +22,11 @@ import { within } from "./within.ts";
 
 /** One get in so many asks every owner. So a replica that is too far away for any quorum is repaired too. */
 const ASK_ALL_ONE_IN = 16;
+/**
+ * The lot is drawn for all gets of so many ms, so that these share a request. Drawn for each, it made nearly as many requests as all
+ * other reads of a busy node.
+ */
+const ASK_ALL_LOT_MS = 2;
 /**
  * How often a get is tried before it is given up. It is tried again under a newer layout, or when a value could not be
  * fetched. A wave that moves little data makes three layouts in a second.
@@ -39,6 +44,8 @@ const lacksChosen: Lacks = (_record, chosen) => chosen.some(lacksValue);
 export class Reader {
   readonly #r: Replication;
   readonly #repair: ReadRepair;
+  #asked: "all" | "enough" = "enough";
+  #nextLotMs = Number.NEGATIVE_INFINITY;
 
   constructor(r: Replication) {
     this.#r = r;
@@ -52,7 +59,8 @@ export class Reader {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const plan = planOf(this.#r, request);
       if ("status" in plan) return plan;
-      const result = await this.#ask(request, plan, deadlineMs);
+      const asking = new ReadRound(this.#r, plan, request.key, deadlineMs, request.session);
+      const result = await asking.run(this.#whomToAsk(beganMs));
       if (result.outcome === "stale-layout") continue;
       const isFirst = request.session !== null && result.outcome === "won";
       if (isFirst) {
@@ -85,9 +93,12 @@ export class Reader {
     return this.#repair.idle();
   }
 
-  #ask(request: GetRequest, plan: Plan, deadlineMs: number): Promise<ReadRoundResult> {
-    const round = new ReadRound(this.#r, plan, request.key, deadlineMs, request.session);
-    return round.run(this.#r.env.random.below(ASK_ALL_ONE_IN) === 0 ? "all" : "enough");
+  #whomToAsk(nowMs: number): "all" | "enough" {
+    if (nowMs >= this.#nextLotMs) {
+      this.#nextLotMs = nowMs + ASK_ALL_LOT_MS;
+      this.#asked = this.#r.env.random.below(ASK_ALL_ONE_IN) === 0 ? "all" : "enough";
+    }
+    return this.#asked;
   }
 
   #notReached(requirement: Requirement, result: ReadRoundResult): Failure {

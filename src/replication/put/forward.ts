@@ -9,6 +9,7 @@ import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import { firstOwnerFor, nextStandIn } from "../../core/layout/stand-ins.ts";
 import { decodeOutcome, encodeForward } from "../messages/forward-message.ts";
 import type { Replication } from "../replica/context.ts";
+import { isConditional } from "../replica/precondition.ts";
 import type { PutOutcome, PutRequest } from "../replica/requests.ts";
 import type { PutPlan } from "../routing/plan.ts";
 import { nearestFirst, type Route, routeOf } from "../routing/route.ts";
@@ -31,6 +32,23 @@ const TRY_ANOTHER = new Set([
   VALUE_NOT_FETCHED,
 ]);
 
+/**
+ * Puts share a request if they will take equally long: they ask for the same, of owners in the same regions that all answer. Any
+ * other put travels alone, so that it holds up nobody.
+ */
+function companyOf(r: Replication, request: PutRequest, route: Route): string | undefined {
+  const { consistency, content, sloppy } = request;
+  const isPlain = content.value instanceof Uint8Array && !isConditional(request);
+  if (!isPlain || !route.owners.all.every((owner) => isThere(r, owner))) return undefined;
+  const regions = route.owners.all.map((owner) => route.layout.regionOf(owner)).sort();
+  const readsFirst = content.idempotencyKey !== "";
+  return JSON.stringify([consistency, sloppy, readsFirst, regions]);
+}
+
+function isThere(r: Replication, node: NodeId): boolean {
+  return r.membership.liveness(node) !== "down" && !r.isSilent(node);
+}
+
 /** A large value is fetched by the node; one of a release that cannot gets it whole. Who has taken it in holds it. */
 function sendPut(
   r: Replication,
@@ -38,11 +56,12 @@ function sendPut(
   request: PutRequest,
   encode: (put: PutRequest) => WireFields,
   timeoutMs: number,
+  company: string | undefined,
 ): Promise<WireFields> {
   const { content } = request;
   const given = content.value;
   if (given instanceof Uint8Array || r.membership.takesPieces(node)) {
-    return r.channel.send(node, "forward", encode(request), { timeoutMs, lane: "direct" });
+    return r.channel.send(node, "forward", encode(request), { timeoutMs, lane: "direct", company });
   }
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
   return r.underWay.turnsWith(node).wholes.take(async () => {
@@ -93,7 +112,8 @@ export async function forwardPut(
     const isOwner = owners.reads.includes(node);
     try {
       const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, !isOwner);
-      const answer = await sendPut(r, node, request, encode, timeoutMs);
+      const company = attempt === 0 ? companyOf(r, request, route) : undefined;
+      const answer = await sendPut(r, node, request, encode, timeoutMs, company);
       const outcome = outcomeOf(answer, owners.all.length);
       // That node stored nothing, and other disks may have room.
       if (outcome.status !== "disk-full") return outcome;
@@ -135,9 +155,7 @@ function nextCoordinator(
 ): NodeId | null {
   const { layout, policy, partition, owners } = route;
   const untried = nearestFirst(r, layout, owners.reads).filter((owner) => !tried.has(owner));
-  const there = untried.find(
-    (owner) => r.membership.liveness(owner) !== "down" && !r.isSilent(owner),
-  );
+  const there = untried.find((owner) => isThere(r, owner));
   if (there !== undefined) return there;
   const [nearest] = untried;
   if (!sloppy) return nearest ?? null;

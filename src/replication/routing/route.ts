@@ -69,9 +69,12 @@ export function nearestFirst(
       distance += Math.min(membership.roundTripMs(node), RANK_MS - 1);
     }
     let at = ordered.length;
-    while (at > 0 && (distances[at - 1] as number) > distance) at--;
-    ordered.splice(at, 0, node);
-    distances.splice(at, 0, distance);
+    for (; at > 0 && (distances[at - 1] as number) > distance; at--) {
+      ordered[at] = ordered[at - 1] as NodeId;
+      distances[at] = distances[at - 1] as number;
+    }
+    ordered[at] = node;
+    distances[at] = distance;
   }
   return ordered;
 }

@@ -1,0 +1,112 @@
+/** The direct lane to one peer: requests that wait for no earlier ones, each with one message or with one company of them. */
+import type { AloneLaneOptions } from "./alone-lane.ts";
+import { MESSAGE_KINDS, PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
+import { encodeRequest, estimateWireBytes, PEER_MESSAGE_BYTES_MAX } from "./peer-codec.ts";
+import {
+  asPeerError,
+  expired,
+  fail,
+  type PendingMessage,
+  settleWith,
+  tooLarge,
+} from "./peer-message.ts";
+
+/** Messages under way. That is well below the receiver's replay window. Further ones are refused. */
+const UNDER_WAY_MAX = 512;
+/** Messages in one request. The next one begins another. */
+const COMPANY_MAX = 64;
+/** A larger message gains nothing by company. */
+const COMPANION_BYTES_MAX = 16_384;
+/** A request has the time of its most hurried message. Nobody gives up more than this share of its own for that. */
+const TIME_LOST_MAX = 0.02;
+
+type Messages = [PendingMessage, ...PendingMessage[]];
+
+export class DirectLane {
+  readonly #options: AloneLaneOptions;
+  /** What leaves when this event-loop turn ends. */
+  readonly #companies = new Map<string, Messages>();
+  #underWay = 0;
+
+  constructor(options: AloneLaneOptions) {
+    this.#options = options;
+  }
+
+  /** `company`: see SendOptions. @throws PeerError */
+  send(kind: number, fields: WireFields, timeoutMs: number, company?: string): Promise<WireFields> {
+    const { env, stats } = this.#options;
+    return new Promise((resolve, reject) => {
+      if (this.#underWay >= UNDER_WAY_MAX) {
+        stats.overloaded++;
+        throw new PeerError(
+          "refused",
+          "overloaded",
+          "Not sent: too much is under way to this peer",
+        );
+      }
+      const bytes = estimateWireBytes(fields);
+      if (bytes > PEER_MESSAGE_BYTES_MAX) throw tooLarge(bytes);
+      const queuedMs = env.clock.monotonicMs();
+      const deadlineMs = queuedMs + timeoutMs;
+      const message = {
+        kind,
+        fields,
+        bytes,
+        queuedMs,
+        deadlineMs,
+        resolve,
+        reject,
+        settled: false,
+      };
+      this.#underWay++;
+      if (company === undefined || bytes > COMPANION_BYTES_MAX) void this.#request([message]);
+      else this.#join(company, message);
+    });
+  }
+
+  #join(company: string, message: PendingMessage): void {
+    const waiting = this.#companies.get(company);
+    if (waiting !== undefined && fitsInto(waiting, message)) {
+      waiting.push(message);
+      return;
+    }
+    const messages: Messages = [message];
+    this.#companies.set(company, messages);
+    this.#options.env.clock.endOfTurn(() => {
+      this.#companies.delete(company);
+      void this.#request(messages);
+    });
+  }
+
+  /** Never rejects: each message hears what became of it. */
+  async #request(messages: Messages): Promise<void> {
+    const { env, caller, clusterId, stats } = this.#options;
+    const [{ kind, queuedMs }] = messages;
+    const deadlineMs = Math.min(...messages.map((message) => message.deadlineMs));
+    const isProbe = kind === MESSAGE_KINDS.probe;
+    try {
+      if (!(isProbe ? caller.isOpen : caller.hasSession)) {
+        await caller.greetWithin(Math.max(0, deadlineMs - env.clock.monotonicMs()), isProbe);
+      }
+      const leftMs = Math.ceil(deadlineMs - env.clock.monotonicMs());
+      if (leftMs <= 0) {
+        stats.expired += messages.length;
+        throw expired();
+      }
+      stats.messages += messages.length;
+      const flat: WireValue[] = [];
+      for (const message of messages) flat.push(message.kind, leftMs, message.fields);
+      const body = encodeRequest(clusterId() ?? "", flat);
+      settleWith(messages, await caller.call(body, queuedMs, leftMs, isProbe));
+    } catch (error) {
+      for (const message of messages) fail(message, asPeerError(error));
+    } finally {
+      this.#underWay -= messages.length;
+    }
+  }
+}
+
+function fitsInto(company: Messages, { deadlineMs, queuedMs }: PendingMessage): boolean {
+  const apartMs = Math.abs(deadlineMs - company[0].deadlineMs);
+  return company.length < COMPANY_MAX && apartMs <= (deadlineMs - queuedMs) * TIME_LOST_MAX;
+}

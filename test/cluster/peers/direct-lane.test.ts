@@ -1,0 +1,55 @@
+import { expect, test } from "bun:test";
+import {
+  PeerError,
+  type WireFields,
+  type WireValue,
+} from "../../../src/cluster/peers/peer-channel.ts";
+import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+import { VirtualClock } from "../../support/virtual-clock.ts";
+import { ALICE, BOB, makeNode, TestWire } from "./peer-harness.ts";
+
+type Sent = readonly [field: WireValue, company?: string, timeoutMs?: number];
+
+/** Sends all in one turn, to a peer that refuses "no" and answers all else with itself. */
+async function sendAll(all: readonly Sent[]) {
+  const clock = new VirtualClock();
+  const wire = new TestWire();
+  const forward = (fields: WireFields): WireFields => {
+    if (fields[0] === "no") throw new PeerError("refused", "not_home", "no");
+    return fields;
+  };
+  makeNode({ id: BOB, clock, wire, handlers: { forward } });
+  const { client } = makeNode({ id: ALICE, clock, wire });
+  const send = ([field, company, timeoutMs = 1_000]: Sent): Promise<unknown> =>
+    client.send(BOB, "forward", [field], { timeoutMs, lane: "direct", company }).then(
+      ([answer]) => answer,
+      (error: PeerError) => error.code,
+    );
+  await send(["hello"]);
+  wire.requests.length = 0;
+  const answers = Promise.all(all.map(send));
+  await clock.run(clock.monotonicMs() + 1);
+  const sizes = wire.requests.map(({ body }) => decodeRequest(body).flat.length / 3);
+  return { answers: await answers, sizes };
+}
+
+test("messages of one company share a request, and each has an answer of its own", async () => {
+  const { answers, sizes } = await sendAll([[1, "a"], [2, "b"], ["no", "a"], [4], [5, "a"]]);
+  expect(answers).toEqual([1, 2, "not_home", 4, 5]);
+  expect(sizes).toEqual([1, 3, 1]);
+});
+
+test("a message that is large or in a hurry shares no request", async () => {
+  const { sizes } = await sendAll([
+    [1, "a"],
+    [new Uint8Array(20_000), "a"],
+    [3, "a", 100],
+  ]);
+  expect(sizes).toEqual([1, 1, 1]);
+});
+
+test("a company has a limit, and so has all that is under way", async () => {
+  const { answers, sizes } = await sendAll(Array.from({ length: 513 }, (_, i): Sent => [i, "a"]));
+  expect(sizes).toEqual(Array(8).fill(64));
+  expect(answers.slice(-2)).toEqual([511, "overloaded"]);
+});

@@ -1,0 +1,21 @@
+import { expect, test } from "bun:test";
+import { HintCluster } from "../../support/hint-cluster.ts";
+import type { FakeNode } from "../../support/replication-cluster.ts";
+
+test("forwarded puts share a request only with those that wait for the same, while all owners answer", async () => {
+  const world = new HintCluster();
+  const { owners, others } = world.places("k");
+  const at = others[0] as FakeNode;
+  const companyOf = async (terms: Parameters<HintCluster["putAt"]>[3] = {}) => {
+    at.sent.length = 0;
+    await world.putAt(at, "k", "v", terms);
+    expect(at.sent[0]?.kind).toBe("forward");
+    return at.sent[0]?.company;
+  };
+  const usual = await companyOf();
+  expect(usual).toBeDefined();
+  expect(await companyOf()).toBe(usual);
+  expect(await companyOf({ consistency: { count: 3 } })).not.toBe(usual);
+  world.leave(owners[2] as FakeNode);
+  expect(await companyOf()).toBeUndefined();
+});
