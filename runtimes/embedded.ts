@@ -10,7 +10,8 @@ import { Life } from "./embedded/life.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./embedded/options.ts";
 import type { ClientFetch } from "./shared/listener.ts";
 import { cliFiles } from "./shared/platform-files.ts";
-import { type RuntimeParts, runNode, type StartedNode } from "./shared/run-node.ts";
+import { runNode, type StartedNode } from "./shared/run-node.ts";
+import type { RuntimeParts } from "./shared/runtime-parts.ts";
 import { createSystemEnv } from "./shared/system-env.ts";
 
 export type * from "./embedded/options.ts";

@@ -27,6 +27,7 @@ import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
+import { KV_PREFIX } from "./http/message/paths.ts";
 import { type AntiEntropyParts, createAntiEntropy } from "./node/node-anti-entropy.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { nodeMetrics } from "./node/node-metrics.ts";
@@ -52,6 +53,9 @@ import { hintUsage } from "./replication/replica/hint-rows.ts";
 import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
 import { spaceWorker } from "./storage/space-worker.ts";
 import { Store } from "./storage/store.ts";
+
+/** Where calls about one key begin. They need no more of a Request than its method and URL, if the listener gives the rest. */
+export const KEYS_PATH = KV_PREFIX;
 
 /** Limits for the listeners and transports of the runtimes. They let a body pass if the node itself accepts it. */
 export const BODY_LIMITS = { peerBytesMax: PEER_BODY_BYTES_MAX };

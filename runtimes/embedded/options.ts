@@ -62,6 +62,8 @@ export interface NodeOptions {
   readonly graceMs?: number | undefined;
   /** 500 unless given. */
   readonly gossipIntervalMs?: number | undefined;
+  /** For so long at most the start exercises puts and gets, in the application's own thread. 0 unless given. */
+  readonly warmUpMs?: number | undefined;
   /**
    * Whoever reaches `fetch` or `listen` may read and write everything. Unless given, each request needs a client token (docs/tokens.md). For
    * applications that let in only whom they know.

@@ -17,6 +17,7 @@ import {
 import { FAILED, MALFORMED, problemResponse } from "./refusals.ts";
 import { answerRefusals, refuse } from "./refuse-node.ts";
 import { refusalOf, refusalOfCoding } from "./request-head.ts";
+import { ShortWay } from "./short-way/short-way.ts";
 
 const HEADERS_TIMEOUT_MS = 10_000;
 /**
@@ -32,6 +33,7 @@ const LIMITS = {
   // Judged by `refusalOf`: Node's own refusal has no body.
   requireHostHeader: false,
 } as const;
+type Incoming = IncomingMessage & { rawBody?: Buffer };
 /** What @hono/node-server hands on beside a request. */
 interface Exchange {
   readonly incoming: IncomingMessage;
@@ -47,10 +49,12 @@ export async function listenClient(
   options: ClientListenOptions,
   shortBodyMs = SHORT_BODY_MS,
 ): Promise<Listener> {
-  const ask = (request: Request, incoming: IncomingMessage): Response | Promise<Response> =>
+  const ask = (request: Request, incoming: Incoming): Response | Promise<Response> =>
+    shortWay?.takeAnswer(incoming.socket) ??
     options.fetch(request, {
       rawTarget: incoming.url ?? "",
       wireHeaders: incoming.headers,
+      wireBody: incoming.rawBody,
       // The adapter would write a stream's error to stderr.
       breakOff: () => incoming.socket.destroy(),
       // Readable.toWeb makes a copy of each piece.
@@ -100,18 +104,25 @@ export async function listenClient(
   answerRefusals(server);
   server.maxConnections = CONNECTIONS_MAX;
   server.keepAliveTimeout = KEEP_ALIVE_MS;
-  closeOnlyIdle(server);
+  const shortWay = shortWayOf(server, options);
+  closeOnlyIdle(server, shortWay);
   const url = await bindServer(server, options, (error) =>
     options.logger?.error("client-listener-failed", { error: String(error) }),
   );
   return { url, close: (graceMs) => close(server, graceMs) };
 }
 
+/** Only Node's own server takes over a connection of which something has been read. */
+function shortWayOf(server: Server, { fetch, shortWay }: ClientListenOptions): ShortWay | null {
+  if (shortWay === undefined || "Deno" in globalThis || "Bun" in globalThis) return null;
+  return new ShortWay(server, { fetch, prefix: shortWay });
+}
+
 /**
  * A short body mostly comes in one packet with its head. Then it is read here in one piece, under the name by which the
  * adapter takes a body that is there already: the events of a stream cost more than all of Hono.
  */
-function takeBody(incoming: IncomingMessage & { rawBody?: Buffer }): void {
+function takeBody(incoming: Incoming): void {
   if (incoming.destroyed) return;
   incoming.rawBody = (incoming.read() as Buffer | null) ?? Buffer.alloc(0);
 }
@@ -126,7 +137,7 @@ function answerError(error: unknown): Response {
  * Node takes a connection for idle once the whole answer was handed over, whatever of it is still on its way: a stop cut off downloads.
  * `close` calls this method, too. A request of which not even the head is here has not begun.
  */
-function closeOnlyIdle(server: Server): void {
+function closeOnlyIdle(server: Server, shortWay: ShortWay | null): void {
   const sockets = new Set<Socket & { readonly _httpMessage?: ServerResponse | null }>();
   server.on("connection", (socket: Socket) => {
     sockets.add(socket);
@@ -134,7 +145,12 @@ function closeOnlyIdle(server: Server): void {
   });
   server.closeIdleConnections = () => {
     // Node takes the answer off its socket when the kernel has all of it.
-    for (const socket of sockets) if (!socket._httpMessage) socket.destroy();
+    for (const socket of sockets) {
+      if (!socket._httpMessage && shortWay?.isBusy(socket) !== true) socket.destroy();
+    }
+  };
+  server.closeAllConnections = () => {
+    for (const socket of sockets) socket.destroy();
   };
 }
 

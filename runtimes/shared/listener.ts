@@ -32,6 +32,7 @@ export interface PeerListenOptions {
 /**
  * `rawTarget` is the request target as it was on the wire, where the runtime shows it: its URL has lost dot segments.
  * `wireHeaders` are the header fields by lower-case name, where the runtime has parsed them into an object anyway.
+ * `wireBody` is the whole body, where it came with the head.
  * `respond` makes an answer, where the runtime has a faster way than `new Response` with a plain object of headers.
  * `breakOff` ends the connection in the middle of an answer, where a stream that fails would do more than that.
  * `isBodyOurs`: nobody else keeps the pieces of a streamed body.
@@ -42,6 +43,7 @@ export type ClientFetch = (
   info: {
     readonly rawTarget?: string;
     readonly wireHeaders?: Readonly<Record<string, string | readonly string[] | undefined>>;
+    readonly wireBody?: Uint8Array | undefined;
     readonly respond?: (
       status: number,
       headers: Record<string, string>,
@@ -58,6 +60,11 @@ export interface ClientListenOptions {
   /** 0 for any free one. */
   readonly port: number;
   readonly fetch: ClientFetch;
+  /**
+   * Of requests whose target begins so, `fetch` reads only `method` and `url` where `info` has the rest, and it changes no answer that
+   * `respond` has made. They may then take the short way (Node).
+   */
+  readonly shortWay?: string;
   /** Told of failures that the listener gets over by itself. */
   readonly logger?: Logger;
 }

@@ -2,7 +2,7 @@
 import process from "node:process";
 import { listenClient, listenPeer } from "./listen-bun.ts";
 import { listenPeer as listenPeerNet } from "./listen-peer.ts";
-import type { RuntimeParts } from "./run-node.ts";
+import type { RuntimeParts } from "./runtime-parts.ts";
 import { loadBunSqlite } from "./sqlite-bun.ts";
 import { createNetTransport } from "./transport-net.ts";
 

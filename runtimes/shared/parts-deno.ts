@@ -2,7 +2,7 @@
 import process from "node:process";
 import { listenClient } from "./listen-node.ts";
 import { listenPeer } from "./listen-peer.ts";
-import type { RuntimeParts } from "./run-node.ts";
+import type { RuntimeParts } from "./runtime-parts.ts";
 import { loadNodeSqlite } from "./sqlite-node.ts";
 import { createNetTransport } from "./transport-net.ts";
 

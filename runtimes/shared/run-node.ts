@@ -4,27 +4,23 @@ import process from "node:process";
 import { parseSecrets, type ServeConfig } from "../../src/config/config.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { Files } from "../../src/env/files.ts";
-import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import type { Transport } from "../../src/env/transport.ts";
-import { BODY_LIMITS, createNode, type GyreNode, PEER_LISTENER_LIMITS } from "../../src/node.ts";
+import {
+  BODY_LIMITS,
+  createNode,
+  type GyreNode,
+  KEYS_PATH,
+  PEER_LISTENER_LIMITS,
+} from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
 import { diskRoomAt } from "./disk-size.ts";
 import { listenHealth, SignsOfLife } from "./listen-health.ts";
-import type { ClientFetch, ClientListenOptions, Listener, PeerListenOptions } from "./listener.ts";
+import type { ClientFetch, Listener } from "./listener.ts";
 import { PeerTls } from "./peer-tls.ts";
+import type { RuntimeParts } from "./runtime-parts.ts";
 import { createSystemFiles } from "./system-files.ts";
-import type { NetTransportOptions } from "./transport-net.ts";
 import { withWanDelay } from "./wan-transport.ts";
-
-/** What each runtime does its own way. */
-export interface RuntimeParts {
-  /** Such as `node 24.21.0`. */
-  readonly name: string;
-  loadSqlite(): Promise<SqliteDriver>;
-  createTransport(options: NetTransportOptions): Transport & { close(): void };
-  listenClient(options: ClientListenOptions): Promise<Listener>;
-  listenPeer(options: PeerListenOptions): Promise<Listener>;
-}
+import { warmUpIfDue } from "./warm-up.ts";
 
 export interface World {
   readonly env: Omit<Env, "transport">;
@@ -84,6 +80,7 @@ export async function runNode(
     const abandon = (): void => data.abandon();
     opened.push({ stop: () => data.close(), abandon });
     const secrets = readSecrets(config, files, data.ownSecret);
+    await warmUpIfDue({ parts, sqlite, env }, config, data.disk.usage().rows);
     const node = createNode({
       config: { ...config.node, secrets, diskBytes: diskRoomAt(dataDirectory).bytes },
       env: { ...env, transport: withWan(transport) },
@@ -159,7 +156,11 @@ async function* listeners(
   if (config.listen !== null) {
     yield await listening("clients", config.listen, {
       listen: parts.listenClient,
-      options: { fetch: config.healthListen === null ? fetch : signs.of(fetch), logger },
+      options: {
+        fetch: config.healthListen === null ? fetch : signs.of(fetch),
+        logger,
+        shortWay: KEYS_PATH,
+      },
     });
   }
   if (config.healthListen !== null) {

@@ -2,7 +2,7 @@ import process from "node:process";
 import { runCli } from "../../src/cli/main.ts";
 import { createPlatform } from "./platform.ts";
 import type { Program } from "./platform-spawn.ts";
-import type { RuntimeParts } from "./run-node.ts";
+import type { RuntimeParts } from "./runtime-parts.ts";
 
 /** Runs one command line to its end and ends the process with its exit code. */
 export async function runProgram(

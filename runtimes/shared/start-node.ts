@@ -3,7 +3,8 @@ import process from "node:process";
 import type { ServeConfig } from "../../src/config/config.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { createFormattedLogger } from "./log-format.ts";
-import { type RuntimeParts, runNode, type StartedNode } from "./run-node.ts";
+import { runNode, type StartedNode } from "./run-node.ts";
+import type { RuntimeParts } from "./runtime-parts.ts";
 import { createSystemEnv } from "./system-env.ts";
 
 /** @throws Error with a sentence for the operator: locked or unreadable directory, port in use, bad secret file. */

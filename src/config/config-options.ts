@@ -202,6 +202,13 @@ export const SERVE_OPTIONS = {
     help: "Pause between two rounds of gossip",
     fallback: "500",
   }),
+  warmUpMs: option({
+    schema: wholeNumber(0, 60_000),
+    want: "a whole number of milliseconds from 0 to 60000",
+    hint: "MS",
+    help: "Longest time for which a start exercises puts and gets before it serves; unless given, 3000 with a cluster secret file and 10000 rows or more, else 0",
+    fallback: null,
+  }),
   logLevel: option({
     schema: oneOf("debug", "info", "warn", "error"),
     want: "debug, info, warn or error",

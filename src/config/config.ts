@@ -38,6 +38,8 @@ export interface ServeConfig {
   readonly logFormat: "json" | "text" | null;
   /** Artificial delay for peers of other regions; null for none. */
   readonly wan: { readonly delayMs: number; readonly regions: ReadonlyMap<string, string> } | null;
+  /** Null: as long as suits the node. */
+  readonly warmUpMs: number | null;
   readonly untilStdinCloses: boolean;
   /** To be refused where nothing is there yet: what the node found there before would be missed. */
   readonly doubtfulPaths: readonly DoubtfulPath[];
@@ -117,6 +119,7 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       values.wanDelayMs === 0
         ? null
         : { delayMs: values.wanDelayMs, regions: values.wanMap ?? new Map() },
+    warmUpMs: values.warmUpMs ?? null,
     untilStdinCloses: values.untilStdinCloses,
     doubtfulPaths: SERVE_OPTION_KEYS.flatMap((key) => findDoubtfulPath(key, sources, file)),
     warnings: findUnknownVariables(sources.environment).map(({ name, meant }) => ({

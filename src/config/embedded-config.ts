@@ -42,7 +42,8 @@ export function resolveEmbeddedConfig(
   try {
     const config = resolveServeConfig({ flags, environment: {}, file: null, isEmbedded: true });
     // The application's own visitors come from anywhere.
-    return { ...config, node: { ...config.node, open, loopbackOnly: false } };
+    const node = { ...config.node, open, loopbackOnly: false };
+    return { ...config, node, warmUpMs: config.warmUpMs ?? 0 };
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     throw new ConfigError(nameOptions(error.message), { cause: error });

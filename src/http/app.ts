@@ -216,6 +216,7 @@ function createCallOpener(deps: HttpDeps): CallOpener {
         env,
         breakOff: info?.breakOff ?? null,
         isBodyOurs: info?.isBodyOurs === true,
+        wireBody: info?.wireBody ?? null,
         bodies,
         heldBytes: 0,
         giveBack: null,
@@ -223,7 +224,7 @@ function createCallOpener(deps: HttpDeps): CallOpener {
       };
     } catch (error) {
       const own = { requestId, startedMs, bodies, heldBytes: 0, giveBack: null };
-      const none = { breakOff: null, isBodyOurs: false, isHost: false };
+      const none = { breakOff: null, isBodyOurs: false, wireBody: null, isHost: false };
       const known = { request, method, headers, respond, env, ...none, ...own };
       return answerThrown({ ...known, path: "/", query: "", cors: null }, error);
     }

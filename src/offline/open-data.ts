@@ -1,9 +1,46 @@
 /** The data directory of a node. Apart from node.ts, which runs over any disk: the simulator has no files. */
 import { BELONGS, DOCUMENT } from "../cluster/layout/layout-store.ts";
+import { bytesToHex } from "../core/base/bytes.ts";
+import { parseNodeId } from "../core/base/ids.ts";
+import { DiskFullError } from "../env/disk.ts";
+import type { Env } from "../env/env.ts";
+import { IN_MEMORY, type SqliteDriver } from "../env/sqlite.ts";
+import type { ValueFiles } from "../env/value-files.ts";
+import type { NodeData } from "../node.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/directory/data-directory.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
+import { openSqliteDisk } from "../storage/disk/open-sqlite-disk.ts";
 
 /** @throws DataDirectoryError with what the operator can do. */
 export function openData(options: DataDirectoryOptions): DataDirectory {
   return openDataDirectory({ ...options, vitalMeta: [DOCUMENT], trustMeta: [BELONGS] });
 }
+
+/** The data of a new node that is thrown away soon: in memory, with no room for large values. */
+export function openScratchData(
+  driver: SqliteDriver,
+  { hasher, random }: Pick<Env, "hasher" | "random">,
+): NodeData {
+  const disk = openSqliteDisk(driver, IN_MEMORY, { hasher, durability: "power" });
+  return {
+    nodeId: parseNodeId(bytesToHex(random.bytes(16))),
+    clusterId: undefined,
+    setClusterId: () => undefined,
+    disk,
+    values: NO_FILES,
+    incarnation: 1,
+    forgotten: false,
+    close: () => disk.close(),
+  };
+}
+
+const NO_FILES: ValueFiles = {
+  create: () => Promise.reject(new DiskFullError("this node has no files")),
+  read: () => Promise.resolve(undefined),
+  sizeBytes: () => undefined,
+  remove: () => Promise.resolve(),
+  setAside: () => Promise.resolve(),
+  async *names() {
+    yield* [];
+  },
+};

@@ -30,8 +30,8 @@ export const ANSWER_MUTATIONS: readonly Mutation[] = [
   {
     name: "the answer to a put does not go on with its session",
     file: "src/http/routes/kv-routes.ts",
-    find: "return giveSession(response, this.#tokens, after);",
-    replace: "return after === null ? response : response;",
+    find: "withSession(call, this.#tokens, after)",
+    replace: "(after === null ? call : call)",
   },
   {
     name: "If-Match holds over several siblings",

@@ -3,6 +3,7 @@ import {
   CLIENT_BODIES_BYTES_MAX,
   CLIENT_LONG_BODIES_BYTES_MAX,
 } from "../../core/base/limits.ts";
+import { keptBytes } from "../../core/base/slab.ts";
 import { announcedBytes, BodyStream, checkLength, notArrived } from "./body-stream.ts";
 import type { Call } from "./call.ts";
 import { overloaded } from "./problem.ts";
@@ -17,6 +18,7 @@ export async function readBody(call: Call, bytesMax: number): Promise<Uint8Array
   const announced = announcedBytes(call, bytesMax);
   if (announced !== null && announced <= BODY_BYTES_UNTIMED) {
     holdBytes(call, announced);
+    if (call.wireBody?.length === announced) return keptBytes.copy(call.wireBody);
     let bytes: ArrayBuffer;
     try {
       bytes = await call.request.arrayBuffer();

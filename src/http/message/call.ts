@@ -25,6 +25,8 @@ export interface RequestInfo {
   readonly rawTarget?: string;
   /** The request's header fields, where the adapter has them at hand in this form (Node). */
   readonly wireHeaders?: WireHeaders;
+  /** The whole body, where it came with the head and the adapter has it at hand (Node, Deno). It may be a view of more. */
+  readonly wireBody?: Uint8Array | undefined;
   /** Makes the answers, where the runtime has a faster way than `new Response` with a plain object of headers (Bun). */
   readonly respond?: Respond;
   /** Ends the connection in the middle of an answer, where a stream that fails would do more than that (Node, Deno). */
@@ -35,7 +37,7 @@ export interface RequestInfo {
   readonly isHost?: boolean;
 }
 
-/** Names of headers are in lower case. */
+/** Names of headers are in lower case. Nobody changes the answer afterwards: an adapter may send what it was made of. */
 export type Respond = (
   status: number,
   headers: HeaderRecord,
@@ -78,6 +80,8 @@ export interface Call {
   readonly breakOff: (() => void) | null;
   /** See RequestInfo. */
   readonly isBodyOurs: boolean;
+  /** See RequestInfo. */
+  readonly wireBody: Uint8Array | null;
   readonly env: Env;
   readonly bodies: Bodies;
   /** Its own part of `bodies.heldBytes`, given back by `releaseBody`. */

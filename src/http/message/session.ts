@@ -3,7 +3,7 @@ import type { Key } from "../../core/base/key.ts";
 import { CLOCK_AHEAD_MAX_MS } from "../../core/base/limits.ts";
 import { afterRead, afterWrite, NEW_SESSION, type Session } from "../../core/records/session.ts";
 import type { GetFound, PutDone, PutRequest } from "../../replication/replica/requests.ts";
-import type { Call } from "./call.ts";
+import type { Call, Respond } from "./call.ts";
 import type { HttpDeps } from "./deps.ts";
 import type { Tokens } from "./tokens.ts";
 
@@ -48,8 +48,14 @@ export function sessionAfterWrite(
   return afterWrite(session, key.hash, written, nowMs);
 }
 
-/** Only answers that reached what they were asked for carry it: after any other the session goes on from its last token. */
-export function giveSession(response: Response, tokens: Tokens, session: Session): Response {
-  response.headers.set(HEADER, tokens.ofSession(session));
-  return response;
+/**
+ * The same call, whose answer carries the session's token. Only for answers that reached what they were asked for: after any other the
+ * session goes on from its last token.
+ */
+export function withSession(call: Call, tokens: Tokens, session: Session): Call {
+  const respond: Respond = (status, headers, body) => {
+    headers[HEADER] = tokens.ofSession(session);
+    return call.respond(status, headers, body);
+  };
+  return { ...call, respond };
 }

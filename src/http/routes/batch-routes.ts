@@ -22,10 +22,10 @@ import { timeForBytesMs } from "../message/put-request.ts";
 import { siblingJson } from "../message/representation.ts";
 import type { GuardedRoute, Route } from "../message/route.ts";
 import {
-  giveSession,
   readSession,
   sessionAfterRead,
   sessionAfterWrite,
+  withSession,
 } from "../message/session.ts";
 import { parseQuery, type Query } from "../message/target.ts";
 import { enterUploads } from "../message/value-body.ts";
@@ -78,8 +78,8 @@ async function batch(parts: HttpParts, call: Call, permit: Permit): Promise<Resp
   const run = new BatchRun(context, operations);
   const results = await run.run();
   const headers = plainHeaders(call, form.contentType);
-  const response = await answerSegments(call, 200, headers, form.encode({ results }));
-  return run.session === null ? response : giveSession(response, parts.tokens, run.session);
+  const answered = run.session === null ? call : withSession(call, parts.tokens, run.session);
+  return await answerSegments(answered, 200, headers, form.encode({ results }));
 }
 
 /** Takes them out of the body as it comes. */

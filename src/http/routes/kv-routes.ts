@@ -35,10 +35,10 @@ import { readDelete, readPut } from "../message/put-request.ts";
 import { acksText } from "../message/representation.ts";
 import type { Route } from "../message/route.ts";
 import {
-  giveSession,
   readSession,
   sessionAfterRead,
   sessionAfterWrite,
+  withSession,
 } from "../message/session.ts";
 import type { Tokens } from "../message/tokens.ts";
 import { GetAnswers } from "./get-answers.ts";
@@ -140,12 +140,10 @@ export class KvRoutes {
     session: Session | null,
     outcome: GetOutcome,
   ): Response | Promise<Response> {
-    const response = this.#answers.of(call, target, outcome);
-    if (session === null || outcome.status !== "ok") return response;
+    if (session === null || outcome.status !== "ok") return this.#answers.of(call, target, outcome);
     const nowMs = this.#tokens.sessionNowMs();
     const seen = sessionAfterRead(this.#deps, session, nowMs, target.key, outcome);
-    const give = (answer: Response): Response => giveSession(answer, this.#tokens, seen);
-    return response instanceof Promise ? response.then(give) : give(response);
+    return this.#answers.of(withSession(call, this.#tokens, seen), target, outcome);
   }
 
   #getRequest(target: KeyTarget, session: Session | null): GetRequest {
@@ -197,10 +195,10 @@ export class KvRoutes {
     outcome: PutOutcome,
   ): Response {
     if (outcome.status !== "ok") return answerProblem(call, problemOfPut(outcome, request));
-    const response = this.#stored(call, target, request.content.deleted, outcome);
-    if (session === null) return response;
+    const { deleted } = request.content;
+    if (session === null) return this.#stored(call, target, deleted, outcome);
     const after = sessionAfterWrite(session, this.#tokens.sessionNowMs(), request, outcome);
-    return giveSession(response, this.#tokens, after);
+    return this.#stored(withSession(call, this.#tokens, after), target, deleted, outcome);
   }
 
   #stored(call: Call, target: KeyTarget, deleted: boolean, done: PutDone): Response {

@@ -1,0 +1,57 @@
+import { expect, test } from "bun:test";
+import type { Listener } from "../../runtimes/shared/listener.ts";
+import type { RuntimeParts } from "../../runtimes/shared/runtime-parts.ts";
+import { createSystemEnv } from "../../runtimes/shared/system-env.ts";
+import { warmUpIfDue } from "../../runtimes/shared/warm-up.ts";
+import type { LogFields } from "../../src/env/logger.ts";
+
+async function ownParts(): Promise<RuntimeParts> {
+  if ("Bun" in globalThis) return (await import("../../runtimes/shared/parts-bun.ts")).bunParts;
+  if ("Deno" in globalThis) return (await import("../../runtimes/shared/parts-deno.ts")).denoParts;
+  return (await import("../../runtimes/shared/parts-node.ts")).nodeParts;
+}
+const own = await ownParts();
+
+/** What it writes into the log. */
+async function warm(
+  parts: RuntimeParts,
+  warmUpMs: number | null,
+  clusterSecretFile: string | null,
+  rows: number,
+) {
+  const lines: LogFields[] = [];
+  const log = (event: string, fields?: LogFields) => void lines.push({ event, ...fields });
+  const env = await createSystemEnv({ debug: log, info: log, warn: log, error: log });
+  await warmUpIfDue(
+    { parts, env, sqlite: await parts.loadSqlite() },
+    { warmUpMs, clusterSecretFile },
+    rows,
+  );
+  return lines;
+}
+
+test("a warm-up has requests answered, and closes all that it has opened", async () => {
+  const open = new Set<string>();
+  const watched = ({ url, close }: Listener): Listener => {
+    open.add(url);
+    return { url, close: (ms) => close(ms).then(() => void open.delete(url)) };
+  };
+  const parts: RuntimeParts = {
+    ...own,
+    listenClient: (options) => own.listenClient(options).then(watched),
+    listenPeer: (options) => own.listenPeer(options).then(watched),
+  };
+  const lines = await warm(parts, 4_000, null, 0);
+  expect(lines).toMatchObject([{ event: "warmed-up" }]);
+  expect(lines[0]?.["requests"]).toBeGreaterThan(0);
+  expect([...open]).toEqual([]);
+}, 60_000);
+
+test("only a node of a cluster in use warms up by itself, and it starts though that fails", async () => {
+  const parts = { ...own, listenClient: () => Promise.reject(new Error("no loopback")) };
+  const failed = [{ event: "warm-up-failed", error: "Error: no loopback" }];
+  expect(await warm(parts, null, "secret", 10_000)).toEqual(failed);
+  expect(await warm(parts, null, "secret", 9_999)).toEqual([]);
+  expect(await warm(parts, null, null, 10_000)).toEqual([]);
+  expect(await warm(parts, 0, "secret", 10_000)).toEqual([]);
+});
