@@ -234,7 +234,7 @@ function partsOf(stall: LoopStall | undefined): string {
 
 async function measure(runtime: Runtime): Promise<boolean> {
   const workspace = new Workspace();
-  const nodes = workspace.cluster(runtime, "large", values.port, "error");
+  const nodes = workspace.cluster(runtime, "large", values.port, { logLevel: "error" });
   const stalls = new Map(nodes.map((node): [Server, LoopStall[]] => [node, []]));
   for (const [node, seen] of stalls) node.onStall = (stall) => seen.push(stall);
   const watchers: Watcher<Sample>[] = [];

@@ -7,6 +7,7 @@
  * latency counts from when they were due.
  */
 import { connect, type Socket } from "node:net";
+import { setTimeout as pause } from "node:timers/promises";
 import { type Asked, openWire, type Wire, type WireName } from "../test/support/wires.ts";
 
 export interface LoadOptions {
@@ -104,7 +105,7 @@ class Connection {
   }
 }
 
-class Load {
+export class Load {
   readonly #options: LoadOptions;
   readonly #connections: readonly Connection[];
   readonly #body: string;
@@ -143,7 +144,7 @@ class Load {
     const timer = perSecond === undefined ? undefined : this.#sendAtRate(perSecond, startMs);
     if (isFill !== true) {
       await pause(this.#toMs - startMs);
-      await Promise.race([this.#drained.promise, pause(FORGOTTEN_MS)]);
+      await Promise.race([this.#drained.promise, pause(FORGOTTEN_MS, null, { ref: false })]);
     } else await this.#drained.promise;
     clearInterval(timer);
     for (const connection of this.#connections) connection.stop();
@@ -211,12 +212,6 @@ class Load {
       clientUs: Math.round((cpu.user + cpu.system) / Math.max(1, this.#answered)),
     };
   }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
 }
 
 function round(ms: number): number {

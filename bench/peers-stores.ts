@@ -6,6 +6,7 @@ import { delimiter, join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { CliError } from "../src/cli/kit/errors.ts";
+import { takeReleased } from "../test/e2e/released-program.ts";
 import { NATS_BUCKET, openWire, type WireName } from "../test/support/wires.ts";
 import { type Runtime, Server, type Workspace } from "./servers.ts";
 
@@ -59,13 +60,37 @@ async function versionOf(program: string): Promise<string> {
 
 const nodes = <T>(of: (index: number) => T): T[] => Array.from({ length: COPIES }, (_, i) => of(i));
 
+const OURS = { wire: "http", path: "/v1/kv/default/key-{n}" } as const;
+
 export function gyre(workspace: Workspace, runtime: Runtime, port: number): Store {
+  const servers = workspace.cluster(runtime, `peers-${runtime}`, port, { logLevel: "error" });
+  return { ...OURS, title: `Gyre on ${runtime === "node" ? "Node" : "Bun"}`, servers };
+}
+
+/** @throws CliError without git's history. */
+export function released(workspace: Workspace, port: number): Store {
+  const program = takeReleased();
+  if (program === null) throw new CliError("The released program is not in git's history here");
+  process.once("exit", () => program.remove());
+  const servers = workspace.cluster("node", "released", port, {
+    logLevel: "error",
+    root: program.root,
+  });
+  return { ...OURS, title: "Gyre 0.1.0 on Node", servers };
+}
+
+/** See least.ts. On Bun, where it is faster: it shows what is within reach at all. */
+export function least(workspace: Workspace, port: number): Store {
   return {
-    title: `Gyre on ${runtime === "node" ? "Node" : "Bun"}`,
-    wire: "http",
-    path: "/v1/kv/default/key-{n}",
-    servers: workspace.cluster(runtime, `peers-${runtime}`, port, "error"),
+    ...OURS,
+    title: "the least store on Bun",
+    servers: workspace.least("bun", COPIES, port),
   };
+}
+
+/** The same nodes, asked by their JSON gateway. */
+export function overHttp(store: Store): Store {
+  return { ...store, title: `${store.title}, HTTP`, wire: "etcd-json" };
 }
 
 /** As it comes: each write is synced to the disks of most nodes, and a get asks them whether it is the newest. */

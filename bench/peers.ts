@@ -10,8 +10,19 @@ import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
-import { canSyncEachWrite, etcd, findProgram, gyre, nats, type Store } from "./peers-stores.ts";
+import {
+  canSyncEachWrite,
+  etcd,
+  findProgram,
+  gyre,
+  least,
+  nats,
+  overHttp,
+  released,
+  type Store,
+} from "./peers-stores.ts";
 import { type Runtime, runLoad, Workspace } from "./servers.ts";
+import { loadOn, median as middleOf, row } from "./usual.ts";
 
 const values = await readCommandLine({
   name: "npm run bench:peers --",
@@ -19,7 +30,7 @@ const values = await readCommandLine({
   options: {
     stores: {
       type: "choices",
-      of: ["node", "bun", "etcd", "nats"],
+      of: ["node", "bun", "released", "least", "etcd", "nats"],
       default: "node,bun,etcd,nats",
       description: "Which are measured; node and bun are Gyre on either",
     },
@@ -29,11 +40,10 @@ const values = await readCommandLine({
     etcd: { type: "text", hint: "PATH", description: "The program, if it is not on the PATH" },
     "nats-server": { type: "text", hint: "PATH", description: "The same for NATS" },
     keys: { type: "count", default: 10_000, description: "Keys in each store" },
-    port: { type: "count", default: 7500, description: "The first of 100 that are used" },
+    port: { type: "count", default: 7500, description: "The first of 200 that are used" },
   },
 });
 
-const CONNECTIONS = 64;
 const METHODS = ["GET", "PUT"] as const;
 type Method = (typeof METHODS)[number];
 
@@ -53,7 +63,12 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   (["node", "bun"] as Runtime[]).forEach((runtime, i) => {
     if (stores.includes(runtime)) found.push(gyre(workspace, runtime, port + 10 * i));
   });
-  if (etcdPath !== null) found.push(await etcd(workspace, etcdPath, port + 20));
+  if (stores.includes("released")) found.push(released(workspace, port + 5));
+  if (stores.includes("least")) found.push(least(workspace, port + 15));
+  if (etcdPath !== null) {
+    const overGrpc = await etcd(workspace, etcdPath, port + 20);
+    found.push(overGrpc, overHttp(overGrpc));
+  }
   if (natsPath !== null) {
     found.push(await nats(workspace, natsPath, port + 30, false));
     if (await canSyncEachWrite(workspace, natsPath)) {
@@ -71,13 +86,8 @@ async function load(
   options: Partial<LoadOptions> = {},
 ): Promise<LoadResult> {
   const result = await runLoad({
-    ports: store.servers.map(({ port }) => port),
-    connections: CONNECTIONS,
-    seconds: values.seconds,
-    warmupSeconds: 1,
+    ...loadOn(store.servers, method, values.seconds),
     keys: values.keys,
-    bodyBytes: 100,
-    method,
     path: store.path,
     wire: store.wire,
     ...options,
@@ -87,7 +97,7 @@ async function load(
 }
 
 function median(of: readonly LoadResult[], figure: (result: LoadResult) => number): number {
-  return of.map(figure).sort((a, b) => a - b)[Math.floor(of.length / 2)] ?? 0;
+  return middleOf(of.map(figure));
 }
 
 /** Measures all stores in turns. The rate of the second part is returned beside. */
@@ -119,9 +129,6 @@ async function measure(
 const tell = (text: string): boolean => process.stderr.write(`${text}\n`);
 
 const perSecond = (result: LoadResult): number => result.perSecond;
-
-const row = (...cells: readonly (string | number)[]): void =>
-  console.log(`| ${cells.join(" | ")} |`);
 
 function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: number): void {
   const ours = [...figures].filter(([{ wire }]) => wire === "http");
@@ -165,13 +172,13 @@ function ratio(
   const ratios = ours.map(
     (result, i) => figure(result) / Math.max(0.01, figure(theirs[i] ?? result)),
   );
-  return (ratios.sort((a, b) => a - b)[Math.floor(ratios.length / 2)] ?? 0).toFixed(2);
+  return middleOf(ratios).toFixed(2);
 }
 
 const workspace = new Workspace();
 try {
   const stores = await storesOf(workspace);
-  const servers = stores.flatMap((store) => store.servers);
+  const servers = [...new Set(stores.flatMap((store) => store.servers))];
   await Promise.all(servers.map((server) => server.start()));
   for (const store of stores) {
     tell(`${store.title}: ${values.keys} keys`);

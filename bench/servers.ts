@@ -173,6 +173,16 @@ export function bareServer(runtime: Runtime, port: number): Server {
   return onRuntime(runtime, port, [`${ROOT}bench/bare.ts`, String(port)], "/v1/kv/a/b");
 }
 
+/** How nodes are started, where it is not as usual. */
+interface How {
+  readonly logLevel?: string;
+  /** Of `gyre serve`. */
+  readonly flags?: readonly string[];
+  readonly runtimeFlags?: readonly string[];
+  /** Of other sources than these. */
+  readonly root?: string;
+}
+
 /** Data directories of one run, removed at its end. */
 export class Workspace {
   readonly path = mkdtempSync(join(tmpdir(), "gyre-bench-"));
@@ -197,27 +207,35 @@ export class Workspace {
 
   /** One node: `name` is its data directory, so that the same name finds the same data again. */
   node(runtime: Runtime, name: string, port: number): Server {
-    return this.#serve(runtime, name, port, ["--log-level", "warn"]);
+    return this.#serve(runtime, name, port, [], {});
   }
 
   /** Three nodes that hold three copies, in three regions. */
-  cluster(runtime: Runtime, name: string, port: number, logLevel = "warn"): Server[] {
+  cluster(runtime: Runtime, name: string, port: number, how: How = {}): Server[] {
     const secret = join(this.path, `${name}-secret`);
     writeFileSync(secret, `${"5".repeat(64)}\n`, { mode: 0o600 });
     return ["eu", "us", "ap"].map((region, i) =>
-      this.#serve(runtime, `${name}-${region}`, port + i, [
-        ...["--region", region, "--cluster-secret-file", secret, "--log-level", logLevel],
-        ...(i === 0
-          ? ["--bootstrap-expect", "3"]
-          : ["--join", `http://127.0.0.1:${port + PEER_PORT}`]),
-      ]),
+      this.#serve(
+        runtime,
+        `${name}-${region}`,
+        port + i,
+        [
+          ...["--region", region, "--cluster-secret-file", secret],
+          ...(i === 0
+            ? ["--bootstrap-expect", "3"]
+            : ["--join", `http://127.0.0.1:${port + PEER_PORT}`]),
+        ],
+        how,
+      ),
     );
   }
 
-  #serve(runtime: Runtime, name: string, port: number, extra: readonly string[]): Server {
+  #serve(runtime: Runtime, name: string, port: number, extra: readonly string[], how: How): Server {
     const args = [
-      `${ROOT}runtimes/${runtime}.ts`,
+      ...(how.runtimeFlags ?? []),
+      `${how.root ?? ROOT}runtimes/${runtime}.ts`,
       "serve",
+      ...["--log-level", how.logLevel ?? "warn", ...(how.flags ?? [])],
       ...["--data", join(this.path, name)],
       ...["--listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + PEER_PORT}`],
       ...extra,

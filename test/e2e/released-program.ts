@@ -10,6 +10,8 @@ export const RELEASED_COMMIT = "07863ab";
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export interface ReleasedProgram {
+  /** Of its sources, with a slash at the end. */
+  readonly root: string;
   command(runtime: Runtime): readonly [string, ...string[]];
   remove(): void;
 }
@@ -31,6 +33,7 @@ export function takeReleased(commit = RELEASED_COMMIT): ReleasedProgram | null {
   execFileSync("tar", ["-x", "-C", root], { input: archive });
   symlinkSync(`${ROOT}node_modules`, `${root}node_modules`);
   return {
+    root,
     command: (runtime) => gyreCommand(runtime, root),
     remove: () => rmSync(root, { recursive: true, force: true }),
   };

@@ -27,7 +27,7 @@ export interface Read {
   readonly reply?: Buffer;
 }
 
-export type WireName = "http" | "etcd" | "nats";
+export type WireName = "http" | "etcd" | "etcd-json" | "nats";
 
 /** `id` tells the connections of one server from each other. */
 export function openWire(name: WireName, host: string, id: number): Wire {
@@ -36,6 +36,8 @@ export function openWire(name: WireName, host: string, id: number): Wire {
       return httpWire(host);
     case "etcd":
       return etcdWire(host);
+    case "etcd-json":
+      return etcdJsonWire(host);
     case "nats":
       return natsWire(id);
   }
@@ -57,6 +59,19 @@ function httpWire(host: string): Wire {
       const bytes = headEnd + 4 + Number(length ?? 0);
       if (data.length < bytes) return null;
       return { bytes, answered: head.startsWith("200", 9) || head.startsWith("204", 9) };
+    },
+  };
+}
+
+/** etcd as `fetch` reaches it: by its JSON gateway. */
+function etcdJsonWire(host: string): Wire {
+  return {
+    ...httpWire(host),
+    request({ method, path, body }) {
+      const isPut = method === "PUT";
+      const json = `{"key":"${btoa(path)}"${isPut ? `,"value":"${btoa(body)}"` : ""}}`;
+      const head = `POST /v3/kv/${isPut ? "put" : "range"} HTTP/1.1\r\nHost: ${host}\r\n`;
+      return Buffer.from(`${head}Content-Length: ${json.length}\r\n\r\n${json}`, "latin1");
     },
   };
 }

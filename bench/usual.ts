@@ -1,0 +1,34 @@
+/** The load that most benchmarks use, and how they sum up. */
+import type { LoadOptions } from "./load.ts";
+import type { Server } from "./servers.ts";
+
+/** 64 connections that ask again when they are answered, for 10,000 keys with values of 100 bytes. */
+export function loadOn(
+  servers: readonly Server[],
+  method: LoadOptions["method"],
+  seconds: number,
+): LoadOptions {
+  const ports = servers.map(({ port }) => port);
+  const path = "/v1/kv/default/key-{n}";
+  return {
+    ports,
+    method,
+    path,
+    seconds,
+    warmupSeconds: 1,
+    connections: 64,
+    keys: 10_000,
+    bodyBytes: 100,
+  };
+}
+
+export function median(figures: readonly number[]): number {
+  const sorted = figures.toSorted((a, b) => a - b);
+  const middle = (sorted.length - 1) / 2;
+  return ((sorted[Math.floor(middle)] ?? 0) + (sorted[Math.ceil(middle)] ?? 0)) / 2;
+}
+
+/** Prints a row of a table in Markdown. */
+export function row(...cells: readonly (string | number)[]): void {
+  console.log(`| ${cells.join(" | ")} |`);
+}
