@@ -24,7 +24,6 @@ const PARTS = {
   "short-way": "the short way for clients, to node:http",
   "listen-peer": "the listener for peers, to node:http",
   "msgpack-reader": "the reader of MessagePack, to @msgpack/msgpack",
-  "msgpack-writer": "the writer of MessagePack, to @msgpack/msgpack",
 };
 
 /** For each cluster but the first: how many times its rate the first one has. */

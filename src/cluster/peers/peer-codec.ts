@@ -6,10 +6,11 @@
  *
  * Flat on purpose: a nested array for each message would be one more allocation on both sides of every operation.
  */
+import { Encoder } from "@msgpack/msgpack";
 import { FormatError } from "../../core/base/errors.ts";
 import { PEER_BODY_BYTES_MAX } from "../../core/base/limits.ts";
+import { bodyBytes } from "../../core/base/slab.ts";
 import { MsgpackReader, type ReadLimits } from "./msgpack-reader.ts";
-import { MsgpackWriter } from "./msgpack-writer.ts";
 import type { WireFields, WireValue } from "./peer-channel.ts";
 
 /** The version of the envelope. A receiver refuses another one with `unsupported_version`. */
@@ -27,8 +28,19 @@ const READ_LIMITS: ReadLimits = {
   // Names, metadata, addresses and problem texts are strings; whatever is larger travels as bytes.
   textBytesMax: 1 << 20,
 };
+/** The library counts what stands in the innermost container as one more level. */
+const ENCODING = { maxDepth: DEPTH_MAX + 1, initialBufferSize: 64 * 1024 };
 // It keeps state only during a call, and no call is suspended: one serves every node of the process.
-const writer = new MsgpackWriter(DEPTH_MAX);
+let encoder = new Encoder(ENCODING);
+
+/** The bytes are the caller's. REQUIRES: well-formed text; half of a surrogate pair is written as what no reader takes. */
+function encode(envelope: WireFields): Uint8Array {
+  const bytes = encoder.encodeSharedRef(envelope);
+  if (bytes.buffer.byteLength === ENCODING.initialBufferSize) return bodyBytes.copy(bytes);
+  // An encoder keeps the largest buffer that it ever needed, which is twice as long as what it holds.
+  encoder = new Encoder(ENCODING);
+  return new Uint8Array(bytes.buffer.transfer(bytes.length));
+}
 
 /** About how many bytes the value takes when encoded: for queue limits and buffer sizes, not exact. */
 export function estimateWireBytes(value: WireValue): number {
@@ -49,30 +61,18 @@ export function estimateWireBytes(value: WireValue): number {
 
 /**
  * `flat` is what follows the cluster id: (kind, timeoutMs, fields) of one message after another.
- * @throws AssertionError when a value is nested deeper than the protocol allows or is no WireValue: a bug of the sender.
+ * @throws Error when a value is nested deeper than the protocol allows or is no WireValue: a bug of the sender.
  */
 export function encodeRequest(clusterId: string, flat: WireFields): Uint8Array {
-  writer.start();
-  writer.arrayHead(2 + flat.length);
-  writer.integer(ENVELOPE_VERSION);
-  writer.value(clusterId);
-  for (let at = 0; at < flat.length; at++) writer.value(flat[at] as WireValue, 1);
-  return writer.finish();
+  return encode([ENVELOPE_VERSION, clusterId, ...flat]);
 }
 
 /**
  * `flat` is what follows the version: (0, fields) or (1, [code, message, detail]) of one answer after another.
- * @throws AssertionError as encodeRequest.
+ * @throws Error as encodeRequest.
  */
 export function encodeAnswer(flat: WireFields): Uint8Array {
-  writer.start();
-  writer.arrayHead(1 + flat.length);
-  writer.integer(ENVELOPE_VERSION);
-  for (let at = 0; at < flat.length; at += 2) {
-    writer.value(flat[at] as WireValue, 1);
-    writer.repeatable(flat[at + 1] as WireValue, 1);
-  }
-  return writer.finish();
+  return encode([ENVELOPE_VERSION, ...flat]);
 }
 
 /** Message i is at 3i: its kind (an integer), its timeoutMs (an integer of 0 or more) and its fields (an array). */

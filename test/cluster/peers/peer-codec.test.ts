@@ -2,7 +2,6 @@ import { describe, expect, test } from "bun:test";
 import { decode, encode } from "@msgpack/msgpack";
 import fc from "fast-check";
 import { MsgpackReader } from "../../../src/cluster/peers/msgpack-reader.ts";
-import { MsgpackWriter } from "../../../src/cluster/peers/msgpack-writer.ts";
 import type { WireFields, WireValue } from "../../../src/cluster/peers/peer-channel.ts";
 import {
   decodeAnswer,
@@ -78,23 +77,7 @@ test("what peers never send ends a message, unless the reader was told what to m
 });
 
 describe("the writer", () => {
-  const written = (value: WireValue): Uint8Array => {
-    const writer = new MsgpackWriter(16);
-    writer.start();
-    writer.value(value);
-    return writer.finish();
-  };
-
-  test("writes the very bytes of @msgpack/msgpack", () => {
-    fc.assert(
-      fc.property(wireValue, (value) => {
-        expect(bytesToHex(written(value))).toBe(bytesToHex(encode(value)));
-      }),
-      { numRuns: 300 },
-    );
-  });
-
-  test("writes every length and every number in the library's form, at each edge", () => {
+  test("writes every length and every number as the reader takes it, at each edge", () => {
     const lengths = [0, 1, 15, 16, 31, 32, 47, 48, 255, 256, 65_535, 65_536];
     const values: WireValue[] = [-0, 0.5, -1e300, Number.MIN_SAFE_INTEGER, 2 ** 60];
     for (let power = 4; power <= 53; power++) {
@@ -107,35 +90,17 @@ describe("the writer", () => {
     }
     for (const value of values) {
       const bytes = encode(value);
-      expect(equalBytes(written(value), bytes)).toBe(true);
+      expect(equalBytes(encodeAnswer([0, [value]]), encode([1, 0, [value]]))).toBe(true);
       expect(equalBytes(encode(decodeWire(bytes)), bytes)).toBe(true);
     }
   });
 
-  test("copies what is the same object as the value before, and nothing else", () => {
-    const fields: WireFields = [new Uint8Array([1, 2, 3]), "text"];
-    const alike: WireFields = [new Uint8Array([1, 2, 3]), "text"];
-    const flat: WireFields = [
-      0,
-      fields,
-      0,
-      fields,
-      0,
-      alike,
-      1,
-      ["code", "message", null],
-      0,
-      fields,
-    ];
-    expect(bytesToHex(encodeAnswer(flat))).toBe(bytesToHex(encode([1, ...flat])));
-  });
-
   test("refuses what is no wire value and what is nested too deep", () => {
     let deep: WireValue = 1;
-    for (let i = 0; i < 17; i++) deep = [deep];
-    expect(() => written(deep)).toThrow();
-    expect(() => written(undefined as unknown as WireValue)).toThrow();
-    expect(() => written([() => 1] as unknown as WireValue)).toThrow();
+    for (let i = 0; i < 15; i++) deep = [deep];
+    expect(decodeAnswer(encodeAnswer([0, deep]), 1)).toEqual([0, deep]);
+    expect(() => encodeAnswer([0, [deep]])).toThrow();
+    expect(() => encodeAnswer([0, [() => 1] as unknown as WireValue])).toThrow();
   });
 });
 
@@ -357,6 +322,7 @@ describe("the envelope", () => {
     const first = encodeRequest("c", [1, 1, [large]]);
     const second = encodeRequest("c", [1, 1, [7]]);
     expect(first.length).toBeGreaterThan(5 << 20);
+    expect(first.buffer.byteLength).toBe(first.length);
     expect(second.buffer).not.toBe(first.buffer);
     expect(second.buffer.byteLength).toBeLessThan(100_000);
   });
