@@ -280,7 +280,9 @@ export const COPY_ROW_BYTES = 4096;
 /** How much of its thread a node gives to copying and handing over at the rate above. It serves clients by the same thread. */
 export const COPY_THREAD_PERCENT = 20;
 /** Rows that are copied in one message, and so in one turn and one commit: 2 ms of work, here and at their owner. */
-export const COPY_ROWS_AT_ONCE = 64;
+export const COPY_ROWS_AT_ONCE = 32;
+/** The pause after so many rows were only looked at, in ms. Without one the thread would keep its processor from other programs. */
+export const COPY_REST_MS = 2;
 /** Units that an owner is asked for at once. With few rows in each, messages would be all of the work. */
 export const UNITS_PER_MESSAGE = 32;
 /** Rows that it tells of at once: some ms of work. */
@@ -290,7 +292,7 @@ export const UNIT_ROWS_LOOKED_MAX = 8192;
 /** Questions for units that a node answers at once. More: refused as overloaded, and asked again. */
 export const UNIT_ANSWERS_MAX = 32;
 /** Left-over rows that owners are asked about at once, and that share a commit when they go. */
-export const LEFT_OVERS_AT_ONCE = 64;
+export const LEFT_OVERS_AT_ONCE = 32;
 /** Rows that are read for a tree before other turns may run: a few ms of work. */
 export const TREE_SLICE_ROWS = 256;
 /** How often every row is read and the trees are made anew to compare, in ms: a week, as ZFS and its like are scrubbed. */

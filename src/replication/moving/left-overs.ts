@@ -168,7 +168,7 @@ export class LeftOvers implements Worker {
   async #handOverSome(layout: ActiveLayout, rows: readonly LeftOver[]): Promise<void> {
     const { r, rowsPace, threadShare } = this.#parts;
     if (rows.length === 0) return;
-    await threadShare.wait();
+    await threadShare.turn();
     await rowsPace.wait();
     rowsPace.used(rows.length);
     const byOwner = new Map<NodeId, LeftOver[]>();

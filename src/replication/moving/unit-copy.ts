@@ -7,6 +7,7 @@ import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
+  COPY_REST_MS,
   COPY_ROWS_AT_ONCE,
   REQUEST_TIMEOUT_DEFAULT_MS,
   REQUEST_TIMEOUT_MAX_MS,
@@ -16,6 +17,7 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { PlaceCursor } from "../../env/disk.ts";
+import { sleep } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import {
   type ExchangeParts,
@@ -102,9 +104,9 @@ async function isHere(
 function peerOf(parts: CopyParts, layout: ActiveLayout, node: NodeId): Peer {
   const { r, keyId, figures, bytesPace, rowsPace, threadShare } = parts;
   const ask: Ask = async (kind, fields) => {
-    await threadShare.wait();
     await bytesPace.wait();
     await rowsPace.wait();
+    await threadShare.turn();
     const timeoutMs = kind === "unitRows" ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
     const answer = await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
     const bytes = estimateWireBytes(answer);
@@ -155,9 +157,7 @@ async function lackingOf(r: Replication, rows: readonly UnitRow[]): Promise<read
   const lacking: Key[] = [];
   const sequences: number[] = [];
   for (const [at, { namespace, keyBytes, head }] of rows.entries()) {
-    if (at > 0 && at % COPY_ROWS_AT_ONCE === 0) {
-      await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
-    }
+    if (at > 0 && at % COPY_ROWS_AT_ONCE === 0) await sleep(r.env.clock, COPY_REST_MS);
     const key = head === null ? null : keyOf(r, namespace, keyBytes);
     if (key === null || head === null) continue;
     const stored = r.replica.read(key);

@@ -4,12 +4,14 @@ import type { PartitionId } from "../../core/base/ids.ts";
 import { partitionOf } from "../../core/base/key.ts";
 import {
   ANTI_ENTROPY_MESSAGE_BYTES,
-  SCAN_SLICE_ROWS,
+  COPY_REST_MS,
+  COPY_ROWS_AT_ONCE,
   UNIT_ROWS_LOOKED_MAX,
   UNIT_ROWS_PER_MESSAGE,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlaceCursor } from "../../env/disk.ts";
+import { sleep } from "../../env/worker.ts";
 import type { PlacedRow, PlaceScanAnswer } from "../../storage/disk/record-store.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { LOW_BYTES } from "../../storage/trees/unit-tree.ts";
@@ -87,7 +89,7 @@ interface Budget {
 
 function isSpent({ rows, looked, bytes }: Budget): boolean {
   return (
-    rows > UNIT_ROWS_PER_MESSAGE - SCAN_SLICE_ROWS ||
+    rows > UNIT_ROWS_PER_MESSAGE - COPY_ROWS_AT_ONCE ||
     looked >= UNIT_ROWS_LOOKED_MAX ||
     bytes >= ANTI_ENTROPY_MESSAGE_BYTES
   );
@@ -108,7 +110,7 @@ async function readPage(
     let at: PlaceCursor | null = after !== null && after.place >= from ? after : null;
     do {
       await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
-      const scan = { from, to, after: at, limit: SCAN_SLICE_ROWS };
+      const scan = { from, to, after: at, limit: COPY_ROWS_AT_ONCE };
       const slice: PlaceScanAnswer = await committed(r, () => r.store.scanPlaces(scan));
       for (const found of slice.rows) {
         const row = rowOf(r, policy, found);
@@ -119,6 +121,7 @@ async function readPage(
         budget.bytes += row.keyBytes.length + (row.head?.length ?? 0);
       }
       at = slice.next;
+      if (at !== null) await sleep(r.env.clock, COPY_REST_MS);
       if (isSpent(budget)) return { counts: true, next: at ?? endOf({ from, to }), rows };
     } while (at !== null);
   }

@@ -2,30 +2,25 @@ import { expect, test } from "bun:test";
 import { ThreadShare } from "../../../src/replication/anti-entropy/thread-share.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 
-/** How long a worker rests after a piece of work that took so long. */
-async function restMs(share: ThreadShare, clock: VirtualClock, pieceMs: number): Promise<number> {
-  const beganMs = clock.monotonicMs();
-  await clock.run(beganMs + pieceMs);
-  share.spentSince(beganMs);
-  let restedMs = -1;
-  const endedMs = clock.monotonicMs();
-  void share.wait().then(() => {
-    restedMs = clock.monotonicMs() - endedMs;
-  });
-  await clock.run(endedMs + 60_000);
-  return restedMs;
+/** When three callers go on that ask at once, after pieces of work that took so long. */
+async function turnsMs(share: number, ...piecesMs: number[]): Promise<number[]> {
+  const clock = new VirtualClock();
+  const thread = new ThreadShare(clock, 1);
+  thread.setShare(share);
+  const nowMs = clock.monotonicMs();
+  for (const pieceMs of piecesMs) thread.spentSince(nowMs - pieceMs);
+  const turns = [1, 2, 3].map(() => thread.turn().then(() => clock.monotonicMs() - nowMs));
+  await clock.run(nowMs + 60_000);
+  return Promise.all(turns);
 }
 
-test("a worker with a tenth of the thread rests ten times as long as a piece of its work took", async () => {
-  const clock = new VirtualClock();
-  const share = new ThreadShare(clock, 0.1);
-  expect(await restMs(share, clock, 0)).toBe(0);
-  expect(await restMs(share, clock, 3)).toBe(30);
-  share.setShare(0.5);
-  expect(await restMs(share, clock, 3)).toBe(6);
+// All that waited went on at once, and a get stood behind twelve commits.
+test("with a tenth of the thread, pieces of work are ten times as far apart as they take", async () => {
+  expect(await turnsMs(0.1)).toEqual([0, 0, 0]);
+  expect(await turnsMs(0.1, 3)).toEqual([0, 30, 60]);
+  expect(await turnsMs(0.5, 3, 7)).toEqual([0, 8, 16]);
 });
 
 test("a piece of work that stood behind others for long does not stop the worker", async () => {
-  const clock = new VirtualClock();
-  expect(await restMs(new ThreadShare(clock, 0.1), clock, 5_000)).toBe(100);
+  expect(await turnsMs(0.1, 5_000)).toEqual([0, 100, 200]);
 });
