@@ -25,7 +25,7 @@ const PRELOAD = { node: "--import", bun: "--preload" } as const;
 
 /** The flags that `gyre dev` and the container image start Node with; the bare server gets the same. */
 function flags(runtime: Runtime): readonly string[] {
-  return runtime === "node" ? ["--min-semi-space-size=16", "--max-semi-space-size=32"] : [];
+  return runtime === "node" ? ["--min-semi-space-size=16", "--max-semi-space-size=16"] : [];
 }
 
 /** How late an event loop came to a timer, and what its thread did meanwhile; the rest is waiting for the disk. Times in ms. */

@@ -1,5 +1,6 @@
 /** Gyre on Node. Nothing but node: is imported before the version has been looked at. */
 import process from "node:process";
+import { setFlagsFromString } from "node:v8";
 
 /** The first one with node:sqlite, which serves where better-sqlite3 cannot be loaded (22.13). */
 const NODE_MIN = [22, 13] as const;
@@ -10,6 +11,8 @@ function isSupported(version: string): boolean {
 }
 
 async function main(): Promise<never> {
+  // On a machine with much memory V8 lets its heap grow fourfold before it collects.
+  setFlagsFromString("--heap-growing-percent=50");
   const [{ describeProgram }, { runProgram }] = await Promise.all([
     import("./shared/platform-spawn.ts"),
     import("./shared/run-program.ts"),
