@@ -295,10 +295,6 @@ export class Store implements RecordStore {
 
   whenAllDurable: RecordStore["whenAllDurable"] = (all) => this.#turn.whenAllDurable(all);
 
-  moveLog(): void {
-    this.#turn.moveLog();
-  }
-
   /** Commits what the present turn has written so far. */
   endTurn(): void {
     this.#turn.end();

@@ -176,10 +176,6 @@ export class FakeStore implements RecordStore {
     });
   }
 
-  moveLog(): void {
-    // There is none.
-  }
-
   async whenAllDurable(sequences: readonly number[]): Promise<void> {
     await Promise.all(sequences.map((sequence) => this.whenDurable(sequence)));
   }

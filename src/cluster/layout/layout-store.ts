@@ -2,7 +2,9 @@
  * The layout document that this node goes by. Beside it are durable marks, so that a restart does not make the node
  * forget what it may not do: frozen, abstaining, recovering. Every change is committed before the node acts by it.
  */
+
 import { decode, encode } from "@msgpack/msgpack";
+import { equalBytes } from "../../core/base/bytes.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { type ActiveLayout, compileLayout, hasOwnersOf } from "../../core/layout/active-layout.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
@@ -144,6 +146,9 @@ export class LayoutStore {
 
   /** @throws BadMessageError; PeerError `wrong_cluster` */
   adoptEncoded(bytes: Uint8Array): boolean {
+    // After a step of the ring each request that was under way is refused with the same document.
+    const held = this.#adopted?.encoded;
+    if (held !== undefined && equalBytes(held, bytes)) return false;
     return this.#take(decodeLayout(bytes), bytes.slice());
   }
 

@@ -277,12 +277,12 @@ export const ANTI_ENTROPY_MESSAGE_BYTES = MIB;
 export const COPY_BYTES_PER_SECOND = 16 * MIB;
 /** What a copied row costs at least, in bytes of the above: it is work, however small it is. */
 export const COPY_ROW_BYTES = 4096;
-/** How much of its thread a node gives to copying and handing over at the rate above. It serves clients by the same thread. */
-export const COPY_THREAD_PERCENT = 20;
+/** How much of its thread a node gives to copying and handing over at the rate above, and as much to finding what is missing. It serves clients by the same thread. */
+export const COPY_THREAD_PERCENT = 10;
 /** Rows that are copied in one message, and so in one turn and one commit: 2 ms of work, here and at their owner. */
 export const COPY_ROWS_AT_ONCE = 32;
-/** The pause after so many rows were only looked at, in ms. Without one the thread would keep its processor from other programs. */
-export const COPY_REST_MS = 2;
+/** How long a node reads for one answer about units, its rests included, in ms. It ends then, and is asked to go on. */
+export const UNIT_ANSWER_MS = 500;
 /** Units that an owner is asked for at once. With few rows in each, messages would be all of the work. */
 export const UNITS_PER_MESSAGE = 32;
 /** Rows that it tells of at once: some ms of work. */

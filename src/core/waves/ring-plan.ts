@@ -21,8 +21,17 @@ export interface RingForecast {
   readonly units: number;
 }
 
+/** Whoever watches a change asks for the same again and again, in the thread that serves clients. */
+const FORECASTS = new WeakMap<LayoutDocument, RingForecast>();
+
 /** From the present owners to those that the document wishes for. */
 export function forecast(document: LayoutDocument): RingForecast {
+  const known = FORECASTS.get(document) ?? workOut(document);
+  FORECASTS.set(document, known);
+  return known;
+}
+
+function workOut(document: LayoutDocument): RingForecast {
   const target = ringTarget(document);
   const moves = new Map<string, { from: NodeId | null; to: NodeId | null; units: number }>();
   let units = 0;

@@ -124,10 +124,7 @@ async function pullSome(
       else sequences.push(merge(key, theirs));
     });
     await r.store.whenAllDurable(sequences);
-    if (threadShare !== undefined) {
-      r.store.moveLog();
-      threadShare.spentSince(beganMs);
-    }
+    threadShare?.spentSince(beganMs);
     for (const incoming of foreign) await pullLarge(parts, incoming, merge);
     left = left.slice(records.length);
   }

@@ -42,6 +42,15 @@ export class ThreadShare {
     if (turnMs - nowMs >= 1) await sleep(this.#clock, turnMs - nowMs);
   }
 
+  /** Does one piece of work when its turn has come. */
+  async run<Result>(piece: () => Result | Promise<Result>): Promise<Result> {
+    await this.turn();
+    const beganMs = this.#clock.monotonicMs();
+    const result = await piece();
+    this.spentSince(beganMs);
+    return result;
+  }
+
   /** `beganMs`, monotonic: when the piece of work began that has just ended. */
   spentSince(beganMs: number): void {
     const tookMs = Math.min(PIECE_MS_MAX, this.#clock.monotonicMs() - beganMs);

@@ -195,7 +195,6 @@ export class LeftOvers implements Worker {
     const gone = r.store.remove(going).filter((isGone) => isGone).length;
     r.counters.leftOversDropped += gone;
     this.#kept -= gone;
-    r.store.moveLog();
     threadShare.spentSince(beganMs);
   }
 

@@ -55,6 +55,7 @@ export function createMoving(options: MovingOptions): Moving {
     // Rows cost something, however small they are.
     rowsPace: new Pace(r.env.clock, rate / COPY_ROW_BYTES),
     rowsAtOnce: COPY_ROWS_AT_ONCE,
+    lookShare: new ThreadShare(r.env.clock, threadShareAt(rate)),
     threadShare: new ThreadShare(r.env.clock, threadShareAt(rate)),
   };
   const copier = new Copier(parts, hearHorizons);
@@ -68,6 +69,7 @@ export function createMoving(options: MovingOptions): Moving {
     rate = bytesPerSecond;
     parts.bytesPace.setRate(bytesPerSecond);
     parts.rowsPace.setRate(bytesPerSecond / COPY_ROW_BYTES);
+    parts.lookShare.setShare(threadShareAt(bytesPerSecond));
     parts.threadShare.setShare(threadShareAt(bytesPerSecond));
   };
   return {
@@ -76,7 +78,7 @@ export function createMoving(options: MovingOptions): Moving {
     handlers: (admit) => ({
       unitRows: handler(r, admit, async (fields, layout) => {
         const question = decodeUnitsQuestion(fields);
-        return encodeUnitPages(await unitPages(r, trees, keyId, question, layout));
+        return encodeUnitPages(await unitPages(parts, question, layout));
       }),
       heldRows: handler(r, admit, (fields, layout) => answerHeldRows(r, fields, layout)),
     }),

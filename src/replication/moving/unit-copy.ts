@@ -7,7 +7,6 @@ import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
-  COPY_REST_MS,
   COPY_ROWS_AT_ONCE,
   REQUEST_TIMEOUT_DEFAULT_MS,
   REQUEST_TIMEOUT_MAX_MS,
@@ -17,13 +16,13 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { PlaceCursor } from "../../env/disk.ts";
-import { sleep } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import {
   type ExchangeParts,
   exchangeRecords,
   type Peer,
 } from "../anti-entropy/exchange-records.ts";
+import type { ThreadShare } from "../anti-entropy/thread-share.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import type { Replication } from "../replica/context.ts";
 import { committed, keyOf } from "../replica/rows.ts";
@@ -33,6 +32,8 @@ import { decodeUnitPages, encodeUnitsQuestion, type UnitPage, type UnitRow } fro
 export interface CopyParts extends Required<ExchangeParts> {
   readonly trees: Trees;
   readonly keyId: string;
+  /** For reading rows to see what is missing, here or at another node: these pieces are shorter than those that write. */
+  readonly lookShare: ThreadShare;
   readonly isStopping: () => boolean;
 }
 
@@ -63,7 +64,7 @@ export async function copyUnits<U extends Unit>(
   try {
     while (left.length > 0 && !parts.isStopping()) {
       const pages = await askPages(parts, peer, left.slice(0, UNITS_PER_MESSAGE));
-      await takeRows(
+      const missing = await takeRows(
         parts,
         peer,
         pages.flatMap(({ rows }) => rows),
@@ -71,7 +72,7 @@ export async function copyUnits<U extends Unit>(
       const goesOn: Asked<U>[] = [];
       for (const [i, page] of pages.entries()) {
         const { unit } = left[i] as Asked<U>;
-        if (!(await isHere(parts.r, layout, unit, page))) continue;
+        if (!isHere(layout, unit, page, missing)) continue;
         if (page.next === null) whole.push(unit);
         else goesOn.push({ unit, after: page.next });
       }
@@ -87,17 +88,17 @@ export async function copyUnits<U extends Unit>(
 }
 
 /** False when the source may lack something itself, or something of it did not come: a large value, a row that has gone there. */
-async function isHere(
-  r: Replication,
+function isHere(
   layout: ActiveLayout,
   { policy, partition }: Unit,
   { counts, rows }: UnitPage,
-): Promise<boolean> {
+  missing: ReadonlyMap<UnitRow, Key>,
+): boolean {
   if (!counts) return false;
   // What its only owner cannot read is nowhere else: the unit is not to wait for it for ever.
   const isOnlyOwner = layout.owners(policy, partition).writes[0].length === 1;
   if (!isOnlyOwner && rows.some(({ head }) => head === null)) return false;
-  return (await lackingOf(r, rows)).length === 0;
+  return !rows.some((row) => missing.has(row));
 }
 
 /** All messages of a copy wait until what came before them is paid for. */
@@ -144,26 +145,40 @@ function sumsOf(r: Replication, trees: Trees, { policy, partition }: Unit): Uint
 const NO_SUMS = new Uint8Array(0);
 const ROWS_OF_LARGE_UNIT = 2_048;
 
-async function takeRows(parts: CopyParts, peer: Peer, rows: readonly UnitRow[]): Promise<void> {
-  const keys = await lackingOf(parts.r, rows);
-  if (keys.length > 0) await exchangeRecords(parts, peer, keys, []);
+/** Returns those that are missing all the same. */
+async function takeRows(
+  parts: CopyParts,
+  peer: Peer,
+  rows: readonly UnitRow[],
+): Promise<ReadonlyMap<UnitRow, Key>> {
+  const lacking = await lackingOf(parts, rows);
+  if (lacking.size === 0) return lacking;
+  await exchangeRecords(parts, peer, [...lacking.values()], []);
+  return await lackingOf(parts, [...lacking.keys()]);
 }
 
 /**
- * The keys of rows of which not everything is here. What is here is durable when it resolves. Other turns run in between: many rows take
+ * The rows of which not everything is here, with their keys. What is here is durable when it resolves. Other turns run in between: many rows take
  * long to look up.
  */
-async function lackingOf(r: Replication, rows: readonly UnitRow[]): Promise<readonly Key[]> {
-  const lacking: Key[] = [];
+async function lackingOf(
+  { r, lookShare }: CopyParts,
+  rows: readonly UnitRow[],
+): Promise<ReadonlyMap<UnitRow, Key>> {
+  const lacking = new Map<UnitRow, Key>();
   const sequences: number[] = [];
-  for (const [at, { namespace, keyBytes, head }] of rows.entries()) {
-    if (at > 0 && at % COPY_ROWS_AT_ONCE === 0) await sleep(r.env.clock, COPY_REST_MS);
+  const look = (row: UnitRow): void => {
+    const { namespace, keyBytes, head } = row;
     const key = head === null ? null : keyOf(r, namespace, keyBytes);
-    if (key === null || head === null) continue;
+    if (key === null || head === null) return;
     const stored = r.replica.read(key);
     const mine = stored.state === "record" ? stored.record : EMPTY_RECORD;
-    if (mergeRecords(mine, decodeHead(head)) !== mine) lacking.push(key);
+    if (mergeRecords(mine, decodeHead(head)) !== mine) lacking.set(row, key);
     else sequences.push(stored.sequence);
+  };
+  for (let at = 0; at < rows.length; at += COPY_ROWS_AT_ONCE) {
+    if (at > 0) await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
+    await lookShare.run(() => rows.slice(at, at + COPY_ROWS_AT_ONCE).forEach(look));
   }
   await r.store.whenAllDurable(sequences);
   return lacking;

@@ -4,19 +4,19 @@ import type { PartitionId } from "../../core/base/ids.ts";
 import { partitionOf } from "../../core/base/key.ts";
 import {
   ANTI_ENTROPY_MESSAGE_BYTES,
-  COPY_REST_MS,
   COPY_ROWS_AT_ONCE,
+  UNIT_ANSWER_MS,
   UNIT_ROWS_LOOKED_MAX,
   UNIT_ROWS_PER_MESSAGE,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlaceCursor } from "../../env/disk.ts";
-import { sleep } from "../../env/worker.ts";
 import type { PlacedRow, PlaceScanAnswer } from "../../storage/disk/record-store.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { LOW_BYTES } from "../../storage/trees/unit-tree.ts";
 import type { Replication } from "../replica/context.ts";
 import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
+import type { CopyParts } from "./unit-copy.ts";
 import {
   NAMESPACE_MAX,
   type UnitPage,
@@ -36,14 +36,14 @@ interface Span {
  * REQUIRES: the asker's layout is the one held here. @throws PeerError refused `not_home`
  */
 export async function unitPages(
-  r: Replication,
-  trees: Trees,
-  keyId: string,
+  parts: CopyParts,
   question: UnitsQuestion,
   layout: ActiveLayout,
 ): Promise<readonly UnitPage[]> {
+  const { r, keyId } = parts;
   const pages: UnitPage[] = [];
-  const budget: Budget = { rows: 0, looked: 0, bytes: 0 };
+  const endMs = r.env.clock.monotonicMs() + UNIT_ANSWER_MS;
+  const budget: Budget = { rows: 0, looked: 0, bytes: 0, endMs, isLate: false };
   for (const asked of question.units) {
     const { policy, partition } = asked;
     if (!ownsNow(r, layout, policy, partition)) {
@@ -56,7 +56,7 @@ export async function unitPages(
     const counts = () => r.may.showAsAll && r.may.countForUnit({ layout, policy, partition });
     const isSure = counts();
     const sums = question.keyId === keyId ? asked.sums : NO_SUMS;
-    const page = isSure ? await readPage(r, trees, { ...asked, sums }, budget) : UNSURE;
+    const page = isSure ? await readPage(parts, { ...asked, sums }, budget) : UNSURE;
     // Rows that this node has lost meanwhile may be missing in what was read.
     pages.push(isSure && counts() ? page : UNSURE);
     if (isSpent(budget)) break;
@@ -85,10 +85,13 @@ interface Budget {
   rows: number;
   looked: number;
   bytes: number;
+  readonly endMs: number;
+  isLate: boolean;
 }
 
-function isSpent({ rows, looked, bytes }: Budget): boolean {
+function isSpent({ rows, looked, bytes, isLate }: Budget): boolean {
   return (
+    isLate ||
     rows > UNIT_ROWS_PER_MESSAGE - COPY_ROWS_AT_ONCE ||
     looked >= UNIT_ROWS_LOOKED_MAX ||
     bytes >= ANTI_ENTROPY_MESSAGE_BYTES
@@ -97,8 +100,7 @@ function isSpent({ rows, looked, bytes }: Budget): boolean {
 
 /** Reads in slices, and lets other turns run in between. */
 async function readPage(
-  r: Replication,
-  trees: Trees,
+  { r, trees, lookShare }: CopyParts,
   question: UnitQuestion,
   budget: Budget,
 ): Promise<UnitPage> {
@@ -111,7 +113,9 @@ async function readPage(
     do {
       await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
       const scan = { from, to, after: at, limit: COPY_ROWS_AT_ONCE };
-      const slice: PlaceScanAnswer = await committed(r, () => r.store.scanPlaces(scan));
+      const slice: PlaceScanAnswer = await lookShare.run(() =>
+        committed(r, () => r.store.scanPlaces(scan)),
+      );
       for (const found of slice.rows) {
         const row = rowOf(r, policy, found);
         budget.looked++;
@@ -121,7 +125,7 @@ async function readPage(
         budget.bytes += row.keyBytes.length + (row.head?.length ?? 0);
       }
       at = slice.next;
-      if (at !== null) await sleep(r.env.clock, COPY_REST_MS);
+      budget.isLate = r.env.clock.monotonicMs() >= budget.endMs;
       if (isSpent(budget)) return { counts: true, next: at ?? endOf({ from, to }), rows };
     } while (at !== null);
   }

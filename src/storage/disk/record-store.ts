@@ -159,11 +159,6 @@ export interface RecordStore {
    * one not: the newest sequence does not speak for the others.
    */
   whenAllDurable(sequences: readonly number[]): Promise<void>;
-  /**
-   * Moves what was written from the log into the database, before there is so much of it that clients wait 20 ms for that. For
-   * background work that writes much, after each piece of it: 3 ms for 64 rows.
-   */
-  moveLog(): void;
   scan(request: ScanRequest): { readonly rows: readonly ScannedRow[]; readonly sequence: number };
   /** Heads in the order (place, namespace, key), which is that of the ring. @throws SqliteError as `scan` */
   scanPlaces(request: PlaceScanRequest): PlaceScanAnswer;

@@ -269,19 +269,13 @@ export class Turn {
   readonly #maintain = (): void => {
     if (this.#closed) return;
     this.end();
-    if (this.#disk.maintenanceDue) this.moveLog();
-  };
-
-  /** As RecordStore.moveLog. */
-  moveLog(): void {
-    if (this.#closed) return;
-    this.end();
+    if (!this.#disk.maintenanceDue) return;
     try {
       this.#disk.maintain();
     } catch (error) {
       this.#options.failStop("cannot move the log into the database", error);
     }
-  }
+  };
 
   #commit(): void {
     const startMs = this.#clock.monotonicMs();
