@@ -10,7 +10,7 @@ import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/cli/kit/pla
  * Requests live for a few ms: a young generation that holds more of them is collected less often and keeps less. Measured
  * with bench/in-process.ts, this took a tenth off a put (docs/operations.md, "Memory"). A still larger one only takes memory.
  */
-const NODE_HEAP_FLAGS = ["--min-semi-space-size=16", "--max-semi-space-size=16"] as const;
+export const NODE_HEAP_FLAGS = ["--min-semi-space-size=16", "--max-semi-space-size=16"] as const;
 
 /** How the running program was started: from files, or as a single executable that carries them inside. */
 export interface Program {

@@ -6,9 +6,11 @@
  */
 import { cpus } from "node:os";
 import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
+import { NODE_HEAP_FLAGS } from "../../runtimes/shared/platform-spawn.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
 import { readCommandLine } from "../support/command-line.ts";
-import { RUNTIMES, type Runtime } from "./dev-cluster.ts";
+import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { ask, jsonOf, until } from "./requests.ts";
 import { type Demand, demandsOf, type Found, slowdownOf } from "./resize-demands.ts";
 import { type Phase, ResizeLoad } from "./resize-load.ts";
@@ -45,8 +47,10 @@ export interface ResizeFigures {
 
 /** @throws Error when a node does not start, or the ring does not come to rest. */
 export async function resize(options: ResizeOptions): Promise<ResizeFigures> {
+  const [command, ...entry] = gyreCommand(options.runtime);
   const cluster = new ServeCluster({
     ...{ nodes: GROWN, founders: FOUNDERS, regions: ["eu", "us", "ap"], runtime: options.runtime },
+    program: () => [command, ...(options.runtime === "node" ? NODE_HEAP_FLAGS : []), ...entry],
     ...(options.partitions === undefined
       ? {}
       : { flags: ["--partitions", String(options.partitions)] }),
@@ -77,15 +81,18 @@ class Resize {
     const { perSecond, calmMs, keys } = this.#options;
     await this.#load.fill();
     this.#say(`${keys} keys are there`);
+    // The first gets of nodes and client are slow: counted as calm, they would let any change look good.
+    this.#load.start(perSecond);
+    await pause(calmMs);
     // They wait outside of the ring, so that the machine has as many processes before the change as in it.
     for (let node = FOUNDERS; node < GROWN; node++) this.#cluster.add();
     const { url } = this.#cluster.node(1);
     await until("all newcomers to wait", async () =>
       (await changeOf(url)).newcomers.length === GROWN - FOUNDERS ? true : undefined,
     );
-    this.#load.start(perSecond);
+    await pause(calmMs / 5);
     this.#begin("calm");
-    await new Promise((wake) => setTimeout(wake, calmMs));
+    await pause(calmMs);
     this.#told();
     await this.#grow();
     const ids = await Promise.all(this.#cluster.nodes.map((node) => idOf(node.url)));
@@ -183,7 +190,7 @@ class Resize {
     const { url } = this.#cluster.node(1);
     let off = Number.POSITIVE_INFINITY;
     for (let look = 0; look < GOSSIP_LOOKS && off > SHARE_OFF_ENOUGH; look++) {
-      if (look > 0) await new Promise((wake) => setTimeout(wake, 1_000));
+      if (look > 0) await pause(1_000);
       const view = jsonOf<{ nodes: { keys: number }[] }>(await ask(`${url}/v1/cluster`));
       const keys = view.nodes.map((node) => node.keys);
       const share = keys.reduce((sum, one) => sum + one, 0) / keys.length;
