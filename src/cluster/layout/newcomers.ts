@@ -47,16 +47,21 @@ export class Newcomers {
   adviceFor(old: readonly NodeId[]): string {
     return (
       "The cluster holds data, which moves only when all nodes know how. Upgrade these, and start them once if they " +
-      `are down: ${old.map((node) => this.#name(node)).join(", ")}`
+      `are down, or remove together all that will never return: ${old.map((node) => this.#name(node)).join(", ")}`
     );
   }
 
-  /** Members that have never said that they know layouts whose ring changes under data. */
-  tooOld({ members }: LayoutDocument): readonly NodeId[] {
+  /**
+   * Members that have never said that they know layouts whose ring changes under data. The `lost` ones need not: they will never
+   * read one, and can neither be upgraded nor asked.
+   */
+  tooOld({ members }: LayoutDocument, lost: readonly NodeId[] = []): readonly NodeId[] {
     const { self, members: known } = this.#parts;
     return members
       .map(({ id }) => id)
-      .filter((id) => id !== self && known.get(id)?.entry.knowsWaves !== true);
+      .filter(
+        (id) => id !== self && !lost.includes(id) && known.get(id)?.entry.knowsWaves !== true,
+      );
   }
 
   #name(node: NodeId): string {

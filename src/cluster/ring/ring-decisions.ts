@@ -93,16 +93,17 @@ export class RingDecisions {
     return decision === "chosen" ? refusal : null;
   }
 
-  /** The refusal, if a member does not know layouts whose ring changes under data. */
-  tooOldFor(document: LayoutDocument): OrderRefusal | null {
+  /** The refusal, if a member that is not `lost` does not know layouts whose ring changes under data. */
+  tooOldFor(document: LayoutDocument, lost: readonly NodeId[]): OrderRefusal | null {
     const { newcomers } = this.#parts;
-    const old = document.change === null ? newcomers.tooOld(document) : [];
+    const old = document.change === null ? newcomers.tooOld(document, lost) : [];
     return old.length === 0 ? null : unavailable(newcomers.adviceFor(old));
   }
 
   /** The document that the wish would make of the present one, or why there is none. */
   planned({ document, hash }: AdoptedLayout, wish: Wish): MembersChange | OrderRefusal {
-    const old = this.tooOldFor(document);
+    const lost = (wish.leaves ?? []).filter(({ isLost }) => isLost).map(({ id }) => id);
+    const old = this.tooOldFor(document, lost);
     if (old !== null) return old;
     const next = withWish(document, { ...wish, resumes: true }, hash);
     const units = next.status === "next" ? lostUnits(next.document) : [];

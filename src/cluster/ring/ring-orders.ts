@@ -119,7 +119,7 @@ export class RingOrders implements RingControl {
     const alive = await watch.alive(lost);
     if (alive.size > 0)
       return invalid(`These nodes are up, and not lost: ${[...alive].join(", ")}`);
-    const old = decided.tooOldFor(document);
+    const old = decided.tooOldFor(document, lost);
     if (old !== null) return old;
     const reports = await watch.look(document.members.map(({ id }) => id));
     const mayVote = (node: NodeId): boolean => reports.get(node)?.mayVote === true;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { encode } from "@msgpack/msgpack";
 import { NO_ORDER, type RingOrder, type RingPlan } from "../../../src/cluster/ring/ring-control.ts";
-import type { ClusterWorld, TestNode } from "../../support/cluster-world.ts";
+import { ClusterWorld, type TestNode } from "../../support/cluster-world.ts";
 import { isSettled, layoutOf, unitsOf, withData } from "../../support/ring-world.ts";
 
 async function planned(
@@ -34,6 +34,18 @@ describe("an operator", () => {
     });
     expect(layoutOf(last).members).toHaveLength(5);
     await world.until(() => unitsOf(late) === joins?.unitsAfter, 20_000, "its share");
+  });
+
+  test("removes a dead member that has never said that it knows waves", async () => {
+    const world = new ClusterWorld();
+    for (let i = 0; i < 4; i++) world.add({ bootstrapExpect: 4 }).keys = 100;
+    const [first, dead] = world.nodes as [TestNode, TestNode];
+    world.released.add(dead.index);
+    await world.until(() => !first.cluster.refusesWrites(), 30_000, "formed");
+    world.kill(dead);
+    await world.runFor(30_000);
+    expect(await order(world, first, { remove: [dead.id] })).toMatchObject({ status: "ordered" });
+    await world.until(() => layoutOf(first).members.length === 3, 120_000, "it is removed");
   });
 
   test("is refused when the cluster has moved past the plan", async () => {
