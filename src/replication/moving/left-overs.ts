@@ -16,6 +16,7 @@ import type { Trees } from "../../storage/trees/trees.ts";
 import { exchangeRecords, type Peer } from "../anti-entropy/exchange-records.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import { committed, keyOf } from "../replica/rows.ts";
+import { routeOf } from "../routing/route.ts";
 import { decodeLacking, encodeHeldRows, type RowHead } from "./held-rows.ts";
 import type { CopyParts, Unit } from "./unit-copy.ts";
 
@@ -110,12 +111,27 @@ export class LeftOvers implements Worker {
         else others.push({ policy, partition });
       }
     }
+    const damaged = this.#damagedUnits(layout);
     const units = others.filter(({ policy, partition }) => {
-      return trees.isBuilt(partition) && !isZero(trees, policy, partition);
+      if (!trees.isBuilt(partition)) return false;
+      return !isZero(trees, policy, partition) || damaged.has(`${policy}/${partition}`);
     });
-    // Rows that cannot be read are in no tree. A node that is to go must find them all the same.
+    // A node that is to go must find its last rows, whatever the trees say.
     const mustLook = !ownsAny && units.length === 0 && r.store.usage().rows > 0;
     return mustLook ? others : units;
+  }
+
+  /** Those with rows that cannot be read, which are in no tree: `policy/partition`. */
+  #damagedUnits(layout: ActiveLayout): ReadonlySet<string> {
+    const { r, trees } = this.#parts;
+    const units = new Set<string>();
+    for (const { namespace, keyBytes, partition } of trees.leftOut) {
+      const key = keyOf(r, namespace, keyBytes);
+      const route = key === null ? undefined : routeOf(layout, key);
+      // Where its name or its place is what has rotted, nobody knows whose it is.
+      if (route?.partition === partition) units.add(`${route.policy}/${partition}`);
+    }
+    return units;
   }
 
   /** Adds the unit's rows to the batch. Hands the batch over when it is full: units may have few rows each. */
@@ -127,10 +143,12 @@ export class LeftOvers implements Worker {
     while (range !== undefined && !isStopping()) {
       const scan = { ...range, after, limit: LEFT_OVERS_AT_ONCE - batch.length };
       const slice: PlaceScanAnswer = await committed(r, () => r.store.scanPlaces(scan));
+      // The unit may have come back meanwhile, and an owner discards nothing unasked.
+      if (r.membership.layout()?.moved !== layout.moved) return;
       for (const row of slice.rows) {
         const key = keyOf(r, row.namespace, row.keyBytes);
         if (key === null || layout.namespaceById(key.namespace)?.policy !== unit.policy) continue;
-        if (row.state === "unknown") {
+        if (row.state === "unknown" || this.#unreadable.has(key.id)) {
           if (!this.#isUnreadableAgain(key)) this.#kept++;
           continue;
         }
@@ -155,7 +173,8 @@ export class LeftOvers implements Worker {
       this.#unreadable.add(key.id);
       return false;
     }
-    if (r.store.read(key).state !== "unknown") return false;
+    // This writes the row anew if the cache still has it.
+    if (r.store.checkRow(key) !== "unknown" || r.store.read(key).state !== "unknown") return false;
     r.store.discard(key);
     r.counters.leftOversUnreadable++;
     r.env.logger.error("left-over-unreadable", {
@@ -192,10 +211,19 @@ export class LeftOvers implements Worker {
     );
     // What was merged into a row since is covered by no answer: `remove` leaves it.
     const beganMs = r.env.clock.monotonicMs();
-    const gone = r.store.remove(going).filter((isGone) => isGone).length;
+    const areGone = r.store.remove(going);
+    this.#noteUnreadable(going.filter((_, at) => areGone[at] !== true));
+    const gone = areGone.filter((isGone) => isGone).length;
     r.counters.leftOversDropped += gone;
     this.#kept -= gone;
     threadShare.spentSince(beganMs);
+  }
+
+  /** A scan reads heads only. Damage to a value shows when the row can be neither sent nor removed. */
+  #noteUnreadable(rows: readonly LeftOver[]): void {
+    for (const { key } of rows) {
+      if (this.#parts.r.store.read(key).state === "unknown") this.#unreadable.add(key.id);
+    }
   }
 
   /** Sends the owner what it lacks, and notes what it holds. */
@@ -210,7 +238,7 @@ export class LeftOvers implements Worker {
         [],
         lacking.map(({ key }) => key),
       );
-      await this.#ask(peer, lacking);
+      this.#noteUnreadable(await this.#ask(peer, lacking));
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       if (error.code === "stale_layout") this.#parts.r.adoptRefusal(error.detail);

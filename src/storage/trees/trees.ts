@@ -31,8 +31,16 @@ export interface TreesOptions {
 
 type Units = Map<string, (UnitTree | undefined)[]>;
 
-/** Rows that could not be read, by name, with the partition in which the scan met them: they are in no sum. */
-type LeftOut = Map<string, number>;
+/** A row that could not be read, and so is in no sum. */
+interface LeftOutRow {
+  readonly namespace: number;
+  readonly keyBytes: Uint8Array;
+  /** In which the scan met it. */
+  readonly partition: number;
+}
+
+/** By name. */
+type LeftOut = Map<string, LeftOutRow>;
 
 /** A scan of rows into trees of its own, which replace the kept ones when it has ended. */
 interface Build {
@@ -101,6 +109,11 @@ export class Trees implements RowWatcher {
   /** What status shows. */
   get state(): "building" | "built" {
     return this.#built && this.#broken.size === 0 ? "built" : "building";
+  }
+
+  /** As the last scan of each partition found them. */
+  get leftOut(): Iterable<LeftOutRow> {
+    return this.#leftOut.values();
   }
 
   /** Bytes of memory that the kept sums take. */
@@ -264,7 +277,8 @@ export class Trees implements RowWatcher {
       // Its place may be what rots; then the partition it is missing from shows a difference that is no bug.
       const partition = shape.partitionOf(hash);
       build.unreadable.add(partition);
-      build.leftOut.set(nameOf(row.namespace, row.keyBytes), partition);
+      const { namespace, keyBytes } = row;
+      build.leftOut.set(nameOf(namespace, keyBytes), { namespace, keyBytes, partition });
       this.#options.onUnreadable(row);
       return;
     }
@@ -297,8 +311,10 @@ export class Trees implements RowWatcher {
       const unit = units[partition];
       if (unit !== undefined) unitsOf(this.#units, policy)[partition] = unit;
     }
-    for (const [name, at] of this.#leftOut) if (at === partition) this.#leftOut.delete(name);
-    for (const [name, at] of build.leftOut) this.#leftOut.set(name, at);
+    for (const [name, row] of this.#leftOut) {
+      if (row.partition === partition) this.#leftOut.delete(name);
+    }
+    for (const [name, row] of build.leftOut) this.#leftOut.set(name, row);
     if (!build.broken.has(partition)) this.#broken.delete(partition);
   }
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import type { Key } from "../../../src/core/base/key.ts";
+import { type Key, partitionOf } from "../../../src/core/base/key.ts";
 import { handoffWorker } from "../../../src/replication/handoff/handoff.ts";
 import { MovingRing } from "../../support/moving-ring.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
@@ -112,6 +112,39 @@ describe("rows of a unit that a node owns no more", () => {
     expect(holds(0, c.key("k"))).toBe(true);
     await run(c.node(0), "left-overs");
     expect(holds(0, c.key("k"))).toBe(false);
+  });
+
+  test.each(["hold", "lack"])(
+    "so do those with a sound head and a damaged value, which the owners %s",
+    async (owners) => {
+      await c.put(0, "k", "v");
+      await move();
+      const key = c.key("k");
+      if (owners === "lack") for (const i of [1, 2, 3]) c.node(i).store.rows.delete(key.id);
+      c.node(0).store.read = () => ({ state: "unknown", sequence: 0 });
+      c.node(0).store.remove = (rows) => rows.map(() => false);
+      await run(c.node(0), "left-overs");
+      expect(holds(0, key)).toBe(true);
+      await run(c.node(0), "left-overs");
+      expect(holds(0, key)).toBe(false);
+    },
+  );
+
+  test("and those that are in no tree, at a node that owns other units", async () => {
+    await c.put(0, "k", "v");
+    await move();
+    const key = c.key("k");
+    const { partitions, assignments } = ring.document;
+    const other = (partitionOf(key.hash, partitions) + 1) % partitions;
+    const owners = [0, 1, 2].map((index) => c.node(index).id);
+    ring.decideOther({
+      assignments: { default: assignments["default"]?.with(other, owners) ?? [] },
+    });
+    ring.adopt();
+    c.node(0).store.unreadable.add(key.id);
+    await run(c.node(0), "left-overs");
+    await run(c.node(0), "left-overs");
+    expect(holds(0, key)).toBe(false);
   });
 
   test("nor does it matter that no tree has them", async () => {
