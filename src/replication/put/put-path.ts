@@ -32,9 +32,8 @@ import type { Route } from "../routing/route.ts";
 import { ownCopy } from "../values/merge-shown.ts";
 import { hasForeignValue } from "../values/own-values.ts";
 import { SiblingWarnings } from "./sibling-warnings.ts";
-import { isAlone, type Spreading, spread } from "./spread.ts";
+import { ALONE, isAlone, type Spreading, spread } from "./spread.ts";
 
-const ALONE: AckCounts = { primary: 1, fallback: 0, of: 1 };
 const NOTHING_SEEN: NonNullable<PutRequest["context"]> = { entries: [], newestStamp: 0 };
 
 /** The terms of the read that looks for an earlier attempt. The put's own terms say only where its own copies go. */

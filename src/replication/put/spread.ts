@@ -30,6 +30,9 @@ interface Spread {
   readonly needed: number;
 }
 
+/** The acks of a put whose coordinator is the only owner. */
+export const ALONE: AckCounts = { primary: 1, fallback: 0, of: 1 };
+
 /** There is nobody to send the key's records to. */
 export function isAlone({ self }: Replication, { owners: { all } }: Route): boolean {
   return all.length === 1 && all[0] === self;
@@ -54,7 +57,7 @@ export async function spread(
   };
   for (let round = 0; round < LAYOUT_ROUNDS_MAX; round++) {
     const { needed } = plan;
-    if (isAlone(r, plan.route) && standsFor === null) return { isWon: true, acks, needed };
+    if (isAlone(r, plan.route) && standsFor === null) return { isWon: true, acks: ALONE, needed };
     const fanOut = new FanOut(r, plan, key, written, deadlineMs);
     const result = await fanOut.run(standsFor, round === 0 ? durable : null);
     acks = result.acks;

@@ -63,3 +63,13 @@ test("a conditional put whose unit goes while its condition is read is done by t
   expect(outcome).toMatchObject({ status: "ok" });
   expect(await c.get(4, "k")).toMatchObject({ status: "ok", liveSiblings: 1 });
 });
+
+test("a put whose coordinator has become the only owner tells of that one ack, not of those before", async () => {
+  ring.begin([0]);
+  ring.switch();
+  ring.adopt();
+  ring.end();
+  ring.adopt(c.node(1), c.node(2));
+  const acks = { primary: 1, fallback: 0, of: 1 };
+  expect(await c.put(0, "k", "v")).toMatchObject({ status: "ok", acks });
+});
