@@ -64,7 +64,7 @@ export function drawOptions(seed: number): SimOptions {
 }
 
 /** No request may outlive a message, and an owner must have been quiet for four times a message's life. */
-function drawReaping(random: SeededRandom): ReapingOptions {
+export function drawReaping(random: SeededRandom): ReapingOptions {
   const messageLifeMs = random.integer(700, 900);
   return { messageLifeMs, graceMs: messageLifeMs * random.integer(2, 4), contextEntriesMax: 0 };
 }
@@ -73,7 +73,7 @@ function drawReaping(random: SeededRandom): ReapingOptions {
  * What makes forgetting dangerous, by chance of its own: values that expire, deletes on top of deletes, somebody who misses them,
  * backups from before.
  */
-function withMuchToForget(drawn: SimOptions): SimOptions {
+export function withMuchToForget(drawn: SimOptions): SimOptions {
   const random = streamOf(drawn.seed, "options of forgetting");
   const { reaping, workload, faults, safetyMs } = drawn;
   if (reaping === null) return drawn;
@@ -106,7 +106,11 @@ function drawCopies(random: SeededRandom, nodes: number): number {
 }
 
 /** Every region has at least one node: nodes are dealt round robin, and there are no fewer nodes than regions. */
-function drawNamespace(random: SeededRandom, nodes: number, regions: number): NamespaceOptions {
+export function drawNamespace(
+  random: SeededRandom,
+  nodes: number,
+  regions: number,
+): NamespaceOptions {
   const byRegion: Record<string, number> = {};
   for (let region = 0; region < regions; region++) {
     if (region === 0 || random.chance(0.6)) byRegion[`region-${region}`] = 1;

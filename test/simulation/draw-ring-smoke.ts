@@ -8,7 +8,7 @@ import type { SimOptions } from "./options.ts";
 import { streamOf } from "./seeded-random.ts";
 
 /** By the number of founders, weights of: join, leave, die for ever, replace. A node that is alone can only be joined. */
-const FIRST_WISHES = { 1: [1], 2: [6, 3, 1], 3: [4, 3, 1, 1] };
+const FIRST_WISHES = { 1: [1], 2: [4, 3, 1], 3: [2, 4, 2, 1] };
 
 export function drawRingSmoke(seed: number): SimOptions {
   const small = drawSmoke(seed);
@@ -29,6 +29,7 @@ export function drawRingSmoke(seed: number): SimOptions {
         kind: random.weighted(FIRST_WISHES[founders]),
         afterMs: random.between(100, 600),
       },
+      mayShrink: true,
       waveUnitsMax: 4_096,
       awayMs: 2_000,
       stepCuts: 0,
@@ -39,7 +40,7 @@ export function drawRingSmoke(seed: number): SimOptions {
       operations: random.integer(20, 30),
       races: 0,
       valuesInFiles: 0,
-      sessions: random.chance(0.4),
+      sessions: random.chance(0.7),
     },
   };
 }

@@ -2,7 +2,15 @@
  * Small worlds whose ring changes all the time: they begin with one to four nodes, and spare machines join, others leave, burn
  * down and are replaced while clients are at work. Half of them have other faults, too.
  */
-import { drawFaults, drawNetwork, drawRaces, drawWorkload } from "./draw-options.ts";
+import {
+  drawFaults,
+  drawNamespace,
+  drawNetwork,
+  drawRaces,
+  drawReaping,
+  drawWorkload,
+  withMuchToForget,
+} from "./draw-options.ts";
 import type { FaultOptions, RingOptions, SimOptions } from "./options.ts";
 import { type SeededRandom, streamOf } from "./seeded-random.ts";
 
@@ -13,10 +21,48 @@ export const CALM: FaultOptions = {
   ...{ rollBackMs: 0, diskFullMs: 0, powerCutMs: 0, stallMs: 0, clockJumpMs: 0, clockJumpByMs: 0 },
   absence: 0,
 };
-/** Not in these worlds. */
+/** Only in worlds that are drawn for them. */
 const LEFT_OUT: Partial<FaultOptions> = { rollBackMs: 0, powerCutMs: 0 };
 
+/** Half of the worlds have one thing more. One at a time, because each keeps the ring or the reaper waiting. */
 export function drawRing(seed: number): SimOptions {
+  const drawn = drawPlainRing(seed);
+  const random = streamOf(seed, "further options of a ring");
+  const { faults, safetyMs, regions, ring } = drawn;
+  const oftenMs = safetyMs / random.between(2, 6);
+  switch (random.weighted([5, 2, 1, 1, 1])) {
+    case 0:
+      return drawn;
+    case 1:
+      return withReaping(drawn, random);
+    case 2:
+      return { ...drawn, durability: "process", faults: { ...faults, powerCutMs: oftenMs } };
+    case 3:
+      return { ...drawn, faults: { ...faults, rollBackMs: oftenMs } };
+    default: {
+      const namespace = drawNamespace(random, ring.founders, Math.min(regions, ring.founders));
+      // Cuts at steps come with sloppy writes, which a strict namespace refuses.
+      const strict = namespace.strict && ring.stepCuts === 0;
+      return { ...drawn, namespace: { ...namespace, strict } };
+    }
+  }
+}
+
+type RingWorld = SimOptions & { readonly ring: RingOptions };
+
+/** Twice as long, with as many wishes: deletes are forgotten in the calms between the clients' waves. */
+function withReaping(drawn: RingWorld, random: SeededRandom): SimOptions {
+  const forgetting = withMuchToForget({
+    ...drawn,
+    safetyMs: 2 * drawn.safetyMs,
+    requestTimeoutMs: random.integer(300, 500),
+    reaping: drawReaping(random),
+    ring: { ...drawn.ring, wishMs: 2 * drawn.ring.wishMs },
+  });
+  return { ...forgetting, copies: drawn.copies };
+}
+
+function drawPlainRing(seed: number): RingWorld {
   const random = streamOf(seed, "options of a ring that changes");
   const founders = random.pick([1, 1, 2, 3, 3, 3, 4]);
   const nodes = founders + random.integer(1, 3);

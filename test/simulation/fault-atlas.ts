@@ -84,7 +84,7 @@ export class FaultAtlas {
       const one = this.#nodes[index];
       if (one === undefined || one.part === "gone") return true;
       // A row that nobody can read is in doubt, too. Who is dead for good cannot help.
-      return one.inDoubt || one.abstains || this.isRotten(index);
+      return one.inDoubt || one.abstains || one.isSetBack || this.isRotten(index);
     };
     const others = electors.filter((index) => index !== node);
     if (others.filter((index) => !isLost(index)).length < majority(electors.length)) return false;

@@ -87,7 +87,7 @@ async function makeNamespace(world: World): Promise<void> {
 
 async function learnOwners(world: World): Promise<void> {
   // There they are read from each layout (ring/ring-book.ts).
-  if (world.ring !== null) return;
+  if (world.ring !== null) return world.ring.placeKeys();
   for (const key of world.ledger.keys.values()) {
     const found = await askAndWait(world, 0, `/v1/cluster/explain/${key.space}/${key.name}`);
     const owners = found["owners"] as readonly { readonly id: string }[];

@@ -310,11 +310,15 @@ export class Ledger {
 
   /** A hint that the node keeps shows that it was replaced: its coordinator looks at both. */
   #isReplacedAside(node: number, key: KeyState, { dot }: Sibling): boolean {
-    return this.asidesOf(node).some((row) => {
-      if (!isHintShelf(row.shelf) || this.keyOf(row) !== key) return false;
-      const { context, siblings } = decodeRecord(row.head, row.body);
-      return covers(context, dot) && !siblings.some((one) => equalDots(one.dot, dot));
-    });
+    return this.#hintsAt(node, key).some(
+      ({ context, siblings }) => covers(context, dot) && !siblings.some((one) => equalDots(one.dot, dot)),
+    );
+  }
+
+  #hintsAt(node: number, key: KeyState): CausalRecord[] {
+    return this.asidesOf(node)
+      .filter((row) => isHintShelf(row.shelf) && this.keyOf(row) === key)
+      .map((row) => decodeRecord(row.head, row.body));
   }
 
   /** Another sibling of the record has replaced it: it came from elsewhere, and the merge dropped the older one. */
@@ -332,7 +336,9 @@ export class Ledger {
     if (op.seen !== null) return op.seen;
     if (op.condition === "none" && before !== null) {
       const past = new Set<number>();
-      for (const sibling of before.siblings) {
+      // An owner may still keep hints from when it was none. A blind write replaces all that its node holds.
+      const hinted = this.#hintsAt(mint.node, key).flatMap(({ siblings }) => siblings);
+      for (const sibling of [...before.siblings, ...hinted]) {
         // A repeat whose first attempt was replaced has seen nothing, and stands beside what it finds.
         if (op.repeats > 0 && holds(record, sibling)) continue;
         const earlier = key.dots.of(sibling.dot);

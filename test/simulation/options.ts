@@ -97,6 +97,8 @@ export interface RingOptions {
   readonly wishes: readonly number[];
   /** Short worlds begin with a wish that moves units. `kind` is its place in `wishes`. */
   readonly firstWish?: { readonly kind: number; readonly afterMs: number };
+  /** Nodes may leave although fewer copies are left then. */
+  readonly mayShrink?: boolean;
   readonly waveUnitsMax: number;
   /** A wave waits so long for a member that is silent. */
   readonly awayMs: number;

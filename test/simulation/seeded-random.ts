@@ -15,6 +15,7 @@ const SALTS = {
   "files that rot": 0x94d049bb,
   "options of a ring that changes": 0xbf58476d,
   "options of a small ring": 0x7feb352d,
+  "further options of a ring": 0x846ca68b,
   wishes: 0x369dea0f,
   "gateways of a ring that changes": 0xb5297a4d,
   "how many cuts at steps": 0x68e31da5,

@@ -47,6 +47,8 @@ export class SimNode {
   process: SimProcess | null = null;
   /** Copies of the disk that somebody took. */
   readonly backups: { readonly rows: DiskImage; readonly files: ValueFilesImage }[] = [];
+  /** The most by which jumps have ever made its wall clock wrong. */
+  farthestMs = 0;
   #jumpedMs = 0;
 
   /** `lazy`: its commits are not synced. */
@@ -94,6 +96,7 @@ export class SimNode {
 
   jump(byMs: number): void {
     this.#jumpedMs += byMs;
+    this.farthestMs = Math.max(this.farthestMs, Math.abs(this.#jumpedMs));
     this.process?.clock.jump(byMs);
   }
 

@@ -473,6 +473,7 @@ const ROT_ERRORS = new Set([
   "value-damaged",
   "row-damaged",
   "row-undecodable",
+  "left-over-unreadable",
   // The atlas damages a second copy of a row once the first is whole again, which may be before its doubt has ended.
   "row-owners-in-doubt",
 ]);

@@ -41,6 +41,12 @@ function identityOf(sibling: Sibling): string {
   return `${stamp} ${deleted} ${valueHash.hi}.${valueHash.lo} ${contentType} ${metadata} ${expiresAtMs} ${sibling.writeQuorum} ${sibling.sloppy}`;
 }
 
+function isMintedIn({ minted }: DiskRow, dot: Dot): boolean {
+  return (
+    minted?.actor === dot.actor && minted.epoch === dot.epoch && minted.counter === dot.counter
+  );
+}
+
 /** A node, and how often it has started. */
 interface Minter {
   readonly node: number;
@@ -78,7 +84,7 @@ export class DotBook {
   /** A node writes a row with this sibling and this context. Returns the mint if it is a new one. */
   wrote(at: Minter, row: DiskRow, sibling: Sibling, op: number, context: Context): Mint | null {
     const { node } = at;
-    const known = this.of(sibling.dot) ?? this.#broughtBack(node, sibling);
+    const known = this.of(sibling.dot) ?? this.#broughtBack(node, row, sibling);
     if (known === undefined) return this.#mint(at, row, sibling, op, context);
     if (known.identity !== identityOf(sibling)) {
       this.#report(
@@ -102,9 +108,11 @@ export class DotBook {
     this.#takenBack.set(mint.dotText, mint);
   }
 
-  #broughtBack(node: number, sibling: Sibling): Mint | undefined {
+  /** By a message that had gone ahead, or by its own put, which stores the record again under a newer layout. */
+  #broughtBack(node: number, row: DiskRow, sibling: Sibling): Mint | undefined {
     const mint = this.#takenBack.get(dotTextOf(sibling.dot));
-    if (mint === undefined || mint.node === node) return undefined;
+    if (mint === undefined) return undefined;
+    if (mint.node === node && (sibling.deleted || isMintedIn(row, sibling.dot))) return undefined;
     this.#takenBack.delete(mint.dotText);
     this.#mints.set(mint.dotText, mint);
     return mint;
@@ -136,12 +144,6 @@ export class DotBook {
   #mint(at: Minter, row: DiskRow, sibling: Sibling, op: number, context: Context): Mint {
     const { node, start } = at;
     const { dot } = sibling;
-    const { minted } = row;
-    const mine =
-      minted !== null &&
-      minted.actor === dot.actor &&
-      minted.epoch === dot.epoch &&
-      minted.counter === dot.counter;
     const mint: Mint = {
       dot,
       dotText: dotTextOf(dot),
@@ -155,7 +157,7 @@ export class DotBook {
       past: new Set(),
     };
     this.#mints.set(mint.dotText, mint);
-    if (!mine) this.#left(mint, node);
+    if (!isMintedIn(row, dot)) this.#left(mint, node);
     if ((this.#shown.get(columnOf(dot)) ?? 0) >= dot.counter) {
       this.#report(
         "dot-reuse",

@@ -12,6 +12,7 @@ import { decodeHead } from "../../../src/core/records/record-codec.ts";
 import type { Stamp } from "../../../src/core/records/version.ts";
 import { QUARANTINE_SHELF } from "../../../src/storage/disk/shelves.ts";
 import type { KeyState } from "../key-state.ts";
+import { ownsNow } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
 
 /** Of one answer in a response: why it must not agree. */
@@ -62,7 +63,7 @@ function objectionTo({ node, isRotten, quietMs, lifeMs }: Asked, key: KeyState, 
   }
   if (isRotten(key)) return null;
   const row = node.rowOf(key);
-  if (!key.owners.includes(node.index)) {
+  if (!ownsNow(key, node.index)) {
     const isLeft = row !== undefined && oldestStamp(decodeHead(row.head)) <= stamp;
     return isLeft ? "has one left from when it was an owner" : null;
   }

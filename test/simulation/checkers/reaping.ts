@@ -14,7 +14,7 @@ import { QUARANTINE_SHELF, RESTORED_SHELF } from "../../../src/storage/disk/shel
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { DiskObserver } from "../observed-disk.ts";
-import { setsNow } from "../ring/owner-sets.ts";
+import { ownsNow } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Mint } from "./dot-reuse.ts";
 import { type Asked, isOneWriteDone, objectionsTo, overruled } from "./reap-answers.ts";
@@ -82,8 +82,7 @@ export class ReapBook {
       this.#left(row, old.before, after);
       if (after !== null && descends(after.context, old.before.context)) return;
       // A row that is handed over is not forgotten: custody.ts judges that.
-      const isHandedOver = key.moves.length > 0 && !setsNow(key, node).flat().includes(node);
-      if (after === null && isHandedOver) return;
+      if (after === null && key.moves.length > 0 && !ownsNow(key, node)) return;
       losses.push({ key, ...old, after });
     };
     return {

@@ -160,7 +160,7 @@ export class Operator {
     this.#leaving.add(node.index);
     this.#order(
       `leave ${node.index}`,
-      { leave: [node.id] },
+      { leave: [node.id], acceptsFewerCopies: this.#world.options.ring?.mayShrink === true },
       {
         isMoot: () => this.#dead.has(node.index),
         onRefused: () => void this.#leaving.delete(node.index),

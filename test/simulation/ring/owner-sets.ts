@@ -53,6 +53,11 @@ export function setsNow(key: Owned, node: number): readonly (readonly number[])[
   return own?.writes ?? [];
 }
 
+/** It is a present or a next owner, by the layout that it acts by itself. */
+export function ownsNow(key: Owned, node: number): boolean {
+  return setsNow(key, node).some((set) => set.includes(node));
+}
+
 /** Reads of the key ask this node, by the layout that it acts by itself. */
 export function isAsked(key: Owned, node: number): boolean {
   if (key.moves.length === 0) return key.owners.includes(node);

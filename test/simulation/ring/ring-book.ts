@@ -32,6 +32,8 @@ export class RingBook {
   readonly #layouts = new Map<number, ActiveLayout>();
   /** By node: the version by which it acts. */
   readonly #versions = new Map<number, number>();
+  /** By node: until when it was the only member of the layout that it acted by. */
+  readonly #aloneUntilMs = new Map<number, number>();
   #newest: ActiveLayout | null = null;
   /** Told when a newer layout has been decided, and which node is the first to know. */
   onStep: (layout: ActiveLayout, knows: number) => void = () => undefined;
@@ -53,6 +55,7 @@ export class RingBook {
    * disk, or with a commit that never came.
    */
   look(node: number): void {
+    if (this.#isAlone(node)) this.#aloneUntilMs.set(node, this.#parts.nowMs());
     const stored = this.#parts.nodes[node]?.disk.meta(LAYOUT_META);
     if (stored === undefined) this.#versions.delete(node);
     else {
@@ -61,6 +64,24 @@ export class RingBook {
       if (!this.#layouts.has(document.version)) this.#learn(compileLayout(document), node);
     }
     for (const key of this.#parts.ledger.keys.values()) this.#follow(key);
+  }
+
+  /** Anew, once each key knows the id of its namespace. REQUIRES: nothing was written yet. */
+  placeKeys(): void {
+    for (const key of this.#parts.ledger.keys.values()) {
+      key.moves.length = 0;
+      for (const layout of this.#layouts.values()) this.#move(key, layout);
+      this.#follow(key);
+    }
+  }
+
+  wasAloneSince(node: number, sinceMs: number): boolean {
+    return this.#isAlone(node) || (this.#aloneUntilMs.get(node) ?? -1) >= sinceMs;
+  }
+
+  #isAlone(node: number): boolean {
+    const members = this.#layouts.get(this.versionOf(node))?.document.members ?? [];
+    return members.length === 1 && members[0]?.id === this.#parts.nodes[node]?.id;
   }
 
   indexOf(id: NodeId): number {

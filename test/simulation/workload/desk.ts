@@ -4,7 +4,7 @@ import { Keyring } from "../../../src/cluster/peers/keyring.ts";
 import { utf8Decode, utf8Encode } from "../../../src/core/base/bytes.ts";
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { type Key, makeKey } from "../../../src/core/base/key.ts";
-import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../../src/core/base/limits.ts";
+import { LARGE_VALUE_BYTES, PIECE_BYTES, SESSION_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { demandOf } from "../../../src/core/records/session.ts";
 import type { Context } from "../../../src/core/records/version.ts";
 import type { Env } from "../../../src/env/env.ts";
@@ -77,6 +77,18 @@ export class Desk {
     client.known.set(key.name, { token, seen, etag, tagged });
   }
 
+  /**
+   * A node that is the whole cluster has no clock to compare its own with. When that is hours off, a session that comes to it or
+   * from it may have outlived its hour for all that anybody can tell (docs/sessions.md).
+   */
+  misdatesSessions(op: Op): boolean {
+    const { nodes, ring } = this.world;
+    return nodes.some(
+      ({ index, farthestMs }) =>
+        farthestMs > SESSION_LIFE_MS / 2 && ring?.wasAloneSince(index, op.startMs) === true,
+    );
+  }
+
   /** The session goes on from this answer. */
   goOn(
     client: Client,
@@ -91,7 +103,9 @@ export class Desk {
       this.report("sessions", `op ${op.id} of ${key.name} is answered without its session's token`);
       return;
     }
-    client.session = sessionAfter(session, answer.session, key.name, shown);
+    client.session = this.misdatesSessions(op)
+      ? { token: answer.session, seen: new Map() }
+      : sessionAfter(session, answer.session, key.name, shown);
     const { ledger } = this.world;
     const token = this.#tokens.readSession(answer.session);
     for (const [name, seen] of client.session.seen) {

@@ -64,7 +64,8 @@ export function readDone(
   judgeExpiry(desk.world, op, key, answer);
   if (session !== null) {
     desk.world.count("read of a session");
-    judgeSession(desk.world, desk.report, op, key, session.seen.get(key.name) ?? [], answer);
+    const owed = desk.misdatesSessions(op) ? [] : (session.seen.get(key.name) ?? []);
+    judgeSession(desk.world, desk.report, op, key, owed, answer);
     desk.goOn(client, session, op, key, answer, answer.values);
   }
   const seen = answer.context === null ? new Set<number>() : ledger.seenBy(key, answer.context);
