@@ -128,7 +128,7 @@ export class ClusterParts {
     const adoptLayout = (node: NodeId, news: Uint8Array) => settings.adoptLayout(node, news);
     this.namespaces = new Namespaces({ ...deciding, adoptLayout });
     const { mayVote, freeBytes } = options;
-    const asked = { worker, mayVote, freeBytes, own, adoptLayout, announce: tell };
+    const asked = { worker, mayVote, freeBytes, own, adoptLayout, takeSettings, announce: tell };
     this.ring = new Ring({ ...deciding, ...asked, config, newcomers, admission });
     const mayBeAlone = (): boolean => this.joining.isDone;
     const recovering = { env, channel, self, layouts, members, acceptor, mayBeAlone };

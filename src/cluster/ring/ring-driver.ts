@@ -3,6 +3,7 @@
  * the others step in when it does not. What comes next is decided in core/waves/next-step.ts.
  */
 import type { NodeId } from "../../core/base/ids.ts";
+import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { nextStep, type RingAct, type RingStep } from "../../core/waves/next-step.ts";
 import { forecast } from "../../core/waves/ring-plan.ts";
 import type { Env } from "../../env/env.ts";
@@ -20,7 +21,7 @@ import {
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { MemberList } from "../members/member-list.ts";
 import { waveUnits } from "./ring-forecast.ts";
-import type { RingWatch } from "./ring-watch.ts";
+import type { RingReports, RingWatch } from "./ring-watch.ts";
 import type { RingWorker } from "./ring-work.ts";
 
 export interface RingDriverParts {
@@ -33,6 +34,8 @@ export interface RingDriverParts {
   readonly watch: RingWatch;
   readonly worker: RingWorker;
   readonly own: () => MemberEntry;
+  /** Both nodes take the settings and client tokens that the other one has. @throws PeerError; DiskFullError */
+  readonly takeSettings: (node: NodeId) => Promise<unknown>;
   readonly waveUnitsMax: number | undefined;
 }
 
@@ -72,6 +75,7 @@ export class RingDriver {
       this.#dueUnder = version;
       return place * ORPHAN_MS;
     }
+    if (!(await this.#passOnSettings(current.document, due.document, reports))) return RING_TICK_MS;
     await this.#decide(current, due);
     return DUTY_TICK_MS;
   }
@@ -94,6 +98,30 @@ export class RingDriver {
     const { self, members } = this.#parts;
     const able = document.electors.filter((id) => id === self || members.get(id)?.state === "up");
     return able.indexOf(self);
+  }
+
+  /**
+   * Settings and client tokens are in no unit. They spread by gossip, and a ring with little data changes faster than that: they
+   * would go with the last node that has them. So new electors get them first, and a leaver is heard a last time. False when that failed.
+   */
+  async #passOnSettings(
+    present: LayoutDocument,
+    next: LayoutDocument,
+    reports: RingReports,
+  ): Promise<boolean> {
+    const { env, takeSettings } = this.#parts;
+    const staying = new Set(next.members.map(({ id }) => id));
+    const going = present.members
+      .map(({ id }) => id)
+      .filter((id) => !staying.has(id) && reports.get(id) != null);
+    const chosen = next.electors.filter((id) => !present.electors.includes(id));
+    try {
+      await Promise.all([...going, ...chosen].map((node) => takeSettings(node)));
+      return true;
+    } catch (error) {
+      env.logger.debug("settings-not-passed-on", { error: String(error) });
+      return false;
+    }
   }
 
   async #decide(

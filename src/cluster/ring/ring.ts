@@ -7,13 +7,14 @@ import type { MessageContext, WireFields } from "../peers/peer-channel.ts";
 import { readInt } from "../peers/wire-read.ts";
 import { Foretelling } from "./foretelling.ts";
 import { RingDecisions, type RingDecisionsParts } from "./ring-decisions.ts";
-import { RingDriver } from "./ring-driver.ts";
+import { RingDriver, type RingDriverParts } from "./ring-driver.ts";
 import { RingOrders } from "./ring-orders.ts";
 import { RING_ACTS } from "./ring-proposal.ts";
 import { RingWatch, type RingWatchParts } from "./ring-watch.ts";
 
 export interface RingParts
   extends Omit<RingDecisionsParts, "foretelling">,
+    Pick<RingDriverParts, "takeSettings">,
     Omit<RingWatchParts, "awayMs"> {
   readonly config: ClusterConfig;
   readonly admission: Admission;

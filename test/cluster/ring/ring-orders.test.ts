@@ -48,6 +48,25 @@ describe("an operator", () => {
     await world.until(() => layoutOf(first).members.length === 3, 120_000, "it is removed");
   });
 
+  test.each(["the elector", "the other one"])(
+    "lets %s of two leave only when its tokens are passed on",
+    async (who) => {
+      const { world, first, last } = await withData(2);
+      const [leaver, heir] = who === "the elector" ? [first, last] : [last, first];
+      world.interfere = (_, __, kind) => (kind === "tokens" ? null : undefined);
+      const id = "a".repeat(16);
+      const grants = [{ allow: ["read"], namespace: "*", prefix: "" }] as const;
+      const token = { id, digest: new Uint8Array(32), name: "shop", expiresAtMs: 0, grants };
+      await world.settle(leaver.cluster.access.create(token));
+      await order(world, first, { leave: [leaver.id], acceptsFewerCopies: true });
+      await world.runFor(20_000);
+      expect(layoutOf(heir).electors).toEqual([first.id]);
+      world.interfere = () => undefined;
+      await world.until(() => leaver.removed > 0, 20_000, "it is removed");
+      expect(heir.cluster.access.find(id)?.name).toBe("shop");
+    },
+  );
+
   test("is refused when the cluster has moved past the plan", async () => {
     const { world, first, last } = await withData(4);
     const plan = await planned(world, first, { leave: [last.id] });
