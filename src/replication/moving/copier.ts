@@ -13,7 +13,7 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import { allEnded } from "../anti-entropy/all-ended.ts";
 import type { Replication } from "../replica/context.ts";
-import { type CopyParts, copyUnits, type Unit } from "./unit-copy.ts";
+import { type CopyParts, copyUnits, keepsLastCopy, type Unit } from "./unit-copy.ts";
 
 /** While nothing moves to this node: a new layout goes unnoticed for so long. */
 const IDLE_MS = 200;
@@ -191,11 +191,17 @@ export class Copier implements Worker {
     return layout?.document.change?.wave?.id === wave ? layout : null;
   }
 
-  /** Enough of the present owners were heard, this node included if it is one. */
+  /** Enough of the present owners were heard, this node included if it is one. Who keeps the last copy counts itself only for owners that are down. */
   #isWhole(layout: ActiveLayout, { policy, partition, heard }: UnitToCopy): boolean {
     // It went with its last namespace, and took its units along.
     if (!Object.hasOwn(layout.document.policies, policy)) return true;
     const [present] = layout.owners(policy, partition).writes;
+    if (keepsLastCopy(this.#r, layout, { policy, partition })) {
+      const up = this.#sources(layout, { policy, partition }).filter(
+        (node) => !layout.lost.has(node),
+      );
+      if (heard.size < Math.min(up.length, blockOf(present.length))) return false;
+    }
     const own = Number(present.includes(this.#r.self));
     return heard.size + own >= blockOf(present.length);
   }

@@ -22,6 +22,7 @@ import {
   exchangeRecords,
   type Peer,
 } from "../anti-entropy/exchange-records.ts";
+import { scrubValues } from "../anti-entropy/scrub-values.ts";
 import type { ThreadShare } from "../anti-entropy/thread-share.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import type { Replication } from "../replica/context.ts";
@@ -40,6 +41,19 @@ export interface CopyParts extends Required<ExchangeParts> {
 export interface Unit {
   readonly policy: string;
   readonly partition: PartitionId;
+}
+
+/**
+ * This node is to be the unit's only owner. A row that has rotted here unnoticed can be had from the others now, and never again:
+ * so it trusts neither its sums nor its cache.
+ */
+export function keepsLastCopy(
+  { self }: Replication,
+  layout: ActiveLayout,
+  { policy, partition }: Unit,
+): boolean {
+  const [present, next] = layout.owners(policy, partition).writes;
+  return next?.length === 1 && next[0] === self && present.includes(self);
 }
 
 /** A unit of which a source has not told everything yet. */
@@ -63,7 +77,11 @@ export async function copyUnits<U extends Unit>(
   let left: readonly Asked<U>[] = units.map((unit) => ({ unit, after: null }));
   try {
     while (left.length > 0 && !parts.isStopping()) {
-      const pages = await askPages(parts, peer, left.slice(0, UNITS_PER_MESSAGE));
+      const pages = await askPages(parts, layout, peer, left.slice(0, UNITS_PER_MESSAGE));
+      const last = pages.filter((_, i) =>
+        keepsLastCopy(parts.r, layout, (left[i] as Asked<U>).unit),
+      );
+      for (const { rows } of last) await checkRows(parts, rows);
       const missing = await takeRows(
         parts,
         peer,
@@ -120,12 +138,14 @@ function peerOf(parts: CopyParts, layout: ActiveLayout, node: NodeId): Peer {
 
 async function askPages(
   { r, trees, keyId }: CopyParts,
+  layout: ActiveLayout,
   { ask, head }: Peer,
   asked: readonly Asked<Unit>[],
 ): Promise<readonly UnitPage[]> {
   const units = await committed(r, () =>
-    asked.map(({ unit: { policy, partition }, after }) => {
-      return { policy, partition, after, sums: sumsOf(r, trees, { policy, partition }) };
+    asked.map(({ unit, after }) => {
+      const sums = keepsLastCopy(r, layout, unit) ? NO_SUMS : sumsOf(r, trees, unit);
+      return { policy: unit.policy, partition: unit.partition, after, sums };
     }),
   );
   const question = { layoutVersion: head.layoutVersion, keyId, units };
@@ -144,6 +164,19 @@ function sumsOf(r: Replication, trees: Trees, { policy, partition }: Unit): Uint
 
 const NO_SUMS = new Uint8Array(0);
 const ROWS_OF_LARGE_UNIT = 2_048;
+
+/** Reads this node's own rows of these keys from the disk. Damaged ones are written anew from the cache, or lack from now on. */
+async function checkRows({ r, lookShare }: CopyParts, rows: readonly UnitRow[]): Promise<void> {
+  const keys = rows.flatMap(({ namespace, keyBytes }) => keyOf(r, namespace, keyBytes) ?? []);
+  for (let at = 0; at < keys.length; at += COPY_ROWS_AT_ONCE) {
+    await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
+    await lookShare.run(async () => {
+      for (const key of keys.slice(at, at + COPY_ROWS_AT_ONCE)) {
+        if (r.store.checkRow(key) === "sound") await scrubValues(r.store, key);
+      }
+    });
+  }
+}
 
 /** Returns those that are missing all the same. */
 async function takeRows(

@@ -16,6 +16,7 @@ import type { Trees } from "../../storage/trees/trees.ts";
 import { LOW_BYTES } from "../../storage/trees/unit-tree.ts";
 import type { Replication } from "../replica/context.ts";
 import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
+import { routeOf } from "../routing/route.ts";
 import type { CopyParts } from "./unit-copy.ts";
 import {
   NAMESPACE_MAX,
@@ -141,7 +142,9 @@ function rowOf(r: Replication, policy: string, row: PlacedRow): UnitRow | null {
   if (key === null) return null;
   const layout = r.membership.layout();
   if (layout?.namespaceById(key.namespace)?.policy !== policy) return null;
-  const head = row.state === "record" && r.may.countForRow(key) ? row.head : null;
+  // What an only owner has written anew is all that there is: nobody waits for its doubt to end.
+  const counts = r.may.countForRow(key) || routeOf(layout, key)?.owners.writes[0].length === 1;
+  const head = row.state === "record" && counts ? row.head : null;
   return { namespace, keyBytes, head };
 }
 

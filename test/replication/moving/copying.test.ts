@@ -196,3 +196,32 @@ test("leaves whose sums are equal are not told of", async () => {
   expect(told.length).toBeGreaterThan(0);
   expect(told.every((rows) => rows === 0)).toBe(true);
 });
+
+describe("with a single copy", () => {
+  test("the owner that stays gets back what has rotted unnoticed, before the other copy goes", async () => {
+    ring.give([0, 1]);
+    await c.put(0, "k", "v");
+    for (const node of c.nodes) while (node.trees.step(1_000));
+    c.node(0).store.unreadable.add(c.key("k").id);
+    const wave = beginWave([0]);
+    expect(await copy(c.node(0))).toBe(wave);
+    expect(c.node(0).store.read(c.key("k")).state).toBe("record");
+  });
+
+  test("the owner that stays does not wait for one that is down", async () => {
+    ring.give([0, 1]);
+    c.down.add(c.node(1).id);
+    const wave = beginWave([0]);
+    expect(await copy(c.node(0))).toBe(wave);
+  });
+
+  test("a row that was written anew after damage moves with its unit", async () => {
+    ring.give([0]);
+    await c.put(0, "k", "v");
+    c.node(0).store.unreadable.add(c.key("k").id);
+    await c.put(0, "k", "w");
+    const wave = beginWave([1]);
+    expect(await copy(c.node(1))).toBe(wave);
+    expect(holds(1, "k")).toBe(true);
+  });
+});
