@@ -23,7 +23,7 @@ const STEP_MS = 2_000;
 export async function staysAvailable(world: World, workload: Workload): Promise<boolean> {
   const { seed, diskBytes, reaping } = world.options;
   const random = streamOf(seed, "owners out of reach");
-  if (!random.chance(SHARE)) return false;
+  if (!random.chance(world.options.outOfReach ?? SHARE)) return false;
   // Whose disk is too small for hints stands in for nobody. Where messages live for less than a second, no member asks others
   // in time whom they reach, and takes itself for the one that is cut off.
   if (diskBytes > 0 || reaping !== null) return false;

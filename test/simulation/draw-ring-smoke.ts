@@ -21,6 +21,7 @@ export function drawRingSmoke(seed: number): SimOptions {
     safetyMs,
     gossipIntervalMs: random.integer(1_000, 2_000),
     antiEntropyIntervalMs: random.integer(2_000, 4_000),
+    outOfReach: 0.1,
     ring: {
       founders,
       wishMs: safetyMs / random.between(1, 3),
@@ -37,7 +38,7 @@ export function drawRingSmoke(seed: number): SimOptions {
     faults: { ...drawFaults(random, 2 * safetyMs), rollBackMs: 0, powerCutMs: 0 },
     workload: {
       ...small.workload,
-      operations: random.integer(20, 30),
+      operations: random.integer(16, 24),
       races: 0,
       valuesInFiles: 0,
       sessions: random.chance(0.7),

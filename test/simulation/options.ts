@@ -125,6 +125,8 @@ export interface SimOptions {
   readonly reaping: ReapingOptions | null;
   /** Null: the ring stays as it was made. */
   readonly ring: RingOptions | null;
+  /** Chance that owners are put out of reach after the healing, where it is not the usual one (availability.ts). */
+  readonly outOfReach?: number;
   readonly antiEntropyIntervalMs: number;
   /** 0 for as seldom as in production: never in a run. */
   readonly scrubIntervalMs: number;
