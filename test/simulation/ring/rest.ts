@@ -1,4 +1,5 @@
 /** The end of all wishes: the ring is as it was wished, every unit has all its owners, and every node acts by that layout. */
+import { JOINER_FRESH_MS } from "../../../src/cluster/members/cluster-limits.ts";
 import type { LayoutMember, PlacementPolicy } from "../../../src/core/layout/layout.ts";
 import { isAtRest } from "../../../src/core/waves/ring-plan.ts";
 import type { Faults } from "../faults/faults.ts";
@@ -9,6 +10,8 @@ const ELECTORS_MAX = 7;
 /** Waves follow one another, and a newcomer may have come at the last moment. */
 const REST_LIMIT_MS = 90_000;
 const STEP_MS = 1_000;
+/** Who died while it asked to join may be taken in for so long: its last word is passed on, and is fresh where it arrives. */
+const DEAD_JOINER_MS = 2 * JOINER_FRESH_MS;
 
 export async function ringComesToRest(world: World, { operator, stepCuts }: Faults): Promise<void> {
   if (world.ring === null) return;
@@ -16,7 +19,8 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
   const startMs = world.nowMs;
   for (;;) {
     const why = operator.open > 0 ? `${operator.open} orders are not taken` : unrest(world);
-    if (why === null && stepCuts.open === 0) {
+    const mayBeTakenIn = world.nowMs < startMs + DEAD_JOINER_MS && hasDeadJoiner(world);
+    if (why === null && stepCuts.open === 0 && !mayBeTakenIn) {
       stepCuts.stop();
       world.count(
         "virtual seconds until the ring rests",
@@ -31,6 +35,10 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
     if (operator.open === 0) operator.giveUpDead();
     await world.clock.run(world.nowMs + STEP_MS);
   }
+}
+
+function hasDeadJoiner({ ring, nodes }: World): boolean {
+  return nodes.some(({ id, part }) => part === "gone" && ring?.wasMember(id) === false);
 }
 
 /** What keeps the ring from being as it is wished; null for nothing. */

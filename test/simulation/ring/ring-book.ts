@@ -75,6 +75,10 @@ export class RingBook {
     }
   }
 
+  wasMember(id: NodeId): boolean {
+    return [...this.#layouts.values()].some((layout) => layout.member(id) !== undefined);
+  }
+
   wasAloneSince(node: number, sinceMs: number): boolean {
     return this.#isAlone(node) || (this.#aloneUntilMs.get(node) ?? -1) >= sinceMs;
   }
