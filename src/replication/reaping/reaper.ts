@@ -12,6 +12,7 @@ import { utf8Decode } from "../../core/base/bytes.ts";
 import { type ActorId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey, RING_PLACES } from "../../core/base/key.ts";
 import {
+  QUIET_LIVES,
   REAP_KEYS_MAX,
   REAP_ROUND_LIVES,
   REAP_STEP_PAUSE_MIN_MS,
@@ -85,6 +86,8 @@ export class Reaper implements Worker {
   #due: DueItem[] = [];
   /** The layout under which they were exchanged. */
   #layout: ActiveLayout | null = null;
+  /** How many members had been removed when it last looked. */
+  #removed = 0;
   #restUntilMs = 0;
   #postponed: ReaperStatus["postponed"] = null;
   #kept: Partial<Record<ReapAnswer, number>> = {};
@@ -111,6 +114,11 @@ export class Reaper implements Worker {
     if (nowMs < this.#restUntilMs) return Math.min(this.#restUntilMs - nowMs, quiet.sampleMs);
     const layout = r.membership.layout();
     if (layout?.member(r.self)?.role !== "storage") return this.#rest(this.#walkPauseMs);
+    // A member that was removed cannot say any more that it held a row a moment ago, which may still be on its way.
+    if (layout.document.removed.length !== this.#removed) {
+      this.#removed = layout.document.removed.length;
+      return this.#rest(QUIET_LIVES * r.lifeMs);
+    }
     const away = membersOf(layout, r.self).find((node) => r.membership.liveness(node) === "down");
     if (away !== undefined) return this.#postpone(away, "down");
     // Every new namespace makes a new layout, so the walk goes on under it. The round looks up who owns the records now.

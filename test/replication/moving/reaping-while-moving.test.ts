@@ -56,3 +56,20 @@ test("nor while a node that owned the key before keeps the value that it replace
   await c.pass(2 * DUE_MS);
   expect(c.holders("k")).toEqual([]);
 });
+
+test("nor right after that node was removed: what it has sent may still be on its way", async () => {
+  const all = { consistency: { level: "all" } } as const;
+  await c.put(0, "k", "old", all);
+  ring.give([1, 2, 3]);
+  await c.put(1, "k", "", { ...all, deleted: true, contentType: "" });
+  await c.pass(2 * DUE_MS);
+  await run(c.node(0), "left-overs");
+  const { id } = c.node(0);
+  const members = ring.document.members.filter((member) => member.id !== id);
+  ring.decideOther({ members, electors: [c.node(1).id], removed: [id] });
+  ring.adopt();
+  await c.pass(0.9 * QUIET_MS);
+  expect(c.holders("k").length).toBe(3);
+  await c.pass(DUE_MS);
+  expect(c.holders("k")).toEqual([]);
+});
