@@ -5,7 +5,11 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { LEFT_OVERS_AT_ONCE, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
+import {
+  LEFT_OVERS_AT_ONCE,
+  REQUEST_TIMEOUT_DEFAULT_MS,
+  REQUEST_TIMEOUT_MAX_MS,
+} from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
@@ -254,8 +258,11 @@ export class LeftOvers implements Worker {
 
   #peerOf(layout: ActiveLayout, node: NodeId): Peer {
     const { r, keyId } = this.#parts;
-    const ask: Ask = (kind, fields) =>
-      r.channel.send(node, kind, fields, { timeoutMs: REQUEST_TIMEOUT_MAX_MS, lane: "direct" });
+    const ask: Ask = (kind, fields) => {
+      // Only values may take long. All other rows wait while a question is lost.
+      const timeoutMs = kind === "heldRows" ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
+      return r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+    };
     return { node, ask, head: { layoutVersion: layout.version, keyId } };
   }
 }

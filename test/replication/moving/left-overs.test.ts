@@ -78,6 +78,16 @@ describe("rows of a unit that a node owns no more", () => {
     expect(holds(0, c.key("k"))).toBe(false);
   });
 
+  test("do not wait a minute for a question that got lost", async () => {
+    await c.put(0, "k", "v");
+    await move();
+    c.drop = (_, to) => (to === c.node(2).id ? "silence" : "deliver");
+    const beganMs = c.clock.monotonicMs();
+    await run(c.node(0), "left-overs");
+    expect(holds(0, c.key("k"))).toBe(false);
+    expect(c.clock.monotonicMs() - beganMs).toBeLessThan(10_000);
+  });
+
   test("stay if as many owners as the write asked for do not hold them", async () => {
     await c.put(0, "k", "v", { consistency: { level: "all" } });
     await move();
