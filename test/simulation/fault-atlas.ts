@@ -16,22 +16,27 @@ import { fewestCopies } from "./ring/owner-sets.ts";
 import type { SimNode } from "./sim-node.ts";
 import { majority } from "./terms.ts";
 
+/** By node number: the present electors, and those that a step may be putting in their place. */
+type ElectorSets = readonly (readonly number[])[];
+
 export class FaultAtlas {
   readonly #ledger: Ledger;
   readonly #nodes: readonly SimNode[];
   readonly #fewestOwners: number;
-  readonly #electors: () => readonly number[] | null;
+  readonly #electors: () => ElectorSets | null;
   /** By `node/key`: what the copy there held, and must cover again before it is whole. */
   readonly #damage = new Map<string, readonly Dot[]>();
+  /** Nodes that have ever lost their database, or a part of it. */
+  readonly bereft = new Set<number>();
   /** Rows that have rotted, on whatever image of a disk they stand. */
   readonly #rottenRows = new WeakSet<DiskRow>();
 
-  /** `fewestOwners`: of any unit. `electors`: by node number; null where the ring does not change. */
+  /** `fewestOwners`: of any unit. `electors`: null where the ring does not change. */
   constructor(
     ledger: Ledger,
     nodes: readonly SimNode[],
     fewestOwners: number,
-    electors: () => readonly number[] | null = () => null,
+    electors: () => ElectorSets | null = () => null,
   ) {
     this.#electors = electors;
     this.#ledger = ledger;
@@ -78,7 +83,7 @@ export class FaultAtlas {
    * Where the ring changes: a minority of the electors, and of the owners of each unit, may be lost or in doubt. Who is gone
    * for ever counts for as long as the ring has it.
    */
-  #mayLoseMember(node: number, electors: readonly number[]): boolean {
+  #mayLoseMember(node: number, electors: ElectorSets): boolean {
     if (this.#nodes[node]?.part !== "here") return false;
     const isLost = (index: number): boolean => {
       const one = this.#nodes[index];
@@ -86,8 +91,10 @@ export class FaultAtlas {
       // A row that nobody can read is in doubt, too. Who is dead for good cannot help.
       return one.inDoubt || one.abstains || one.isSetBack || this.isRotten(index);
     };
-    const others = electors.filter((index) => index !== node);
-    if (others.filter((index) => !isLost(index)).length < majority(electors.length)) return false;
+    for (const set of electors) {
+      const left = set.filter((index) => index !== node && !isLost(index));
+      if (left.length < majority(set.length)) return false;
+    }
     const lost = this.#nodes.filter(({ index }) => index !== node && isLost(index));
     const owners = new Set([...this.#ledger.keys.values()].flatMap((key) => key.owners));
     const lostOwners = lost.filter(({ index }) => owners.has(index)).length;
@@ -110,6 +117,7 @@ export class FaultAtlas {
 
   /** REQUIRES: the disk is as it is afterwards. `keys` are those that were there before. */
   lostDatabase(node: number, keys: readonly KeyState[]): void {
+    this.bereft.add(node);
     for (const key of keys) {
       const row = this.#nodes[node]?.rowOf(key);
       const place = `${node}/${key.name}`;

@@ -1,5 +1,6 @@
 /** Before anything breaks: the cluster forms, its namespaces are made, and it is learned where each key lives. */
 import { urlOf } from "./client-call.ts";
+import { peerUrlOf } from "./sim-network.ts";
 import type { World } from "./world.ts";
 
 export const FORM_LIMIT_MS = 60_000;
@@ -25,7 +26,18 @@ export async function untilReady(world: World, limitMs: number): Promise<void> {
       );
       throw new Error(`nodes ${late.join(" ")} were not ready in time`);
     }
+    redirectStranded(world);
     await world.clock.run(world.nowMs + 250);
+  }
+}
+
+/** A node that has not found the cluster before all of its `--join` addresses have left is started with others, as its log advises. */
+function redirectStranded(world: World): void {
+  const urls = world.present.map(({ index }) => peerUrlOf(index));
+  for (const { index, join } of world.present) {
+    if (world.ring?.versionOf(index) !== 0 || join.some((url) => urls.includes(url))) continue;
+    world.crash(index);
+    world.boot(index);
   }
 }
 

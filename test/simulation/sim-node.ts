@@ -44,6 +44,8 @@ export class SimNode {
   part: "spare" | "here" | "gone" = "here";
   /** As it is configured. */
   weight = 1;
+  /** The addresses that its last process was given to join by. */
+  join: readonly string[] = [];
   process: SimProcess | null = null;
   /** Copies of the disk that somebody took. */
   readonly backups: { readonly rows: DiskImage; readonly files: ValueFilesImage }[] = [];

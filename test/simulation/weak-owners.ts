@@ -16,6 +16,8 @@ export class WeakOwners {
   readonly #ledger: Ledger;
   readonly #nodes: readonly SimNode[];
   readonly #nowMs: () => number;
+  /** `node/key` of owners that owe what they never had. */
+  readonly #heirs = new Set<string>();
 
   constructor(ledger: Ledger, nodes: readonly SimNode[], nowMs: () => number) {
     this.#ledger = ledger;
@@ -29,19 +31,35 @@ export class WeakOwners {
   /** From now on the owner counts with the row that it has. True when that lacks something of the key. */
   weaken(node: number, key: KeyState): boolean {
     if (!key.owners.includes(node)) return false;
+    this.#look(node, key);
+    this.passOn(key);
+    return key.weakOwners.has(node);
+  }
+
+  /** While the key's unit moves: the next owners take the word of a weak one, and may lack what it lacks. */
+  passOn(key: KeyState): void {
+    const [present = [], next = []] = key.moves.at(-1)?.writes ?? [];
+    if (!present.some((owner) => key.weakOwners.has(owner))) return;
+    for (const owner of next) {
+      this.#heirs.add(`${owner}/${key.name}`);
+      this.#look(owner, key);
+    }
+  }
+
+  #look(node: number, key: KeyState): void {
     // One that nobody can read has to be fetched first, and its commit is looked at.
     const isRotten = this.#ledger.rotten.has(`${node}/${key.name}`);
     const row = isRotten ? undefined : this.#nodes[node]?.rowOf(key);
     this.#owe(node, key, row === undefined ? [] : decodeHead(row.head).context);
-    return key.weakOwners.has(node);
   }
 
   /** `context`: of the owner's row. */
   #owe(node: number, key: KeyState, context: Context): void {
     const held = heldAt(key, node);
+    const isHeir = this.#heirs.has(`${node}/${key.name}`);
     const isOwed = (mint: Mint): boolean =>
       mint.durable &&
-      held.some((holding) => covers(holding.context, mint.dot)) &&
+      (isHeir || held.some((holding) => covers(holding.context, mint.dot))) &&
       !this.#isSettled(key, mint, context);
     if ([...key.dots.mints].some(isOwed)) key.weakOwners.add(node);
     else if (key.weakOwners.delete(node)) key.weakUntilMs = this.#nowMs();

@@ -98,10 +98,8 @@ export class World {
       lifeMs: options.reaping?.messageLifeMs ?? null,
       report,
     });
-    const electorsOf = (ring: RingBook): readonly number[] =>
-      ring.newest?.document.electors.map((id) => ring.indexOf(id)) ?? [];
     this.atlas = new FaultAtlas(this.ledger, this.nodes, fewestOwners(options), () =>
-      this.ring === null ? null : electorsOf(this.ring),
+      this.ring === null ? null : this.ring.electorSets(),
     );
     this.custodian = new Custodian(this.ledger, this.nodes, {
       report,
@@ -169,6 +167,7 @@ export class World {
       onNewest: (layout) => meanwhile.step(layout),
       onMoves: (key, newOwners) => {
         for (const node of newOwners) this.losses.join(node, key);
+        this.weakOwners.passOn(key);
       },
     });
     const { onNoted } = this.ledger;
@@ -222,6 +221,7 @@ export class World {
     const forgotten = node.forgotten;
     node.forgotten = false;
     node.incarnation++;
+    node.join = this.#joinOf(index);
     const process = new SimProcess({
       index,
       clock: this.clock,
@@ -335,7 +335,7 @@ export class World {
       role: node.role,
       url: `http://node-${index}:7070`,
       peerUrl: peerUrlOf(index),
-      join: this.#joinOf(index),
+      join: node.join,
       bootstrapExpect: options.ring?.founders ?? options.nodes,
       partitions: options.partitions,
       copies: options.copies,
@@ -442,6 +442,9 @@ export class World {
     if (this.#isExplained(index, event)) return;
     // Who owns a unit alone has nobody to ask when its database is gone.
     if (event === "all-owners-in-doubt" && fewestOwners(this.options) === 1) return;
+    // The atlas spares the owners of keys. A unit without any may lose most of its owners.
+    if (event === "all-owners-in-doubt" && this.ring?.haveMajority(this.atlas.bereft, index))
+      return;
     if (String(fields["error"] ?? "").includes("DiskFullError")) return;
     if (event === "tree-mismatch") {
       this.violate("tree-equals-rows", `node ${index} has trees that are not as its rows`);

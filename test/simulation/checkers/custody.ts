@@ -148,13 +148,15 @@ export function judgeDroppedLeftOver(
   if (key === undefined || ledger.rotten.has(`${node}/${key.name}`)) return;
   const sets = setsNow(key, node);
   if (key.moves.length === 0 || sets.some((set) => set.includes(node))) return;
-  for (const { dot } of decodeHead(row.head).siblings) {
+  for (const { dot, writeQuorum } of decodeHead(row.head).siblings) {
     const mint = key.dots.of(dot);
     if (mint === undefined || key.forgotten.has(mint)) continue;
     const op = ledger.op(mint.op);
+    // "All" meant the owners of its time. There may be more by now.
+    const promised = Math.max(writeQuorum, fewestNeeded(key, op));
     for (const set of sets) {
       const having = set.filter((owner) => holdsAll(heldAt(key, owner), [dot]));
-      const asked = op.status === "fail" ? 0 : neededOf(op.terms, set.length);
+      const asked = op.status === "fail" ? 0 : Math.min(promised, neededOf(op.terms, set.length));
       const least = Math.max(majority(set.length), asked);
       if (having.length >= least) continue;
       report(

@@ -5,11 +5,14 @@ import type { Hasher } from "../../../src/core/base/hasher.ts";
 import { type NodeId, parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { makeKey } from "../../../src/core/base/key.ts";
 import { type ActiveLayout, compileLayout } from "../../../src/core/layout/active-layout.ts";
+import { chooseElectors } from "../../../src/core/layout/electors.ts";
+import { stayingMembers } from "../../../src/core/layout/staying.ts";
 import { routeOf } from "../../../src/replication/routing/route.ts";
 import type { Report } from "../checkers/report.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { SimNode } from "../sim-node.ts";
+import { majority } from "../terms.ts";
 import type { OwnerSets } from "./owner-sets.ts";
 
 export const LAYOUT_META = "layout/document";
@@ -73,6 +76,28 @@ export class RingBook {
       for (const layout of this.#layouts.values()) this.#move(key, layout);
       this.#follow(key);
     }
+  }
+
+  /** The present ones. Unless a wave copies, the next ones as well: a step that names them may be half decided. */
+  electorSets(): readonly (readonly number[])[] {
+    const document = this.#newest?.document;
+    if (document === undefined) return [[]];
+    const sets = [document.electors];
+    if (document.change !== null && document.change.wave?.phase !== "copying") {
+      sets.push(chooseElectors(stayingMembers(document), document.electors));
+    }
+    return sets.map((set) => set.map((id) => this.indexOf(id)));
+  }
+
+  /** These nodes are a majority of the owners of some unit, by the layout that `judge` acts by. */
+  haveMajority(nodes: ReadonlySet<number>, judge: number): boolean {
+    const { assignments = {} } = this.#layouts.get(this.versionOf(judge))?.document ?? {};
+    return Object.values(assignments)
+      .flat()
+      .some(
+        (owners) =>
+          owners.filter((id) => nodes.has(this.indexOf(id))).length >= majority(owners.length),
+      );
   }
 
   wasMember(id: NodeId): boolean {
