@@ -52,6 +52,12 @@ export function withWish(current: LayoutDocument, wish: Wish, parentHash: string
     }
     leaving.set(leaver.id, leaver);
   }
+  // A successor may die before it has taken over. Then those who stay share what it was to get.
+  for (const leaver of before.leaving) {
+    const isGone = wish.leaves?.some(({ id, isLost }) => isLost && id === leaver.successor);
+    if (isGone !== true || leaving.get(leaver.id) !== leaver) continue;
+    leaving.set(leaver.id, { ...leaver, successor: null });
+  }
   for (const id of wish.stays ?? []) leaving.delete(id);
   const unknown = Object.keys(wish.policies ?? {}).find((name) => !own(current.policies, name));
   if (unknown !== undefined) {

@@ -67,6 +67,18 @@ describe("an operator", () => {
     },
   );
 
+  test("removes a successor that has died before it took over", async () => {
+    const { world, first, last } = await withData(4);
+    const late = world.add();
+    late.work = { copied: 0 };
+    await world.runFor(3_000);
+    await order(world, first, { replace: [{ node: last.id, by: late.id }] });
+    world.kill(late);
+    await world.runFor(20_000);
+    expect(await order(world, first, { remove: [late.id] })).toMatchObject({ status: "ordered" });
+    await world.until(() => layoutOf(first).members.length === 3, 120_000, "both are removed");
+  });
+
   test("is refused when the cluster has moved past the plan", async () => {
     const { world, first, last } = await withData(4);
     const plan = await planned(world, first, { leave: [last.id] });
