@@ -13,6 +13,7 @@ import type { Ask } from "../messages/read-whole.ts";
 import { isTooLarge, readWhole } from "../messages/read-whole.ts";
 import type { Replication } from "../replica/context.ts";
 import { routeOf } from "../routing/route.ts";
+import { stillOwns } from "../routing/still-owns.ts";
 import { hasForeignValue, type Incoming, withOwnValues } from "../values/own-values.ts";
 import { isSentWhole, withWholeValues } from "../values/whole-values.ts";
 import { allEnded } from "./all-ended.ts";
@@ -103,6 +104,7 @@ async function pullSome(
   let pulled = 0;
   let left = keys;
   const merge = (key: Key, theirs: CausalRecord): number => {
+    if (!stillOwns(r, key)) return 0;
     const { sequence, changed } = r.replica.merge(key, theirs);
     if (!changed) return sequence;
     pulled++;

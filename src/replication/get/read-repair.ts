@@ -15,6 +15,7 @@ import { encodeWrite, type ReadAnswer } from "../messages/data-messages.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Route } from "../routing/route.ts";
+import { stillOwns } from "../routing/still-owns.ts";
 import { hasForeignValue, withOwnValues } from "../values/own-values.ts";
 import { sendRecord } from "../values/send-record.ts";
 import { fetchValues, lacksValue } from "./fetch-values.ts";
@@ -103,6 +104,7 @@ export class ReadRepair {
   async #send(key: Key, route: Route, node: NodeId, record: CausalRecord): Promise<void> {
     try {
       if (node === this.#r.self) {
+        if (!stillOwns(this.#r, key)) return;
         await this.#r.store.whenDurable(this.#r.replica.merge(key, record).sequence);
         return;
       }

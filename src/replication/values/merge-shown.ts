@@ -2,23 +2,23 @@ import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Replication } from "../replica/context.ts";
+import { stillOwns } from "../routing/still-owns.ts";
 import { hasForeignValue, type Incoming, withOwnValues } from "./own-values.ts";
 
 /**
  * Merges what another node has shown into this node's row; durable when it ends. False when large values of it could not be
- * fetched. @throws DiskFullError
+ * fetched, or the key has gone to other owners. @throws DiskFullError
  */
 export async function mergeShown(r: Replication, incoming: Incoming): Promise<boolean> {
   const { key, record } = incoming;
-  if (!hasForeignValue(record)) {
-    await r.store.whenDurable(r.replica.merge(key, record).sequence);
+  const merge = async (own: CausalRecord): Promise<boolean> => {
+    if (!stillOwns(r, key)) return false;
+    await r.store.whenDurable(r.replica.merge(key, own).sequence);
     return true;
-  }
+  };
+  if (!hasForeignValue(record)) return await merge(record);
   try {
-    await withOwnValues(r, incoming, (own) =>
-      r.store.whenDurable(r.replica.merge(key, own).sequence),
-    );
-    return true;
+    return await withOwnValues(r, incoming, merge);
   } catch (error) {
     if (!(error instanceof PeerError)) throw error;
     r.env.logger.debug("value-not-fetched", { error: error.message });

@@ -61,3 +61,19 @@ describe("doubt while units move ends by their present owners", () => {
     expect(store.read(c.key("k")).state).toBe("record");
   });
 });
+
+test("a row that is recovered after its unit has gone is not stored: the node may have said that it holds nothing", async () => {
+  await c.put(0, "k", "v");
+  const { store, replication } = c.node(0);
+  store.discard(c.key("k"));
+  replication.doubt.noteUnreadable(c.key("k"));
+  ring.switch();
+  ring.adopt();
+  ring.end();
+  c.drop = (_, __, kind) => {
+    if (kind === "read") ring.adopt(c.node(0));
+    return "deliver";
+  };
+  await c.settle(recoveryWorker(replication).step());
+  expect(store.rows.size).toBe(0);
+});
