@@ -395,7 +395,8 @@ export class World {
     if (disk.meta(RESTORED_META)?.[0] === RESTORED_MARK) disk.holdRestored();
     this.atlas.lostDatabase(index, keys);
     this.clock.after(COPY_RESTART_MS, () => {
-      if (!this.node(index).alive) this.boot(index);
+      const { alive, part } = this.node(index);
+      if (!alive && part === "here") this.boot(index);
     });
   }
 
