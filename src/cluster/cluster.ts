@@ -158,7 +158,9 @@ export class Cluster implements Membership {
 
   /** Null while nobody vouches for it. */
   confirmedWallMs(): number | null {
-    const isAlone = (this.layout()?.document.members.length ?? 0) <= 1;
+    // A node that waits to join a cluster of one is not that one.
+    const members = this.layout()?.document.members ?? [];
+    const isAlone = members.every(({ id }) => id === this.#options.self);
     return this.clocks.confirmedWallMs(isAlone);
   }
 

@@ -15,6 +15,15 @@ describe("the ring changes under data", () => {
     expect(world.nodes.some((node) => node.cluster.refusesWrites())).toBe(false);
   });
 
+  test("a newcomer beside a single node does not vouch for its own clock", async () => {
+    const { world } = await withData(1);
+    const late = world.add();
+    await world.runFor(3_000);
+    expect(layoutOf(late).members).toHaveLength(1);
+    late.clock.jump(-86_400_000);
+    expect(late.cluster.confirmedWallMs()).toBeNull();
+  });
+
   test("newcomers that come one after another come in together, the first after four pauses at most", async () => {
     const { world, first } = await withData(1, { joinPauseMs: 3_000 });
     const before = layoutOf(first).version;
