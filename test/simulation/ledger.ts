@@ -311,7 +311,8 @@ export class Ledger {
   /** A hint that the node keeps shows that it was replaced: its coordinator looks at both. */
   #isReplacedAside(node: number, key: KeyState, { dot }: Sibling): boolean {
     return this.#hintsAt(node, key).some(
-      ({ context, siblings }) => covers(context, dot) && !siblings.some((one) => equalDots(one.dot, dot)),
+      ({ context, siblings }) =>
+        covers(context, dot) && !siblings.some((one) => equalDots(one.dot, dot)),
     );
   }
 

@@ -29,6 +29,13 @@ export const MOVING_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/moving/copier.ts",
     find: "return heard.size + own >= blockOf(present.length);",
     replace: "return own === 1 || heard.size >= blockOf(present.length);",
+    also: [
+      {
+        file: "src/replication/moving/copier.ts",
+        find: "if (keepsLastCopy(",
+        replace: "if (false && keepsLastCopy(",
+      },
+    ],
   },
   {
     name: "ring: what was copied in any wave counts",

@@ -109,6 +109,13 @@ export const REQUEST_MUTATIONS: readonly Mutation[] = [
     ...needing("requirements[0].needed", "set === next"),
   },
   {
+    name: "ring: a put counts the ack of a lost database",
+    schedule: "late-ack",
+    file: "src/replication/put/fan-out.ts",
+    find: "this.#tally.withdraw(gone);",
+    replace: "",
+  },
+  {
     name: "ring: a leaver takes hints",
     schedule: "parting-hint",
     file: "src/core/layout/active-layout.ts",

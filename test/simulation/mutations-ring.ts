@@ -127,6 +127,7 @@ export const RING_MUTATIONS: readonly Mutation[] = [
     schedule: "two-behind",
     file: "src/cluster/layout/layout-store.ts",
     find: "this.#meta.set(DOCUMENT, next.encoded);",
-    replace: "this.#env.clock.after(500, () => this.#meta.set(DOCUMENT, next.encoded));",
+    replace:
+      "if (next.document.change === null) this.#meta.set(DOCUMENT, next.encoded);\nelse this.#env.clock.after(500, () => this.#meta.set(DOCUMENT, next.encoded));",
   },
 ];

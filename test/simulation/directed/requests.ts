@@ -77,6 +77,23 @@ export const REQUEST_SCHEDULES = [
     },
   },
   {
+    // B acknowledges, loses its database, and recovers from owners that lack the write. Only then it reaches a third of the five.
+    name: "late-ack",
+    owners: [Z, A, B, C, D],
+    world: { requestTimeoutMs: 18_000 },
+    async play(stage) {
+      const slow = stage.traffic.hold(({ kind, to }) => kind === "write" && to === C);
+      const answered = stage.beginWrite([A, B, C]);
+      await stage.until("B has the write", () => stage.hasRow(B));
+      stage.traffic.lose(({ kind, to }) => kind === "scan" && to === A);
+      stage.loseDatabase(B);
+      await stage.until("doubt ends", () => !stage.world.node(B).inDoubt);
+      slow.lift();
+      await answered();
+      await stage.read([B, D, Z]);
+    },
+  },
+  {
     // The operator stops a change after reads have turned, and the new owner does not hear of it.
     name: "late-abort",
     owners: [A],

@@ -156,16 +156,24 @@ export class Stage {
   }
 
   /** A write at the first of the nodes, which reaches no owner but them. True when it is acknowledged. */
-  async tryWrite(
+  tryWrite(...call: Parameters<Stage["beginWrite"]>): Promise<boolean> {
+    return this.beginWrite(...call)();
+  }
+
+  /** What it returns waits for the answer. */
+  beginWrite(
     nodes: readonly [number, ...number[]],
     query = STRICT_READ,
     kind: "put" | "delete" = "put",
-  ): Promise<boolean> {
+  ): () => Promise<boolean> {
     const call = { kind, key: this.key, node: nodes[0], known: null, terms: this.#termsOf(query) };
     this.#reached = nodes;
-    const isDone = await this.#begin((onAnswer) => this.#workload.write({ ...call, onAnswer }))();
-    this.#reached = [];
-    return isDone;
+    const answered = this.#begin((onAnswer) => this.#workload.write({ ...call, onAnswer }));
+    return async () => {
+      const isDone = await answered();
+      this.#reached = [];
+      return isDone;
+    };
   }
 
   /** @throws Error unless it is acknowledged. */
