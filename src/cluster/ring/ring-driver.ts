@@ -4,6 +4,7 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
+import { isSameSet } from "../../core/layout/unit-owners.ts";
 import { nextStep, type RingAct, type RingStep } from "../../core/waves/next-step.ts";
 import { forecast } from "../../core/waves/ring-plan.ts";
 import type { Env } from "../../env/env.ts";
@@ -109,12 +110,16 @@ export class RingDriver {
     next: LayoutDocument,
     reports: RingReports,
   ): Promise<boolean> {
-    const { env, takeSettings } = this.#parts;
+    const { env, self, takeSettings } = this.#parts;
     const staying = new Set(next.members.map(({ id }) => id));
     const going = present.members
       .map(({ id }) => id)
       .filter((id) => !staying.has(id) && reports.get(id) != null);
-    const chosen = next.electors.filter((id) => !present.electors.includes(id));
+    // Those that stay electors are asked, too. A report may have waited for slower ones, and a node that has died since must
+    // not become the only elector.
+    const chosen = isSameSet(next.electors, present.electors)
+      ? []
+      : next.electors.filter((id) => id !== self && reports.get(id) != null);
     try {
       await Promise.all([...going, ...chosen].map((node) => takeSettings(node)));
       return true;

@@ -79,6 +79,20 @@ describe("an operator", () => {
     await world.until(() => layoutOf(first).members.length === 3, 120_000, "both are removed");
   });
 
+  test("is not left with a sole elector that has died since its last report", async () => {
+    const { world, first, last } = await withData(3);
+    const heir = world.nodes[1] as TestNode;
+    await order(world, first, { leave: [first.id], acceptsFewerCopies: true });
+    await world.until(() => layoutOf(first).change?.wave?.phase === "switched", 20_000, "switched");
+    // The next look waits for this one in vain.
+    world.interfere = (_, to, kind) => (kind === "ring" && to === last.index ? null : undefined);
+    await world.runFor(800);
+    world.kill(heir);
+    world.interfere = () => undefined;
+    await world.until(() => isSettled(first), 20_000, "the wave has ended");
+    expect(layoutOf(first).electors).toEqual([last.id]);
+  });
+
   test("is refused when the cluster has moved past the plan", async () => {
     const { world, first, last } = await withData(4);
     const plan = await planned(world, first, { leave: [last.id] });
