@@ -27,6 +27,12 @@ const values = await readCommandLine({
       default: 20,
       description: "Seconds of load before the first measurement of each kind",
     },
+    many: { type: "count", default: 1_000_000, description: "Keys of the large node of `million`" },
+    few: {
+      type: "count",
+      default: 100_000,
+      description: "Keys of the node that it is compared with",
+    },
     only: {
       type: "choices",
       of: ["single", "cluster", "million"],
@@ -165,7 +171,7 @@ try {
         },
       );
     }
-    if (only.includes("million")) await runMillion(runtime, workspace, PORT + 6, load);
+    if (only.includes("million")) await runMillion(runtime, workspace, PORT + 6, values);
   }
 } finally {
   workspace.remove();

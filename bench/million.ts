@@ -1,53 +1,61 @@
-/** One node with 1,000,000 keys beside the same node with 10,000: memory, restart, uncached gets, puts, stalls. */
-import type { LoadOptions, LoadResult } from "./load.ts";
+/** One node with many keys beside the same node with few: memory, restart, uncached gets, puts, stalls. */
+import { Load } from "./load.ts";
 import type { LoopStall, Runtime, Server, Workspace } from "./servers.ts";
+import { loadOn, median } from "./usual.ts";
 
-const FEW = 10_000;
-const MANY = 1_000_000;
+const TURNS = 15;
+const TURN_SECONDS = 0.5;
+const WARM_UP_SECONDS = 10;
 const BATCH = 1_000;
 const BATCHES_AT_ONCE = 8;
-
-type Load = (
-  options: Partial<LoadOptions> & Pick<LoadOptions, "ports" | "method">,
-) => Promise<LoadResult>;
 
 export async function runMillion(
   runtime: Runtime,
   workspace: Workspace,
   port: number,
-  load: Load,
+  keys: { readonly few: number; readonly many: number },
 ): Promise<void> {
   const few = workspace.node(runtime, `${runtime}-few`, port);
   const many = workspace.node(runtime, `${runtime}-many`, port + 1);
   await Promise.all([few.start(), many.start()]);
   try {
-    await fill(few, FEW);
+    await fill(few, keys.few);
     const startedMs = performance.now();
-    await fill(many, MANY);
+    await fill(many, keys.many);
     const fillS = (performance.now() - startedMs) / 1000;
+    const fillMiB = many.residentMiB("VmHWM");
     await many.stop();
     const stalls: LoopStall[] = [];
     many.onStall = (stall) => stalls.push(stall);
     const readyMs = await many.start();
     console.log(
-      `${runtime}  ${MANY} keys: filled at ${Math.round(MANY / fillS)} puts/s, restart to ready ${(readyMs / 1000).toFixed(2)} s`,
+      `${runtime}  ${keys.many} keys: filled at ${Math.round(keys.many / fillS)} puts/s, restart to ready ${(readyMs / 1000).toFixed(2)} s`,
     );
     const treesS = await untilTreesAreBuilt(many);
     console.log(`${runtime}  trees of all keys built again ${treesS.toFixed(0)} s after that`);
     stalls.length = 0;
     for (const method of ["GET", "PUT"] as const) {
-      const small = await load({ ports: [few.port], method, keys: FEW });
-      const large = await load({ ports: [many.port], method, keys: MANY });
-      const factor = small.perSecond / large.perSecond;
-      const kind = method === "GET" ? "mostly uncached gets" : "puts";
+      const rateOf = async (server: Server, count: number, seconds: number): Promise<number> => {
+        const options = { ...loadOn([server], method, seconds), keys: count, warmupSeconds: 0.1 };
+        const { perSecond, failures } = await new Load(options).run();
+        if (failures > 0) throw new Error(`${failures} requests have failed`);
+        return perSecond;
+      };
+      const turn = async (seconds: number): Promise<number> =>
+        (await rateOf(many, keys.many, seconds)) / (await rateOf(few, keys.few, seconds));
+      await turn(WARM_UP_SECONDS);
+      const ratios: number[] = [];
+      while (ratios.length < TURNS) ratios.push(await turn(TURN_SECONDS));
       console.log(
-        `${runtime}  ${kind}: ${large.perSecond}/s of ${MANY} keys, ${small.perSecond}/s of ${FEW}: factor ${factor.toFixed(2)} (goal 2)`,
+        `${runtime}  ${method} with ${keys.many} keys, to ${keys.few}: ${median(ratios).toFixed(2)}`,
       );
     }
     // What a thread runs for so long at a stretch is a collection of garbage: each request takes microseconds.
     const ranMs = Math.max(0, ...stalls.map((stall) => stall.ranMs));
     console.log(`${runtime}  longest computation at a stretch ${ranMs.toFixed(0)} ms (goal 50)`);
-    console.log(`${runtime}  resident memory ${many.residentMiB()} MiB (goal 400)`);
+    console.log(
+      `${runtime}  most resident memory ${many.residentMiB("VmHWM")} MiB (goal 400), while batches filled it ${fillMiB} MiB`,
+    );
   } finally {
     await Promise.all([few.stop(), many.stop()]);
   }

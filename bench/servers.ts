@@ -130,10 +130,10 @@ export class Server {
     return this.#child !== null;
   }
 
-  /** Resident memory in MiB, as the kernel counts it. */
-  residentMiB(): number {
+  /** Resident memory in MiB, as the kernel counts it: now, or the most since the start. */
+  residentMiB(field: "VmRSS" | "VmHWM" = "VmRSS"): number {
     const status = readFileSync(`/proc/${this.#child?.pid}/status`, "utf8");
-    return Math.round(Number(/VmRSS:\s+(\d+)/.exec(status)?.[1] ?? 0) / 1024);
+    return Math.round(Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1024);
   }
 
   /** Processor time spent so far, user and system, all threads, in ms. */
