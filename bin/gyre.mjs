@@ -19,7 +19,6 @@ if (major < 22 || (major === 22 && minor < 13)) {
   );
   process.exitCode = 2;
 } else if (!isCheckout || RUNTIME !== "node" || process.features.typescript) {
-  if (RUNTIME === "node" && process.argv[2] === "serve") limitYoungGeneration();
   process.argv[1] = fileURLToPath(ENTRY);
   await import(ENTRY.href);
 } else {
@@ -35,20 +34,4 @@ if (major < 22 || (major === 22 && minor < 13)) {
   for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]))
     process.on(signal, () => child.kill(signal));
   child.on("exit", (code) => process.exit(code ?? 1));
-}
-
-/**
- * Node lets its young generation take 100 MiB more than a node gains by, and is told otherwise only as it starts. So it starts once more,
- * as the same process. Not where somebody has chosen a size, or a supervisor has a channel to this process, which would be closed.
- */
-function limitYoungGeneration() {
-  const isChosen = /semi.space.size/.test(`${process.execArgv} ${process.env["NODE_OPTIONS"]}`);
-  const isHeld = process.send !== undefined || process.permission !== undefined;
-  if (isChosen || isHeld || process.platform === "win32") return;
-  const flags = ["--min-semi-space-size=16", "--max-semi-space-size=16", ...process.execArgv];
-  process.execve?.(
-    process.execPath,
-    [process.execPath, ...flags, ...process.argv.slice(1)],
-    process.env,
-  );
 }
