@@ -28,6 +28,8 @@ export interface World {
   readonly wrap?: (fetch: GyreNode["fetch"]) => ClientFetch;
   /** Whether a fail-stop has happened that left the process alive. */
   readonly hasFailed?: () => boolean;
+  /** Whether a stop was asked for while the node starts. */
+  readonly isStopping?: () => boolean;
 }
 
 export interface StartedNode {
@@ -51,7 +53,7 @@ interface Opened {
 export async function runNode(
   parts: RuntimeParts,
   config: ServeConfig,
-  { env, wrap = (fetch) => fetch, hasFailed = () => false }: World,
+  { env, wrap = (fetch) => fetch, hasFailed = () => false, isStopping = () => false }: World,
 ): Promise<StartedNode> {
   const { logger } = env;
   const sqlite = await parts.loadSqlite();
@@ -80,7 +82,7 @@ export async function runNode(
     const abandon = (): void => data.abandon();
     opened.push({ stop: () => data.close(), abandon });
     const secrets = readSecrets(config, files, data.ownSecret);
-    await warmUpIfDue({ parts, sqlite, env }, config, data.disk.usage().rows);
+    await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const node = createNode({
       config: { ...config.node, secrets, diskBytes: diskRoomAt(dataDirectory).bytes },
       env: { ...env, transport: withWan(transport) },

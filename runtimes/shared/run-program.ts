@@ -11,10 +11,10 @@ export async function runProgram(
   loadParts: () => Promise<RuntimeParts>,
 ): Promise<never> {
   const platform = createPlatform(program, {
-    startNode: async (config) => {
+    startNode: async (config, isStopping) => {
       // Only `serve` needs the node and its drivers: a get should not wait for them to load.
       const [{ startNode }, parts] = await Promise.all([import("./start-node.ts"), loadParts()]);
-      return await startNode(parts, config);
+      return await startNode(parts, config, isStopping);
     },
     openDataWorld: async () => {
       const [{ createDataWorld }, parts] = await Promise.all([

@@ -11,6 +11,7 @@ import { createSystemEnv } from "./system-env.ts";
 export async function startNode(
   parts: RuntimeParts,
   config: ServeConfig,
+  isStopping: () => boolean,
 ): Promise<Pick<StartedNode, "removed" | "stop">> {
   const format = config.logFormat ?? (process.stderr.isTTY === true ? "text" : "json");
   const logger = createFormattedLogger(config.logLevel, format);
@@ -18,7 +19,7 @@ export async function startNode(
   // From here on, so that none ends a node that is still reading its data.
   process.on("SIGHUP", () => logger.info("hangup-ignored"));
   for (const { event, fields } of config.warnings) logger.warn(event, fields);
-  return await runNode(parts, config, { env: await createSystemEnv(logger) });
+  return await runNode(parts, config, { env: await createSystemEnv(logger), isStopping });
 }
 
 /** A rejection that nobody handled is a bug: what it left undone is unknown, so the node must not go on serving. */

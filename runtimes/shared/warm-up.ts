@@ -39,11 +39,14 @@ interface Stage {
 }
 
 interface Tally {
-  readonly endMs: number;
+  readonly isOver: () => boolean;
   succeeded: number;
 }
 
-type Runtime = Pick<Stage, "parts" | "sqlite"> & { readonly env: Omit<Env, "transport"> };
+type Runtime = Pick<Stage, "parts" | "sqlite"> & {
+  readonly env: Omit<Env, "transport">;
+  readonly isStopping: () => boolean;
+};
 
 /**
  * Unless it is told otherwise, only a node warms up that comes back to a cluster in use: others serve meanwhile, and it gets its share
@@ -57,6 +60,7 @@ export async function warmUpIfDue(
   const forMs = warmUpMs ?? (clusterSecretFile !== null && rows >= ROWS_IN_USE ? USUAL_MS : 0);
   if (forMs === 0) return;
   const { logger } = runtime.env;
+  logger.info("warming-up", { msAtMost: forMs });
   const beganMs = performance.now();
   try {
     const requests = await warmUp(runtime, forMs);
@@ -67,8 +71,14 @@ export async function warmUpIfDue(
 }
 
 /** Returns how many requests have succeeded. Nothing of it is left afterwards. */
-async function warmUp({ parts, sqlite, env: given }: Runtime, forMs: number): Promise<number> {
-  const tally: Tally = { endMs: performance.now() + forMs, succeeded: 0 };
+async function warmUp(
+  { parts, sqlite, env: given, isStopping }: Runtime,
+  forMs: number,
+): Promise<number> {
+  const endMs = performance.now() + forMs;
+  const isOver = () =>
+    performance.now() > endMs || tally.succeeded >= REQUESTS_ENOUGH || isStopping();
+  const tally: Tally = { isOver, succeeded: 0 };
   const transport = parts.createTransport({ answerBytesMax: BODY_LIMITS.peerBytesMax });
   const logger = { debug: silent, info: silent, warn: silent, error: silent };
   const env = { ...given, logger, transport };
@@ -79,7 +89,7 @@ async function warmUp({ parts, sqlite, env: given }: Runtime, forMs: number): Pr
     while (nodes.length < NODES) nodes.push(await startScratchNode(stage, nodes[0]?.peerUrl));
     for (const { node, url } of nodes) {
       const isReady = async () => (await node.fetch(new Request(`${url}/readyz`))).status === 200;
-      while (performance.now() < tally.endMs && !(await isReady())) await sleep(env.clock, LOOK_MS);
+      while (!isOver() && !(await isReady())) await sleep(env.clock, LOOK_MS);
     }
     const urls = nodes.flatMap(({ url }) => Array<URL>(CONNECTIONS_EACH).fill(new URL(url)));
     await Promise.all(urls.map((url) => keepAsking(url, env, tally)));
@@ -129,7 +139,7 @@ function keepAsking({ host, port }: URL, { random }: Env, tally: Tally): Promise
   const socket = connect({ host: HOST, port: Number(port), noDelay: true, timeout: 2_000 });
   const ask = (): void => {
     const head = `${KEYS_PATH}default/key-${random.below(KEYS)} HTTP/1.1\r\nHost: ${host}\r\n`;
-    if (performance.now() > tally.endMs || tally.succeeded >= REQUESTS_ENOUGH) socket.destroy();
+    if (tally.isOver()) socket.destroy();
     else if (tally.succeeded > KEYS && random.below(2) === 0) socket.write(`GET ${head}\r\n`);
     else socket.write(`PUT ${head}Content-Length: ${VALUE.length}\r\n\r\n${VALUE}`);
   };

@@ -9,12 +9,26 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { freeDevPort, gyreCommand, isAlive, RUNTIMES } from "./dev-cluster.ts";
 import { freePorts } from "./ports.ts";
+import { until } from "./requests.ts";
 import { ServeNode } from "./serve-node.ts";
 
 setDefaultTimeout(120_000);
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-hangup-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+// It died by the signal, with its database open.
+test.each(RUNTIMES)("SIGTERM ends a warm-up on %s, and the node in order", async (runtime) => {
+  const [port = 0, peerPort = 0] = await freePorts(2);
+  const node = new ServeNode(runtime, `http://127.0.0.1:${port}`, gyreCommand(runtime), [
+    ...["--data", join(directory, `warm-${runtime}`), "--listen", `127.0.0.1:${port}`],
+    ...["--peer-listen", `127.0.0.1:${peerPort}`, "--warm-up-ms", "60000"],
+  ]);
+  await until("the warm-up", () => node.output.includes("warming-up") || undefined);
+  expect(await node.stop()).toBe(0);
+  await node.ended;
+  expect(Number(/"warmed-up","requests":(\d+)/.exec(node.output)?.[1])).toBeLessThan(20_000);
+});
 
 describe.each(RUNTIMES)("a hangup on %s", (runtime) => {
   test("is logged by gyre serve, which goes on", async () => {

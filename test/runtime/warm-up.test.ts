@@ -23,11 +23,11 @@ async function warm(
   const log = (event: string, fields?: LogFields) => void lines.push({ event, ...fields });
   const env = await createSystemEnv({ debug: log, info: log, warn: log, error: log });
   await warmUpIfDue(
-    { parts, env, sqlite: await parts.loadSqlite() },
+    { parts, env, sqlite: await parts.loadSqlite(), isStopping: () => false },
     { warmUpMs, clusterSecretFile },
     rows,
   );
-  return lines;
+  return lines.filter(({ event }) => event !== "warming-up");
 }
 
 test("a warm-up has requests answered, and closes all that it has opened", async () => {

@@ -104,7 +104,8 @@ export interface Platform {
   onStopSignal(act: (signal: string) => void): () => void;
   /** Ends the process at once: the last resort when a stop hangs. */
   exitNow(code: number): never;
-  startNode(config: ServeConfig): Promise<RunningNode>;
+  /** Once `isStopping` says so, the start leaves out what only takes time. */
+  startNode(config: ServeConfig, isStopping: () => boolean): Promise<RunningNode>;
   /** For commands that look into data directories. */
   openDataWorld(): Promise<DataWorld>;
   /** A child that stops by itself when this process is gone. @throws Error when the runtime is not installed. */

@@ -1,5 +1,5 @@
 import type { ArgsDef } from "citty";
-import { type ConfigWarning, resolveServeConfig } from "../../config/config.ts";
+import { type ConfigWarning, resolveServeConfig, type ServeConfig } from "../../config/config.ts";
 import type { ServeOption } from "../../config/config-option.ts";
 import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-options.ts";
 import { findPathSlip } from "../../config/config-slips.ts";
@@ -7,7 +7,7 @@ import { sleep } from "../../env/worker.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { clusterDirectoryWarnings, judgeDoubtful } from "../kit/paths.ts";
-import type { Platform, RunningNode } from "../kit/platform.ts";
+import type { Platform } from "../kit/platform.ts";
 
 /** A stop waits for requests under way and for the last commit, then for nothing more. */
 const STOP_TIMEOUT_MS = 15_000;
@@ -30,8 +30,7 @@ export function serveCommand(platform: Platform): Command {
       const warnings = [...(file?.warnings ?? []), ...config.warnings];
       for (const path of config.doubtfulPaths) warnings.push(await judgeDoubtful(platform, path));
       warnings.push(...(await clusterDirectoryWarnings(platform, config.dataDirectory)));
-      const node = await platform.startNode({ ...config, warnings });
-      return await runUntilStopped(platform, node, config.untilStdinCloses);
+      return await runUntilStopped(platform, { ...config, warnings });
     },
   });
 }
@@ -85,23 +84,21 @@ async function readConfigFile(platform: Platform, flag: unknown): Promise<Config
 }
 
 /** The first signal stops in order; a second SIGINT, from someone who will not wait, ends the process. */
-async function runUntilStopped(
-  platform: Platform,
-  node: RunningNode,
-  watchStdin: boolean,
-): Promise<ExitCode> {
+async function runUntilStopped(platform: Platform, config: ServeConfig): Promise<ExitCode> {
   let stopping = false;
-  await new Promise<void>((resolve) => {
-    platform.onStopSignal((signal) => {
-      // A closed terminal, or a log rotation: no reason for a store to stop. For systemd it would be a clean end.
-      if (signal === "SIGHUP") return;
-      if (stopping && signal === "SIGINT") platform.exitNow(EXIT.failed);
-      stopping = true;
-      resolve();
-    });
-    void node.removed.then(resolve);
-    if (watchStdin) stdinEnd(platform).then(resolve, resolve);
+  const { promise: asked, resolve } = Promise.withResolvers<void>();
+  // Before the start, which has the database open for seconds.
+  platform.onStopSignal((signal) => {
+    // A closed terminal, or a log rotation: no reason for a store to stop. For systemd it would be a clean end.
+    if (signal === "SIGHUP") return;
+    if (stopping && signal === "SIGINT") platform.exitNow(EXIT.failed);
+    stopping = true;
+    resolve();
   });
+  const node = await platform.startNode(config, () => stopping);
+  void node.removed.then(resolve);
+  if (config.untilStdinCloses) stdinEnd(platform).then(resolve, resolve);
+  await asked;
   const stopped = node.stop().then(() => true);
   const late = sleep(platform.clock, STOP_TIMEOUT_MS).then(() => false);
   if (await Promise.race([stopped, late])) return EXIT.done;

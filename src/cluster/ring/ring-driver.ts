@@ -21,6 +21,7 @@ import {
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { MemberList } from "../members/member-list.ts";
+import { LogLimiter } from "../peers/log-limiter.ts";
 import { waveUnits } from "./ring-forecast.ts";
 import type { RingReports, RingWatch } from "./ring-watch.ts";
 import type { RingWorker } from "./ring-work.ts";
@@ -42,12 +43,14 @@ export interface RingDriverParts {
 
 export class RingDriver {
   readonly #parts: RingDriverParts;
+  readonly #logLimiter: LogLimiter;
   /** The version under which a step was due when this node last looked. */
   #dueUnder = 0;
   #lastAct: RingAct | null = null;
 
   constructor(parts: RingDriverParts) {
     this.#parts = parts;
+    this.#logLimiter = new LogLimiter(parts.env.clock);
   }
 
   /** The last step that this node had decided. */
@@ -120,13 +123,17 @@ export class RingDriver {
     const chosen = isSameSet(next.electors, present.electors)
       ? []
       : next.electors.filter((id) => id !== self && reports.get(id) != null);
-    try {
-      await Promise.all([...going, ...chosen].map((node) => takeSettings(node)));
-      return true;
-    } catch (error) {
-      env.logger.debug("settings-not-passed-on", { error: String(error) });
-      return false;
-    }
+    const passOn = async (node: NodeId): Promise<boolean> => {
+      try {
+        await takeSettings(node);
+        return true;
+      } catch (error) {
+        if (this.#logLimiter.allow(node))
+          env.logger.warn("settings-not-passed-on", { node, error: String(error) });
+        return false;
+      }
+    };
+    return (await Promise.all([...going, ...chosen].map(passOn))).every(Boolean);
   }
 
   async #decide(
