@@ -10,6 +10,7 @@ RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund && npm cache clean -
 
 FROM node:${NODE_VERSION}-bookworm-slim
 ENV NODE_ENV=production \
+    NODE_COMPILE_CACHE=/tmp/node-compile-cache \
     GYRE_DATA=/data \
     GYRE_LOG_FORMAT=json
 WORKDIR /app
