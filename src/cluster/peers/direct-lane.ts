@@ -1,4 +1,5 @@
 /** The direct lane to one peer: requests that wait for no earlier ones, each with one message or with one company of them. */
+import { type Listed, NO_PLACE, Roster } from "../../core/base/roster.ts";
 import type { AloneLaneOptions } from "./alone-lane.ts";
 import { MESSAGE_KINDS, PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
 import { encodeRequest, estimateWireBytes, PEER_MESSAGE_BYTES_MAX } from "./peer-codec.ts";
@@ -22,10 +23,15 @@ const TIME_LOST_MAX = 0.02;
 
 type Messages = [PendingMessage, ...PendingMessage[]];
 
+interface Company extends Listed {
+  readonly name: string;
+  readonly messages: Messages;
+}
+
 export class DirectLane {
   readonly #options: AloneLaneOptions;
   /** What leaves when this event-loop turn ends. */
-  readonly #companies = new Map<string, Messages>();
+  readonly #companies = new Roster<Company>();
   #underWay = 0;
 
   constructor(options: AloneLaneOptions) {
@@ -64,17 +70,18 @@ export class DirectLane {
     });
   }
 
-  #join(company: string, message: PendingMessage): void {
-    const waiting = this.#companies.get(company);
-    if (waiting !== undefined && fitsInto(waiting, message)) {
-      waiting.push(message);
+  #join(name: string, message: PendingMessage): void {
+    const waiting = this.#companies.items.find((company) => company.name === name);
+    if (waiting !== undefined && fitsInto(waiting.messages, message)) {
+      waiting.messages.push(message);
       return;
     }
-    const messages: Messages = [message];
-    this.#companies.set(company, messages);
+    if (waiting !== undefined) this.#companies.delete(waiting);
+    const company: Company = { name, messages: [message], place: NO_PLACE };
+    this.#companies.add(company);
     this.#options.env.clock.endOfTurn(() => {
       this.#companies.delete(company);
-      void this.#request(messages);
+      void this.#request(company.messages);
     });
   }
 

@@ -9,6 +9,7 @@ import {
   PEER_QUEUE_ITEMS_MAX,
   RECORD_ALONE_BYTES,
 } from "../../core/base/limits.ts";
+import { type Listed, NO_PLACE, Roster } from "../../core/base/roster.ts";
 import type { Timer } from "../../env/clock.ts";
 import type { PeerResponse } from "../../env/transport.ts";
 import { AloneLane, type AloneLaneOptions } from "./alone-lane.ts";
@@ -42,7 +43,7 @@ const TELLING_MS = 1_000;
 /** What a message costs beside its fields. */
 const MESSAGE_OVERHEAD_BYTES = 8;
 
-interface Batch {
+interface Batch extends Listed {
   readonly messages: readonly PendingMessage[];
   readonly sentMs: number;
   readonly timeoutMs: number;
@@ -66,7 +67,7 @@ export interface PeerLaneOptions extends AloneLaneOptions {
 export class PeerLane {
   readonly #options: AloneLaneOptions;
   readonly #latencies = new LatencyRing();
-  readonly #batches = new Set<Batch>();
+  readonly #batches = new Roster<Batch>();
   readonly #gate: ShedGate;
   readonly #alone: AloneLane;
   readonly #deadlines: DeadlineWatch;
@@ -241,7 +242,7 @@ export class PeerLane {
       return;
     }
     stats.messages += messages.length;
-    const batch: Batch = { messages, sentMs: nowMs, timeoutMs };
+    const batch: Batch = { messages, sentMs: nowMs, timeoutMs, place: NO_PLACE };
     this.#batches.add(batch);
     this.#lastSentMs = nowMs;
     const beganMs = messages[0]?.queuedMs ?? nowMs;
@@ -312,7 +313,7 @@ export class PeerLane {
     this.#dropExpired(nowMs);
     let nextMs = this.#alone.expire(nowMs);
     for (const message of this.#queue) nextMs = Math.min(nextMs, message.deadlineMs);
-    for (const batch of this.#batches) {
+    for (const batch of this.#batches.items) {
       for (const message of batch.messages) {
         if (message.settled) continue;
         if (message.deadlineMs > nowMs) nextMs = Math.min(nextMs, message.deadlineMs);

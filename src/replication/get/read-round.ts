@@ -12,6 +12,7 @@ import {
   STAND_IN_AFTER_MIN_MS,
   STAND_IN_READS_MAX,
 } from "../../core/base/limits.ts";
+import { NO_PLACE } from "../../core/base/roster.ts";
 import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts";
 import { Tally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";
@@ -40,6 +41,7 @@ const WHOLE = Number.MAX_SAFE_INTEGER;
 const UNREADABLE: ReadAnswer | Promise<ReadAnswer> = { record: null, counts: false };
 
 export class ReadRound implements Waiting {
+  place = NO_PLACE;
   readonly #r: Replication;
   readonly #route: Route;
   readonly #key: Key;

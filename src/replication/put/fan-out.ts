@@ -7,6 +7,7 @@ import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts"
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { STAND_IN_AFTER_MIN_MS } from "../../core/base/limits.ts";
+import { NO_PLACE } from "../../core/base/roster.ts";
 import { type AckCounts, WriteTally } from "../../core/layout/quorum.ts";
 import { firstOwnerFor } from "../../core/layout/stand-ins.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
@@ -28,6 +29,7 @@ export interface FanOutResult {
 }
 
 export class FanOut implements Waiting {
+  place = NO_PLACE;
   readonly #r: Replication;
   readonly #plan: PutPlan;
   readonly #key: Key;
@@ -154,12 +156,7 @@ export class FanOut implements Waiting {
     const slot = firstOwnerFor(route.layout, route, owners, this.#r.self);
     this.#tally.addStandIn(this.#r.self, slot ?? owner);
     this.#tally.ack(this.#r.self);
-    const relief = this.#reliefOf();
-    relief.standIns.take(this.#r.self);
-    // A read asks only the first few stand-ins on the ring. If this node is not the very first, reads may miss its copy.
-    // Then `owner` gets another stand-in as well.
-    const [first] = route.layout.fallbacks(route.policy, route.partition, owner);
-    if (first === this.#r.self) relief.relieved.add(owner);
+    this.#reliefOf().keptAt(this.#r.self, owner);
   }
 
   /**

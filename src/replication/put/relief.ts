@@ -1,6 +1,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Replication } from "../replica/context.ts";
 import type { PutPlan } from "../routing/plan.ts";
+import type { Route } from "../routing/route.ts";
 import { StandIns } from "../routing/stand-ins.ts";
 
 export interface AskedStandIn {
@@ -21,8 +22,20 @@ export class Relief {
   /** Stand-ins that have not answered yet. */
   readonly asked = new Set<AskedStandIn>();
   readonly overloaded: NodeId[] = [];
+  readonly #route: Route;
 
   constructor(r: Replication, plan: PutPlan) {
     this.standIns = new StandIns(r, plan.route);
+    this.#route = plan.route;
+  }
+
+  /** The coordinator keeps the record for `owner` itself. */
+  keptAt(coordinator: NodeId, owner: NodeId): void {
+    this.standIns.take(coordinator);
+    // A read asks only the first few stand-ins on the ring. If the coordinator is not the very first, reads may miss its copy.
+    // Then `owner` gets another stand-in as well.
+    const { layout, policy, partition } = this.#route;
+    const [first] = layout.fallbacks(policy, partition, owner);
+    if (first === coordinator) this.relieved.add(owner);
   }
 }

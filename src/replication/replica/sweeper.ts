@@ -1,7 +1,8 @@
+import { type Listed, Roster } from "../../core/base/roster.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 
 /** Something that waits for others until a time. */
-export interface Waiting {
+export interface Waiting extends Listed {
   /** Monotonic: nothing is to be done before. What moves it towards the present tells the sweeper. */
   readonly dueMs: number;
   /** Called when it is due, or a little later. */
@@ -15,11 +16,11 @@ const SWEEP_MAX_MS = 1_000;
 
 /**
  * One timer for all that is waiting, instead of two timers for each request. It is set for the earliest due time and only
- * ever moved towards the present, so a request that is answered in time costs a set insertion and a comparison.
+ * ever moved towards the present, so a request that is answered in time costs a place on a list and a comparison.
  */
 export class Sweeper {
   readonly #clock: Clock;
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Roster<Waiting>();
   #timer: Timer | null = null;
   #dueMs = Number.POSITIVE_INFINITY;
 
@@ -55,9 +56,10 @@ export class Sweeper {
     const nowMs = this.#clock.monotonicMs();
     // Whoever is added meanwhile is seen below.
     this.#dueMs = Number.NEGATIVE_INFINITY;
-    for (const waiting of this.#waiting) if (waiting.dueMs <= nowMs) waiting.tick(nowMs);
+    const due = this.#waiting.items.filter(({ dueMs }) => dueMs <= nowMs);
+    for (const waiting of due) if (this.#waiting.has(waiting)) waiting.tick(nowMs);
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const { dueMs } of this.#waiting) nextMs = Math.min(nextMs, dueMs);
+    for (const { dueMs } of this.#waiting.items) nextMs = Math.min(nextMs, dueMs);
     this.#dueMs = Number.POSITIVE_INFINITY;
     if (this.#waiting.size > 0) this.#watch(Math.max(nextMs, nowMs + SWEEP_MIN_MS));
   }

@@ -4,6 +4,7 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { PIECES_FROM_PEER_MAX } from "../../core/base/limits.ts";
+import { NO_PLACE } from "../../core/base/roster.ts";
 import { Turns } from "../../core/base/turns.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, Dot, LargeValue } from "../../core/records/version.ts";
@@ -36,6 +37,7 @@ interface PeerTurns {
 }
 
 export class ValuesUnderWay implements Waiting {
+  place = NO_PLACE;
   readonly #store: Pick<RecordStore, "values">;
   readonly #sweeper: Sweeper;
   /** By the name of the file. */
