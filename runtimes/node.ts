@@ -13,6 +13,8 @@ function isSupported(version: string): boolean {
 async function main(): Promise<never> {
   // On a machine with much memory V8 lets its heap grow fourfold before it collects.
   setFlagsFromString("--heap-growing-percent=50");
+  // Little outlives a request. One thread moves that sooner than it could wait for helpers, each of which needs a processor first.
+  setFlagsFromString("--no-parallel-scavenge");
   const [{ describeProgram }, { runProgram }] = await Promise.all([
     import("./shared/platform-spawn.ts"),
     import("./shared/run-program.ts"),

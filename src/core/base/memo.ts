@@ -1,36 +1,51 @@
-/** Above what a node holds decoded of its hottest records. */
-const MEMOS_MAX = 16_384;
+/** What one memo has made of an object. */
+interface Note {
+  readonly memo: object;
+  made: unknown;
+  readonly next: Note | null;
+}
 
-/**
- * What was made of an object, for as long as the object lives and is asked for now and then. A WeakMap alone would do, but V8 looks at each of its
- * entries while everything stands still, those of objects that have died too: after some 100,000 requests that took 200 ms. So it begins anew now
- * and then, and takes along what is still in use.
- */
-export class Memo<Of extends object, Made> {
-  readonly #most: number;
-  #recent = new WeakMap<Of, Made>();
-  #before = new WeakMap<Of, Made>();
-  #count = 0;
+/** Its constructor returns the object that it is given. So a class that extends it puts its private fields on that object. */
+class Given {
+  constructor(object: object) {
+    // biome-ignore lint/correctness/noConstructorReturn: the only way to give a private field to an object that exists
+    return object;
+  }
+}
 
-  constructor(most = MEMOS_MAX) {
-    this.#most = most;
+/** Nobody else can see the field: it is in no copy, comparison or encoding of the object. */
+class Noted extends Given {
+  #first: Note;
+
+  private constructor(object: object, first: Note) {
+    super(object);
+    this.#first = first;
   }
 
+  static find(object: object, memo: object): Note | null {
+    let note = #first in object ? object.#first : null;
+    while (note !== null && note.memo !== memo) note = note.next;
+    return note;
+  }
+
+  static add(object: object, memo: object, made: unknown): void {
+    if (#first in object) object.#first = { memo, made, next: object.#first };
+    else new Noted(object, { memo, made, next: null });
+  }
+}
+
+/**
+ * What was made of an object, for as long as the object lives. It is kept on the object itself. A WeakMap would do the same, but most records live
+ * for one request only, and V8 looks at each entry of a WeakMap while everything stands still, also when its object has died.
+ */
+export class Memo<Of extends object, Made> {
   get(of: Of): Made | undefined {
-    const recent = this.#recent.get(of);
-    if (recent !== undefined) return recent;
-    const before = this.#before.get(of);
-    if (before !== undefined) this.set(of, before);
-    return before;
+    return Noted.find(of, this)?.made as Made | undefined;
   }
 
   set(of: Of, made: Made): void {
-    if (this.#count === this.#most) {
-      this.#before = this.#recent;
-      this.#recent = new WeakMap();
-      this.#count = 0;
-    }
-    this.#count++;
-    this.#recent.set(of, made);
+    const note = Noted.find(of, this);
+    if (note === null) Noted.add(of, this, made);
+    else note.made = made;
   }
 }

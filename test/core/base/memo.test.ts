@@ -2,15 +2,22 @@ import { describe, expect, test } from "bun:test";
 import { Memo } from "../../../src/core/base/memo.ts";
 
 describe("a memo", () => {
-  test("keeps what is in use, and forgets what is not", () => {
-    const memo = new Memo<object, number>(10);
-    const [hot, cold] = [{}, {}];
-    memo.set(hot, 1);
-    memo.set(cold, 2);
-    for (let i = 0; i < 100; i++) {
-      expect(memo.get(hot)).toBe(1);
-      memo.set({}, i);
-    }
-    expect(memo.get(cold)).toBeUndefined();
+  test("gives what it was told last of that very object, whatever other memos were told", () => {
+    const [first, second] = [new Memo<object, number>(), new Memo<object, number>()];
+    const [one, other] = [{}, {}];
+    first.set(one, 1);
+    expect([second.get(one), first.get(other)]).toEqual([undefined, undefined]);
+    second.set(one, 2);
+    expect([first.get(one), second.get(one)]).toEqual([1, 2]);
+    first.set(one, 3);
+    expect([first.get(one), second.get(one)]).toEqual([3, 2]);
+  });
+
+  test("leaves no trace that a copy of the object would take along", () => {
+    const memo = new Memo<object, number>();
+    const one = { siblings: [] };
+    memo.set(one, 1);
+    expect(Reflect.ownKeys(one)).toEqual(["siblings"]);
+    expect(memo.get({ ...one })).toBeUndefined();
   });
 });
