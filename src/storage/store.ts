@@ -103,7 +103,7 @@ export class Store implements RecordStore {
     this.#keeper = new ValueKeeper(options, {
       turn: this.#turn,
       isRestoring: () => this.isRestoring,
-      read: (key) => this.#cache.peek(key.id) ?? this.#reader.read(key),
+      read: (key) => this.peek(key),
       scanPlaces: (request) => this.#reader.scanPlaces(request),
       asides: (key) => this.asides(key),
       forget: (name) => this.#cache.deleteNaming(name),
@@ -163,6 +163,10 @@ export class Store implements RecordStore {
   /** A hit of a hot record returns the cached object itself: it is immutable, and neither decoded nor copied again. */
   read(key: Key): StoredRecord {
     return this.#found(key);
+  }
+
+  peek(key: Key): ReturnType<RowReader["read"]> {
+    return this.#cache.peek(key.id) ?? this.#reader.read(key);
   }
 
   #found(key: Key): ReturnType<RowReader["read"]> {
@@ -228,7 +232,7 @@ export class Store implements RecordStore {
     this.#turn.commitAlone(() => {
       // The rows are read inside this transaction. The commit just before may have failed and taken rows back.
       before = rows.map(({ key, sequence }) => {
-        const found = this.#found(key);
+        const found = this.peek(key);
         if (found.state !== "record" || found.sequence !== sequence) return null;
         this.#remember(key.id, found);
         this.#disk.delete(key.namespace, key.bytes);

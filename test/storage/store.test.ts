@@ -27,6 +27,17 @@ function altered(inner: SimDiskHandle, changes: Partial<Disk>): Disk {
   return { ...inner, ...changes };
 }
 
+test("a peek shows what a read would, and brings nothing into the cache", () => {
+  bench.write("k", "v");
+  bench.clock.endTurn();
+  restart();
+  const peeked = bench.store.peek(bench.key("k"));
+  expect(bench.store.counters.cachedRecords).toBe(0);
+  expect(peeked.state).toBe("record");
+  expect(peeked).toEqual(bench.store.read(bench.key("k")) as typeof peeked);
+  expect(bench.store.counters.cachedRecords).toBe(1);
+});
+
 describe("group commit", () => {
   test("a write is seen at once and durable when the turn ends", async () => {
     const sequence = bench.write("k", "v");

@@ -89,6 +89,10 @@ export class FakeStore implements RecordStore {
     return { state: "record", ...row };
   }
 
+  peek(key: Key): StoredRecord {
+    return this.read(key);
+  }
+
   write(key: Key, record: CausalRecord, minted: Minted | null): number {
     this.unreadable.delete(key.id);
     if (!this.#before.has(key.id)) this.#before.set(key.id, this.rows.get(key.id));

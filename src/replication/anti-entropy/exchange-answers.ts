@@ -206,7 +206,7 @@ export class ExchangeAnswers {
       const found: (CausalRecord | null)[] = [];
       let bytes = 0;
       for (const key of keys) {
-        const stored = this.#r.store.read(key);
+        const stored = this.#r.store.peek(key);
         const record = stored.state === "record" ? stored.record : null;
         // Large values count in full: the asker fetches them before it merges any of this.
         if (record !== null) bytes += recordBytes(record);

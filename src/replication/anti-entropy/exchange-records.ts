@@ -108,7 +108,7 @@ async function pullSome(
     const { sequence, changed } = r.replica.merge(key, theirs);
     if (!changed) return sequence;
     pulled++;
-    const now = r.store.read(key);
+    const now = r.store.peek(key);
     if (now.state === "record" && equalRecords(now.record, theirs)) settled.add(key.id);
     return sequence;
   };
@@ -195,7 +195,7 @@ async function pushSome(
     let newest = 0;
     for (; at < keys.length; at++) {
       const key = keys[at] as Key;
-      const found = r.store.read(key);
+      const found = r.store.peek(key);
       if (found.state !== "record") continue;
       bytes += recordBytes(found.record);
       if (records.length > 0 && bytes > ANTI_ENTROPY_MESSAGE_BYTES) break;

@@ -21,7 +21,7 @@ import type { Replication } from "../replica/context.ts";
 
 /** True when this node's own row covers the record and no crash can take that back. */
 export function holdsDurably(r: Replication, key: Key, record: CausalRecord): boolean {
-  const stored = r.replica.read(key);
+  const stored = r.store.peek(key);
   if (stored.state !== "record" || !r.store.isDurable(stored.sequence)) return false;
   return recordDescends(stored.record, record);
 }

@@ -204,7 +204,7 @@ async function lackingOf(
     const { namespace, keyBytes, head } = row;
     const key = head === null ? null : keyOf(r, namespace, keyBytes);
     if (key === null || head === null) return;
-    const stored = r.replica.read(key);
+    const stored = r.store.peek(key);
     const mine = stored.state === "record" ? stored.record : EMPTY_RECORD;
     if (mergeRecords(mine, decodeHead(head)) !== mine) lacking.set(row, key);
     else sequences.push(stored.sequence);

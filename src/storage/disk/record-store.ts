@@ -117,6 +117,8 @@ export interface RecordStore {
   /** The files of values that are too long for a row. */
   readonly values: LargeValues;
   read(key: Key): StoredRecord;
+  /** As `read`, for work that goes through many rows once: it brings nothing into the cache, and pushes nothing out. */
+  peek(key: Key): StoredRecord;
   /**
    * Puts the record into the turn's transaction and into the cache; durable when `whenDurable(sequence)` resolves.
    * `minted` is what the local column becomes; `head`, for a caller who has it, is encodeHead of the record. Returns the

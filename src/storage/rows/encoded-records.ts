@@ -18,10 +18,20 @@ const FRACTION_MAX = 4;
 const ENTRIES_MAX = 2 ** 23;
 /** An entry begins at a multiple of this: so its place is a small number, which V8 keeps without an object. */
 const STEP_BYTES = 16;
+/** They are counted in one byte. */
+const HITS_MAX = 255;
 const STEPS = SEGMENT_BYTES / STEP_BYTES;
 
 /** Where the parts of an entry begin; head and body follow. */
-const AT = { sequence: 0, encodedBytes: 8, headBytes: 16, bodyBytes: 20, digest: 24, minted: 40 };
+const AT = {
+  sequence: 0,
+  encodedBytes: 8,
+  headBytes: 16,
+  bodyBytes: 20,
+  digest: 24,
+  hits: 40,
+  minted: 41,
+};
 const FIXED_BYTES = AT.minted + MINTED_BYTES;
 
 interface Segment {
@@ -63,6 +73,11 @@ export class EncodedRecords {
     return this.#bytes;
   }
 
+  /** Others have to go for what comes in, now or soon. */
+  get isFull(): boolean {
+    return this.#bytes + 2 * this.#segmentBytes > this.#bytesMax;
+  }
+
   get(id: string): FoundRecord | undefined {
     const place = this.#places.get(id);
     if (place === undefined) return undefined;
@@ -81,6 +96,17 @@ export class EncodedRecords {
       encodedBytes: readU64(bytes, at + AT.encodedBytes),
       digest: isZero(digest) ? null : digest,
     };
+  }
+
+  /** Counts one more use of the record. Returns how many it has had since it came in, HITS_MAX at most; 0 when it is not here. */
+  hit(id: string): number {
+    const place = this.#places.get(id);
+    if (place === undefined) return 0;
+    const { bytes } = this.#segmentOf(place);
+    const at = (place % STEPS) * STEP_BYTES + AT.hits;
+    const hits = Math.min(HITS_MAX, (bytes[at] as number) + 1);
+    bytes[at] = hits;
+    return hits;
   }
 
   /**

@@ -18,6 +18,10 @@ const DECODED_SHARE = 3 / 8;
 /** However large the cache is: some fifteen thousand records, which a collection of garbage looks at in a few milliseconds. */
 const DECODED_BYTES_MAX = 24 * 1024 * 1024;
 
+/** A record is not kept decoded before it was found so often: where keys are many, most are asked for once in a long while. */
+const HOT_HITS = 4;
+/** Once the cache is full, only one of so many records that are read from the disk comes in. What is asked for often does so soon, and a scan pushes little out. */
+const MISSES_FOR_ONE = 8;
 /**
  * Once there is no room left among the decoded records, only one of so many hits of others makes its record one of them. What is hot has such a
  * hit soon, and the others do not push each other out: each that goes is garbage that only a full collection finds.
@@ -35,6 +39,7 @@ export class RecordCache {
   readonly #encoded: EncodedRecords;
   readonly #decodedBytesMax: number;
   #encodedHits = 0;
+  #misses = 0;
   /** The record that was met last and is not among the decoded ones: a write looks at what it replaces twice. */
   #last: FoundRecord | undefined;
   #lastId: string | null = null;
@@ -77,18 +82,30 @@ export class RecordCache {
     const decoded = this.#records.get(id);
     if (decoded !== undefined) return decoded;
     const found = this.#decode(id);
-    if (found === undefined) return undefined;
+    if (found === undefined || this.#encoded.hit(id) < HOT_HITS) return found;
     const isFull = this.#records.calculatedSize + COPIED_BYTES_MAX > this.#decodedBytesMax;
     this.#isLastHot = !isFull || ++this.#encodedHits % ENCODED_HITS === 0;
     return found;
   }
 
-  /** Without making it the one used last. */
+  /** Without counting as a use. */
   peek(id: string): FoundRecord | undefined {
     return this.#records.peek(id) ?? this.#decode(id);
   }
 
-  /** A record that was just written, or read from the disk. */
+  /** A record that was just read from the disk. REQUIRES: it was not found here. */
+  offer(id: string, found: FoundRecord, row: RowBytes): void {
+    const isLarge = found.encodedBytes > COPIED_BYTES_MAX;
+    if (isLarge || !this.#encoded.isFull || ++this.#misses % MISSES_FOR_ONE === 0) {
+      this.add(id, found, row);
+      return;
+    }
+    this.#isLastHot = false;
+    this.#lastId = id;
+    this.#last = found;
+  }
+
+  /** A record that was just written. */
   add(id: string, found: FoundRecord, row: RowBytes): void {
     if (found.encodedBytes > COPIED_BYTES_MAX) {
       this.#keepDecoded(id, found);

@@ -92,7 +92,7 @@ export class RowReader {
   /** `cache` gets a sound record, with its bytes. */
   read(
     key: Key,
-    cache?: { add(id: string, found: FoundRecord, row: RowBytes): void },
+    cache?: { offer(id: string, found: FoundRecord, row: RowBytes): void },
   ): FoundRecord | typeof ABSENT | typeof UNKNOWN {
     let row: DiskRow | undefined;
     try {
@@ -125,7 +125,7 @@ export class RowReader {
       encodedBytes,
       digest: null,
     };
-    cache?.add(key.id, found, row);
+    cache?.offer(key.id, found, row);
     return found;
   }
 

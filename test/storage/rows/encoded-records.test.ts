@@ -118,9 +118,36 @@ describe("the cache of records", () => {
       add(cache, `1/k${n % 10}`, found(n));
     }
     expect(cache.size).toBe(10);
-    const first = cache.get("1/k1");
-    cache.get("1/k2");
-    expect(cache.get("1/k1")).toBe(first as FoundRecord);
+  });
+
+  test("keeps a record decoded from its fourth get on, however often it was only peeked at", () => {
+    const cache = new RecordCache(1_000_000);
+    for (let n = 1; n <= 2; n++) add(cache, `1/k${n}`, found(n));
+    const inTurn = (how: "get" | "peek"): FoundRecord | undefined => {
+      const one = cache[how]("1/k1");
+      cache[how]("1/k2");
+      return one;
+    };
+    for (let n = 1; n <= 10; n++) inTurn("peek");
+    const got = Array.from({ length: 6 }, () => inTurn("get"));
+    expect(got.map((one) => one === got.at(-1))).toEqual([false, false, false, true, true, true]);
+  });
+
+  test("takes in all that is read while it has room, and then one in eight", () => {
+    const cache = new RecordCache(200_000);
+    const kept = (from: number, to: number): number => {
+      const numbers = Array.from({ length: to - from }, (_, i) => from + i);
+      for (const n of numbers) {
+        const one = found(n);
+        cache.offer(`1/k${n}`, one, { head: encodeHead(one.record), body: encodeBody(one.record) });
+        // A write that follows looks at it again.
+        expect(cache.peek(`1/k${n}`)).toBe(one);
+      }
+      return numbers.filter((n) => cache.peek(`1/k${n}`) !== undefined).length;
+    };
+    expect(kept(1, 81)).toBe(80);
+    kept(100, 2_000);
+    expect(kept(2_000, 2_080)).toBe(10);
   });
 
   test("keeps several times as many as it has decoded", () => {
