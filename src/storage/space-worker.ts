@@ -4,7 +4,8 @@ import type { Worker } from "../env/worker.ts";
 /** While there is nothing to do: a full disk may have room again, and rows may have gone. */
 const REST_MS = 2_000;
 /** What a step is to take. It holds up everything else. */
-const STEP_MS = 10;
+const STEP_MS = 3;
+const PAUSE_MIN_MS = 10;
 const PAGES_MIN = 8;
 const PAGES_MAX = 1_024;
 
@@ -23,7 +24,7 @@ export function spaceWorker(
       const isMore = store.tidy(pages);
       const tookMs = clock.monotonicMs() - startMs;
       pages = nextPages(pages, tookMs);
-      return Promise.resolve(isMore ? Math.max(STEP_MS, 9 * tookMs) : REST_MS);
+      return Promise.resolve(isMore ? Math.max(PAUSE_MIN_MS, 9 * tookMs) : REST_MS);
     },
   };
 }

@@ -4,8 +4,8 @@ import { TurnClock } from "../support/store-bench.ts";
 
 test("a step takes as many pages as fit into its time, and never many more than the last one", () => {
   expect(nextPages(64, 1)).toBe(128);
-  expect(nextPages(64, 10)).toBe(64);
-  expect(nextPages(64, 40)).toBe(16);
+  expect(nextPages(64, 3)).toBe(64);
+  expect(nextPages(64, 12)).toBe(16);
   expect(nextPages(64, 10_000)).toBe(8);
   expect(nextPages(1_024, 0)).toBe(1_024);
 });
@@ -29,5 +29,5 @@ test("room is given back for a tenth of the time, and looked for every few secon
   isMore = false;
   expect(await worker.step()).toBe(2_000);
   // The commit of what others had written is not of its time.
-  expect(asked).toEqual([8, 16, 8]);
+  expect(asked).toEqual([8, 12, 8]);
 });

@@ -68,19 +68,28 @@ export function nextStep(input: StepInput): RingStep {
   return newWave(input) ?? newElectors(input) ?? removal(input) ?? { status: "settled" };
 }
 
-/** The different pairs of owner sets in the wave: many units share one. */
-function movesOf(
-  { assignments }: LayoutDocument,
-  wave: Wave,
-): readonly { readonly present: readonly NodeId[]; readonly next: readonly NodeId[] }[] {
-  const moves = new Map<string, { present: readonly NodeId[]; next: readonly NodeId[] }>();
+interface Move {
+  readonly present: readonly NodeId[];
+  readonly next: readonly NodeId[];
+}
+
+/** Every look at the ring asks for them, and they take some ms to work out. Documents never change. */
+const MOVES = new WeakMap<LayoutDocument, readonly Move[]>();
+
+/** The different pairs of owner sets in the document's wave: many units share one. */
+function movesOf(document: LayoutDocument, wave: Wave): readonly Move[] {
+  const known = MOVES.get(document);
+  if (known !== undefined) return known;
+  const moves = new Map<string, Move>();
   for (const [policy, units] of Object.entries(wave.next)) {
     for (const [partition, next] of units) {
-      const present = assignments[policy]?.[partition] ?? [];
+      const present = document.assignments[policy]?.[partition] ?? [];
       moves.set(`${present.join()}>${next.join()}`, { present, next });
     }
   }
-  return [...moves.values()];
+  const different = [...moves.values()];
+  MOVES.set(document, different);
+  return different;
 }
 
 function whileCopying({ current, parentHash, factsOf }: StepInput, wave: Wave): RingStep {

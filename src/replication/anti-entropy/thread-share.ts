@@ -8,16 +8,23 @@ import { sleep } from "../../env/worker.ts";
 const PIECE_MS_MAX = 10;
 /** The time of a piece is a mean of about so many. */
 const PIECES_IN_MEAN = 4;
+/** A turn that comes later than this has stood behind something, in this thread or for a processor. Requests of clients do the same. */
+const LATE_MS = 4;
+/** By so much a late turn makes the pauses longer, and a punctual one shorter. They stay as they are when one turn in forty is late. */
+const SLOWER = 1.5;
+const FASTER = 0.99;
+const SLOWDOWN_MAX = 4;
 
 /**
  * The part of this thread that a background worker may have. Requests of clients are served by the same thread: a worker that does its
  * work in small pieces, evenly apart, is hardly felt by them. Where pieces take longer, because the thread has other work, they come
- * more seldom.
+ * more seldom. So they do where turns come late: other processes may want the same processors.
  */
 export class ThreadShare {
   readonly #clock: Clock;
   #share: number;
   #pieceMs: number | null = null;
+  #slowdown = 1;
   #nextTurnMs = Number.NEGATIVE_INFINITY;
 
   /** `share`: 1 for all of the thread. */
@@ -37,9 +44,14 @@ export class ThreadShare {
   async turn(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     const turnMs = Math.max(nowMs, this.#nextTurnMs);
-    this.#nextTurnMs = turnMs + (this.#pieceMs ?? 0) / this.#share;
+    const countedMs = Math.min(PIECE_MS_MAX, (this.#pieceMs ?? 0) * this.#slowdown);
+    this.#nextTurnMs = turnMs + countedMs / this.#share;
     // A timer takes a ms or more.
-    if (turnMs - nowMs >= 1) await sleep(this.#clock, turnMs - nowMs);
+    if (turnMs - nowMs < 1) return;
+    await sleep(this.#clock, turnMs - nowMs);
+    const isLate = this.#clock.monotonicMs() - turnMs > LATE_MS;
+    const slowdown = this.#slowdown * (isLate ? SLOWER : FASTER);
+    this.#slowdown = Math.min(SLOWDOWN_MAX, Math.max(1, slowdown));
   }
 
   /** Does one piece of work when its turn has come. */

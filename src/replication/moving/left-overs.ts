@@ -49,7 +49,9 @@ export class LeftOvers implements Worker {
   #units: readonly Unit[] = [];
   /** The layout under which it looked. */
   #lookedUnder: ActiveLayout | null = null;
-  /** How many rows such a unit had, as far as that was counted. */
+  /** How many rows these have: estimated until a pass has counted them. */
+  #rows = 0;
+  /** Rows that had to stay in the present pass. */
   #kept = 0;
   /** The layout under which there were none, and until when that is believed. */
   #cleanUnder: ActiveLayout | null = null;
@@ -61,13 +63,13 @@ export class LeftOvers implements Worker {
     this.#parts = parts;
   }
 
-  /** As far as it is known: exact when it is 0, once the trees are built. */
+  /** An estimate at first: exact when it is 0, once the trees are built. */
   get rows(): number {
     const layout = this.#parts.r.membership.layout();
     // Who asks whether a change is over may come before the worker has seen the layout that ended it.
     if (layout !== undefined && layout.moved > 0 && layout !== this.#lookedUnder)
       this.#look(layout);
-    return this.#units.length === 0 ? 0 : Math.max(this.#kept, this.#units.length);
+    return this.#units.length === 0 ? 0 : Math.max(1, this.#rows);
   }
 
   /** Looks at every left-over row once. */
@@ -95,23 +97,30 @@ export class LeftOvers implements Worker {
       if (!(error instanceof DiskFullError)) throw error;
       return FULL_PAUSE_MS;
     }
+    this.#rows = this.#kept;
     this.#look(layout);
     return this.#units.length === 0 ? REST_MS : RETRY_MS;
   }
 
   #look(layout: ActiveLayout): void {
-    this.#units = this.#unitsWithRows(layout);
+    const { units, owned } = this.#unitsWithRows(layout);
+    if (units.length > this.#units.length || layout.moved !== this.#lookedUnder?.moved) {
+      const share = units.length / Math.max(1, units.length + owned);
+      this.#rows = Math.round(share * this.#parts.r.store.usage().rows);
+    }
+    this.#units = units;
     this.#lookedUnder = layout;
   }
 
-  #unitsWithRows(layout: ActiveLayout): readonly Unit[] {
+  /** `owned`: how many units are this node's. */
+  #unitsWithRows(layout: ActiveLayout): { units: readonly Unit[]; owned: number } {
     const { r, trees } = this.#parts;
     const others: Unit[] = [];
-    let ownsAny = false;
+    let owned = 0;
     for (const policy of Object.keys(layout.document.policies)) {
       for (let p = 0; p < layout.partitions; p++) {
         const partition = p as PartitionId;
-        if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;
+        if (layout.owners(policy, partition).all.includes(r.self)) owned++;
         else others.push({ policy, partition });
       }
     }
@@ -121,8 +130,8 @@ export class LeftOvers implements Worker {
       return !isZero(trees, policy, partition) || damaged.has(`${policy}/${partition}`);
     });
     // A node that is to go must find its last rows, whatever the trees say.
-    const mustLook = !ownsAny && units.length === 0 && r.store.usage().rows > 0;
-    return mustLook ? others : units;
+    const mustLook = owned === 0 && units.length === 0 && r.store.usage().rows > 0;
+    return { units: mustLook ? others : units, owned };
   }
 
   /** Those with rows that cannot be read, which are in no tree: `policy/partition`. */
@@ -140,13 +149,15 @@ export class LeftOvers implements Worker {
 
   /** Adds the unit's rows to the batch. Hands the batch over when it is full: units may have few rows each. */
   async #handOver(layout: ActiveLayout, unit: Unit, batch: LeftOver[]): Promise<void> {
-    const { r, trees, isStopping } = this.#parts;
+    const { r, trees, lookShare, isStopping } = this.#parts;
     const range = trees.shape?.partitionRange(unit.partition);
     const sets = layout.owners(unit.policy, unit.partition).writes;
     let after: PlaceCursor | null = null;
     while (range !== undefined && !isStopping()) {
       const scan = { ...range, after, limit: LEFT_OVERS_AT_ONCE - batch.length };
-      const slice: PlaceScanAnswer = await committed(r, () => r.store.scanPlaces(scan));
+      const slice: PlaceScanAnswer = await lookShare.run(() =>
+        committed(r, () => r.store.scanPlaces(scan)),
+      );
       // The unit may have come back meanwhile, and an owner discards nothing unasked.
       if (r.membership.layout()?.moved !== layout.moved) return;
       for (const row of slice.rows) {
@@ -220,6 +231,7 @@ export class LeftOvers implements Worker {
     const gone = areGone.filter((isGone) => isGone).length;
     r.counters.leftOversDropped += gone;
     this.#kept -= gone;
+    this.#rows -= gone;
     threadShare.spentSince(beganMs);
   }
 

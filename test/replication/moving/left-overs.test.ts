@@ -43,7 +43,7 @@ describe("rows of a unit that a node owns no more", () => {
     expect(c.node(0).store.rows.size).toBe(10);
     await move();
     // `gyre cluster ring --wait` would end here, before anything was handed over.
-    expect(leftOvers(0)).toBeGreaterThan(0);
+    expect(leftOvers(0)).toBe(10);
     await run(c.node(0), "left-overs");
     expect(c.node(0).store.rows.size).toBe(0);
     expect(leftOvers(0)).toBe(0);
