@@ -260,7 +260,7 @@ export class ClusterWorld {
     };
     const worker = {
       work: () => this.#work(live()),
-      copyRate: () => 1,
+      copyRate: () => 100_000,
       setCopyRate: () => undefined,
     };
     return { clock, cluster: new Cluster(options, worker), incarnation };

@@ -1,5 +1,6 @@
 /** Tells an operator what an order will do: who gets what from whom, and what should be known before. */
 import type { NodeId } from "../../core/base/ids.ts";
+import { COPY_ROW_BYTES } from "../../core/base/limits.ts";
 import {
   type LayoutDocument,
   type LayoutMember,
@@ -33,6 +34,7 @@ export interface PlanInput {
 export function unitBytes(
   owned: ReadonlyMap<NodeId, number>,
   entryOf: PlanInput["entryOf"],
+  bytesOf = (entry: MemberEntry): number => entry.bytes,
 ): number {
   let units = 0;
   let bytes = 0;
@@ -40,7 +42,7 @@ export function unitBytes(
     const entry = entryOf(node);
     if (entry === undefined) continue;
     units += count;
-    bytes += entry.bytes;
+    bytes += bytesOf(entry);
   }
   return units === 0 ? 0 : bytes / units;
 }
@@ -53,7 +55,9 @@ export function waveUnits(
   { before, moves }: RingForecast,
   { waveUnitsMax, copyRate, entryOf }: Pick<PlanInput, "waveUnitsMax" | "copyRate" | "entryOf">,
 ): number {
-  const size = unitBytes(before, entryOf);
+  // As the rate of copying counts them: small rows take far longer than their bytes would.
+  const countedBytes = ({ bytes, keys }: MemberEntry) => Math.max(bytes, keys * COPY_ROW_BYTES);
+  const size = unitBytes(before, entryOf, countedBytes);
   if (size === 0) return waveUnitsMax;
   const receivers = new Set(moves.flatMap(({ to }) => to ?? [])).size;
   // Units that only lose an owner cost no copying.

@@ -289,7 +289,7 @@ describe("an operator", () => {
     late.freeBytes = 900_000_000;
     await world.runFor(5_000);
     const { warnings, waves } = await planned(world, first, { takeIn: true });
-    // At a byte a second a wave is as small as it can be.
+    // At 100 kB a second a wave is as small as it can be.
     expect(waves).toBe(16);
     expect(warnings[0]).toContain("gets about 1000 MB more, and its disk has 900 MB left");
     expect(warnings[1]).toContain("With two storage nodes");
