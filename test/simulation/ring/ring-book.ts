@@ -7,6 +7,7 @@ import { makeKey } from "../../../src/core/base/key.ts";
 import { type ActiveLayout, compileLayout } from "../../../src/core/layout/active-layout.ts";
 import { chooseElectors } from "../../../src/core/layout/electors.ts";
 import { stayingMembers } from "../../../src/core/layout/staying.ts";
+import { isSameSet } from "../../../src/core/layout/unit-owners.ts";
 import { routeOf } from "../../../src/replication/routing/route.ts";
 import type { Report } from "../checkers/report.ts";
 import type { KeyState } from "../key-state.ts";
@@ -84,7 +85,12 @@ export class RingBook {
     if (document === undefined) return [[]];
     const sets = [document.electors];
     if (document.change !== null && document.change.wave?.phase !== "copying") {
-      sets.push(chooseElectors(stayingMembers(document), document.electors));
+      const staying = stayingMembers(document);
+      const next = chooseElectors(staying, document.electors);
+      sets.push(next);
+      // Who is to be the only one depends on who can vote at that moment (seed 226950).
+      if (next.length === 1 && !isSameSet(next, document.electors))
+        sets.push(...staying.filter(({ role }) => role === "storage").map(({ id }) => [id]));
     }
     return sets.map((set) => set.map((id) => this.indexOf(id)));
   }
