@@ -103,24 +103,35 @@ export class LeftOvers implements Worker {
   }
 
   #look(layout: ActiveLayout): void {
-    const { units, owned } = this.#unitsWithRows(layout);
+    const units = this.#unitsWithRows(layout);
     if (units.length > this.#units.length || layout.moved !== this.#lookedUnder?.moved) {
-      const share = units.length / Math.max(1, units.length + owned);
+      const share = units.length / Math.max(1, units.length, this.#allWithRows(layout));
       this.#rows = Math.round(share * this.#parts.r.store.usage().rows);
     }
     this.#units = units;
     this.#lookedUnder = layout;
   }
 
-  /** `owned`: how many units are this node's. */
-  #unitsWithRows(layout: ActiveLayout): { units: readonly Unit[]; owned: number } {
+  /** How many units have rows here, this node's own included. */
+  #allWithRows({ document, partitions }: ActiveLayout): number {
+    const { trees } = this.#parts;
+    let units = 0;
+    for (const policy of Object.keys(document.policies)) {
+      for (let p = 0; p < partitions; p++) {
+        if (trees.isBuilt(p) && !isZero(trees, policy, p)) units++;
+      }
+    }
+    return units;
+  }
+
+  #unitsWithRows(layout: ActiveLayout): readonly Unit[] {
     const { r, trees } = this.#parts;
     const others: Unit[] = [];
-    let owned = 0;
+    let ownsAny = false;
     for (const policy of Object.keys(layout.document.policies)) {
       for (let p = 0; p < layout.partitions; p++) {
         const partition = p as PartitionId;
-        if (layout.owners(policy, partition).all.includes(r.self)) owned++;
+        if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;
         else others.push({ policy, partition });
       }
     }
@@ -130,8 +141,8 @@ export class LeftOvers implements Worker {
       return !isZero(trees, policy, partition) || damaged.has(`${policy}/${partition}`);
     });
     // A node that is to go must find its last rows, whatever the trees say.
-    const mustLook = owned === 0 && units.length === 0 && r.store.usage().rows > 0;
-    return { units: mustLook ? others : units, owned };
+    const mustLook = !ownsAny && units.length === 0 && r.store.usage().rows > 0;
+    return mustLook ? others : units;
   }
 
   /** Those with rows that cannot be read, which are in no tree: `policy/partition`. */

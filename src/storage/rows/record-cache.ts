@@ -120,6 +120,7 @@ export class RecordCache {
 
   #decode(id: string): FoundRecord | undefined {
     if (id !== this.#lastId) {
+      this.#isLastHot = false;
       this.#last = this.#encoded.get(id);
       this.#lastId = id;
     }

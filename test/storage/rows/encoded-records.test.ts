@@ -133,6 +133,15 @@ describe("the cache of records", () => {
     expect(got.map((one) => one === got.at(-1))).toEqual([false, false, false, true, true, true]);
   });
 
+  test("a record that is peeked at does not take the place of one that has just become hot", () => {
+    const cache = new RecordCache(1_000_000);
+    for (let n = 1; n <= 2; n++) add(cache, `1/k${n}`, found(n));
+    for (let n = 1; n <= 4; n++) cache.get("1/k1");
+    const peeked = cache.peek("1/k2");
+    cache.get("1/k1");
+    expect(cache.peek("1/k2")).not.toBe(peeked as FoundRecord);
+  });
+
   test("takes in all that is read while it has room, and then one in eight", () => {
     const cache = new RecordCache(200_000);
     const kept = (from: number, to: number): number => {
