@@ -4,6 +4,7 @@ import { loadBetterSqlite } from "../runtimes/shared/sqlite-better.ts";
 import { bodyIn } from "../src/storage/disk/large-bodies.ts";
 import { LOCAL_BYTES } from "../src/storage/disk/row-bytes.ts";
 import { type Server, Workspace } from "./servers.ts";
+import { cpuMsOf } from "./usual.ts";
 
 const PORT = 7640;
 const BATCH = 500;
@@ -23,12 +24,12 @@ export async function runMissed(missed: number): Promise<void> {
     await last.kill();
     await fill(first, "missed", missed);
     const startedMs = performance.now();
-    const othersCpuMs = cpuMs(servers.slice(0, 2));
+    const othersCpuMs = cpuMsOf(servers.slice(0, 2));
     const readyMs = await last.start();
     const backAtMs = Date.now();
     await untilEqual(last, SHARED_KEYS + missed, backAtMs);
     const tookS = (performance.now() - startedMs) / 1000;
-    const cpuS = (cpuMs(servers) - othersCpuMs) / 1000;
+    const cpuS = (cpuMsOf(servers) - othersCpuMs) / 1000;
     console.log(`one of three was killed, missed ${missed} writes and came back`);
     console.log(
       `  ready after ${(readyMs / 1000).toFixed(1)} s, nothing differs any more after ${tookS.toFixed(1)} s (goal ${GOAL_S})`,
@@ -56,10 +57,6 @@ async function figures(server: Server): Promise<string> {
   return names
     .map((name) => `${name} ${new RegExp(`anti_entropy_${name}_total (\\d+)`).exec(metrics)?.[1]}`)
     .join(", ");
-}
-
-function cpuMs(servers: readonly Server[]): number {
-  return servers.reduce((sum, server) => sum + server.cpuMs(), 0);
 }
 
 interface View {

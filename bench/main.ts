@@ -9,6 +9,7 @@ import { readCommandLine } from "../test/support/command-line.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
 import { runMillion } from "./million.ts";
 import { bareServer, type Runtime, runLoad, type Server, Workspace } from "./servers.ts";
+import { cpuMsOf } from "./usual.ts";
 
 const values = await readCommandLine({
   name: "npm run bench --",
@@ -118,7 +119,7 @@ async function loadAndWatch(
   method: "GET" | "PUT",
   forSeconds: number = seconds,
 ): Promise<LoadResult & { readonly cpuUs: number }> {
-  const spent = () => servers.reduce((sum, server) => sum + server.cpuMs(), 0);
+  const spent = () => cpuMsOf(servers);
   const before = spent();
   const ports = servers.map((server) => server.port);
   const result = await load({ ports, method, seconds: forSeconds });

@@ -17,9 +17,14 @@ export async function runMillion(
 ): Promise<void> {
   const few = workspace.node(runtime, `${runtime}-few`, port);
   const many = workspace.node(runtime, `${runtime}-many`, port + 1);
-  await Promise.all([few.start(), many.start()]);
+  // The few keys fit the usual cache. Without it, what is compared is the size of the database alone.
+  const flags = ["--cache-bytes", "1MiB"];
+  const uncached = workspace.node(runtime, `${runtime}-uncached`, port + 2, { flags });
+  const servers = [few, many, uncached];
+  await Promise.all(servers.map((server) => server.start()));
   try {
     await fill(few, keys.few);
+    await fill(uncached, keys.few);
     const startedMs = performance.now();
     await fill(many, keys.many);
     const fillS = (performance.now() - startedMs) / 1000;
@@ -41,13 +46,17 @@ export async function runMillion(
         if (failures > 0) throw new Error(`${failures} requests have failed`);
         return perSecond;
       };
-      const turn = async (seconds: number): Promise<number> =>
-        (await rateOf(many, keys.many, seconds)) / (await rateOf(few, keys.few, seconds));
-      await turn(WARM_UP_SECONDS);
-      const ratios: number[] = [];
-      while (ratios.length < TURNS) ratios.push(await turn(TURN_SECONDS));
+      const turn = async (seconds: number) => {
+        const rate = await rateOf(many, keys.many, seconds);
+        const toFew = rate / (await rateOf(few, keys.few, seconds));
+        return { toFew, toUncached: rate / (await rateOf(uncached, keys.few, seconds)) };
+      };
+      const turns = [await turn(WARM_UP_SECONDS)];
+      while (turns.length <= TURNS) turns.push(await turn(TURN_SECONDS));
+      const ratio = (to: "toFew" | "toUncached"): string =>
+        median(turns.slice(1).map((one) => one[to])).toFixed(2);
       console.log(
-        `${runtime}  ${method} with ${keys.many} keys, to ${keys.few}: ${median(ratios).toFixed(2)}`,
+        `${runtime}  ${method} with ${keys.many} keys, to ${keys.few}: ${ratio("toFew")}; to as many with next to no cache: ${ratio("toUncached")}`,
       );
     }
     // What a thread runs for so long at a stretch is a collection of garbage: each request takes microseconds.
@@ -57,7 +66,7 @@ export async function runMillion(
       `${runtime}  most resident memory ${many.residentMiB("VmHWM")} MiB (goal 400), while batches filled it ${fillMiB} MiB`,
     );
   } finally {
-    await Promise.all([few.stop(), many.stop()]);
+    await Promise.all(servers.map((server) => server.stop()));
   }
 }
 

@@ -22,7 +22,7 @@ import {
   type Store,
 } from "./peers-stores.ts";
 import { type Runtime, runLoad, Workspace } from "./servers.ts";
-import { loadOn, median as middleOf, row } from "./usual.ts";
+import { cpuMsOf, loadOn, median as middleOf, row } from "./usual.ts";
 
 const values = await readCommandLine({
   name: "npm run bench:peers --",
@@ -47,9 +47,14 @@ const values = await readCommandLine({
 const METHODS = ["GET", "PUT"] as const;
 type Method = (typeof METHODS)[number];
 
+interface Measured extends LoadResult {
+  /** Processor time of the three servers together, divided by the answers. */
+  readonly serversUs: number;
+}
+
 interface Figures {
-  readonly most: LoadResult[];
-  readonly atHalf: LoadResult[];
+  readonly most: Measured[];
+  readonly atHalf: Measured[];
 }
 
 async function storesOf(workspace: Workspace): Promise<Store[]> {
@@ -84,7 +89,8 @@ async function load(
   store: Store,
   method: Method,
   options: Partial<LoadOptions> = {},
-): Promise<LoadResult> {
+): Promise<Measured> {
+  const beforeMs = cpuMsOf(store.servers);
   const result = await runLoad({
     ...loadOn(store.servers, method, values.seconds),
     keys: values.keys,
@@ -93,10 +99,11 @@ async function load(
     ...options,
   });
   if (result.failures > 0) tell(`${store.title}: ${result.failures} requests failed`);
-  return result;
+  const serversUs = (1000 * (cpuMsOf(store.servers) - beforeMs)) / result.answered;
+  return { ...result, serversUs };
 }
 
-function median(of: readonly LoadResult[], figure: (result: LoadResult) => number): number {
+function median(of: readonly Measured[], figure: (result: Measured) => number): number {
   return middleOf(of.map(figure));
 }
 
@@ -135,7 +142,7 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
   const all = [...figures];
   const title = method === "GET" ? "gets" : "puts";
   console.log("");
-  row(title, "a second", `p50 at ${half}/s`, "p99", "p99.9", "client's processor time");
+  row(title, "a second", `p50 at ${half}/s`, "p99", "p99.9", "processor time: client, servers");
   row("---", "---", "---", "---", "---", "---");
   for (const [store, { most, atHalf }] of all) {
     row(
@@ -146,7 +153,7 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
         median(atHalf, ({ p99Ms }) => p99Ms),
         median(atHalf, ({ p999Ms }) => p999Ms),
       ].map((ms) => `${ms.toFixed(1)} ms`),
-      `${median(most, ({ clientUs }) => clientUs)} us`,
+      `${median(most, ({ clientUs }) => clientUs)} us, ${median(most, ({ serversUs }) => serversUs).toFixed(0)} us`,
     );
   }
   const others = all.filter(([{ wire }]) => wire !== "http");

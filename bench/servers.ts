@@ -136,9 +136,13 @@ export class Server {
     return Math.round(Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1] ?? 0) / 1024);
   }
 
-  /** Processor time spent so far, user and system, all threads, in ms. */
-  cpuMs(): number {
-    const stat = readFileSync(`/proc/${this.#child?.pid}/stat`, "utf8");
+  /** Processor time spent so far, user and system, in ms. */
+  cpuMs(threads: "all" | "main" = "all"): number {
+    const pid = this.#child?.pid;
+    const stat = readFileSync(
+      `/proc/${pid}${threads === "main" ? `/task/${pid}` : ""}/stat`,
+      "utf8",
+    );
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
   }
@@ -206,8 +210,8 @@ export class Workspace {
   }
 
   /** One node: `name` is its data directory, so that the same name finds the same data again. */
-  node(runtime: Runtime, name: string, port: number): Server {
-    return this.#serve(runtime, name, port, [], {});
+  node(runtime: Runtime, name: string, port: number, how: How = {}): Server {
+    return this.#serve(runtime, name, port, [], how);
   }
 
   /** Three nodes that hold three copies, in three regions. */

@@ -2,12 +2,12 @@
  * How fast nodes are that have just started. Three of them are restarted one after the other, without load. Then half of the connections
  * put and half of them get: for five seconds at once, and for five more when the load has lasted.
  *
- *     npm run bench:start [-- --runtime node,bun] [--rounds 3] [--starts usual,cold]
+ *     npm run bench:start [-- --runtime node,bun] [--rounds 3] [--starts usual,cold,long]
  */
 import { readCommandLine } from "../test/support/command-line.ts";
 import { Load } from "./load.ts";
 import { type Server, Workspace } from "./servers.ts";
-import { loadOn, median, row } from "./usual.ts";
+import { cpuMsOf, loadOn, median, row } from "./usual.ts";
 
 const values = await readCommandLine({
   name: "npm run bench:start --",
@@ -21,9 +21,9 @@ const values = await readCommandLine({
     },
     starts: {
       type: "choices",
-      of: ["usual", "cold"],
+      of: ["usual", "cold", "long"],
       default: "usual,cold",
-      description: "cold is with --warm-up-ms 0",
+      description: "cold is with --warm-up-ms 0, long with 10000",
     },
     rounds: { type: "count", default: 3, description: "Restarts of each node" },
     steady: {
@@ -36,22 +36,40 @@ const values = await readCommandLine({
 });
 
 const SECONDS = 5;
+const FLAGS = { usual: [], cold: ["--warm-up-ms", "0"], long: ["--warm-up-ms", "10000"] };
 
-/** The client stays in this process, so that it is not the one that is cold. */
-async function rateOf(servers: readonly Server[], warmupSeconds: number): Promise<number> {
-  const run = (method: "GET" | "PUT") =>
-    new Load({ ...loadOn(servers, method, SECONDS), warmupSeconds, connections: 33 }).run();
-  const [gets, puts] = await Promise.all([run("GET"), run("PUT")]);
-  if (gets.failures + puts.failures > 0) throw new Error("Requests have failed");
-  return gets.perSecond + puts.perSecond;
+interface Stretch {
+  readonly perSecond: number;
+  /** The part of the nodes' processor time that their threads took which compile and collect garbage. */
+  readonly beside: number;
 }
 
+/** The client stays in this process, so that it is not the one that is cold. */
+async function load(servers: readonly Server[], seconds: number): Promise<Stretch> {
+  const run = (method: "GET" | "PUT") =>
+    new Load({ ...loadOn(servers, method, seconds), warmupSeconds: 0, connections: 33 }).run();
+  const [allMs, mainMs] = [cpuMsOf(servers), cpuMsOf(servers, "main")];
+  const [gets, puts] = await Promise.all([run("GET"), run("PUT")]);
+  if (gets.failures + puts.failures > 0) throw new Error("Requests have failed");
+  const beside = 1 - (cpuMsOf(servers, "main") - mainMs) / (cpuMsOf(servers) - allMs);
+  return { perSecond: gets.perSecond + puts.perSecond, beside };
+}
+
+const besideIn = (stretches: readonly Stretch[]): string =>
+  `${Math.round(100 * median(stretches.map(({ beside }) => beside)))} %`;
+
 const workspace = new Workspace();
-row("start", "until ready", `rate in the first ${SECONDS} s, to the steady one`, "of each round");
-row("---", "---", "---", "---");
+row(
+  "start",
+  "until ready",
+  `rate in the first ${SECONDS} s, to the steady one`,
+  "of each round",
+  "compilers and collectors, first and steady",
+);
+row("---", "---", "---", "---", "---");
 for (const runtime of values.runtime) {
   for (const start of values.starts) {
-    const flags = start === "cold" ? ["--warm-up-ms", "0"] : [];
+    const flags = FLAGS[start];
     const servers = workspace.cluster(runtime, runtime + start, values.port, {
       logLevel: "error",
       flags,
@@ -59,21 +77,25 @@ for (const runtime of values.runtime) {
     await Promise.all(servers.map((server) => server.start()));
     await new Load({ ...loadOn(servers, "PUT", 0), isFill: true }).run();
     const readyMs: number[] = [];
-    const ratios: number[] = [];
-    while (ratios.length < values.rounds) {
+    const firsts: Stretch[] = [];
+    const steadies: Stretch[] = [];
+    while (steadies.length < values.rounds) {
       for (const server of servers) {
         await server.stop();
         readyMs.push(await server.start());
       }
-      const first = await rateOf(servers, 0);
-      ratios.push(first / (await rateOf(servers, Math.max(0, values.steady - SECONDS))));
+      firsts.push(await load(servers, SECONDS));
+      if (values.steady > SECONDS) await load(servers, values.steady - SECONDS);
+      steadies.push(await load(servers, SECONDS));
     }
+    const ratios = firsts.map(({ perSecond }, i) => perSecond / (steadies[i]?.perSecond ?? 0));
     const each = ratios.map((ratio) => ratio.toFixed(2)).join(" ");
     row(
       `${runtime}, ${start}`,
       `${(median(readyMs) / 1000).toFixed(1)} s`,
       median(ratios).toFixed(2),
       each,
+      `${besideIn(firsts)}, ${besideIn(steadies)}`,
     );
     await Promise.all(servers.map((server) => server.stop()));
   }

@@ -22,6 +22,11 @@ export function loadOn(
   };
 }
 
+/** Of all these servers together, so far. */
+export function cpuMsOf(servers: readonly Server[], threads: "all" | "main" = "all"): number {
+  return servers.reduce((sum, server) => sum + server.cpuMs(threads), 0);
+}
+
 export function median(figures: readonly number[]): number {
   const sorted = figures.toSorted((a, b) => a - b);
   const middle = (sorted.length - 1) / 2;
