@@ -23,7 +23,7 @@ export type RestoredFate =
   | { readonly fate: "quarantine" }
   | { readonly fate: "merge"; readonly record: CausalRecord };
 
-/** REQUIRES: `heard` holds one answer of every other owner of the unit. */
+/** REQUIRES: `heard` holds one answer of every other owner of the unit that is not lost for good. */
 export function decideRestored(
   row: CausalRecord,
   heard: readonly OwnerHeard[],

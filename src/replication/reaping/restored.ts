@@ -296,6 +296,11 @@ function isQuarantined(found: AsideFound): found is { readonly state: "record" }
   return found.state === "record" && found.shelf === QUARANTINE_SHELF;
 }
 
+/**
+ * Nobody waits for an owner that was given up for lost. It stays an owner until others have copied its units, and this node is no source
+ * for that while its rows lie apart: each would wait for the other for ever.
+ */
 function othersOf(layout: ActiveLayout, key: Key, self: NodeId): readonly NodeId[] {
-  return routeOf(layout, key)?.owners.all.filter((owner) => owner !== self) ?? [];
+  const owners = routeOf(layout, key)?.owners.all ?? [];
+  return owners.filter((owner) => owner !== self && !layout.lost.has(owner));
 }

@@ -167,7 +167,7 @@ function isNext(owner: NodeId, present: readonly NodeId[], self: NodeId): boolea
   return owner !== self && !present.includes(owner);
 }
 
-/** Merges what those have who are no owners. False when one of them does not answer. */
+/** Merges what those have who are no owners, and not given up for lost. False when one of them does not answer. */
 async function hearStandIns(
   r: Replication,
   layout: ActiveLayout,
@@ -175,7 +175,7 @@ async function hearStandIns(
   { owners }: Route,
 ): Promise<boolean> {
   const others = layout.document.members.filter(
-    ({ id, role }) => role === "storage" && !owners.all.includes(id),
+    ({ id, role }) => role === "storage" && !owners.all.includes(id) && !layout.lost.has(id),
   );
   const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
   const answers = await Promise.all(others.map(({ id }) => readFrom(r, key, id)));
