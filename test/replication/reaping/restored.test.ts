@@ -1,11 +1,13 @@
 /** Rows of a restored backup: a backup may be behind a reap, and must not bring back what was forgotten since. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { RESTORED_BYTES_AT_ONCE } from "../../../src/core/base/limits.ts";
+import { UNCHANGED } from "../../../src/core/layout/staying.ts";
 import { EMPTY_RECORD } from "../../../src/core/records/record.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { QUARANTINE_SHELF, RESTORED_SHELF } from "../../../src/storage/disk/shelves.ts";
 import { dotOf, siblingOf } from "../../support/arbitraries.ts";
+import { MovingRing } from "../../support/moving-ring.ts";
 import {
   GRACE_MS,
   QUIET_MS,
@@ -354,6 +356,50 @@ describe("a row of a restored backup", () => {
     restore(c, only, row);
     await c.pass(DECIDED_MS);
     expect(rowAt(c, only)).toEqual(row);
+  });
+});
+
+// Found by the simulator (seed 273012): it stayed a member until the wave had ended, which waited for these rows.
+describe("a member that has burnt down is waited for until it is given up, and no longer", () => {
+  function burn(c: ReapingCluster, { node: { id } }: ReapingNode): () => void {
+    c.down.add(id);
+    c.drop = (_from, to) => (to === id ? "refuse" : "deliver");
+    return () => {
+      const ring = new MovingRing(c);
+      const leaving = [{ id, successor: null, isLost: true }];
+      ring.decideOther({ change: { ...UNCHANGED, leaving } });
+      ring.adopt();
+    };
+  }
+
+  test("by a restored row", async () => {
+    const c = cluster();
+    await c.put(0, "k", "v", ALL);
+    const [first, second, third] = owners(c);
+    const giveUp = burn(c, third);
+    restore(c, first, rowAt(c, first));
+    await c.pass(DECIDED_MS);
+    expect(shelves(c, first)).toEqual([RESTORED_SHELF]);
+    giveUp();
+    await c.pass(DECIDED_MS);
+    expect(shelves(c, first)).toEqual([]);
+    expect(rowAt(c, first)).toEqual(rowAt(c, second));
+  });
+
+  test("by a row that no owner can read, of which it might have a hint", async () => {
+    const c = cluster();
+    const key = c.key("k");
+    const giveUp = burn(c, c.places("k").others[0] as ReapingNode);
+    for (const { node } of owners(c)) node.store.unreadable.add(key.id);
+    const { store, replication } = owners(c)[0].node;
+    const recovered = async (): Promise<string> => {
+      replication.doubt.noteUnreadable(key);
+      await c.settle(recoveryWorker(replication).step());
+      return store.read(key).state;
+    };
+    expect(await recovered()).toBe("unknown");
+    giveUp();
+    expect(await recovered()).toBe("absent");
   });
 });
 
