@@ -9,18 +9,19 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { COMPILED, ensureInstalled } from "./ensure.mjs";
+import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports.mjs";
 
 /**
- * @typedef {{ passed: number, failed: number, skipped: number }} Counts
+ * @typedef {import("./test-reports.mjs").Counts} Counts
+ * @typedef {import("./test-reports.mjs").Ran} Ran
  * @typedef {{ command: string[], report?: string, count: (step: Ran) => Counts | null }} Step
- * @typedef {{ report: string | undefined, stdout: string }} Ran
- * @typedef {{ numPassedTests: number, numFailedTests: number, numPendingTests: number, numTodoTests: number,
- *   testResults: { status: string, assertionResults: unknown[] }[] }} VitestReport
  */
 
 const REPORTS = ".cache/test";
 /** A step that has not ended by then hangs. */
 const STEP_TIMEOUT_MS = 900_000;
+/** Failed tests of one step that the summary names. */
+const MOST_NAMED = 10;
 const VITEST = "node_modules/vitest/vitest.mjs";
 
 /** @type {Record<string, Step>} */
@@ -149,6 +150,11 @@ function countsOf(step, stdout) {
 /** @param {({ name: string, seconds: number } & Counts)[]} results */
 function report(results) {
   console.log("");
+  // Of a long log often only the end is kept.
+  for (const { name, failures = [] } of results) {
+    for (const failure of failures.slice(0, MOST_NAMED))
+      console.log(`FAILED in ${name}: ${failure}`);
+  }
   let passed = 0;
   let failed = 0;
   for (const result of results) {
@@ -187,49 +193,4 @@ function vitest(name, runtime, project, folders = []) {
     report,
     count: countVitest,
   };
-}
-
-/** A tool that says yes or no by its exit code. */
-function oneCheck() {
-  return { passed: 1, failed: 0, skipped: 0 };
-}
-
-/** @param {Ran} ran */
-function countVitest({ report }) {
-  if (report === undefined) return null;
-  /** @type {VitestReport} */
-  const json = JSON.parse(report);
-  // A file that does not load has no tests to count, but it has failed.
-  const unloaded = json.testResults.filter(
-    (file) => file.status === "failed" && file.assertionResults.length === 0,
-  ).length;
-  return {
-    passed: json.numPassedTests,
-    failed: json.numFailedTests + unloaded,
-    skipped: json.numPendingTests + json.numTodoTests,
-  };
-}
-
-/** @param {Ran} ran */
-function countJunit({ report }) {
-  const totals = report?.match(/<testsuites\b[^>]*>/)?.[0];
-  if (totals === undefined) return null;
-  /** @param {string} field */
-  const number = (field) => Number(totals.match(new RegExp(`\\b${field}="(\\d+)"`))?.[1] ?? 0);
-  const failed = number("failures") + number("errors");
-  const skipped = number("skipped");
-  return { passed: number("tests") - failed - skipped, failed, skipped };
-}
-
-/**
- * For programs of our own, which end with `N passed, N failed`.
- * @param {Ran} ran
- */
-function countLastLine({ stdout }) {
-  const last = stdout
-    .trimEnd()
-    .split("\n")
-    .at(-1)
-    ?.match(/^(\d+) passed, (\d+) failed$/);
-  return last ? { passed: Number(last[1]), failed: Number(last[2]), skipped: 0 } : null;
 }

@@ -1,0 +1,99 @@
+// Reads what a step of scripts/test.mjs has reported: how many tests passed, and which failed.
+//
+// Plain JavaScript that Node 18 understands.
+import { relative } from "node:path";
+
+/**
+ * @typedef {{ passed: number, failed: number, skipped: number, failures?: string[] }} Counts
+ * @typedef {{ report: string | undefined, stdout: string }} Ran
+ * @typedef {{ status: string, fullName: string, failureMessages?: string[] | null }} VitestTest
+ * @typedef {{ name: string, status: string, message?: string, assertionResults: VitestTest[] }} VitestFile
+ * @typedef {{ numPassedTests: number, numFailedTests: number, numPendingTests: number, numTodoTests: number,
+ *   testResults: VitestFile[] }} VitestReport
+ */
+
+/** @type {Record<string, string>} */
+const ENTITIES = { quot: '"', apos: "'", lt: "<", gt: ">", amp: "&", "#10": "\n" };
+
+/**
+ * A tool that says yes or no by its exit code.
+ * @returns {Counts}
+ */
+export function oneCheck() {
+  return { passed: 1, failed: 0, skipped: 0 };
+}
+
+/**
+ * @param {Ran} ran
+ * @returns {Counts | null}
+ */
+export function countVitest({ report }) {
+  if (report === undefined) return null;
+  /** @type {VitestReport} */
+  const json = JSON.parse(report);
+  const failures = json.testResults.flatMap((file) => {
+    const path = relative(".", file.name);
+    const tests = file.assertionResults.filter((test) => test.status === "failed");
+    // A file that does not load, or whose hook throws, has no test that failed.
+    if (file.status === "failed" && tests.length === 0)
+      return [told(path, "as a whole", file.message)];
+    return tests.map((test) => told(path, test.fullName, test.failureMessages?.[0]));
+  });
+  return {
+    passed: json.numPassedTests,
+    failed: Math.max(json.numFailedTests, failures.length),
+    skipped: json.numPendingTests + json.numTodoTests,
+    failures,
+  };
+}
+
+/**
+ * @param {Ran} ran
+ * @returns {Counts | null}
+ */
+export function countJunit({ report = "" }) {
+  const totals = report.match(/<testsuites\b[^>]*>/)?.[0];
+  if (totals === undefined) return null;
+  /** @param {string} name */
+  const number = (name) => Number(attribute(totals, name));
+  const failed = number("failures") + number("errors");
+  const skipped = number("skipped");
+  const failures = [...report.matchAll(/(<testcase\b[^>]*>)\s*(<(?:failure|error)\b[^>]*>)/g)].map(
+    ([, test = "", failure = ""]) =>
+      told(attribute(test, "file"), attribute(test, "name"), attribute(failure, "message")),
+  );
+  return { passed: number("tests") - failed - skipped, failed, skipped, failures };
+}
+
+/**
+ * For programs of our own, which end with `N passed, N failed`.
+ * @param {Ran} ran
+ * @returns {Counts | null}
+ */
+export function countLastLine({ stdout }) {
+  const last = stdout
+    .trimEnd()
+    .split("\n")
+    .at(-1)
+    ?.match(/^(\d+) passed, (\d+) failed$/);
+  return last ? { passed: Number(last[1]), failed: Number(last[2]), skipped: 0 } : null;
+}
+
+/**
+ * @param {string} file
+ * @param {string} test
+ * @param {string} [message]
+ */
+function told(file, test, message = "") {
+  const why = message.split("\n")[0]?.slice(0, 300);
+  return why ? `${file}: ${test}: ${why}` : `${file}: ${test}`;
+}
+
+/**
+ * @param {string} tag
+ * @param {string} name
+ */
+function attribute(tag, name) {
+  const text = tag.match(new RegExp(`\\s${name}="([^"]*)"`))?.[1] ?? "";
+  return text.replace(/&(#?\w+);/g, (entity, word) => ENTITIES[word] ?? entity);
+}

@@ -1,0 +1,49 @@
+/** A run that failed ended with a count alone, and nobody could tell from the end of its log which test it was. */
+import { afterAll, expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import process from "node:process";
+
+const ROOT = resolve(import.meta.dirname, "../..");
+const { countJunit, countVitest } = await import(join(ROOT, "scripts/test-reports.mjs"));
+const directory = mkdtempSync(join(tmpdir(), "gyre-reports-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+
+writeFileSync(
+  join(directory, "some.test.js"),
+  `test("passes", () => {});
+   test('a "b" <c>', () => { throw new Error("x & y\\nmore"); });`,
+);
+writeFileSync(
+  join(directory, "hook.spec.js"),
+  `afterAll(() => { throw new Error("cannot clean up"); });
+   test("passes", () => {});`,
+);
+
+function reportOf(program: string, args: readonly string[], file: string): { report: string } {
+  spawnSync(program, args, { cwd: directory, timeout: 50_000 });
+  return { report: readFileSync(join(directory, file), "utf8") };
+}
+
+test("vitest's report names a test that failed, and a file whose hook did", () => {
+  const vitest = join(ROOT, "node_modules/vitest/vitest.mjs");
+  const args = [vitest, "run", "--globals", "--reporter=json", "--outputFile=report.json"];
+  const { failures, ...counts } = countVitest(reportOf(process.execPath, args, "report.json"));
+  expect(counts).toEqual({ passed: 2, failed: 2, skipped: 0 });
+  expect(failures.sort()).toEqual([
+    expect.stringMatching(/hook\.spec\.js: as a whole: cannot clean up$/),
+    expect.stringMatching(/some\.test\.js: a "b" <c>: Error: x & y$/),
+  ]);
+});
+
+test("Bun's report names a test that failed", () => {
+  const args = ["test", "some", "--reporter=junit", "--reporter-outfile=report.xml"];
+  expect(countJunit(reportOf("bun", args, "report.xml"))).toEqual({
+    passed: 1,
+    failed: 1,
+    skipped: 0,
+    failures: ['some.test.js: a "b" <c>: x & y'],
+  });
+});
