@@ -32,11 +32,12 @@ const ask = async (url, options = {}) => {
   const used = token;
   const headers = used === "" ? options.headers : { ...options.headers, authorization: "Bearer " + used };
   const answer = await fetch(url, { ...options, headers });
-  if (answer.status === 401 && used === token) {
-    const { detail } = await answer.clone().json();
-    $("login-note").textContent = used === "" ? "" : detail;
-    $("login").hidden = false;
-  }
+  if (answer.status !== 401) return answer;
+  const { detail } = await answer.clone().json();
+  // Another token was entered meanwhile: a read is asked again with that one.
+  if (used !== token) return options.method === undefined ? ask(url, options) : answer;
+  $("login-note").textContent = used === "" ? "" : detail;
+  $("login").hidden = false;
   return answer;
 };
 

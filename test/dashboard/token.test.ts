@@ -53,11 +53,35 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("the dashboard of a closed cl
       await enter(page, token);
       await page.until(LISTED);
       expect(await page.run("document.getElementById('login').checkVisibility()")).toBe(false);
-      await page.run("location.reload()");
+      await page.reload();
       await page.until(LISTED);
       await page.run("document.getElementById('forget').click()");
       await page.until(WANTED);
       expect(await page.run("sessionStorage.length")).toBe(0);
+    });
+  });
+
+  // The form came back, and told of the old token, over a page that the new one had opened.
+  test("takes no notice of a refusal that ends when another token is in use", async () => {
+    await openClosed("", async (page, world) => {
+      await page.until(WANTED);
+      await page.run(`
+        const realFetch = fetch;
+        window.lists = 0;
+        window.fetch = (url, init) => {
+          if (!url.startsWith("/v1/keys/") || lists++ > 0) return realFetch(url, init);
+          const start = (body) => { window.release = () => { body.enqueue(Uint8Array.of(123, 125)); body.close(); }; };
+          return Promise.resolve(new Response(new ReadableStream({ start }), { status: 401 }));
+        };
+        document.querySelector("#find button").click()`);
+      await enter(
+        page,
+        addToken(world.access, [{ allow: ["admin"], namespace: null, prefix: "" }]),
+      );
+      await page.until(LISTED);
+      await page.run("window.before = lists; release()");
+      await page.until(`lists > before || ${WANTED}`);
+      expect(await page.run(WANTED)).toBe(false);
     });
   });
 
@@ -68,7 +92,7 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("the dashboard of a closed cl
       await page.until(LISTED);
       expect(await page.run("sessionStorage.length + localStorage.length")).toBe(0);
       expect(await page.run("location.href")).not.toContain("gyre_");
-      await page.run("location.reload()");
+      await page.reload();
       await page.until(WANTED);
     });
   });

@@ -22,6 +22,8 @@ export interface BrowserPage {
   run(expression: string): Promise<unknown>;
   /** Resolves with the first truthy value of the expression. */
   until(expression: string): Promise<unknown>;
+  /** Loads the page anew in its tab. Resolves when the new one is there: until then a question may reach either. */
+  reload(): Promise<void>;
   /** Makes the window this large, in CSS pixels. */
   resize(width: number, height: number): Promise<void>;
   /** Errors of scripts and refusals of the Content-Security-Policy so far. */
@@ -52,10 +54,15 @@ export async function openPage(url: string): Promise<BrowserPage> {
     ],
     { stdio: ["ignore", "ignore", "pipe"] },
   );
-  const ended = new Promise((resolve) => child.once("exit", resolve));
+  // Not at its exit: its helpers, which hold the same pipe, write into the profile a little longer.
+  const ended = new Promise((resolve) => child.once("close", resolve));
   const connection = await connect(await debuggerUrl(child));
   const complaints: string[] = [];
+  const loaded = new Set<unknown>();
   connection.onEvent = ({ method, params }) => {
+    if (method === "Page.lifecycleEvent" && params?.["name"] === "load") {
+      loaded.add(params["loaderId"]);
+    }
     if (method === "Runtime.exceptionThrown" || method === "Audits.issueAdded") {
       complaints.push(JSON.stringify(params));
     }
@@ -71,7 +78,11 @@ export async function openPage(url: string): Promise<BrowserPage> {
   }
   // A page behind another one draws nothing, and a dialog says that it was closed only when it is drawn.
   await connection.send("Page.bringToFront", {}, session);
-  await connection.send("Page.navigate", { url }, session);
+  await connection.send("Page.setLifecycleEventsEnabled", { enabled: true }, session);
+  const load = async (): Promise<void> => {
+    const { loaderId } = await connection.send("Page.navigate", { url }, session);
+    await patiently(`${url} has loaded`, () => loaded.has(loaderId));
+  };
 
   const run = async (expression: string): Promise<unknown> => {
     const answer = await connection.send(
@@ -84,24 +95,31 @@ export async function openPage(url: string): Promise<BrowserPage> {
     }
     return (answer["result"] as { value?: unknown }).value;
   };
-  const until = async (expression: string): Promise<unknown> => {
-    for (let waited = 0; waited < PATIENCE_MS; waited += POLL_MS) {
-      const value = await run(expression);
-      if (value) return value;
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
-    throw new Error(`Still not so after ${PATIENCE_MS} ms: ${expression}`);
-  };
+  const until = (expression: string) => patiently(expression, () => run(expression));
   const resize = async (width: number, height: number): Promise<void> => {
     const metrics = { width, height, deviceScaleFactor: 1, mobile: false };
     await connection.send("Emulation.setDeviceMetricsOverride", metrics, session);
   };
   const close = async (): Promise<void> => {
-    await connection.send("Browser.close", {});
+    // It may end without an answer.
+    connection.send("Browser.close", {}).catch(() => undefined);
     await ended;
     rmSync(profile, { recursive: true, force: true, maxRetries: 3 });
   };
-  return { run, until, resize, complaints, close };
+  await load().catch(async (error: unknown) => {
+    await close();
+    throw error;
+  });
+  return { run, until, reload: load, resize, complaints, close };
+}
+
+async function patiently(what: string, look: () => unknown): Promise<unknown> {
+  for (let waited = 0; waited < PATIENCE_MS; waited += POLL_MS) {
+    const value = await look();
+    if (value) return value;
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+  throw new Error(`Still not so after ${PATIENCE_MS} ms: ${what}`);
 }
 
 /** Chromium says where it listens in one line on standard error. */
