@@ -20,6 +20,7 @@ export default defineConfig({
           exclude: ["test/e2e/**"],
           // One worker runs many files: loading the same modules anew for each took half of the processor time.
           isolate: false,
+          setupFiles: ["test/support/property-seed.ts"],
         },
       },
       {

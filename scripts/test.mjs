@@ -36,7 +36,7 @@ const STEPS = {
       // A process for each core, which loads the modules once for all its files.
       ...["--parallel", "--no-isolate"],
       // As in vitest.config.ts.
-      "--timeout=60000",
+      ...["--timeout=60000", "--preload=./test/support/property-seed.ts"],
       ...["--reporter=junit", `--reporter-outfile=${REPORTS}/bun.xml`],
       ...["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`],
     ],
