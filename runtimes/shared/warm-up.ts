@@ -2,7 +2,6 @@
  * Lets the runtime compile the ways of a put and a get before clients take them. Three nodes that live in this process's memory form a
  * cluster of their own on loopback, and get requests for a while. They know nothing of the real node, its data or its secret.
  */
-import { connect } from "node:net";
 import type { ServeConfig } from "../../src/config/config.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
@@ -16,16 +15,14 @@ import {
 } from "../../src/node.ts";
 import { openScratchData } from "../../src/offline/open-data.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
+import { WarmUpClients } from "./warm-up-clients.ts";
 
 const USUAL_MS = 3_000;
 const ROWS_IN_USE = 10_000;
 const HOST = "127.0.0.1";
 const NODES = 3;
-const CONNECTIONS_EACH = 8;
-const KEYS = 500;
-/** By then the runtimes have compiled what they are going to. */
-const REQUESTS_ENOUGH = 20_000;
-const VALUE = "v".repeat(100);
+/** Less than the clients' keys need: a node that has just started reads its rows from the database. */
+const CACHE_BYTES = 128 * 1024;
 const LOOK_MS = 5;
 const silent = (): void => undefined;
 
@@ -36,11 +33,6 @@ interface Stage {
   readonly secret: Uint8Array;
   /** Ends what was opened, the last one first. */
   readonly closers: (() => void | Promise<void>)[];
-}
-
-interface Tally {
-  readonly isOver: () => boolean;
-  succeeded: number;
 }
 
 type Runtime = Pick<Stage, "parts" | "sqlite"> & {
@@ -76,9 +68,7 @@ async function warmUp(
   forMs: number,
 ): Promise<number> {
   const endMs = performance.now() + forMs;
-  const isOver = () =>
-    performance.now() > endMs || tally.succeeded >= REQUESTS_ENOUGH || isStopping();
-  const tally: Tally = { isOver, succeeded: 0 };
+  const isOver = () => performance.now() > endMs || isStopping();
   const transport = parts.createTransport({ answerBytesMax: BODY_LIMITS.peerBytesMax });
   const logger = { debug: silent, info: silent, warn: silent, error: silent };
   const env = { ...given, logger, transport };
@@ -91,9 +81,8 @@ async function warmUp(
       const isReady = async () => (await node.fetch(new Request(`${url}/readyz`))).status === 200;
       while (!isOver() && !(await isReady())) await sleep(env.clock, LOOK_MS);
     }
-    const urls = nodes.flatMap(({ url }) => Array<URL>(CONNECTIONS_EACH).fill(new URL(url)));
-    await Promise.all(urls.map((url) => keepAsking(url, env, tally)));
-    return tally.succeeded;
+    const urls = nodes.map(({ url }) => new URL(url));
+    return await new WarmUpClients(env.random, isOver).run(urls);
   } finally {
     for (const close of closers.reverse()) await close();
   }
@@ -120,7 +109,7 @@ async function startScratchNode(stage: Stage, join: string | undefined): Promise
     config: {
       ...{ region: "here", zone: "here", weight: 1, role: "storage", url: `http://${HOST}` },
       ...{ peerUrl: peers.url, join: join === undefined ? [] : [join], bootstrapExpect: NODES },
-      ...{ partitions: 16, copies: NODES, secrets: [secret], cacheBytes: 1 << 20 },
+      ...{ partitions: 16, copies: NODES, secrets: [secret], cacheBytes: CACHE_BYTES },
       ...{ durability: "power", corsOrigins: [], requestTimeoutMs: 1_000, gossipIntervalMs: 100 },
       ...{ open: false, loopbackOnly: true },
     },
@@ -132,26 +121,4 @@ async function startScratchNode(stage: Stage, join: string | undefined): Promise
   closers.push(() => clients.close(0));
   node.start();
   return { node, url: clients.url, peerUrl: peers.url };
-}
-
-/** On a bare socket: `fetch` would take most of the time for itself. Answers are so short that each comes in one piece. */
-function keepAsking({ host, port }: URL, { random }: Env, tally: Tally): Promise<void> {
-  const socket = connect({ host: HOST, port: Number(port), noDelay: true, timeout: 2_000 });
-  const ask = (): void => {
-    const head = `${KEYS_PATH}default/key-${random.below(KEYS)} HTTP/1.1\r\nHost: ${host}\r\n`;
-    if (tally.isOver()) socket.destroy();
-    else if (tally.succeeded > KEYS && random.below(2) === 0) socket.write(`GET ${head}\r\n`);
-    else socket.write(`PUT ${head}Content-Length: ${VALUE.length}\r\n\r\n${VALUE}`);
-  };
-  socket
-    .on("connect", ask)
-    .on("error", silent)
-    .on("timeout", () => socket.destroy());
-  socket.on("data", (answer) => {
-    if (answer.includes("HTTP/1.1 2")) tally.succeeded++;
-    ask();
-  });
-  return new Promise((resolve) => {
-    socket.once("close", () => resolve());
-  });
 }
