@@ -135,6 +135,7 @@ export class Load {
     const { isFill, perSecond, warmupSeconds, seconds } = this.#options;
     await Promise.all(this.#connections.map((connection) => connection.start()));
     const startMs = performance.now();
+    const cpuBefore = process.cpuUsage();
     if (isFill === true) this.#fromMs = startMs;
     else {
       this.#fromMs = startMs + warmupSeconds * 1000;
@@ -148,7 +149,8 @@ export class Load {
     } else await this.#drained.promise;
     clearInterval(timer);
     for (const connection of this.#connections) connection.stop();
-    return this.#result((Math.min(performance.now(), this.#toMs) - this.#fromMs) / 1000);
+    const tookSeconds = (Math.min(performance.now(), this.#toMs) - this.#fromMs) / 1000;
+    return this.#result(tookSeconds, process.cpuUsage(cpuBefore));
   }
 
   #send(connection: Connection, dueMs: number): void {
@@ -197,10 +199,9 @@ export class Load {
     }, TICK_MS);
   }
 
-  #result(seconds: number): LoadResult {
+  #result(seconds: number, cpu: NodeJS.CpuUsage): LoadResult {
     const times = this.#times.sort((a, b) => a - b);
     const at = (share: number): number => round(times[Math.floor(times.length * share)] ?? 0);
-    const cpu = process.cpuUsage();
     const open = this.#connections.length - this.#idle.length + this.#late.length;
     return {
       perSecond: Math.round(times.length / seconds),

@@ -1,11 +1,15 @@
 /** One node with many keys beside the same node with few: memory, restart, uncached gets, puts, stalls. */
+import { join } from "node:path";
 import { Load } from "./load.ts";
 import type { LoopStall, Runtime, Server, Workspace } from "./servers.ts";
+import { SqliteAlone } from "./sqlite-alone.ts";
 import { loadOn, median } from "./usual.ts";
 
 const TURNS = 15;
 const TURN_SECONDS = 0.5;
 const WARM_UP_SECONDS = 10;
+/** The rate with many keys, to that with few. */
+const GOALS = { GET: 0.9, PUT: 0.85 };
 const BATCH = 1_000;
 const BATCHES_AT_ONCE = 8;
 
@@ -21,6 +25,7 @@ export async function runMillion(
   const flags = ["--cache-bytes", "1MiB"];
   const uncached = workspace.node(runtime, `${runtime}-uncached`, port + 2, { flags });
   const servers = [few, many, uncached];
+  const fewUs = { GET: 0, PUT: 0 };
   await Promise.all(servers.map((server) => server.start()));
   try {
     await fill(few, keys.few);
@@ -48,13 +53,15 @@ export async function runMillion(
       };
       const turn = async (seconds: number) => {
         const rate = await rateOf(many, keys.many, seconds);
-        const toFew = rate / (await rateOf(few, keys.few, seconds));
-        return { toFew, toUncached: rate / (await rateOf(uncached, keys.few, seconds)) };
+        const fewRate = await rateOf(few, keys.few, seconds);
+        const toUncached = rate / (await rateOf(uncached, keys.few, seconds));
+        return { fewRate, toFew: rate / fewRate, toUncached };
       };
       const turns = [await turn(WARM_UP_SECONDS)];
       while (turns.length <= TURNS) turns.push(await turn(TURN_SECONDS));
       const ratio = (to: "toFew" | "toUncached"): string =>
         median(turns.slice(1).map((one) => one[to])).toFixed(2);
+      fewUs[method] = 1e6 / median(turns.slice(1).map(({ fewRate }) => fewRate));
       console.log(
         `${runtime}  ${method} with ${keys.many} keys, to ${keys.few}: ${ratio("toFew")}; to as many with next to no cache: ${ratio("toUncached")}`,
       );
@@ -68,6 +75,30 @@ export async function runMillion(
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
   }
+  await tellLimits(join(workspace.path, runtime), keys, fewUs);
+}
+
+/** Sets what the goals leave for the larger database against what SQLite alone needs more there. */
+async function tellLimits(
+  stem: string,
+  keys: { readonly few: number; readonly many: number },
+  fewUs: Readonly<Record<keyof typeof GOALS, number>>,
+): Promise<void> {
+  const few = await SqliteAlone.open(`${stem}-few`, keys.few);
+  const many = await SqliteAlone.open(`${stem}-many`, keys.many);
+  for (const [method, act] of [
+    ["GET", "read"],
+    ["PUT", "write"],
+  ] as const) {
+    const turns = Array.from({ length: 2 * TURNS }, () => [few[act](), many[act]()]).slice(TURNS);
+    const us = (side: number): string => median(turns.map((turn) => turn[side] ?? 0)).toFixed(0);
+    const leftUs = fewUs[method] * (1 / GOALS[method] - 1);
+    console.log(
+      `  a ${method} with few keys takes ${fewUs[method].toFixed(0)} us, and the goal leaves ${leftUs.toFixed(0)} more; SQLite alone takes ${us(0)} us to ${act} a row of few, ${us(1)} of many`,
+    );
+  }
+  few.close();
+  many.close();
 }
 
 /** A start reads every row once in the background: what is measured before that is over is both. Returns the seconds it took. */

@@ -67,6 +67,13 @@ export function gyre(workspace: Workspace, runtime: Runtime, port: number): Stor
   return { ...OURS, title: `Gyre on ${runtime === "node" ? "Node" : "Bun"}`, servers };
 }
 
+/** On Node, and no commit waits for the disk: what a faster log, or a thread for syncs, could gain at most. */
+export function unsynced(workspace: Workspace, port: number): Store {
+  const how = { logLevel: "error", flags: ["--durability", "process"] };
+  const servers = workspace.cluster("node", "unsynced", port, how);
+  return { ...OURS, title: "Gyre on Node, not synced", servers };
+}
+
 /** @throws CliError without git's history. */
 export function released(workspace: Workspace, port: number): Store {
   const program = takeReleased();

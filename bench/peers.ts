@@ -1,7 +1,7 @@
 /**
  * Gyre beside etcd and NATS KV: three nodes each on this machine, all of them up, measured in turns, so that a slow minute hits every one.
  *
- *     npm run bench:peers [-- --stores node,bun,etcd,nats] [--seconds 4] [--rounds 3] [--warmup 10] [--etcd PATH] [--nats-server PATH]
+ *     npm run bench:peers [-- --stores node,bun,etcd,nats] [--seconds 1] [--rounds 11] [--warmup 10] [--etcd PATH] [--nats-server PATH]
  *
  * First the most requests a second that 64 connections get, each asking again when it was answered. Then the time of an answer at half of
  * the lowest of these rates, the same for all, counted from when a request was due. Values have 100 bytes. Ends with tables in Markdown.
@@ -9,7 +9,7 @@
 import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
-import type { LoadOptions, LoadResult } from "./load.ts";
+import { Load, type LoadOptions, type LoadResult } from "./load.ts";
 import {
   canSyncEachWrite,
   etcd,
@@ -20,8 +20,9 @@ import {
   overHttp,
   released,
   type Store,
+  unsynced,
 } from "./peers-stores.ts";
-import { type Runtime, runLoad, Workspace } from "./servers.ts";
+import { type Runtime, Workspace } from "./servers.ts";
 import { cpuMsOf, loadOn, median as middleOf, row } from "./usual.ts";
 
 const values = await readCommandLine({
@@ -30,12 +31,12 @@ const values = await readCommandLine({
   options: {
     stores: {
       type: "choices",
-      of: ["node", "bun", "released", "least", "etcd", "nats"],
+      of: ["node", "bun", "unsynced", "released", "least", "etcd", "nats"],
       default: "node,bun,etcd,nats",
       description: "Which are measured; node and bun are Gyre on either",
     },
-    seconds: { type: "count", default: 4, description: "Length of each measurement" },
-    rounds: { type: "count", default: 3, description: "Measurements of each" },
+    seconds: { type: "count", default: 1, description: "Length of each measurement" },
+    rounds: { type: "count", default: 11, description: "Measurements of each" },
     warmup: { type: "count", default: 10, description: "Seconds of load before the first of each" },
     etcd: { type: "text", hint: "PATH", description: "The program, if it is not on the PATH" },
     "nats-server": { type: "text", hint: "PATH", description: "The same for NATS" },
@@ -44,6 +45,8 @@ const values = await readCommandLine({
   },
 });
 
+/** Not counted at the beginning of a turn: the store before may still be writing. */
+const SETTLING_SECONDS = 0.3;
 const METHODS = ["GET", "PUT"] as const;
 type Method = (typeof METHODS)[number];
 
@@ -68,6 +71,7 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   (["node", "bun"] as Runtime[]).forEach((runtime, i) => {
     if (stores.includes(runtime)) found.push(gyre(workspace, runtime, port + 10 * i));
   });
+  if (stores.includes("unsynced")) found.push(unsynced(workspace, port + 110));
   if (stores.includes("released")) found.push(released(workspace, port + 5));
   if (stores.includes("least")) found.push(least(workspace, port + 15));
   if (etcdPath !== null) {
@@ -91,13 +95,15 @@ async function load(
   options: Partial<LoadOptions> = {},
 ): Promise<Measured> {
   const beforeMs = cpuMsOf(store.servers);
-  const result = await runLoad({
+  // The client stays in this process. A new one for each turn would be compiled on the processors that are being measured.
+  const result = await new Load({
     ...loadOn(store.servers, method, values.seconds),
+    warmupSeconds: SETTLING_SECONDS,
     keys: values.keys,
     path: store.path,
     wire: store.wire,
     ...options,
-  });
+  }).run();
   if (result.failures > 0) tell(`${store.title}: ${result.failures} requests failed`);
   const serversUs = (1000 * (cpuMsOf(store.servers) - beforeMs)) / result.answered;
   return { ...result, serversUs };
@@ -142,8 +148,16 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
   const all = [...figures];
   const title = method === "GET" ? "gets" : "puts";
   console.log("");
-  row(title, "a second", `p50 at ${half}/s`, "p99", "p99.9", "processor time: client, servers");
-  row("---", "---", "---", "---", "---", "---");
+  row(
+    title,
+    "a second",
+    `p50 at ${half}/s`,
+    "p99",
+    "p99.9",
+    "processor time: client, servers",
+    "processors busy at half the rate",
+  );
+  row("---", "---", "---", "---", "---", "---", "---");
   for (const [store, { most, atHalf }] of all) {
     row(
       store.title,
@@ -154,6 +168,7 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
         median(atHalf, ({ p999Ms }) => p999Ms),
       ].map((ms) => `${ms.toFixed(1)} ms`),
       `${median(most, ({ clientUs }) => clientUs)} us, ${median(most, ({ serversUs }) => serversUs).toFixed(0)} us`,
+      median(atHalf, ({ clientUs, serversUs }) => ((clientUs + serversUs) * half) / 1e6).toFixed(1),
     );
   }
   const others = all.filter(([{ wire }]) => wire !== "http");

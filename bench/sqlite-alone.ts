@@ -1,0 +1,73 @@
+/** What SQLite by itself takes for a row of a node's database, with the node's settings: no store above it can take less. */
+import { join } from "node:path";
+import { loadBetterSqlite } from "../runtimes/shared/sqlite-better.ts";
+import type { SqliteDatabase } from "../src/env/sqlite.ts";
+import { LogPages } from "../src/storage/disk/log-pages.ts";
+import { configureConnection } from "../src/storage/disk/schema.ts";
+
+/** As many as the load has connections. */
+const COMMIT_ROWS = 64;
+const COMMITS = 32;
+
+/** One stretch of work on random keys. Each returns the microseconds for a row. */
+export class SqliteAlone {
+  readonly #database: SqliteDatabase;
+  readonly #keys: number;
+  readonly #namespace: number;
+  readonly #log: LogPages;
+  #sequence = 0;
+
+  /** REQUIRES: the node has stopped, and is not started again: its rows are spoilt. */
+  static async open(directory: string, keys: number): Promise<SqliteAlone> {
+    return new SqliteAlone((await loadBetterSqlite()).open(join(directory, "gyre.db")), keys);
+  }
+
+  private constructor(database: SqliteDatabase, keys: number) {
+    configureConnection(database, "power");
+    this.#database = database;
+    this.#keys = keys;
+    const row = database.prepare("SELECT namespace FROM record ORDER BY namespace DESC").get();
+    this.#namespace = Number(row?.["namespace"]);
+    this.#log = new LogPages(database, 0, undefined);
+  }
+
+  /** Finds the row, and takes one number of it. */
+  read(): number {
+    const select = this.#database.prepare(
+      "SELECT sequence FROM record WHERE namespace = ? AND key = ?",
+    );
+    return this.#timed((keys) => {
+      for (const key of keys) {
+        if (select.get(this.#namespace, key) === undefined) throw new Error(`No row for ${key}`);
+      }
+    });
+  }
+
+  /** Changes one number of the row; commits and checkpoints are included. */
+  write(): number {
+    const update = this.#database.prepare(
+      "UPDATE record SET sequence = ? WHERE namespace = ? AND key = ?",
+    );
+    return this.#timed((keys) => {
+      this.#database.exec("BEGIN IMMEDIATE");
+      this.#log.begin();
+      for (const key of keys) update.run(++this.#sequence, this.#namespace, key);
+      this.#log.wrote(keys.length);
+      this.#database.exec("COMMIT");
+      this.#log.committed();
+      if (this.#log.isDue(false)) this.#log.move();
+    });
+  }
+
+  close(): void {
+    this.#database.close();
+  }
+
+  #timed(act: (keys: readonly Buffer[]) => void): number {
+    const key = (): Buffer => Buffer.from(`key-${Math.floor(Math.random() * this.#keys)}`);
+    const commits = Array.from({ length: COMMITS }, () => Array.from({ length: COMMIT_ROWS }, key));
+    const startedMs = performance.now();
+    for (const keys of commits) act(keys);
+    return (1000 * (performance.now() - startedMs)) / (COMMITS * COMMIT_ROWS);
+  }
+}
