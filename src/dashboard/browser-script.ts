@@ -7,7 +7,9 @@ let shown = null;
 // An answer that comes after the next question is thrown away: it may be of another key or namespace.
 let listTurn = 0;
 let keyTurn = 0;
+let namespacesTurn = 0;
 
+// In the namespace that is chosen now.
 const kvUrl = (key) => at("/v1/kv/") + $("namespace").value + "?" + new URLSearchParams({ key });
 const problemText = async (answer) => {
   try {
@@ -50,17 +52,18 @@ const listKeys = async (next) => {
   if ($("prefix").value !== "") query.set("prefix", $("prefix").value);
   if (next !== null) query.set("cursor", next);
   const turn = ++listTurn;
+  if (next === null) $("more").hidden = true;
   const answer = await ask(at("/v1/keys/") + $("namespace").value + "?" + query);
+  const page = answer.ok ? await answer.json() : null;
+  const problem = answer.ok ? "" : await problemText(answer);
   if (turn !== listTurn) return;
-  if (!answer.ok) {
-    const problem = await problemText(answer);
+  if (page === null) {
     // Too many nodes are away, or this one has just started: it passes, and someone looks at this page just then.
     const passes = answer.status === 503;
     $("keys-note").textContent = problem + (passes ? ". Trying again." : "");
     if (passes) setTimeout(() => { if (turn === listTurn) guarded(listKeys)(next); }, POLL_MS);
     return;
   }
-  const page = await answer.json();
   const rows = page.keys.map((key) => {
     const row = el("tr");
     const name = named(el("button", "name"), key.name);
@@ -83,9 +86,9 @@ const listKeys = async (next) => {
 
 // What a key holds now, siblings and all: { context, siblings: [{ value, size, contentType, ... }] }, or null when it is gone.
 // Of a long value only the beginning: then value is shorter than size.
-const readKey = async (key) => {
+const readKey = async (url) => {
   const headers = { accept: "application/json", range: "bytes=0-" + (PART_BYTES - 1) };
-  const answer = await ask(kvUrl(key) + "&conflict=siblings", { headers, cache: "no-store" });
+  const answer = await ask(url + "&conflict=siblings", { headers, cache: "no-store" });
   const context = answer.headers.get("gyre-context");
   if (answer.status === 404) return { context, siblings: [] };
   if (answer.status === 300) {
@@ -145,7 +148,7 @@ const showKey = async (key) => {
   head.append(title, back);
   let found;
   try {
-    found = await readKey(key);
+    found = await readKey(kvUrl(key));
   } catch (error) {
     if (turn !== keyTurn) return;
     shown = null;
@@ -226,56 +229,62 @@ const editKey = async (target, sibling) => {
   if (expires !== null) notes.push("It expires " + when(expires) + ", also after saving, unless you change the seconds.");
   $("edit-note").textContent = notes.join(" ");
   if ((await asked($("edit"))) !== "save") return;
+  // All of it before the node is asked: meanwhile the dialog may be opened again, or another namespace chosen.
   const key = $("edit-key").value;
-  const present = target ?? { key, ...(await readKey(key)) };
+  const url = kvUrl(key);
+  const turn = keyTurn;
+  const typed = $("edit-value").value;
+  const headers = { "content-type": $("edit-type").value || "application/octet-stream" };
+  const ttl = $("edit-ttl").value.trim() || "0";
+  const lifetime = expires !== null && ttl === ttlBefore ? { expires } : { ttl };
+  const present = target ?? (await readKey(url));
   if (target === null && present.siblings.length > 0) {
-    await showKey(key);
+    if (turn === keyTurn) await showKey(key);
     complain("There is a value under this key already: look at it, then edit it.");
     return;
   }
-  const unchanged = sibling !== null && $("edit-value").value === before;
-  const ttl = $("edit-ttl").value.trim() || "0";
-  const lifetime = expires !== null && ttl === ttlBefore ? { expires } : { ttl };
-  const kept = unchanged && !isWhole ? await wholeValue(key, sibling.etag) : unchanged ? sibling.value : null;
-  await store(present, kept ?? $("edit-value").value, sibling, lifetime);
+  if (present.context !== null) headers["gyre-context"] = present.context;
+  if (sibling !== null && sibling.metadata !== null) headers["gyre-metadata"] = encodeURIComponent(JSON.stringify(sibling.metadata));
+  const unchanged = sibling !== null && typed === before;
+  const body = !unchanged ? typed : isWhole ? sibling.value : await wholeValue(url, sibling.etag);
+  const answer = await ask(url + "&" + new URLSearchParams(lifetime), { method: "PUT", headers, body });
+  complain(answer.ok ? "" : await problemText(answer));
+  if (answer.ok) await showAgain(key, turn);
 };
 // Browsers keep a long one on their disk.
-const wholeValue = async (key, etag) => {
-  const answer = await ask(kvUrl(key) + "&conflict=siblings", { headers: { "if-match": etag }, cache: "no-store" });
+const wholeValue = async (url, etag) => {
+  const answer = await ask(url + "&conflict=siblings", { headers: { "if-match": etag }, cache: "no-store" });
   if (!answer.ok) throw new Error(await problemText(answer));
   return await answer.blob();
 };
 
-// Lifetime is { ttl } or { expires }, as the API takes them.
-const store = async (target, value, sibling, lifetime) => {
-  const headers = { "content-type": $("edit-type").value || "application/octet-stream" };
-  if (target.context !== null) headers["gyre-context"] = target.context;
-  if (sibling !== null && sibling.metadata !== null) headers["gyre-metadata"] = encodeURIComponent(JSON.stringify(sibling.metadata));
-  const answer = await ask(kvUrl(target.key) + "&" + new URLSearchParams(lifetime), { method: "PUT", headers, body: value });
-  complain(answer.ok ? "" : await problemText(answer));
-  if (!answer.ok) return;
+// After a write. A key that was clicked since that turn stays.
+const showAgain = async (key, turn) => {
   await listKeys(null);
-  await showKey(target.key);
+  if (turn === keyTurn) await showKey(key);
 };
 
 const deleteKey = async () => {
   const { key, context } = shown;
+  const url = kvUrl(key);
+  const turn = keyTurn;
   $("confirm-text").replaceChildren("Delete \\u201c", named(el("bdi"), key), "\\u201d from every region?");
   if ((await asked($("confirm"))) !== "yes") return;
   const headers = context === null ? {} : { "gyre-context": context };
-  const answer = await ask(kvUrl(key), { method: "DELETE", headers });
+  const answer = await ask(url, { method: "DELETE", headers });
   complain(answer.ok ? "" : await problemText(answer));
-  await listKeys(null);
-  await showKey(key);
+  await showAgain(key, turn);
 };
 
 const explainKey = async () => {
+  const asOf = shown;
   const answer = await ask(at("/v1/cluster/explain/") + $("namespace").value + "?" + new URLSearchParams({ key: shown.key }));
   if (!answer.ok) {
     complain(await problemText(answer));
     return;
   }
   const told = await answer.json();
+  if (asOf !== shown) return;
   const table = el("table");
   const head = el("tr");
   for (const title of ["Owner", "Region", "State", "Holds"]) head.append(el("th", "", title));
@@ -295,10 +304,20 @@ const explainKey = async () => {
   where.scrollIntoView({ block: "nearest" });
 };
 
+// The buttons beside a shown key act in the chosen namespace, where another value may stand under that key.
+const closeKey = () => {
+  keyTurn++;
+  shown = null;
+  $("detail").replaceChildren();
+};
 const loadNamespaces = async () => {
+  const turn = ++namespacesTurn;
   const answer = await ask(at("/v1/namespaces"));
   const names = answer.ok ? (await answer.json()).namespaces.map((one) => one.name) : ["default"];
-  $("namespace").replaceChildren(...names.map((name) => new Option(name, name)));
+  if (turn !== namespacesTurn) return;
+  const chosen = $("namespace").value;
+  $("namespace").replaceChildren(...names.map((name) => new Option(name, name, false, name === chosen)));
+  if (!names.includes(chosen)) closeKey();
   await listKeys(null);
 };
 const guarded = (act) => async (...inputs) => {
@@ -311,10 +330,7 @@ const guarded = (act) => async (...inputs) => {
 
 $("find").addEventListener("submit", (event) => { event.preventDefault(); guarded(listKeys)(null); });
 $("namespace").addEventListener("change", () => {
-  // The buttons beside a shown key act in the chosen namespace, where another value may stand under that key.
-  keyTurn++;
-  shown = null;
-  $("detail").replaceChildren();
+  closeKey();
   guarded(listKeys)(null);
 });
 $("more").addEventListener("click", () => guarded(listKeys)(cursor));

@@ -52,7 +52,7 @@ const drawChange = () => {
 };
 
 const loadChange = async () => {
-  const answer = await fetch(at("/v1/cluster/change"));
+  const answer = await ask(at("/v1/cluster/change"));
   change = answer.ok ? await answer.json() : null;
   drawChange();
 };

@@ -231,10 +231,12 @@ const showPartition = (event) => {
   $("partition").textContent = "partition " + partition + ": " + policy.owners[partition].map((owner) => ring.nodes[owner].slice(0, 8)).join(", ");
 };
 
-const loadRing = async () => {
+// If it fails, the next poll tries again.
+const loadRing = async (version) => {
   const answer = await ask(at("/v1/cluster/ring"));
   if (!answer.ok) return;
   ring = await answer.json();
+  layoutVersion = version;
   $("ring").hidden = $("ring-title").hidden = false;
   const names = Object.keys(ring.policies);
   const chosen = $("policy").value;
@@ -257,8 +259,8 @@ const poll = async () => {
     drawNodes(cluster);
     drawSummary(cluster);
     if (cluster.layout.version !== layoutVersion || known !== nodes.map((node) => node.id).join()) {
-      layoutVersion = cluster.layout.version;
-      await loadRing();
+      layoutVersion = -1;
+      await loadRing(cluster.layout.version);
       await loadChange();
     } else if (!$("change").hidden) await loadChange();
     // Other messages are of saves and deletes: they stay until the next one.

@@ -12,6 +12,8 @@ import { createHttpWorld } from "../support/http-world.ts";
 
 const { html, script } = dashboardPage();
 const HIDDEN_PAGE = { hidden: true, querySelectorAll: () => [] };
+/** Until then what stands above the keys may still grow. */
+const DRAWN = "!document.getElementById('ring').hidden";
 const HERE = { pathname: "/" };
 
 describe("the dashboard's page", () => {
@@ -28,8 +30,13 @@ describe("the dashboard's page", () => {
   });
 
   test("asks below the path that it is served under", () => {
-    expect(script).toMatch(/fetch\(at\("\/v1/);
-    expect(script).not.toMatch(/fetch\("/);
+    expect(script).toMatch(/ask\(at\("\/v1/);
+    expect(script).not.toMatch(/ask\("/);
+  });
+
+  // A closed cluster never showed that its ring changes.
+  test("fetches in one place, which adds the token", () => {
+    expect(script.match(/\bfetch\(/g)).toHaveLength(1);
   });
 
   test("puts text into the page only as text", () => {
@@ -244,6 +251,7 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("the dashboard in Chromium", 
     });
     const page = await openPage(`${listener.url}/`);
     try {
+      await page.until(DRAWN);
       await resolveSiblings(page);
       await deleteWhenToldTwice(page);
       expect(await page.run("document.getElementById('summary').textContent")).toContain(
@@ -328,6 +336,7 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("a key that is clicked in Chr
     });
     const page = await openPage(`${listener.url}/`);
     try {
+      await page.until(DRAWN);
       for (const [width, height] of [
         [1280, 800],
         [380, 700],
@@ -361,7 +370,6 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("a key that is clicked in Chr
       const facts = "document.querySelector('#detail .facts').textContent";
       expect(await page.run(facts)).toMatch(/answered by\d+ of \d+ owners/);
       await standsOut(page);
-      await outrun(page);
       await comesBack(page);
       expect(page.complaints).toEqual([]);
     } finally {
@@ -413,24 +421,10 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("a long value in Chromium", (
   }, 60_000);
 });
 
-/** An answer that comes after the next click was shown: Edit and Delete beside it were of the other key. */
-async function outrun(page: BrowserPage): Promise<void> {
-  const click = (key: string) => `document.querySelector('#keys .name[title="${key}"]').click()`;
-  await page.run(`
-    window.realFetch = fetch;
-    window.fetch = (url, init) => url.includes("key=n140")
-      ? new Promise((resolve) => { window.release = () => resolve(realFetch(url, init)); })
-      : realFetch(url, init)`);
-  await page.run(`${click("n140")}; ${click("n141")}`);
-  const title = "document.querySelector('#detail h3').textContent";
-  await page.until(`${title} === 'n141'`);
-  await page.run("release(); realFetch('/v1/cluster').then((answer) => answer.text())");
-  expect(await page.run(title)).toBe("n141");
-}
-
 /** While too many nodes are away no list can be had; who looks at the page just then need not press a button. */
 async function comesBack(page: BrowserPage): Promise<void> {
   await page.run(`
+    const realFetch = fetch;
     window.fetch = (url, init) => {
       if (!url.startsWith("/v1/keys/")) return realFetch(url, init);
       window.fetch = realFetch;

@@ -103,7 +103,12 @@ export async function openPage(url: string): Promise<BrowserPage> {
   const close = async (): Promise<void> => {
     // It may end without an answer.
     connection.send("Browser.close", {}).catch(() => undefined);
+    const impatient = setTimeout(() => {
+      child.kill("SIGKILL");
+      child.stderr.destroy();
+    }, PATIENCE_MS);
     await ended;
+    clearTimeout(impatient);
     rmSync(profile, { recursive: true, force: true, maxRetries: 3 });
   };
   await load().catch(async (error: unknown) => {
@@ -165,6 +170,9 @@ function connect(url: string): Promise<Connection> {
     const message = JSON.parse(String(event.data)) as Message;
     if (message.id === undefined) connection.onEvent(message);
     else waiting.get(message.id)?.(message);
+  });
+  socket.addEventListener("close", () => {
+    for (const answer of waiting.values()) answer({ error: { message: "Chromium has hung up" } });
   });
   return new Promise((resolve, reject) => {
     socket.addEventListener("open", () => resolve(connection));
