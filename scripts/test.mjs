@@ -126,7 +126,8 @@ function run(name, step, env) {
 function judge(step, done) {
   const counts = countsOf(step, done.stdout ?? "");
   if (done.status !== 0 && counts.failed === 0) {
-    return { ...counts, passed: step.report ? counts.passed : 0, failed: 1 };
+    const failures = [`it ended with ${done.status ?? "a signal"}: see its output`];
+    return { ...counts, passed: step.report ? counts.passed : 0, failed: 1, failures };
   }
   return counts.passed + counts.failed === 0 ? { ...counts, failed: 1 } : counts;
 }
