@@ -153,6 +153,11 @@ export class Load {
     return this.#result(tookSeconds, process.cpuUsage(cpuBefore));
   }
 
+  /** Of each answer that counted, in ms. */
+  get times(): readonly number[] {
+    return this.#times;
+  }
+
   #send(connection: Connection, dueMs: number): void {
     const { method, path, keys, isFill } = this.#options;
     const number = isFill === true ? this.#sent : Math.floor(Math.random() * keys);
@@ -180,7 +185,9 @@ export class Load {
     if (lateMs !== undefined) this.#send(connection, lateMs);
     else if (!isOver && perSecond === undefined) this.#send(connection, nowMs);
     else this.#idle.push(connection);
-    if (isOver && this.#idle.length === this.#connections.length) this.#drained.resolve();
+    // In an open loop the last requests may still come due.
+    const isDone = isOver && perSecond === undefined;
+    if (isDone && this.#idle.length === this.#connections.length) this.#drained.resolve();
   }
 
   /** Each request goes out when it is due or up to a tick later. */

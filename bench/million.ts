@@ -75,7 +75,7 @@ export async function runMillion(
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
   }
-  await tellLimits(join(workspace.path, runtime), keys, fewUs);
+  if (runtime === "node") await tellLimits(join(workspace.path, runtime), keys, fewUs);
 }
 
 /** Sets what the goals leave for the larger database against what SQLite alone needs more there. */
@@ -91,10 +91,10 @@ async function tellLimits(
     ["PUT", "write"],
   ] as const) {
     const turns = Array.from({ length: 2 * TURNS }, () => [few[act](), many[act]()]).slice(TURNS);
-    const us = (side: number): string => median(turns.map((turn) => turn[side] ?? 0)).toFixed(0);
+    const us = (side: number): string => median(turns.map((turn) => turn[side] ?? 0)).toFixed(1);
     const leftUs = fewUs[method] * (1 / GOALS[method] - 1);
     console.log(
-      `  a ${method} with few keys takes ${fewUs[method].toFixed(0)} us, and the goal leaves ${leftUs.toFixed(0)} more; SQLite alone takes ${us(0)} us to ${act} a row of few, ${us(1)} of many`,
+      `  with few keys a ${method} is answered every ${fewUs[method].toFixed(0)} us, and the goal leaves ${leftUs.toFixed(1)} more; SQLite alone takes ${us(0)} us to ${act} a row of few, ${us(1)} of many`,
     );
   }
   few.close();

@@ -67,11 +67,11 @@ export function gyre(workspace: Workspace, runtime: Runtime, port: number): Stor
   return { ...OURS, title: `Gyre on ${runtime === "node" ? "Node" : "Bun"}`, servers };
 }
 
-/** On Node, and no commit waits for the disk: what a faster log, or a thread for syncs, could gain at most. */
+/** On Node, and no commit waits for the disk: it shows what that wait costs. Checkpoints are synced as ever. */
 export function unsynced(workspace: Workspace, port: number): Store {
   const how = { logLevel: "error", flags: ["--durability", "process"] };
   const servers = workspace.cluster("node", "unsynced", port, how);
-  return { ...OURS, title: "Gyre on Node, not synced", servers };
+  return { ...OURS, title: "Gyre on Node, commits not synced", servers };
 }
 
 /** @throws CliError without git's history. */

@@ -53,6 +53,7 @@ type Method = (typeof METHODS)[number];
 interface Measured extends LoadResult {
   /** Processor time of the three servers together, divided by the answers. */
   readonly serversUs: number;
+  readonly times: readonly number[];
 }
 
 interface Figures {
@@ -96,21 +97,28 @@ async function load(
 ): Promise<Measured> {
   const beforeMs = cpuMsOf(store.servers);
   // The client stays in this process. A new one for each turn would be compiled on the processors that are being measured.
-  const result = await new Load({
+  const client = new Load({
     ...loadOn(store.servers, method, values.seconds),
     warmupSeconds: SETTLING_SECONDS,
     keys: values.keys,
     path: store.path,
     wire: store.wire,
     ...options,
-  }).run();
+  });
+  const result = await client.run();
   if (result.failures > 0) tell(`${store.title}: ${result.failures} requests failed`);
   const serversUs = (1000 * (cpuMsOf(store.servers) - beforeMs)) / result.answered;
-  return { ...result, serversUs };
+  return { ...result, serversUs, times: client.times };
 }
 
 function median(of: readonly Measured[], figure: (result: Measured) => number): number {
   return middleOf(of.map(figure));
+}
+
+/** Of the answers of all rounds together: a median of rounds would hide a stall that comes every few seconds. */
+function quantileMs(of: readonly Measured[], share: number): number {
+  const times = Float64Array.from(of.flatMap((result) => result.times)).sort();
+  return times[Math.floor(times.length * share)] ?? 0;
 }
 
 /** Measures all stores in turns. The rate of the second part is returned beside. */
@@ -128,7 +136,9 @@ async function measure(
       tell(
         `${method}: round ${round + 1} ${part === "most" ? "at full speed" : "at half the rate"}`,
       );
-      for (const [store, own] of figures) own[part].push(await load(store, method, options));
+      // Forwards and backwards: what a store still does after its turn does not always hit the same other one.
+      const order = round % 2 === 0 ? [...figures] : [...figures].reverse();
+      for (const [store, own] of order) own[part].push(await load(store, method, options));
     }
   };
   await inTurns("most", {});
@@ -162,11 +172,7 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
     row(
       store.title,
       median(most, perSecond),
-      ...[
-        median(atHalf, ({ p50Ms }) => p50Ms),
-        median(atHalf, ({ p99Ms }) => p99Ms),
-        median(atHalf, ({ p999Ms }) => p999Ms),
-      ].map((ms) => `${ms.toFixed(1)} ms`),
+      ...[0.5, 0.99, 0.999].map((share) => `${quantileMs(atHalf, share).toFixed(1)} ms`),
       `${median(most, ({ clientUs }) => clientUs)} us, ${median(most, ({ serversUs }) => serversUs).toFixed(0)} us`,
       median(atHalf, ({ clientUs, serversUs }) => ((clientUs + serversUs) * half) / 1e6).toFixed(1),
     );
@@ -174,11 +180,15 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
   const others = all.filter(([{ wire }]) => wire !== "http");
   if (ours.length === 0 || others.length === 0) return;
   console.log("");
-  row(`${title}, how many times`, ...others.flatMap(([{ title }]) => [`${title}: rate`, "p99"]));
-  row("---", ...others.flatMap(() => ["---", "---"]));
+  row(
+    `${title}, how many times`,
+    ...others.flatMap(([{ title }]) => [`${title}: rate`, "p99", "p99 of the middle round"]),
+  );
+  row("---", ...others.flatMap(() => ["---", "---", "---"]));
   for (const [store, own] of ours) {
     const cells = others.flatMap(([, other]) => [
       ratio(own.most, other.most, perSecond),
+      (quantileMs(own.atHalf, 0.99) / quantileMs(other.atHalf, 0.99)).toFixed(2),
       ratio(own.atHalf, other.atHalf, ({ p99Ms }) => p99Ms),
     ]);
     row(store.title, ...cells);

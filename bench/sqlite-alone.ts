@@ -1,4 +1,4 @@
-/** What SQLite by itself takes for a row of a node's database, with the node's settings: no store above it can take less. */
+/** What SQLite by itself takes for a row of a node's database, by better-sqlite3, with the node's settings and checkpoints. */
 import { join } from "node:path";
 import { loadBetterSqlite } from "../runtimes/shared/sqlite-better.ts";
 import type { SqliteDatabase } from "../src/env/sqlite.ts";
