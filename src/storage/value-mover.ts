@@ -15,6 +15,8 @@ const REST_MS = 10_000;
 const PAUSE_MS = 10;
 /** After a value, by what moving it took: others need the disk as well. */
 const REST_PARTS = 4;
+/** After a look at rows. In a large database each is on a page of its own, and all are looked at after a crash: a tenth of the time at most. */
+const SCAN_REST_PARTS = 9;
 const ROWS_PER_STEP = 256;
 const ALL = { from: 0, to: RING_PLACES };
 
@@ -71,8 +73,9 @@ export class ValueMover implements Worker {
       return PAUSE_MS + REST_PARTS * (this.#clock.monotonicMs() - startMs);
     }
     if (this.#isScanned) return REST_MS;
+    const startMs = this.#clock.monotonicMs();
     this.#scan();
-    return PAUSE_MS;
+    return Math.max(PAUSE_MS, SCAN_REST_PARTS * (this.#clock.monotonicMs() - startMs));
   };
 
   #scan(): void {
