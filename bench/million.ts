@@ -10,6 +10,7 @@ const TURN_SECONDS = 0.5;
 const WARM_UP_SECONDS = 10;
 /** The rate with many keys, to that with few. */
 const GOALS = { GET: 0.9, PUT: 0.85 };
+const CACHE_FILLING_KEYS = 200_000;
 const BATCH = 1_000;
 const BATCHES_AT_ONCE = 8;
 
@@ -43,6 +44,9 @@ export async function runMillion(
     );
     const treesS = await untilTreesAreBuilt(many);
     console.log(`${runtime}  trees of all keys built again ${treesS.toFixed(0)} s after that`);
+    // A cache that still has room takes in every record that is read, which no node does for long.
+    const cached = Math.min(keys.many, CACHE_FILLING_KEYS);
+    await new Load({ ...loadOn([many], "GET", 0), keys: cached, isFill: true }).run();
     stalls.length = 0;
     for (const method of ["GET", "PUT"] as const) {
       const rateOf = async (server: Server, count: number, seconds: number): Promise<number> => {
