@@ -2,9 +2,7 @@
  * The dashboard: one page, self-contained, so that it works where nothing but this node can be reached, and as a string,
  * so that single binaries carry it. The server puts the hashes of its script and style into the Content-Security-Policy.
  */
-import { BROWSER_SCRIPT } from "./browser-script.ts";
-import { CHANGE_SCRIPT } from "./change-script.ts";
-import { CLUSTER_SCRIPT } from "./cluster-script.ts";
+import { SCRIPT } from "./script.ts";
 import { DASHBOARD_STYLE } from "./style.ts";
 
 const BODY = `
@@ -84,7 +82,7 @@ export function dashboardPage(): {
   readonly script: string;
   readonly style: string;
 } {
-  const script = `"use strict";\n(() => {\n${CHANGE_SCRIPT}\n${CLUSTER_SCRIPT}\n${BROWSER_SCRIPT}\n})();\n`;
+  const script = `"use strict";\n(() => {\n${SCRIPT}\n})();\n`;
   const head = `<meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><title>Gyre</title><link rel="icon" href="data:,"><style>${DASHBOARD_STYLE}</style>`;
   const html = `<!doctype html><html lang="en"><head>${head}</head><body>${BODY}<script>${script}</script></body></html>`;
   return { html, script, style: DASHBOARD_STYLE };

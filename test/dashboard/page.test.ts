@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { listenClient } from "../../runtimes/shared/listen-node.ts";
 import { utf8Encode } from "../../src/core/base/bytes.ts";
-import { BROWSER_SCRIPT } from "../../src/dashboard/browser-script.ts";
 import { CHANGE_SCRIPT } from "../../src/dashboard/change-script.ts";
 import { CLUSTER_SCRIPT } from "../../src/dashboard/cluster-script.ts";
 import { dashboardPage } from "../../src/dashboard/page.ts";
+import { SCRIPT } from "../../src/dashboard/script.ts";
 import { dotOf, siblingOf } from "../support/arbitraries.ts";
 import { type BrowserPage, CHROMIUM, openPage } from "../support/chromium.ts";
 import { SETTLED } from "../support/fake-ring.ts";
@@ -164,7 +164,7 @@ async function saved(
     return Promise.resolve({ ok: false, json: () => Promise.resolve({}) });
   };
   const document = { ...HIDDEN_PAGE, getElementById, addEventListener: () => undefined };
-  const code = `${CLUSTER_SCRIPT}; ${BROWSER_SCRIPT}; return editKey;`;
+  const code = `${SCRIPT}; return editKey;`;
   const editKey = new Function("document", "location", "fetch", "setTimeout", "Option", code)(
     document,
     HERE,
@@ -201,8 +201,7 @@ describe("the dashboard's editor", () => {
     };
     const document = { ...HIDDEN_PAGE, getElementById, addEventListener: () => undefined };
     const fetch = () => new Promise(() => undefined);
-    const code = `${CLUSTER_SCRIPT}; ${BROWSER_SCRIPT}`;
-    const run = new Function("document", "location", "fetch", "setTimeout", code);
+    const run = new Function("document", "location", "fetch", "setTimeout", SCRIPT);
     run(document, HERE, fetch, () => undefined);
     getElementById("detail").replaceChildren("a key", "Edit", "Delete");
     getElementById("namespace").onChange();
