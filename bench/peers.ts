@@ -33,7 +33,8 @@ const values = await readCommandLine({
       type: "choices",
       of: ["node", "bun", "unsynced", "released", "least", "etcd", "nats"],
       default: "node,bun,etcd,nats",
-      description: "Which are measured; node and bun are Gyre on either",
+      description:
+        "node and bun are Gyre on either; unsynced is Gyre with --durability process, released is 0.1.0, least the least store",
     },
     seconds: { type: "count", default: 1, description: "Length of each measurement" },
     rounds: { type: "count", default: 11, description: "Measurements of each" },
