@@ -58,7 +58,7 @@ const loadNamespaces = async () => {
   if (turn !== namespacesTurn) return;
   const chosen = $("namespace").value;
   $("namespace").replaceChildren(...names.map((name) => new Option(name, name, false, name === chosen)));
-  if (!names.includes(chosen)) closeKey();
+  if (chosen !== "" && !names.includes(chosen)) closeKey();
   await listKeys(null);
 };
 const guarded = (act) => async (...inputs) => {

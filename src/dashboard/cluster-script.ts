@@ -1,5 +1,5 @@
 /**
- * The upper half of the dashboard's script: nodes and ring. Plain JavaScript in a string: it is never compiled, so that
+ * The dashboard's script: nodes and ring. Plain JavaScript in a string: it is never compiled, so that
  * its hash is known when the server starts. Text reaches the page through textContent only.
  */
 export const CLUSTER_SCRIPT = `

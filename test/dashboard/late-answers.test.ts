@@ -139,6 +139,10 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("a late answer in Chromium", 
     expect(await page.run("document.getElementById('namespace').value")).toBe("other");
   });
 
+  test("with the first namespaces leaves the hint where a key will stand", async () => {
+    expect(await page.run("document.getElementById('detail').textContent")).toContain("key");
+  });
+
   test("the ring is asked for again when it was refused", async () => {
     await page.until("!document.getElementById('ring').hidden");
     ringRefusals = 1;

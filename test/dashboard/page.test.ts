@@ -44,7 +44,7 @@ describe("the dashboard's page", () => {
   });
 });
 
-/** The upper half of the script over a page of empty elements. */
+/** The script of nodes and ring over a page of empty elements. */
 function scriptOverStubs(fetch: () => Promise<unknown>) {
   const elements = new Map<string, { textContent: string; hidden: boolean }>();
   const element = () => ({
