@@ -31,5 +31,5 @@ EXPOSE 7070 7071
 HEALTHCHECK --interval=5s --timeout=10s --start-period=15s --retries=3 \
   CMD ["node", "-e", "fetch(`http://${process.env.GYRE_HEALTH_LISTEN || '127.0.0.1:7070'}/livez`).then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["node", "--min-semi-space-size=16", "--max-semi-space-size=16", "runtimes/node.ts"]
+ENTRYPOINT ["node", "--min-semi-space-size=16", "--max-semi-space-size=16", "--v8-pool-size=1", "runtimes/node.ts"]
 CMD ["serve"]

@@ -67,7 +67,7 @@ spec:
           args:
             - |
               if [ "$POD_NAME" = gyre-0 ]; then export GYRE_JOIN="$FIRST_JOIN"; fi
-              exec node --min-semi-space-size=16 --max-semi-space-size=16 runtimes/node.ts serve
+              exec node --min-semi-space-size=16 --max-semi-space-size=16 --v8-pool-size=1 runtimes/node.ts serve
           env:
             - name: POD_NAME
               valueFrom:

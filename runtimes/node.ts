@@ -12,7 +12,7 @@ function isSupported(version: string): boolean {
 
 async function main(): Promise<never> {
   // On a machine with much memory V8 lets its heap grow fourfold before it collects.
-  setFlagsFromString("--heap-growing-percent=50");
+  setFlagsFromString("--heap-growing-percent=100");
   // Little outlives a request. One thread moves that sooner than it could wait for helpers, each of which needs a processor first.
   setFlagsFromString("--no-parallel-scavenge");
   const [{ describeProgram }, { runProgram }] = await Promise.all([

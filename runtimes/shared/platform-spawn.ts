@@ -1,16 +1,12 @@
 /** Starts this very program again, as `gyre dev` does for each node. */
+
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync } from "node:fs";
 import { join, relative } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/cli/kit/platform.ts";
-
-/**
- * Requests live for a few ms: a young generation that holds more of them is collected less often and keeps less. Measured
- * with bench/in-process.ts, this took a tenth off a put (docs/operations.md, "Memory"). A still larger one only takes memory.
- */
-export const NODE_HEAP_FLAGS = ["--min-semi-space-size=16", "--max-semi-space-size=16"] as const;
+import { NODE_HEAP_FLAGS } from "./heap-flags.ts";
 
 /** How the running program was started: from files, or as a single executable that carries them inside. */
 export interface Program {
@@ -86,7 +82,7 @@ export function shellCommand(program: Program): string {
     entries !== null && needsStripFlag(program, runtime)
       ? [process.execPath, join(entries.root, "bin", "gyre.mjs")]
       : commandLine(program, runtime).filter(
-          (word) => !word.startsWith("--disable-warning") && !word.includes("-semi-space-size="),
+          (word) => !word.startsWith("--disable-warning") && !NODE_HEAP_FLAGS.includes(word),
         );
   return words.map(shortPath).map(quoted).join(" ");
 }
