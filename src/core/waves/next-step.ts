@@ -8,6 +8,7 @@ import { chooseElectors } from "../layout/electors.ts";
 import type { Assignment, LayoutDocument, Wave } from "../layout/layout.ts";
 import { stayingMembers, UNCHANGED } from "../layout/staying.ts";
 import { isSameSet } from "../layout/unit-owners.ts";
+import { forecast } from "./ring-plan.ts";
 import { ringTarget } from "./ring-target.ts";
 import {
   begunWave,
@@ -146,6 +147,8 @@ interface Unit {
 }
 
 function newWave({ current, parentHash, factsOf, unitsMax }: StepInput): RingStep | null {
+  // Known already, whereas what follows takes some ms: each look at a ring that rests comes here.
+  if (forecast(current).units === 0) return null;
   const leaving = new Map((current.change ?? UNCHANGED).leaving.map((one) => [one.id, one]));
   const waitsFor = new Set<NodeId>();
   const units: Unit[] = [];
