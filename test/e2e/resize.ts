@@ -4,12 +4,12 @@
  *
  *     npm run e2e:resize -- [--runtime node|bun|deno] [--keys 200000]
  */
-import { cpus } from "node:os";
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { NODE_HEAP_FLAGS } from "../../runtimes/shared/platform-spawn.ts";
+import { NODE_HEAP_FLAGS } from "../../runtimes/shared/heap-flags.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { Processors } from "../support/processors.ts";
 import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { ask, jsonOf, until } from "./requests.ts";
 import { type Demand, demandsOf, type Found, slowdownOf } from "./resize-demands.ts";
@@ -69,7 +69,7 @@ class Resize {
   readonly #load: ResizeLoad;
   readonly #ended: string[] = [];
   #mostOff = 0;
-  #busy = processorTimes();
+  #processors = new Processors();
 
   constructor(options: ResizeOptions, cluster: ServeCluster) {
     this.#options = options;
@@ -205,7 +205,7 @@ class Resize {
   }
 
   #begin(name: string): void {
-    this.#busy = processorTimes();
+    this.#processors = new Processors();
     this.#load.begin(name);
   }
 
@@ -213,25 +213,14 @@ class Resize {
     const phase = this.#load.phases.at(-1);
     if (phase === undefined) return;
     const { name, asked, refused, p50, p99 } = phase;
-    const now = processorTimes();
-    const busy = 1 - (now.idle - this.#busy.idle) / (now.all - this.#busy.all);
     this.#say(
-      `${name}: ${asked} requests, ${refused} refused; gets: p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms; processors ${Math.round(100 * busy)} % busy`,
+      `${name}: ${asked} requests, ${refused} refused; gets: p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms; ${this.#processors}`,
     );
   }
 
   #say(line: string): void {
     this.#options.say?.(line);
   }
-}
-
-function processorTimes(): { readonly idle: number; readonly all: number } {
-  const times = cpus().map((one) => one.times);
-  const idle = times.reduce((sum, one) => sum + one.idle, 0);
-  return {
-    idle,
-    all: times.reduce((sum, { user, nice, sys, irq }) => sum + user + nice + sys + irq, idle),
-  };
 }
 
 async function main(): Promise<number> {

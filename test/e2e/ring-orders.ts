@@ -5,6 +5,7 @@ import { ask, type ClusterView, jsonOf, type Problem, until } from "./requests.t
 const REST_MS = 900_000;
 /** Each look asks all nodes, and the load is to meet the change alone. */
 const LOOK_MS = 500;
+const TELL_EVERY_MS = 30_000;
 
 export interface ChangeView {
   readonly state: "settled" | "copying" | "switched" | "waiting";
@@ -62,6 +63,7 @@ export async function untilRingRests(
 ): Promise<void> {
   let last = "";
   let told = "";
+  let toldMs = 0;
   try {
     await until(
       `a ring of ${members} that rests`,
@@ -70,9 +72,12 @@ export async function untilRingRests(
         last = JSON.stringify(view);
         const leftOvers = view.members.reduce((sum, one) => sum + one.leftOvers, 0);
         const silent = view.members.filter(({ isHeard }) => !isHeard).length;
-        const now = `  ${view.members.length} members, ${silent} silent, ${view.state}: ${view.unitsLeft} units to move, ${leftOvers} left over`;
-        if (now !== told) say(now);
-        told = now;
+        const now = `  ${view.members.length} members, ${silent} silent, ${view.state}: ${view.unitsLeft} units to move`;
+        if (now !== told || performance.now() - toldMs > TELL_EVERY_MS) {
+          say(`${now}, ${leftOvers} left over`);
+          told = now;
+          toldMs = performance.now();
+        }
         const isDone =
           view.state === "settled" &&
           view.unitsLeft === 0 &&
