@@ -26,7 +26,6 @@ export async function runMillion(
   const flags = ["--cache-bytes", "1MiB"];
   const uncached = workspace.node(runtime, `${runtime}-uncached`, port + 2, { flags });
   const servers = [few, many, uncached];
-  const fewUs = { GET: 0, PUT: 0 };
   await Promise.all(servers.map((server) => server.start()));
   try {
     await fill(few, keys.few);
@@ -49,25 +48,18 @@ export async function runMillion(
     await new Load({ ...loadOn([many], "GET", 0), keys: cached, isFill: true }).run();
     stalls.length = 0;
     for (const method of ["GET", "PUT"] as const) {
-      const rateOf = async (server: Server, count: number, seconds: number): Promise<number> => {
-        const options = { ...loadOn([server], method, seconds), keys: count, warmupSeconds: 0.1 };
-        const { perSecond, failures } = await new Load(options).run();
-        if (failures > 0) throw new Error(`${failures} requests have failed`);
-        return perSecond;
-      };
-      const turn = async (seconds: number) => {
-        const rate = await rateOf(many, keys.many, seconds);
-        const fewRate = await rateOf(few, keys.few, seconds);
-        const toUncached = rate / (await rateOf(uncached, keys.few, seconds));
-        return { fewRate, toFew: rate / fewRate, toUncached };
-      };
-      const turns = [await turn(WARM_UP_SECONDS)];
-      while (turns.length <= TURNS) turns.push(await turn(TURN_SECONDS));
-      const ratio = (to: "toFew" | "toUncached"): string =>
-        median(turns.slice(1).map((one) => one[to])).toFixed(2);
-      fewUs[method] = 1e6 / median(turns.slice(1).map(({ fewRate }) => fewRate));
-      console.log(
-        `${runtime}  ${method} with ${keys.many} keys, to ${keys.few}: ${ratio("toFew")}; to as many with next to no cache: ${ratio("toUncached")}`,
+      const turn = async (seconds: number): Promise<Turn> => ({
+        many: await costOf(many, method, keys.many, seconds),
+        few: await costOf(few, method, keys.few, seconds),
+        uncached: await costOf(uncached, method, keys.few, seconds),
+      });
+      await turn(WARM_UP_SECONDS);
+      const turns: Turn[] = [];
+      while (turns.length < TURNS) turns.push(await turn(TURN_SECONDS));
+      tellRates(
+        `${runtime}  ${method} with ${keys.many} keys, to ${keys.few}`,
+        GOALS[method],
+        turns,
       );
     }
     // What a thread runs for so long at a stretch is a collection of garbage: each request takes microseconds.
@@ -79,27 +71,61 @@ export async function runMillion(
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
   }
-  if (runtime === "node") await tellLimits(join(workspace.path, runtime), keys, fewUs);
+  if (runtime === "node") await tellSqlite(join(workspace.path, runtime), keys);
 }
 
-/** Sets what the goals leave for the larger database against what SQLite alone needs more there. */
-async function tellLimits(
+/** Of one request, in microseconds. */
+interface Cost {
+  /** From one answer to the next. */
+  readonly everyUs: number;
+  readonly userUs: number;
+  readonly kernelUs: number;
+}
+
+type Turn = Readonly<Record<"many" | "few" | "uncached", Cost>>;
+
+async function costOf(
+  server: Server,
+  method: keyof typeof GOALS,
+  keys: number,
+  seconds: number,
+): Promise<Cost> {
+  const before = server.times();
+  const options = { ...loadOn([server], method, seconds), keys, warmupSeconds: 0.1 };
+  const { perSecond, answered, failures } = await new Load(options).run();
+  if (failures > 0) throw new Error(`${failures} requests have failed`);
+  const after = server.times();
+  return {
+    everyUs: 1e6 / perSecond,
+    userUs: (1000 * (after.userMs - before.userMs)) / answered,
+    kernelUs: (1000 * (after.kernelMs - before.kernelMs)) / answered,
+  };
+}
+
+/** Sets what the goal leaves for the larger database against where the time goes. */
+function tellRates(title: string, goal: number, turns: readonly Turn[]): void {
+  const ratio = (to: "few" | "uncached"): string =>
+    median(turns.map((turn) => turn[to].everyUs / turn.many.everyUs)).toFixed(2);
+  const more = (figure: keyof Cost): string =>
+    median(turns.map(({ many, few }) => many[figure] - few[figure])).toFixed(0);
+  const fewUs = median(turns.map(({ few }) => few.everyUs));
+  console.log(`${title}: ${ratio("few")}; to as many with next to no cache: ${ratio("uncached")}`);
+  console.log(
+    `  with few keys one is answered every ${fewUs.toFixed(0)} us, and the goal leaves ${(fewUs / goal - fewUs).toFixed(0)} more; it takes ${more("everyUs")} more, and of processor time ${more("kernelUs")} more in the kernel, ${more("userUs")} in the program`,
+  );
+}
+
+/** What SQLite needs when nothing else runs in between. */
+async function tellSqlite(
   stem: string,
   keys: { readonly few: number; readonly many: number },
-  fewUs: Readonly<Record<keyof typeof GOALS, number>>,
 ): Promise<void> {
   const few = await SqliteAlone.open(`${stem}-few`, keys.few);
   const many = await SqliteAlone.open(`${stem}-many`, keys.many);
-  for (const [method, act] of [
-    ["GET", "read"],
-    ["PUT", "write"],
-  ] as const) {
+  for (const act of ["read", "write"] as const) {
     const turns = Array.from({ length: 2 * TURNS }, () => [few[act](), many[act]()]).slice(TURNS);
     const us = (side: number): string => median(turns.map((turn) => turn[side] ?? 0)).toFixed(1);
-    const leftUs = fewUs[method] * (1 / GOALS[method] - 1);
-    console.log(
-      `  with few keys a ${method} is answered every ${fewUs[method].toFixed(0)} us, and the goal leaves ${leftUs.toFixed(1)} more; SQLite alone takes ${us(0)} us to ${act} a row of few, ${us(1)} of many`,
-    );
+    console.log(`  SQLite alone takes ${us(0)} us to ${act} a row of few, ${us(1)} of many`);
   }
   few.close();
   many.close();

@@ -4,11 +4,13 @@
  *     npm run bench:peers [-- --stores node,bun,etcd,nats] [--seconds 1] [--rounds 11] [--warmup 10] [--etcd PATH] [--nats-server PATH]
  *
  * First the most requests a second that 64 connections get, each asking again when it was answered. Then the time of an answer at half of
- * the lowest of these rates, the same for all, counted from when a request was due. Values have 100 bytes. Ends with tables in Markdown.
+ * the lowest of these rates, the same for all, counted from when a request was due. Gyre also gets a fifth of that lowest rate, which tells how much
+ * of its p99 is waiting for a processor. Values have 100 bytes. Ends with tables in Markdown.
  */
 import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
+import { Processors } from "../test/support/processors.ts";
 import { Load, type LoadOptions, type LoadResult } from "./load.ts";
 import {
   canSyncEachWrite,
@@ -60,6 +62,8 @@ interface Measured extends LoadResult {
 interface Figures {
   readonly most: Measured[];
   readonly atHalf: Measured[];
+  /** None for the stores of others. */
+  readonly atFifth: Measured[];
 }
 
 async function storesOf(workspace: Workspace): Promise<Store[]> {
@@ -128,24 +132,28 @@ async function measure(
   method: Method,
 ): Promise<readonly [ReadonlyMap<Store, Figures>, number]> {
   const figures = new Map(
-    stores.map((store): [Store, Figures] => [store, { most: [], atHalf: [] }]),
+    stores.map((store): [Store, Figures] => [store, { most: [], atHalf: [], atFifth: [] }]),
   );
   tell(`${method}: warming up, ${values.warmup} s each`);
   for (const store of stores) await load(store, method, { seconds: values.warmup });
-  const inTurns = async (part: keyof Figures, options: Partial<LoadOptions>): Promise<void> => {
+  const inTurns = async (name: string, turn: (store: Store, own: Figures) => Promise<unknown>) => {
+    const processors = new Processors();
     for (let round = 0; round < values.rounds; round++) {
-      tell(
-        `${method}: round ${round + 1} ${part === "most" ? "at full speed" : "at half the rate"}`,
-      );
+      tell(`${method}: round ${round + 1} ${name}`);
       // Forwards and backwards: what a store still does after its turn does not always hit the same other one.
       const order = round % 2 === 0 ? [...figures] : [...figures].reverse();
-      for (const [store, own] of order) own[part].push(await load(store, method, options));
+      for (const [store, own] of order) await turn(store, own);
     }
+    console.log(`\n${method} ${name}: ${processors}`);
   };
-  await inTurns("most", {});
+  await inTurns("at full speed", async (store, { most }) => most.push(await load(store, method)));
   const lowest = Math.min(...[...figures.values()].map(({ most }) => median(most, perSecond)));
   const half = Math.max(1, Math.round(lowest / 2));
-  await inTurns("atHalf", { perSecond: half });
+  await inTurns("at half the rate", async (store, { atHalf, atFifth }) => {
+    atHalf.push(await load(store, method, { perSecond: half }));
+    if (store.wire !== "http") return;
+    atFifth.push(await load(store, method, { perSecond: Math.ceil(lowest / 5) }));
+  });
   return [figures, half];
 }
 
@@ -183,14 +191,20 @@ function report(method: Method, figures: ReadonlyMap<Store, Figures>, half: numb
   console.log("");
   row(
     `${title}, how many times`,
-    ...others.flatMap(([{ title }]) => [`${title}: rate`, "p99", "p99 of the middle round"]),
+    ...others.flatMap(([{ title }]) => [
+      `${title}: rate`,
+      "p99",
+      "p99 of the middle round",
+      "p99 at a fifth, to its at half",
+    ]),
   );
-  row("---", ...others.flatMap(() => ["---", "---", "---"]));
+  row("---", ...others.flatMap(() => ["---", "---", "---", "---"]));
   for (const [store, own] of ours) {
     const cells = others.flatMap(([, other]) => [
       ratio(own.most, other.most, perSecond),
       (quantileMs(own.atHalf, 0.99) / quantileMs(other.atHalf, 0.99)).toFixed(2),
       ratio(own.atHalf, other.atHalf, ({ p99Ms }) => p99Ms),
+      (quantileMs(own.atFifth, 0.99) / quantileMs(other.atHalf, 0.99)).toFixed(2),
     ]);
     row(store.title, ...cells);
   }

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { NODE_HEAP_FLAGS } from "../runtimes/shared/heap-flags.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
@@ -25,7 +26,7 @@ const PRELOAD = { node: "--import", bun: "--preload" } as const;
 
 /** The flags that `gyre dev` and the container image start Node with; the bare server gets the same. */
 function flags(runtime: Runtime): readonly string[] {
-  return runtime === "node" ? ["--min-semi-space-size=16", "--max-semi-space-size=16"] : [];
+  return runtime === "node" ? NODE_HEAP_FLAGS : [];
 }
 
 /** How late an event loop came to a timer, and what its thread did meanwhile; the rest is waiting for the disk. Times in ms. */
@@ -138,13 +139,21 @@ export class Server {
 
   /** Processor time spent so far, user and system, in ms. */
   cpuMs(threads: "all" | "main" = "all"): number {
+    const { userMs, kernelMs } = this.times(threads);
+    return userMs + kernelMs;
+  }
+
+  times(threads: "all" | "main" = "all"): { readonly userMs: number; readonly kernelMs: number } {
     const pid = this.#child?.pid;
     const stat = readFileSync(
       `/proc/${pid}${threads === "main" ? `/task/${pid}` : ""}/stat`,
       "utf8",
     );
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
+    return {
+      userMs: Number(fields[11]) * CLOCK_TICK_MS,
+      kernelMs: Number(fields[12]) * CLOCK_TICK_MS,
+    };
   }
 
   /** kill -9. */
