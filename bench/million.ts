@@ -107,11 +107,11 @@ function tellRates(title: string, goal: number, turns: readonly Turn[]): void {
   const ratio = (to: "few" | "uncached"): string =>
     median(turns.map((turn) => turn[to].everyUs / turn.many.everyUs)).toFixed(2);
   const more = (figure: keyof Cost): string =>
-    median(turns.map(({ many, few }) => many[figure] - few[figure])).toFixed(0);
+    median(turns.map(({ many, few }) => many[figure] - few[figure])).toFixed(1);
   const fewUs = median(turns.map(({ few }) => few.everyUs));
   console.log(`${title}: ${ratio("few")}; to as many with next to no cache: ${ratio("uncached")}`);
   console.log(
-    `  with few keys one is answered every ${fewUs.toFixed(0)} us, and the goal leaves ${(fewUs / goal - fewUs).toFixed(0)} more; it takes ${more("everyUs")} more, and of processor time ${more("kernelUs")} more in the kernel, ${more("userUs")} in the program`,
+    `  with few keys one is answered every ${fewUs.toFixed(0)} us, and the goal leaves ${(fewUs / goal - fewUs).toFixed(1)} more; it takes ${more("everyUs")} more, and of processor time ${more("kernelUs")} more in the kernel, ${more("userUs")} in the program`,
   );
 }
 

@@ -5,7 +5,7 @@
  *
  * First the most requests a second that 64 connections get, each asking again when it was answered. Then the time of an answer at half of
  * the lowest of these rates, the same for all, counted from when a request was due. Gyre also gets a fifth of that lowest rate, which tells how much
- * of its p99 is waiting for a processor. Values have 100 bytes. Ends with tables in Markdown.
+ * of its p99 is owed to the load. Values have 100 bytes. Ends with tables in Markdown.
  */
 import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";
@@ -149,10 +149,10 @@ async function measure(
   await inTurns("at full speed", async (store, { most }) => most.push(await load(store, method)));
   const lowest = Math.min(...[...figures.values()].map(({ most }) => median(most, perSecond)));
   const half = Math.max(1, Math.round(lowest / 2));
-  await inTurns("at half the rate", async (store, { atHalf, atFifth }) => {
+  await inTurns("at fixed rates", async (store, { atHalf, atFifth }) => {
     atHalf.push(await load(store, method, { perSecond: half }));
     if (store.wire !== "http") return;
-    atFifth.push(await load(store, method, { perSecond: Math.ceil(lowest / 5) }));
+    atFifth.push(await load(store, method, { perSecond: Math.ceil(0.4 * half) }));
   });
   return [figures, half];
 }
