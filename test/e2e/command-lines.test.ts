@@ -9,12 +9,12 @@ const { scripts } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"))
   readonly scripts: Readonly<Record<string, string>>;
 };
 const PROGRAMS = Object.entries(scripts).filter(([, command]) =>
-  /^node (test|bench)\/\S+$/.test(command),
+  /^node (--\S+ )*(test|bench)\/\S+$/.test(command),
 );
 
 function run(command: string, flag: string) {
-  const [, path = ""] = command.split(" ");
-  const { status, stdout, stderr } = spawnSync("node", [path, flag], {
+  const [, ...words] = command.split(" ");
+  const { status, stdout, stderr } = spawnSync("node", [...words, flag], {
     cwd: ROOT,
     encoding: "utf8",
     env: { ...process.env, PATH: `${ROOT}/node_modules/.bin:${process.env["PATH"]}` },
@@ -27,6 +27,7 @@ describe("npm run", () => {
     const names = PROGRAMS.map(([name]) => name);
     expect(names).toContain("sim");
     expect(names).toContain("chaos");
+    expect(names).toContain("e2e:resize");
     expect(names.length).toBeGreaterThanOrEqual(10);
   });
 
