@@ -149,10 +149,11 @@ async function measure(
   await inTurns("at full speed", async (store, { most }) => most.push(await load(store, method)));
   const lowest = Math.min(...[...figures.values()].map(({ most }) => median(most, perSecond)));
   const half = Math.max(1, Math.round(lowest / 2));
+  const fifth = Math.max(1, Math.round(lowest / 5));
   await inTurns("at fixed rates", async (store, { atHalf, atFifth }) => {
     atHalf.push(await load(store, method, { perSecond: half }));
     if (store.wire !== "http") return;
-    atFifth.push(await load(store, method, { perSecond: Math.ceil(0.4 * half) }));
+    atFifth.push(await load(store, method, { perSecond: fifth }));
   });
   return [figures, half];
 }

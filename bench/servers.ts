@@ -8,7 +8,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { NODE_HEAP_FLAGS } from "../runtimes/shared/heap-flags.ts";
+import { NODE_FLAGS } from "../runtimes/shared/node-flags.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
@@ -26,7 +26,7 @@ const PRELOAD = { node: "--import", bun: "--preload" } as const;
 
 /** The flags that `gyre dev` and the container image start Node with; the bare server gets the same. */
 function flags(runtime: Runtime): readonly string[] {
-  return runtime === "node" ? NODE_HEAP_FLAGS : [];
+  return runtime === "node" ? NODE_FLAGS : [];
 }
 
 /** How late an event loop came to a timer, and what its thread did meanwhile; the rest is waiting for the disk. Times in ms. */

@@ -1,12 +1,11 @@
 /** Starts this very program again, as `gyre dev` does for each node. */
-
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync } from "node:fs";
 import { join, relative } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/cli/kit/platform.ts";
-import { NODE_HEAP_FLAGS } from "./heap-flags.ts";
+import { NODE_FLAGS } from "./node-flags.ts";
 
 /** How the running program was started: from files, or as a single executable that carries them inside. */
 export interface Program {
@@ -82,7 +81,7 @@ export function shellCommand(program: Program): string {
     entries !== null && needsStripFlag(program, runtime)
       ? [process.execPath, join(entries.root, "bin", "gyre.mjs")]
       : commandLine(program, runtime).filter(
-          (word) => !word.startsWith("--disable-warning") && !NODE_HEAP_FLAGS.includes(word),
+          (word) => !word.startsWith("--disable-warning") && !NODE_FLAGS.includes(word),
         );
   return words.map(shortPath).map(quoted).join(" ");
 }
@@ -117,7 +116,7 @@ function commandLine(program: Program, runtime: RuntimeName): [string, ...string
       return [
         executable(program, entries.root, runtime),
         "--disable-warning=ExperimentalWarning",
-        ...NODE_HEAP_FLAGS,
+        ...NODE_FLAGS,
         ...(needsStripFlag(program, runtime) ? [STRIP_TYPES] : []),
         entry,
       ];

@@ -18,7 +18,7 @@ import { join, resolve } from "node:path";
 import { Ajv } from "ajv";
 import { parse } from "yaml";
 import { planRegions } from "../../deploy/regions/plan.ts";
-import { NODE_HEAP_FLAGS } from "../../runtimes/shared/heap-flags.ts";
+import { NODE_FLAGS } from "../../runtimes/shared/node-flags.ts";
 import { resolveServeConfig } from "../../src/config/config.ts";
 import { isLoopback } from "../../src/config/config-values.ts";
 import { freePortRange } from "../e2e/ports.ts";
@@ -171,7 +171,7 @@ describe("regions.ts", () => {
 
 describe("the image", () => {
   test("starts Node as gyre dev does, also in Kubernetes", () => {
-    const command = ["node", ...NODE_HEAP_FLAGS, "runtimes/node.ts"];
+    const command = ["node", ...NODE_FLAGS, "runtimes/node.ts"];
     expect(JSON.parse(/^ENTRYPOINT (.+)$/m.exec(dockerfile)?.[1] ?? "[]")).toEqual(command);
     const manifest = readFileSync(join(DEPLOY, "kubernetes.yaml"), "utf8");
     expect(manifest).toContain(`exec ${command.join(" ")} serve\n`);

@@ -6,7 +6,7 @@
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { NODE_HEAP_FLAGS } from "../../runtimes/shared/heap-flags.ts";
+import { NODE_FLAGS } from "../../runtimes/shared/node-flags.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { Processors } from "../support/processors.ts";
@@ -50,7 +50,7 @@ export async function resize(options: ResizeOptions): Promise<ResizeFigures> {
   const [command, ...entry] = gyreCommand(options.runtime);
   const cluster = new ServeCluster({
     ...{ nodes: GROWN, founders: FOUNDERS, regions: ["eu", "us", "ap"], runtime: options.runtime },
-    program: () => [command, ...(options.runtime === "node" ? NODE_HEAP_FLAGS : []), ...entry],
+    program: () => [command, ...(options.runtime === "node" ? NODE_FLAGS : []), ...entry],
     ...(options.partitions === undefined
       ? {}
       : { flags: ["--partitions", String(options.partitions)] }),
