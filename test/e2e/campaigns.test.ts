@@ -36,7 +36,8 @@ describe("power cuts in the middle of 64 writers", () => {
   test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
     "do lose what was acknowledged with durability=process: that is what the setting says",
     async () => {
-      const figures = await powerCuts({ cuts: 1, nodes: 1, durability: "process", seed: 3 });
+      // A checkpoint syncs also then: one cut in some six comes directly after one, and finds nothing acknowledged to lose.
+      const figures = await powerCuts({ cuts: 8, nodes: 1, durability: "process", seed: 3 });
       expect(figures.missing.length).toBeGreaterThan(0);
     },
   );
