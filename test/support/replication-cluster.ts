@@ -275,6 +275,7 @@ export class ReplicationCluster {
         incarnation: 1,
       }),
       clockIsOff: () => this.clocksOff.has(member.id),
+      usualMs: () => 20,
       patienceMs: () => 150,
       isSilent: () => false,
       sessionLostMs: () => Number.NEGATIVE_INFINITY,

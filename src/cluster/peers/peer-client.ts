@@ -92,9 +92,9 @@ export class PeerClient implements PeerChannel {
     return lane.send(MESSAGE_KINDS[kind], fields, timeoutMs);
   }
 
-  /** The 99th percentile of recent answers of the node, their time in the queue included. 0 before the first. */
-  latencyP99Ms(node: NodeId): number {
-    return this.#peers.get(node)?.lane.latencyP99Ms() ?? 0;
+  /** A percentile of recent answers of the node, their time in the queue included. 0 before the first. */
+  latencyMs(node: NodeId, percent: number): number {
+    return this.#peers.get(node)?.lane.latencyMs(percent) ?? 0;
   }
 
   /** For how long calls to the node have come to nothing, see PeerCaller. 0 before the first. */

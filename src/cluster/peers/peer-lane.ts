@@ -96,8 +96,8 @@ export class PeerLane {
   }
 
   /** Of the oldest message of each request, waiting in the queue included. 0 before the first answer. */
-  latencyP99Ms(): number {
-    return this.#latencies.p99();
+  latencyMs(percent: number): number {
+    return this.#latencies.percentile(percent);
   }
 
   send(

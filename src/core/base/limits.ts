@@ -220,6 +220,8 @@ export const CLOCK_GAP_PERCENT = 12;
 export const PEER_SESSION_LIFE_MS = 30 * 60_000;
 /** Longest `--request-timeout-ms`. Above: refused at start. */
 export const REQUEST_TIMEOUT_MAX_MS = 40_000;
+/** The least time after which a get asks a spare owner as well, in ms. Timers tell no shorter times apart. */
+export const SPARE_READ_AFTER_MIN_MS = 2;
 /** The least patience with a silent owner before a stand-in is asked in addition, in ms. */
 export const STAND_IN_AFTER_MIN_MS = 150;
 /**

@@ -85,3 +85,16 @@ function mayCountForUnit(r: Replication, key: Key): boolean {
   const route = layout === undefined ? undefined : routeOf(layout, key);
   return route !== undefined && r.may.countForUnit(route);
 }
+
+/**
+ * Reads from this node's own disk. A damaged page makes a missing answer and not an error, because some callers are
+ * timers, where nothing would catch it.
+ */
+export function ownReadOr<Result>(r: Replication, unreadable: Result, read: () => Result): Result {
+  try {
+    return read();
+  } catch (error) {
+    r.env.logger.warn("own-read-failed", { error: String(error) });
+    return unreadable;
+  }
+}

@@ -1,5 +1,5 @@
 /**
- * One quorum read. It asks as many owners as must answer, nearest first. It asks another one when one fails or is silent,
+ * One quorum read. It asks as many owners as must answer, nearest first. It asks another one when one fails or is slow,
  * and stand-ins when no owner is left. One node is asked for the values, the others only for contexts and dots (a digest
  * read; DeCandia et al. 2007, section 4.5).
  */
@@ -7,23 +7,22 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import {
-  DIGEST_INLINE_BYTES,
-  STAND_IN_AFTER_MIN_MS,
-  STAND_IN_READS_MAX,
-} from "../../core/base/limits.ts";
+import { DIGEST_INLINE_BYTES, STAND_IN_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import { NO_PLACE } from "../../core/base/roster.ts";
 import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts";
 import { Tally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";
-import { decodeReadAnswer, encodeRead, type ReadAnswer } from "../messages/data-messages.ts";
+import type { Timer } from "../../env/clock.ts";
+import type { ReadAnswer } from "../messages/data-messages.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
 import type { Plan } from "../routing/plan.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
-import { StandIns } from "../routing/stand-ins.ts";
-import { localRead, standInRead } from "./local-read.ts";
+import { standInHealth } from "../routing/stand-ins.ts";
+import { localRead, ownReadOr, standInRead } from "./local-read.ts";
 import { mergeAnswers } from "./merge-answers.ts";
+import { ReadStandIns } from "./read-stand-ins.ts";
+import { remoteRead } from "./remote-read.ts";
 
 export interface ReadRoundResult {
   /** `behind`: enough nodes have answered, but together they do not have all that the session has seen. */
@@ -35,6 +34,8 @@ export interface ReadRoundResult {
   readonly isSettled: boolean;
   /** Resolves when every node that was asked has answered, failed or run out of time. */
   readonly settled: Promise<void>;
+  /** A spare owner was asked, and may have overtaken the one that brings the values. That one is not late before this time. */
+  readonly overtakenUntilMs: number;
 }
 
 const WHOLE = Number.MAX_SAFE_INTEGER;
@@ -60,9 +61,11 @@ export class ReadRound implements Waiting {
   #dataAsked = false;
   #stale = false;
   /** Null until the first stand-in is asked: most reads ask none. */
-  #standIns: StandIns | null = null;
-  /** Counts the turns in which owners are given one more stand-in. */
-  #turn = 0;
+  #standIns: ReadStandIns | null = null;
+  /** How long the slowest of the owners that were asked takes as a rule. */
+  #usualMs = 0;
+  #spareTimer: Timer | null = null;
+  #overtakenUntilMs = Number.NEGATIVE_INFINITY;
   #resolve: ((result: ReadRoundResult) => void) | null = null;
   #settle: (() => void) | null = null;
   readonly #settled: Promise<void>;
@@ -101,7 +104,35 @@ export class ReadRound implements Waiting {
         for (const group of this.#requirement.groups) this.#askGroup(group, nowMs);
       }
       this.#look();
+      this.#planSpare();
     });
+  }
+
+  /** A spare owner that is far away is not asked for a delay that is shorter than the way to it. */
+  #planSpare(): void {
+    const spare = this.#resolve === null || this.#open === 0 ? undefined : this.#spare();
+    if (spare === undefined) return;
+    const afterMs = Math.max(this.#usualMs, this.#r.membership.roundTripMs(spare));
+    this.#spareTimer = this.#r.env.clock.after(afterMs, () => this.#askSpare());
+  }
+
+  /** Only one that is well: for any other a stand-in would be asked too, while the owners are merely slow. */
+  #spare(): NodeId | undefined {
+    return this.#unasked.find(
+      (node) => this.#tally.needs(node) && standInHealth(this.#r, node) === "up",
+    );
+  }
+
+  /** An owner takes longer than it usually does: it may collect garbage, or wait for its disk. Nobody is given up for that. */
+  #askSpare(): void {
+    const spare = this.#spare();
+    const nowMs = this.#r.env.clock.monotonicMs();
+    if (spare === undefined || nowMs >= this.#hedgeAtMs) return;
+    this.#overtakenUntilMs = this.#hedgeAtMs;
+    this.#askOwner(spare, nowMs);
+    this.#hedgeAtMs = Math.max(this.#hedgeAtMs, this.#overtakenUntilMs);
+    this.#r.counters.hedgedReads++;
+    this.#look();
   }
 
   #askGroup(group: QuorumGroup, nowMs: number): void {
@@ -112,8 +143,7 @@ export class ReadRound implements Waiting {
         i++;
         continue;
       }
-      this.#unasked.splice(i, 1);
-      this.#ask(node, nowMs);
+      this.#askOwner(node, nowMs);
       wanted--;
     }
   }
@@ -143,14 +173,14 @@ export class ReadRound implements Waiting {
 
   /** Asks the nearest owner whose answer would help. False when none is left. */
   #askAnother(nowMs: number): boolean {
-    for (let i = 0; i < this.#unasked.length; i++) {
-      const node = this.#unasked[i] as NodeId;
-      if (!this.#tally.needs(node)) continue;
-      this.#unasked.splice(i, 1);
-      this.#ask(node, nowMs);
-      return true;
-    }
-    return false;
+    const node = this.#unasked.find((owner) => this.#tally.needs(owner));
+    if (node !== undefined) this.#askOwner(node, nowMs);
+    return node !== undefined;
+  }
+
+  #askOwner(node: NodeId, nowMs: number): void {
+    this.#unasked.splice(this.#unasked.indexOf(node), 1);
+    this.#ask(node, nowMs);
   }
 
   /** Asks a stand-in of an owner whose answer would help. False when the read is strict, or none is left. */
@@ -158,23 +188,12 @@ export class ReadRound implements Waiting {
     return this.#sloppy && this.#askNextStandIn(nowMs, (owner) => this.#tally.needs(owner));
   }
 
-  /**
-   * Asks a stand-in of one owner after the other in turn. A policy may pin owners to regions, and their stand-ins with
-   * them. Without turns those of one region could use up the limit.
-   */
   #askNextStandIn(nowMs: number, helps: (owner: NodeId) => boolean): boolean {
-    const { reads } = this.#route.owners;
-    for (const _ of reads) {
-      const owner = reads[this.#turn++ % reads.length] as NodeId;
-      if (helps(owner) && this.#askStandInOf(owner, nowMs)) return true;
-    }
-    return false;
+    return this.#someStandIns().inTurn((owner) => helps(owner) && this.#askStandInOf(owner, nowMs));
   }
 
   #askStandInOf(owner: NodeId, nowMs: number): boolean {
-    this.#standIns ??= new StandIns(this.#r, this.#route);
-    if (this.#standIns.count >= STAND_IN_READS_MAX) return false;
-    const node = this.#standIns.next(owner, this.#keepsHints() ? this.#r.self : null);
+    const node = this.#someStandIns().take(owner);
     if (node === null) return false;
     // A strict read asks a stand-in only for what its session has seen, and never counts it.
     if (this.#sloppy) this.#tally.addStandIn(node, owner);
@@ -182,21 +201,9 @@ export class ReadRound implements Waiting {
     return true;
   }
 
-  #keepsHints(): boolean {
-    return this.#orElse(false, () => this.#r.hints.targets(this.#key).length > 0);
-  }
-
-  /**
-   * Reads from this node's own disk. A damaged page makes a missing answer and not an error, because some callers are
-   * timers, where nothing would catch it.
-   */
-  #orElse<Result>(unreadable: Result, read: () => Result): Result {
-    try {
-      return read();
-    } catch (error) {
-      this.#r.env.logger.warn("own-read-failed", { error: String(error) });
-      return unreadable;
-    }
+  #someStandIns(): ReadStandIns {
+    this.#standIns ??= new ReadStandIns(this.#r, this.#route, this.#key);
+    return this.#standIns;
   }
 
   #ask(node: NodeId, nowMs: number): void {
@@ -208,20 +215,12 @@ export class ReadRound implements Waiting {
       return;
     }
     this.#open++;
+    this.#usualMs = Math.max(this.#usualMs, this.#r.usualMs(node));
     const known = this.#answers.get(this.#r.self)?.record ?? null;
-    const fields = encodeRead(this.#route.layout.version, this.#key, bodyBytesMax, known);
+    const { version } = this.#route.layout;
     const timeoutMs = this.#deadlineMs - nowMs;
-    this.#r.channel.send(node, "read", fields, { timeoutMs, lane: "batch", gather: "turn" }).then(
-      (answer) => {
-        let heard: ReadAnswer;
-        try {
-          heard = decodeReadAnswer(this.#r.env.hasher, answer, node, known);
-        } catch (error) {
-          this.#failed(node, error);
-          return;
-        }
-        this.#answered(node, heard);
-      },
+    remoteRead(this.#r, node, { version, key: this.#key, bodyBytesMax, known, timeoutMs }).then(
+      (answer) => this.#answered(node, answer),
       (error: unknown) => this.#failed(node, error),
     );
     const isDown = this.#r.membership.liveness(node) === "down";
@@ -238,7 +237,7 @@ export class ReadRound implements Waiting {
   #askSelf(node: NodeId, nowMs: number): void {
     const read = this.#isStandIn(node) ? standInRead : localRead;
     const leftMs = this.#deadlineMs - nowMs;
-    const answer = this.#orElse(UNREADABLE, () => read(this.#r, this.#key, leftMs));
+    const answer = ownReadOr(this.#r, UNREADABLE, () => read(this.#r, this.#key, leftMs));
     if (!(answer instanceof Promise)) {
       this.#count(node, answer);
       return;
@@ -349,12 +348,14 @@ export class ReadRound implements Waiting {
     const resolve = this.#resolve;
     if (resolve === null) return;
     this.#resolve = null;
+    this.#spareTimer?.cancel();
     resolve({
       outcome,
       tally: this.#tally,
       answers: this.#answers,
       isSettled: this.#open === 0,
       settled: this.#settled,
+      overtakenUntilMs: this.#overtakenUntilMs,
     });
   }
 

@@ -74,6 +74,7 @@ export class Reader {
         if (round === 0 && this.#r.env.clock.monotonicMs() < deadlineMs) continue;
         return this.#sessionNotReached(result);
       }
+      if (!result.isSettled) await this.#letValuesCome(result);
       const answer = await this.#answer(request, plan.route, result, deadlineMs, lacks);
       if (answer !== null) return answer;
       acks = result.tally.counts();
@@ -99,6 +100,13 @@ export class Reader {
       this.#asked = this.#r.env.random.below(ASK_ALL_ONE_IN) === 0 ? "all" : "enough";
     }
     return this.#asked;
+  }
+
+  /** An answer with large values takes longer than others. Fetched from a spare owner as well, they would travel twice. */
+  async #letValuesCome({ answers, settled, overtakenUntilMs }: ReadRoundResult): Promise<void> {
+    const leftMs = overtakenUntilMs - this.#r.env.clock.monotonicMs();
+    if (leftMs <= 0 || mergeAnswers(answers)?.siblings.some(lacksValue) !== true) return;
+    await within(this.#r.env.clock, leftMs, settled);
   }
 
   #notReached(requirement: Requirement, result: ReadRoundResult): Failure {

@@ -41,6 +41,8 @@ export interface Replication {
   readonly actors: ActorBook;
   /** This node's clock is far from those of its peers. Another owner should coordinate a put, if one can be had. */
   readonly clockIsOff: () => boolean;
+  /** How long a get waits for an owner before it asks a spare one as well: its p95, and SPARE_READ_AFTER_MIN_MS at least. */
+  readonly usualMs: (node: NodeId) => number;
   /**
    * How long a node may take before another one is asked as well, in a request that has `leftMs` when it is asked:
    * max(2 x its p99, 150 ms), and half of that time at most.

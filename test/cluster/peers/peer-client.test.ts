@@ -472,16 +472,20 @@ describe("the batch lane", () => {
     expect(alice.client.silentForMs(BOB)).toBe(0);
   });
 
-  test("measures round trips and the 99th percentile of recent answers", async () => {
+  test("measures round trips and percentiles of recent answers", async () => {
     const { alice, clock, wire } = await world();
-    expect([alice.client.latencyP99Ms(BOB), alice.client.roundTripMs(BOB)]).toEqual([0, undefined]);
+    expect([alice.client.latencyMs(BOB, 99), alice.client.roundTripMs(BOB)]).toEqual([
+      0,
+      undefined,
+    ]);
     for (let i = 0; i < 400; i++) {
       wire.wire = delayed(clock, i % 50 === 0 ? 50 : 2);
       const answer = outcomeOf(alice.client.send(BOB, "write", [i], BATCH));
       await clock.run(clock.monotonicMs() + 200);
       await answer;
     }
-    expect(alice.client.latencyP99Ms(BOB)).toBe(100);
+    expect(alice.client.latencyMs(BOB, 99)).toBe(100);
+    expect(alice.client.latencyMs(BOB, 95)).toBe(4);
     expect(alice.client.roundTripMs(BOB)).toBeLessThan(20);
     expect(alice.client.roundTripMs(BOB)).toBeGreaterThanOrEqual(4);
   });

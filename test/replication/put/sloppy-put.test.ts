@@ -11,7 +11,7 @@ import { done, HintCluster, valuesOf } from "../../support/hint-cluster.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
 
 /** What a node's peers look like for some hundred requests after it has stood still. */
-const afterAStall = { latencyP99Ms: () => 30_000, silentForMs: () => 0, sessionLostMs: 0 };
+const afterAStall = { latencyMs: () => 30_000, silentForMs: () => 0, sessionLostMs: 0 };
 
 const THREE_ACKS = { consistency: { count: 3 } } as const;
 

@@ -1,13 +1,17 @@
 import { expect, test } from "bun:test";
 import { parseNodeId } from "../../../src/core/base/ids.ts";
-import { PEER_SILENT_MS, STAND_IN_AFTER_MIN_MS } from "../../../src/core/base/limits.ts";
+import {
+  PEER_SILENT_MS,
+  SPARE_READ_AFTER_MIN_MS,
+  STAND_IN_AFTER_MIN_MS,
+} from "../../../src/core/base/limits.ts";
 import { peerPatience } from "../../../src/replication/routing/peer-patience.ts";
 
 const PEER = parseNodeId("a".repeat(32));
 
 function after(latencyP99Ms: number, silentForMs: number): ReturnType<typeof peerPatience> {
   return peerPatience({
-    latencyP99Ms: () => latencyP99Ms,
+    latencyMs: (_node, percent) => (percent === 99 ? latencyP99Ms : latencyP99Ms / 4),
     silentForMs: () => silentForMs,
     sessionLostMs: 0,
   });
@@ -16,6 +20,11 @@ function after(latencyP99Ms: number, silentForMs: number): ReturnType<typeof pee
 test("a peer is waited for twice as long as it usually takes at the most, but never less than a blink", () => {
   expect(after(400, 0).patienceMs(PEER, 5_000)).toBe(800);
   expect(after(1, 0).patienceMs(PEER, 5_000)).toBe(STAND_IN_AFTER_MIN_MS);
+});
+
+test("a spare owner is asked after the p95, but not sooner than a timer can tell", () => {
+  expect(after(400, 0).usualMs(PEER)).toBe(100);
+  expect(after(1, 0).usualMs(PEER)).toBe(SPARE_READ_AFTER_MIN_MS);
 });
 
 test("after a stall half of the request's time is left to ask another one, however long or short it is", () => {

@@ -1,0 +1,108 @@
+/** A get does not wait for an owner that is slower than usual while another one could answer. */
+import { describe, expect, test } from "bun:test";
+import { texts } from "../../support/hint-cluster.ts";
+import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
+
+/** As the fake cluster has them. */
+const USUAL_MS = 20;
+const PATIENCE_MS = 150;
+
+interface Scene {
+  readonly cluster: ReplicationCluster;
+  /** Of the key `k`, the nearest first. */
+  readonly owners: readonly [FakeNode, FakeNode, FakeNode];
+  readonly other: FakeNode;
+}
+
+async function sceneWith(value: string): Promise<Scene> {
+  const cluster = new ReplicationCluster(["eu", "eu", "eu", "eu", "eu"]);
+  await cluster.put(0, "k", value, { consistency: { level: "all" } });
+  const holds = (node: FakeNode) => node.store.read(cluster.key("k")).state === "record";
+  const owners = cluster.nodes.filter(holds) as [FakeNode, FakeNode, FakeNode];
+  return { cluster, owners, other: cluster.nodes.find((node) => !holds(node)) as FakeNode };
+}
+
+/** Its answers to reads come so much later. */
+function slowDown({ cluster }: Scene, { handlers }: FakeNode, byMs: number): void {
+  const { read } = handlers;
+  if (read === undefined) throw new Error("no handler of reads");
+  const late: typeof read = async (...message) => {
+    await new Promise<void>((resolve) => cluster.clock.after(byMs, resolve));
+    return read(...message);
+  };
+  Object.assign(handlers, { read: late });
+}
+
+async function getAt({ cluster }: Scene, node: FakeNode) {
+  // No get is drawn to ask all owners.
+  node.replication.env.random.below = (bound) => bound - 1;
+  const sentBefore = node.sent.length;
+  const beganMs = cluster.clock.monotonicMs();
+  const found = await cluster.get(cluster.nodes.indexOf(node), "k");
+  const tookMs = cluster.clock.monotonicMs() - beganMs;
+  await cluster.clock.run(beganMs + 2 * PATIENCE_MS);
+  const reads = node.sent.slice(sentBefore).filter(({ kind }) => kind === "read");
+  return { values: texts(found), tookMs, asked: reads.map(({ to }) => to) };
+}
+
+describe("a spare owner", () => {
+  test("is not asked while the others answer in their usual time", async () => {
+    const scene = await sceneWith("v");
+    const [self, near] = scene.owners;
+    slowDown(scene, near, USUAL_MS - 5);
+    expect((await getAt(scene, self)).asked).toEqual([near.id]);
+  });
+
+  test("answers for one that is slow, long before that one is given up", async () => {
+    const scene = await sceneWith("v");
+    const [self, near, spare] = scene.owners;
+    slowDown(scene, near, 100);
+    const { values, tookMs, asked } = await getAt(scene, self);
+    expect({ values, asked }).toEqual({ values: ["v"], asked: [near.id, spare.id] });
+    expect(tookMs).toBeLessThan(2 * USUAL_MS);
+  });
+
+  test("is left alone when it is further away than the delay is long", async () => {
+    const scene = await sceneWith("v");
+    const [self, near, spare] = scene.owners;
+    self.replication.membership.roundTripMs = (node) => (node === spare.id ? 80 : 1);
+    slowDown(scene, near, 60);
+    expect((await getAt(scene, self)).asked).toEqual([near.id]);
+  });
+
+  test("that is believed down brings no stand-in into a get whose owners are merely slow", async () => {
+    const scene = await sceneWith("v");
+    const [self, near, spare] = scene.owners;
+    scene.cluster.down.add(spare.id);
+    slowDown(scene, near, 100);
+    expect((await getAt(scene, self)).asked).toEqual([near.id]);
+  });
+
+  test("takes nothing from the time that owners have before a stand-in is asked", async () => {
+    const scene = await sceneWith("v");
+    const [self, near, spare] = scene.owners;
+    Object.assign(self.replication, {
+      patienceMs: (node: string) => (node === near.id ? 250 : 50),
+    });
+    for (const owner of [near, spare]) slowDown(scene, owner, 200);
+    expect((await getAt(scene, self)).asked).toEqual([near.id, spare.id]);
+  });
+
+  test("is not asked for values that are on their way from a slow one", async () => {
+    const large = "x".repeat(50_000);
+    const scene = await sceneWith(large);
+    slowDown(scene, scene.owners[0], 100);
+    const { values, asked } = await getAt(scene, scene.other);
+    expect(values).toEqual([large]);
+    expect(asked).toEqual(scene.owners.map(({ id }) => id));
+  });
+
+  test("has the values fetched elsewhere when the slow one stays silent", async () => {
+    const large = "x".repeat(50_000);
+    const scene = await sceneWith(large);
+    slowDown(scene, scene.owners[0], 4_000);
+    const { values, tookMs } = await getAt(scene, scene.other);
+    expect(values).toEqual([large]);
+    expect(tookMs).toBeLessThan(PATIENCE_MS + USUAL_MS);
+  });
+});
