@@ -281,8 +281,13 @@ export const COPY_BYTES_PER_SECOND = 16 * MIB;
 export const COPY_ROW_BYTES = 4096;
 /** How much of its thread a node gives to copying and handing over at the rate above, and as much to finding what is missing. It serves clients by the same thread. */
 export const COPY_THREAD_PERCENT = 10;
-/** Rows that are copied in one message, and so in one turn and one commit: 2 ms of work, here and at their owner. */
+/** Rows that are read in one turn, to see what is missing: 1 ms of work. */
 export const COPY_ROWS_AT_ONCE = 32;
+/**
+ * Rows that are copied in one message and one commit, or dropped in one. Each is a page of its own, and requests wait for a checkpoint with the pages
+ * of 16 commits.
+ */
+export const MOVED_ROWS_PER_COMMIT = 12;
 /** How long a node reads for one answer about units, its rests included, in ms. It ends then, and is asked to go on. */
 export const UNIT_ANSWER_MS = 500;
 /** Units that an owner is asked for at once. With few rows in each, messages would be all of the work. */
@@ -293,7 +298,7 @@ export const UNIT_ROWS_PER_MESSAGE = 1024;
 export const UNIT_ROWS_LOOKED_MAX = 8192;
 /** Questions for units that a node answers at once. More: refused as overloaded, and asked again. */
 export const UNIT_ANSWERS_MAX = 32;
-/** Left-over rows that owners are asked about at once, and that share a commit when they go. */
+/** Left-over rows that owners are asked about at once. */
 export const LEFT_OVERS_AT_ONCE = 32;
 /** Rows that are read for a tree before other turns may run: a few ms of work. */
 export const TREE_SLICE_ROWS = 256;

@@ -7,6 +7,7 @@ import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
   LEFT_OVERS_AT_ONCE,
+  MOVED_ROWS_PER_COMMIT,
   REQUEST_TIMEOUT_DEFAULT_MS,
   REQUEST_TIMEOUT_MAX_MS,
 } from "../../core/base/limits.ts";
@@ -213,7 +214,6 @@ export class LeftOvers implements Worker {
   async #handOverSome(layout: ActiveLayout, rows: readonly LeftOver[]): Promise<void> {
     const { r, rowsPace, threadShare } = this.#parts;
     if (rows.length === 0) return;
-    await threadShare.turn();
     await rowsPace.wait();
     rowsPace.used(rows.length);
     const byOwner = new Map<NodeId, LeftOver[]>();
@@ -227,6 +227,15 @@ export class LeftOvers implements Worker {
     }
     await Promise.all([...byOwner].map(([owner, owned]) => this.#give(layout, owner, owned)));
     this.#kept += rows.length;
+    for (let at = 0; at < rows.length; at += MOVED_ROWS_PER_COMMIT) {
+      await threadShare.turn();
+      this.#drop(layout, rows.slice(at, at + MOVED_ROWS_PER_COMMIT));
+    }
+  }
+
+  /** Those of the rows that enough owners hold. */
+  #drop(layout: ActiveLayout, rows: readonly LeftOver[]): void {
+    const { r, threadShare } = this.#parts;
     // A unit that has come back, or moved on, has other owners than those that were asked.
     if (r.membership.layout()?.moved !== layout.moved) return;
     const going = rows.filter(({ sets, needed, holders }) =>

@@ -10,8 +10,8 @@ import type { RingWork, RingWorker } from "../../cluster/ring/ring-work.ts";
 import {
   COPY_BYTES_PER_SECOND,
   COPY_ROW_BYTES,
-  COPY_ROWS_AT_ONCE,
   COPY_THREAD_PERCENT,
+  MOVED_ROWS_PER_COMMIT,
   UNIT_ANSWERS_MAX,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -54,7 +54,7 @@ export function createMoving(options: MovingOptions): Moving {
     bytesPace: new Pace(r.env.clock, rate),
     // Rows cost something, however small they are.
     rowsPace: new Pace(r.env.clock, rate / COPY_ROW_BYTES),
-    rowsAtOnce: COPY_ROWS_AT_ONCE,
+    rowsAtOnce: MOVED_ROWS_PER_COMMIT,
     lookShare: new ThreadShare(r.env.clock, threadShareAt(rate)),
     threadShare: new ThreadShare(r.env.clock, threadShareAt(rate)),
   };
