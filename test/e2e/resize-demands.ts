@@ -1,5 +1,6 @@
 /** What a ring that grows and shrinks under load has to keep, and whether it did. */
-import type { Phase, ResizeLoad } from "./resize-load.ts";
+import type { ResizeLoad } from "./resize-load.ts";
+import type { Phase } from "./resize-phase.ts";
 
 const REFUSED_MAX = 0.001;
 const SHARE_OFF_MAX = 0.1;

@@ -4,6 +4,7 @@
  */
 import { Agent, type IncomingMessage, request } from "node:http";
 import { ask, jsonOf, parallel, until } from "./requests.ts";
+import { Phase } from "./resize-phase.ts";
 
 const BATCH_KEYS = 1_000;
 const REGISTERS = 64;
@@ -26,31 +27,6 @@ interface Register {
   written: number;
   context: string | undefined;
   isBusy: boolean;
-}
-
-export class Phase {
-  readonly name: string;
-  readonly getsMs: number[] = [];
-  asked = 0;
-  refused = 0;
-
-  constructor(name: string) {
-    this.name = name;
-  }
-
-  /** Of the gets, in ms. */
-  get p50(): number {
-    return this.#quantile(0.5);
-  }
-
-  get p99(): number {
-    return this.#quantile(0.99);
-  }
-
-  #quantile(share: number): number {
-    const sorted = [...this.getsMs].sort((a, b) => a - b);
-    return sorted[Math.floor(sorted.length * share)] ?? 0;
-  }
 }
 
 export class ResizeLoad {
@@ -197,7 +173,7 @@ export class ResizeLoad {
     const startMs = performance.now();
     const answer = await this.#ask("GET", `${url}/v1/kv/default/${key}`);
     if (answer === null) return;
-    phase.getsMs.push(performance.now() - startMs);
+    phase.noteGet(performance.now() - startMs);
     if (answer.status === 200 && answer.body === valueFor(key)) return;
     this.lost.push(`get ${key} at ${url}: ${answer.status}, ${answer.body.length} bytes`);
   }

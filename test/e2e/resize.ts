@@ -9,11 +9,11 @@ import { setTimeout as pause } from "node:timers/promises";
 import { NODE_FLAGS } from "../../runtimes/shared/node-flags.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
 import { readCommandLine } from "../support/command-line.ts";
-import { Processors } from "../support/processors.ts";
 import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { ask, jsonOf, until } from "./requests.ts";
 import { type Demand, demandsOf, type Found, slowdownOf } from "./resize-demands.ts";
-import { type Phase, ResizeLoad } from "./resize-load.ts";
+import { ResizeLoad } from "./resize-load.ts";
+import type { Phase } from "./resize-phase.ts";
 import { changeOf, idOf, orderRing, ownersAt, untilRingRests } from "./ring-orders.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 
@@ -50,6 +50,8 @@ export async function resize(options: ResizeOptions): Promise<ResizeFigures> {
   const [command, ...entry] = gyreCommand(options.runtime);
   const cluster = new ServeCluster({
     ...{ nodes: GROWN, founders: FOUNDERS, regions: ["eu", "us", "ap"], runtime: options.runtime },
+    // As under `npm start` and in the container image, a node that starts again need not compile its program anew.
+    environment: { NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"] ?? "{data}-compiled" },
     program: () => [command, ...(options.runtime === "node" ? NODE_FLAGS : []), ...entry],
     ...(options.partitions === undefined
       ? {}
@@ -69,7 +71,6 @@ class Resize {
   readonly #load: ResizeLoad;
   readonly #ended: string[] = [];
   #mostOff = 0;
-  #processors = new Processors();
 
   constructor(options: ResizeOptions, cluster: ServeCluster) {
     this.#options = options;
@@ -91,7 +92,7 @@ class Resize {
       (await changeOf(url)).newcomers.length === GROWN - FOUNDERS ? true : undefined,
     );
     await pause(calmMs / 5);
-    this.#begin("calm");
+    this.#load.begin("calm");
     await pause(calmMs);
     this.#told();
     await this.#grow();
@@ -112,7 +113,7 @@ class Resize {
   }
 
   async #grow(): Promise<void> {
-    this.#begin("growing");
+    this.#load.begin("growing");
     const { url } = this.#cluster.node(1);
     // By itself the cluster would wait for further ones first.
     await orderRing(url, { join: true });
@@ -136,7 +137,7 @@ class Resize {
   async #shrink(ids: readonly string[]): Promise<void> {
     // Whoever sends nodes away tells the clients first.
     this.#load.turnTo(this.#urls(STAYING));
-    this.#begin("shrinking");
+    this.#load.begin("shrinking");
     const { url } = this.#cluster.node(1);
     await orderRing(url, { leave: LEAVERS.map((node) => ids[node]) });
     await until(
@@ -204,18 +205,8 @@ class Resize {
     return nodes.map((node) => this.#cluster.node(node).url);
   }
 
-  #begin(name: string): void {
-    this.#processors = new Processors();
-    this.#load.begin(name);
-  }
-
   #told(): void {
-    const phase = this.#load.phases.at(-1);
-    if (phase === undefined) return;
-    const { name, asked, refused, p50, p99 } = phase;
-    this.#say(
-      `${name}: ${asked} requests, ${refused} refused; gets: p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms; ${this.#processors}`,
-    );
+    this.#say(String(this.#load.phases.at(-1)));
   }
 
   #say(line: string): void {

@@ -10,14 +10,24 @@ const STOLEN = 7;
 export class Processors {
   readonly #before = ticks();
 
+  /** What the host took until now; 0 where that is not known. */
+  get stolenPercent(): number {
+    return this.#percents()[STOLEN] ?? 0;
+  }
+
   /** Until now, in words. */
   toString(): string {
-    const spent = ticks().map((now, column) => now - (this.#before[column] ?? 0));
-    const all = spent.reduce((sum, one) => sum + one, 0);
-    if (all === 0) return "nothing known of the processors";
-    const percent = (column: number): number => (100 * (spent[column] ?? 0)) / all;
+    const percents = this.#percents();
+    if (percents.length === 0) return "nothing known of the processors";
+    const percent = (column: number): number => percents[column] ?? 0;
     const busy = 100 - percent(IDLE) - percent(WAITING_FOR_DISK) - percent(STOLEN);
     return `processors ${busy.toFixed(0)} % busy, ${percent(STOLEN).toFixed(1)} % taken by the host`;
+  }
+
+  #percents(): readonly number[] {
+    const spent = ticks().map((now, column) => now - (this.#before[column] ?? 0));
+    const all = spent.reduce((sum, one) => sum + one, 0);
+    return all === 0 ? [] : spent.map((one) => (100 * one) / all);
   }
 }
 

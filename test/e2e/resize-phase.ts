@@ -1,0 +1,56 @@
+import { Processors } from "../support/processors.ts";
+
+const STRETCH_MS = 1_000;
+/** A stretch is undisturbed when the host of a virtual machine took no more of the processors. */
+const STOLEN_PERCENT_MAX = 1;
+
+/** What clients met in one phase of a ring's change. It begins when this is made. */
+export class Phase {
+  readonly name: string;
+  asked = 0;
+  refused = 0;
+  readonly #processors = new Processors();
+  readonly #getsMs: number[] = [];
+  /** No demand goes by these. They tell a slow change from a busy host. */
+  readonly #undisturbedMs: number[] = [];
+  #stretch = { sinceMs: performance.now(), firstGet: 0, processors: new Processors() };
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  noteGet(tookMs: number): void {
+    this.#getsMs.push(tookMs);
+    const { sinceMs, firstGet, processors } = this.#stretch;
+    const nowMs = performance.now();
+    if (nowMs - sinceMs < STRETCH_MS) return;
+    if (processors.stolenPercent <= STOLEN_PERCENT_MAX) {
+      this.#undisturbedMs.push(...this.#getsMs.slice(firstGet));
+    }
+    this.#stretch = { sinceMs: nowMs, firstGet: this.#getsMs.length, processors: new Processors() };
+  }
+
+  /** Of all gets, in ms. */
+  get p99(): number {
+    return quantile(this.#getsMs, 0.99);
+  }
+
+  /** Until now, in words. */
+  toString(): string {
+    const ms = (of: readonly number[], share: number) => `${quantile(of, share).toFixed(1)} ms`;
+    const all = this.#getsMs;
+    const undisturbed = this.#undisturbedMs;
+    const percent = ((100 * undisturbed.length) / Math.max(1, all.length)).toFixed(0);
+    return [
+      `${this.name}: ${this.asked} requests, ${this.refused} refused`,
+      `gets: p50 ${ms(all, 0.5)}, p99 ${ms(all, 0.99)}`,
+      String(this.#processors),
+      `p99 ${ms(undisturbed, 0.99)} in the ${percent} % of the time that it left alone`,
+    ].join("; ");
+  }
+}
+
+function quantile(values: readonly number[], share: number): number {
+  const sorted = [...values].sort((a, b) => a - b);
+  return sorted[Math.floor(sorted.length * share)] ?? 0;
+}
