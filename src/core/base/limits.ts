@@ -222,6 +222,10 @@ export const PEER_SESSION_LIFE_MS = 30 * 60_000;
 export const REQUEST_TIMEOUT_MAX_MS = 40_000;
 /** The least time after which a get asks a spare owner as well, in ms. Timers tell no shorter times apart. */
 export const SPARE_READ_AFTER_MIN_MS = 2;
+/** In the long run one get in so many asks a spare owner, at most. Others wait as if there were none. */
+export const SPARE_READS_ONE_IN = 10;
+/** So many in a row may: the gets that meet one pause of a peer. */
+export const SPARE_READS_AT_ONCE = 32;
 /** The least patience with a silent owner before a stand-in is asked in addition, in ms. */
 export const STAND_IN_AFTER_MIN_MS = 150;
 /**

@@ -12,17 +12,17 @@ import { NO_PLACE } from "../../core/base/roster.ts";
 import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts";
 import { Tally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";
-import type { Timer } from "../../env/clock.ts";
 import type { ReadAnswer } from "../messages/data-messages.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
 import type { Plan } from "../routing/plan.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
-import { standInHealth } from "../routing/stand-ins.ts";
 import { localRead, ownReadOr, standInRead } from "./local-read.ts";
 import { mergeAnswers } from "./merge-answers.ts";
 import { ReadStandIns } from "./read-stand-ins.ts";
 import { remoteRead } from "./remote-read.ts";
+import type { SpareBudget } from "./spare-budget.ts";
+import { SpareWatch } from "./spare-watch.ts";
 
 export interface ReadRoundResult {
   /** `behind`: enough nodes have answered, but together they do not have all that the session has seen. */
@@ -34,8 +34,8 @@ export interface ReadRoundResult {
   readonly isSettled: boolean;
   /** Resolves when every node that was asked has answered, failed or run out of time. */
   readonly settled: Promise<void>;
-  /** A spare owner was asked, and may have overtaken the one that brings the values. That one is not late before this time. */
-  readonly overtakenUntilMs: number;
+  /** A spare owner was asked, and may have overtaken the peer that brings the values: when that one is heard, and until when it is not late. */
+  readonly overtaken: { readonly values: Promise<void>; readonly untilMs: number } | null;
 }
 
 const WHOLE = Number.MAX_SAFE_INTEGER;
@@ -62,10 +62,10 @@ export class ReadRound implements Waiting {
   #stale = false;
   /** Null until the first stand-in is asked: most reads ask none. */
   #standIns: ReadStandIns | null = null;
-  /** How long the slowest of the owners that were asked takes as a rule. */
-  #usualMs = 0;
-  #spareTimer: Timer | null = null;
-  #overtakenUntilMs = Number.NEGATIVE_INFINITY;
+  readonly #spare: SpareWatch;
+  /** Resolves when the peer that was asked for the values is heard. Null when this node has asked itself for them. */
+  #values: Promise<void> | null = null;
+  #overtaken: ReadRoundResult["overtaken"] = null;
   #resolve: ((result: ReadRoundResult) => void) | null = null;
   #settle: (() => void) | null = null;
   readonly #settled: Promise<void>;
@@ -85,6 +85,7 @@ export class ReadRound implements Waiting {
     this.#sloppy = sloppy;
     this.#session = session;
     this.#tally = new Tally(requirement);
+    this.#spare = new SpareWatch(r);
     this.#unasked = nearestFirst(r, route.layout, route.owners.reads);
     this.#deadlineMs = deadlineMs;
     this.#hedgeAtMs = deadlineMs;
@@ -94,7 +95,7 @@ export class ReadRound implements Waiting {
   }
 
   /** `enough` asks as many owners as must answer, and others only when one of them fails or is slow. */
-  run(first: "enough" | "all"): Promise<ReadRoundResult> {
+  run(first: "enough" | "all", spares: SpareBudget): Promise<ReadRoundResult> {
     return new Promise((resolve) => {
       this.#resolve = resolve;
       const nowMs = this.#r.env.clock.monotonicMs();
@@ -104,33 +105,20 @@ export class ReadRound implements Waiting {
         for (const group of this.#requirement.groups) this.#askGroup(group, nowMs);
       }
       this.#look();
-      this.#planSpare();
+      // A session may need what only the slow owner has, and would ask everybody for it.
+      if (this.#resolve === null || this.#session?.minimum != null) return;
+      this.#spare.begin(this.#unasked, this.#tally, (spare) => this.#askSpare(spare, spares));
     });
   }
 
-  /** A spare owner that is far away is not asked for a delay that is shorter than the way to it. */
-  #planSpare(): void {
-    const spare = this.#resolve === null || this.#open === 0 ? undefined : this.#spare();
-    if (spare === undefined) return;
-    const afterMs = Math.max(this.#usualMs, this.#r.membership.roundTripMs(spare));
-    this.#spareTimer = this.#r.env.clock.after(afterMs, () => this.#askSpare());
-  }
-
-  /** Only one that is well: for any other a stand-in would be asked too, while the owners are merely slow. */
-  #spare(): NodeId | undefined {
-    return this.#unasked.find(
-      (node) => this.#tally.needs(node) && standInHealth(this.#r, node) === "up",
-    );
-  }
-
-  /** An owner takes longer than it usually does: it may collect garbage, or wait for its disk. Nobody is given up for that. */
-  #askSpare(): void {
-    const spare = this.#spare();
+  /** Whoever comes next, a stand-in perhaps, is asked no sooner than if this one had waited for its turn. */
+  #askSpare(spare: NodeId, budget: SpareBudget): void {
     const nowMs = this.#r.env.clock.monotonicMs();
-    if (spare === undefined || nowMs >= this.#hedgeAtMs) return;
-    this.#overtakenUntilMs = this.#hedgeAtMs;
+    const untilMs = this.#hedgeAtMs;
+    if (nowMs >= untilMs || !budget.spend()) return;
+    if (this.#values !== null) this.#overtaken = { values: this.#values, untilMs };
     this.#askOwner(spare, nowMs);
-    this.#hedgeAtMs = Math.max(this.#hedgeAtMs, this.#overtakenUntilMs);
+    this.#hedgeAtMs = untilMs + this.#r.patienceMs(spare, this.#deadlineMs - untilMs);
     this.#r.counters.hedgedReads++;
     this.#look();
   }
@@ -215,14 +203,16 @@ export class ReadRound implements Waiting {
       return;
     }
     this.#open++;
-    this.#usualMs = Math.max(this.#usualMs, this.#r.usualMs(node));
+    this.#spare.asked(node);
     const known = this.#answers.get(this.#r.self)?.record ?? null;
     const { version } = this.#route.layout;
     const timeoutMs = this.#deadlineMs - nowMs;
-    remoteRead(this.#r, node, { version, key: this.#key, bodyBytesMax, known, timeoutMs }).then(
+    const read = { version, key: this.#key, bodyBytesMax, known, timeoutMs };
+    const heard = remoteRead(this.#r, node, read).then(
       (answer) => this.#answered(node, answer),
       (error: unknown) => this.#failed(node, error),
     );
+    if (bodyBytesMax === WHOLE) this.#values = heard;
     const isDown = this.#r.membership.liveness(node) === "down";
     // A strict read has only owners to ask, so it waits for one that is silent.
     if (isDown || (this.#sloppy && this.#r.isSilent(node))) this.#expectNothing(node, nowMs);
@@ -348,14 +338,14 @@ export class ReadRound implements Waiting {
     const resolve = this.#resolve;
     if (resolve === null) return;
     this.#resolve = null;
-    this.#spareTimer?.cancel();
+    this.#spare.end();
     resolve({
       outcome,
       tally: this.#tally,
       answers: this.#answers,
       isSettled: this.#open === 0,
       settled: this.#settled,
-      overtakenUntilMs: this.#overtakenUntilMs,
+      overtaken: this.#overtaken,
     });
   }
 

@@ -18,6 +18,7 @@ import { fetchValues, lacksValue } from "./fetch-values.ts";
 import { mergeAnswers } from "./merge-answers.ts";
 import { ReadRepair } from "./read-repair.ts";
 import { ReadRound, type ReadRoundResult } from "./read-round.ts";
+import { SpareBudget } from "./spare-budget.ts";
 import { within } from "./within.ts";
 
 /** One get in so many asks every owner. So a replica that is too far away for any quorum is repaired too. */
@@ -44,6 +45,7 @@ const lacksChosen: Lacks = (_record, chosen) => chosen.some(lacksValue);
 export class Reader {
   readonly #r: Replication;
   readonly #repair: ReadRepair;
+  readonly #spares = new SpareBudget();
   #asked: "all" | "enough" = "enough";
   #nextLotMs = Number.NEGATIVE_INFINITY;
 
@@ -56,11 +58,12 @@ export class Reader {
     const beganMs = this.#r.env.clock.monotonicMs();
     const deadlineMs = beganMs + request.timeoutMs;
     let acks: AckCounts = { primary: 0, fallback: 0, of: 0 };
+    this.#spares.earn();
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const plan = planOf(this.#r, request);
       if ("status" in plan) return plan;
       const asking = new ReadRound(this.#r, plan, request.key, deadlineMs, request.session);
-      const result = await asking.run(this.#whomToAsk(beganMs));
+      const result = await asking.run(this.#whomToAsk(beganMs), this.#spares);
       if (result.outcome === "stale-layout") continue;
       const isFirst = request.session !== null && result.outcome === "won";
       if (isFirst) {
@@ -74,7 +77,6 @@ export class Reader {
         if (round === 0 && this.#r.env.clock.monotonicMs() < deadlineMs) continue;
         return this.#sessionNotReached(result);
       }
-      if (!result.isSettled) await this.#letValuesCome(result);
       const answer = await this.#answer(request, plan.route, result, deadlineMs, lacks);
       if (answer !== null) return answer;
       acks = result.tally.counts();
@@ -100,13 +102,6 @@ export class Reader {
       this.#asked = this.#r.env.random.below(ASK_ALL_ONE_IN) === 0 ? "all" : "enough";
     }
     return this.#asked;
-  }
-
-  /** An answer with large values takes longer than others. Fetched from a spare owner as well, they would travel twice. */
-  async #letValuesCome({ answers, settled, overtakenUntilMs }: ReadRoundResult): Promise<void> {
-    const leftMs = overtakenUntilMs - this.#r.env.clock.monotonicMs();
-    if (leftMs <= 0 || mergeAnswers(answers)?.siblings.some(lacksValue) !== true) return;
-    await within(this.#r.env.clock, leftMs, settled);
   }
 
   #notReached(requirement: Requirement, result: ReadRoundResult): Failure {
@@ -152,6 +147,13 @@ export class Reader {
     const nowMs = this.#r.clock.nowForExpiryMs(request.session?.newestStamp);
     let resolved = this.#resolve(record, result.answers, route, request.conflict, nowMs);
     if (lacks(record, resolved.chosen)) {
+      if (result.overtaken !== null) {
+        // An answer with large values takes longer than others. Fetched from a spare owner as well, they would travel twice.
+        const { clock } = this.#r.env;
+        const { values, untilMs } = result.overtaken;
+        await within(clock, Math.max(0, untilMs - clock.monotonicMs()), values);
+        return this.#answer(request, route, { ...result, overtaken: null }, deadlineMs, lacks);
+      }
       // This copy leaves out answers that come from now on. They are not in the merged record, so they have no vote
       // either: one that has seen a sibling without holding it would seem to have replaced it.
       const answers = new Map(result.answers);

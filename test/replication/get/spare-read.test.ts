@@ -1,5 +1,7 @@
 /** A get does not wait for an owner that is slower than usual while another one could answer. */
 import { describe, expect, test } from "bun:test";
+import { SPARE_READS_AT_ONCE, SPARE_READS_ONE_IN } from "../../../src/core/base/limits.ts";
+import { afterRead, demandOf, NEW_SESSION } from "../../../src/core/records/session.ts";
 import { texts } from "../../support/hint-cluster.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
 
@@ -33,12 +35,16 @@ function slowDown({ cluster }: Scene, { handlers }: FakeNode, byMs: number): voi
   Object.assign(handlers, { read: late });
 }
 
-async function getAt({ cluster }: Scene, node: FakeNode) {
+async function getAt(
+  { cluster }: Scene,
+  node: FakeNode,
+  options: Parameters<ReplicationCluster["get"]>[2] = {},
+) {
   // No get is drawn to ask all owners.
   node.replication.env.random.below = (bound) => bound - 1;
   const sentBefore = node.sent.length;
   const beganMs = cluster.clock.monotonicMs();
-  const found = await cluster.get(cluster.nodes.indexOf(node), "k");
+  const found = await cluster.get(cluster.nodes.indexOf(node), "k", options);
   const tookMs = cluster.clock.monotonicMs() - beganMs;
   await cluster.clock.run(beganMs + 2 * PATIENCE_MS);
   const reads = node.sent.slice(sentBefore).filter(({ kind }) => kind === "read");
@@ -81,11 +87,45 @@ describe("a spare owner", () => {
   test("takes nothing from the time that owners have before a stand-in is asked", async () => {
     const scene = await sceneWith("v");
     const [self, near, spare] = scene.owners;
-    Object.assign(self.replication, {
-      patienceMs: (node: string) => (node === near.id ? 250 : 50),
-    });
-    for (const owner of [near, spare]) slowDown(scene, owner, 200);
+    for (const owner of [near, spare]) slowDown(scene, owner, 2 * PATIENCE_MS - 50);
     expect((await getAt(scene, self)).asked).toEqual([near.id, spare.id]);
+  });
+
+  test("is asked by one get in ten when all are slow for long", async () => {
+    const scene = await sceneWith("v");
+    const [self, near] = scene.owners;
+    slowDown(scene, near, 100);
+    const gets = 200;
+    for (let get = 0; get < gets; get++) await getAt(scene, self);
+    const earned = Math.floor((gets - 1) / SPARE_READS_ONE_IN);
+    expect(self.replication.counters.hedgedReads).toBe(SPARE_READS_AT_ONCE + earned);
+  });
+
+  test("is not asked by a session, which may need what only the slow one has", async () => {
+    const scene = await sceneWith("v");
+    const [self, near] = scene.owners;
+    const stored = self.store.read(scene.cluster.key("k"));
+    if (stored.state !== "record") throw new Error("no record");
+    slowDown(scene, near, 100);
+    const { hash } = scene.cluster.key("k");
+    const nowMs = scene.cluster.clock.wallMs();
+    const session = demandOf(afterRead(NEW_SESSION, hash, stored.record, nowMs, nowMs), hash);
+    expect((await getAt(scene, self, { session })).asked).toEqual([near.id]);
+  });
+
+  test("that is silent is not waited for when values have to be fetched", async () => {
+    const large = "x".repeat(50_000);
+    const scene = await sceneWith("v");
+    const { cluster } = scene;
+    const [self, near, spare] = scene.owners;
+    cluster.drop = (_from, to, kind) => (to === self.id && kind === "write" ? "refuse" : "deliver");
+    await cluster.clock.run(cluster.clock.monotonicMs() + 10);
+    await cluster.put(cluster.nodes.indexOf(near), "k", large, { sloppy: false });
+    slowDown(scene, near, USUAL_MS + 5);
+    slowDown(scene, spare, 4_000);
+    const { values, tookMs } = await getAt(scene, self);
+    expect(values).toContain(large);
+    expect(tookMs).toBeLessThan(PATIENCE_MS / 2);
   });
 
   test("is not asked for values that are on their way from a slow one", async () => {

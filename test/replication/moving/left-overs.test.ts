@@ -52,6 +52,20 @@ describe("rows of a unit that a node owns no more", () => {
     expect([1, 2, 3].every((i) => c.node(i).store.rows.size === 10)).toBe(true);
   });
 
+  test("go in small commits", async () => {
+    for (let i = 0; i < 40; i++) await c.put(0, `k${i}`, "v", { consistency: { level: "all" } });
+    await move();
+    const { store } = c.node(0);
+    const remove = store.remove.bind(store);
+    const commits: number[] = [];
+    store.remove = (rows) => {
+      commits.push(rows.length);
+      return remove(rows);
+    };
+    await run(c.node(0), "left-overs");
+    expect(commits).toEqual([12, 12, 8, 8]);
+  });
+
   test("are given first to those who lack them: one owner alone may have acknowledged a write", async () => {
     await move();
     // It was merged here after the copy, as from a hint.

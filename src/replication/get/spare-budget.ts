@@ -1,0 +1,19 @@
+import { SPARE_READS_AT_ONCE, SPARE_READS_ONE_IN } from "../../core/base/limits.ts";
+
+/** Bounds the gets that ask a spare owner. When all peers are slow at once, more reads would only make them slower. */
+export class SpareBudget {
+  /** In gets. */
+  #earned = SPARE_READS_AT_ONCE * SPARE_READS_ONE_IN;
+
+  /** Each get does. */
+  earn(): void {
+    if (this.#earned < SPARE_READS_AT_ONCE * SPARE_READS_ONE_IN) this.#earned++;
+  }
+
+  /** False when no spare owner may be asked now. */
+  spend(): boolean {
+    if (this.#earned < SPARE_READS_ONE_IN) return false;
+    this.#earned -= SPARE_READS_ONE_IN;
+    return true;
+  }
+}
