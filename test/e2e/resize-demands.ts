@@ -5,6 +5,8 @@ import type { Phase } from "./resize-phase.ts";
 const REFUSED_MAX = 0.001;
 const SHARE_OFF_MAX = 0.1;
 const SLOWER_MAX = 3;
+/** With more of the processors taken by the host, the time before the change is so slow that any change would look good. */
+const CALM_STOLEN_PERCENT_MAX = 2;
 const SHOWN = 10;
 
 export interface Demand {
@@ -61,11 +63,14 @@ export function demandsOf(found: Found): readonly Demand[] {
 /** How slow gets were while the ring changed, against before. REQUIRES: the first phase is the calm one. */
 export function slowdownOf([calm, ...changes]: readonly Phase[]): Demand {
   const times = Math.max(...changes.map(({ p99 }) => p99)) / (calm?.p99 ?? 0);
+  const isFair = (calm?.stolenPercent ?? 0) <= CALM_STOLEN_PERCENT_MAX;
   return {
     what: "p99 of gets during the change, at most 3 times that of before",
     found: `${times.toFixed(1)} times`,
-    isMet: times <= SLOWER_MAX,
-    faults: [],
+    isMet: isFair && times <= SLOWER_MAX,
+    faults: isFair
+      ? []
+      : ["the host was busy before the change, so this shows nothing: run it again"],
   };
 }
 

@@ -13,6 +13,7 @@ export class Phase {
   readonly #getsMs: number[] = [];
   /** No demand goes by these. They tell a slow change from a busy host. */
   readonly #undisturbedMs: number[] = [];
+  #stolenPercent = 0;
   #stretch = { sinceMs: performance.now(), firstGet: 0, processors: new Processors() };
 
   constructor(name: string) {
@@ -35,8 +36,14 @@ export class Phase {
     return quantile(this.#getsMs, 0.99);
   }
 
-  /** Until now, in words. */
-  toString(): string {
+  /** REQUIRES: it has ended. */
+  get stolenPercent(): number {
+    return this.#stolenPercent;
+  }
+
+  /** Returns what was met, in words. */
+  end(): string {
+    this.#stolenPercent = this.#processors.stolenPercent;
     const ms = (of: readonly number[], share: number) => `${quantile(of, share).toFixed(1)} ms`;
     const all = this.#getsMs;
     const undisturbed = this.#undisturbedMs;
@@ -45,7 +52,7 @@ export class Phase {
       `${this.name}: ${this.asked} requests, ${this.refused} refused`,
       `gets: p50 ${ms(all, 0.5)}, p99 ${ms(all, 0.99)}`,
       String(this.#processors),
-      `p99 ${ms(undisturbed, 0.99)} in the ${percent} % of the time that it left alone`,
+      `p99 ${ms(undisturbed, 0.99)} for the ${percent} % of gets in seconds that it left alone`,
     ].join("; ");
   }
 }

@@ -206,7 +206,8 @@ class Resize {
   }
 
   #told(): void {
-    this.#say(String(this.#load.phases.at(-1)));
+    const told = this.#load.phases.at(-1)?.end();
+    if (told !== undefined) this.#say(told);
   }
 
   #say(line: string): void {
