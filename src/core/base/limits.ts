@@ -286,7 +286,7 @@ export const COPY_ROW_BYTES = 4096;
 /** How much of its thread a node gives to copying and handing over at the rate above, and as much to finding what is missing. It serves clients by the same thread. */
 export const COPY_THREAD_PERCENT = 10;
 /** Rows that are read in one turn, to see what is missing: 1 ms of work. */
-export const COPY_ROWS_AT_ONCE = 32;
+export const UNIT_ROWS_PER_TURN = 32;
 /**
  * Rows that are copied in one message and one commit, or dropped in one. Each is a page of its own, and requests wait for a checkpoint with the pages
  * of 16 commits.

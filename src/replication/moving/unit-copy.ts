@@ -7,9 +7,9 @@ import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
-  COPY_ROWS_AT_ONCE,
   REQUEST_TIMEOUT_DEFAULT_MS,
   REQUEST_TIMEOUT_MAX_MS,
+  UNIT_ROWS_PER_TURN,
   UNITS_PER_MESSAGE,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -168,10 +168,10 @@ const ROWS_OF_LARGE_UNIT = 2_048;
 /** Reads this node's own rows of these keys from the disk. Damaged ones are written anew from the cache, or lack from now on. */
 async function checkRows({ r, lookShare }: CopyParts, rows: readonly UnitRow[]): Promise<void> {
   const keys = rows.flatMap(({ namespace, keyBytes }) => keyOf(r, namespace, keyBytes) ?? []);
-  for (let at = 0; at < keys.length; at += COPY_ROWS_AT_ONCE) {
+  for (let at = 0; at < keys.length; at += UNIT_ROWS_PER_TURN) {
     await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
     await lookShare.run(async () => {
-      for (const key of keys.slice(at, at + COPY_ROWS_AT_ONCE)) {
+      for (const key of keys.slice(at, at + UNIT_ROWS_PER_TURN)) {
         if (r.store.checkRow(key) === "sound") await scrubValues(r.store, key);
       }
     });
@@ -209,9 +209,9 @@ async function lackingOf(
     if (mergeRecords(mine, decodeHead(head)) !== mine) lacking.set(row, key);
     else sequences.push(stored.sequence);
   };
-  for (let at = 0; at < rows.length; at += COPY_ROWS_AT_ONCE) {
+  for (let at = 0; at < rows.length; at += UNIT_ROWS_PER_TURN) {
     if (at > 0) await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
-    await lookShare.run(() => rows.slice(at, at + COPY_ROWS_AT_ONCE).forEach(look));
+    await lookShare.run(() => rows.slice(at, at + UNIT_ROWS_PER_TURN).forEach(look));
   }
   await r.store.whenAllDurable(sequences);
   return lacking;

@@ -4,10 +4,10 @@ import type { PartitionId } from "../../core/base/ids.ts";
 import { partitionOf } from "../../core/base/key.ts";
 import {
   ANTI_ENTROPY_MESSAGE_BYTES,
-  COPY_ROWS_AT_ONCE,
   UNIT_ANSWER_MS,
   UNIT_ROWS_LOOKED_MAX,
   UNIT_ROWS_PER_MESSAGE,
+  UNIT_ROWS_PER_TURN,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlaceCursor } from "../../env/disk.ts";
@@ -93,7 +93,7 @@ interface Budget {
 function isSpent({ rows, looked, bytes, isLate }: Budget): boolean {
   return (
     isLate ||
-    rows > UNIT_ROWS_PER_MESSAGE - COPY_ROWS_AT_ONCE ||
+    rows > UNIT_ROWS_PER_MESSAGE - UNIT_ROWS_PER_TURN ||
     looked >= UNIT_ROWS_LOOKED_MAX ||
     bytes >= ANTI_ENTROPY_MESSAGE_BYTES
   );
@@ -113,7 +113,7 @@ async function readPage(
     let at: PlaceCursor | null = after !== null && after.place >= from ? after : null;
     do {
       await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
-      const scan = { from, to, after: at, limit: COPY_ROWS_AT_ONCE };
+      const scan = { from, to, after: at, limit: UNIT_ROWS_PER_TURN };
       const slice: PlaceScanAnswer = await lookShare.run(() =>
         committed(r, () => r.store.scanPlaces(scan)),
       );
