@@ -61,7 +61,10 @@ export function demandsOf(found: Found): readonly Demand[] {
 }
 
 /** How slow gets were while the ring changed, against before. REQUIRES: the first phase is the calm one. */
-export function slowdownOf([calm, ...changes]: readonly Phase[]): Demand {
+export function slowdownOf([calm, ...changes]: readonly Pick<
+  Phase,
+  "p99" | "stolenPercent"
+>[]): Demand {
   const times = Math.max(...changes.map(({ p99 }) => p99)) / (calm?.p99 ?? 0);
   const isFair = (calm?.stolenPercent ?? 0) <= CALM_STOLEN_PERCENT_MAX;
   return {

@@ -8,6 +8,8 @@ import { type FakeNode, ReplicationCluster } from "../../support/replication-clu
 /** As the fake cluster has them. */
 const USUAL_MS = 20;
 const PATIENCE_MS = 150;
+/** More than a spare owner sends. */
+const LARGE = "x".repeat(50_000);
 
 interface Scene {
   readonly cluster: ReplicationCluster;
@@ -114,35 +116,32 @@ describe("a spare owner", () => {
   });
 
   test("that is silent is not waited for when values have to be fetched", async () => {
-    const large = "x".repeat(50_000);
     const scene = await sceneWith("v");
     const { cluster } = scene;
     const [self, near, spare] = scene.owners;
     cluster.drop = (_from, to, kind) => (to === self.id && kind === "write" ? "refuse" : "deliver");
     await cluster.clock.run(cluster.clock.monotonicMs() + 10);
-    await cluster.put(cluster.nodes.indexOf(near), "k", large, { sloppy: false });
+    await cluster.put(cluster.nodes.indexOf(near), "k", LARGE, { sloppy: false });
     slowDown(scene, near, USUAL_MS + 5);
     slowDown(scene, spare, 4_000);
     const { values, tookMs } = await getAt(scene, self);
-    expect(values).toContain(large);
+    expect(values).toContain(LARGE);
     expect(tookMs).toBeLessThan(PATIENCE_MS / 2);
   });
 
   test("is not asked for values that are on their way from a slow one", async () => {
-    const large = "x".repeat(50_000);
-    const scene = await sceneWith(large);
+    const scene = await sceneWith(LARGE);
     slowDown(scene, scene.owners[0], 100);
     const { values, asked } = await getAt(scene, scene.other);
-    expect(values).toEqual([large]);
+    expect(values).toEqual([LARGE]);
     expect(asked).toEqual(scene.owners.map(({ id }) => id));
   });
 
   test("has the values fetched elsewhere when the slow one stays silent", async () => {
-    const large = "x".repeat(50_000);
-    const scene = await sceneWith(large);
+    const scene = await sceneWith(LARGE);
     slowDown(scene, scene.owners[0], 4_000);
     const { values, tookMs } = await getAt(scene, scene.other);
-    expect(values).toEqual([large]);
+    expect(values).toEqual([LARGE]);
     expect(tookMs).toBeLessThan(PATIENCE_MS + USUAL_MS);
   });
 });
