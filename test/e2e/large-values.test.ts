@@ -129,14 +129,16 @@ describe.each(["node", "bun"] as const)("large values on %s", (runtime) => {
     expect(grownMib).toBeLessThan(150);
   });
 
-  // Whoever reads a value keeps its file for minutes: only a start has nobody to wait for.
+  // Whoever reads a value keeps its file for minutes: only a start has nobody to wait for. All owners take each write: one that
+  // missed a delete would show its old row to the others after the start, and keep the file for a minute for them.
   test("what was replaced, deleted or broken off leaves no file after a crash", async () => {
     const node = cluster.node(0);
     await breakOff(urlOf(node, "large-1"), values.get("large-0") as Buffer);
     const small = { method: "PUT", body: "small" };
-    expect((await ask(urlOf(node, "large-0"), small)).status).toBe(204);
+    expect((await ask(`${urlOf(node, "large-0")}?consistency=all`, small)).status).toBe(204);
     for (const key of [...values.keys()].slice(2)) {
-      expect((await ask(urlOf(node, key), { method: "DELETE" })).status).toBe(204);
+      const deleted = await ask(`${urlOf(node, key)}?consistency=all`, { method: "DELETE" });
+      expect(deleted.status).toBe(204);
     }
     for (const each of cluster.nodes) each.signal("SIGKILL");
     await Promise.all([...cluster.nodes.keys()].map((index) => cluster.restart(index)));
