@@ -301,12 +301,14 @@ export class FanOut implements Waiting {
 
   /**
    * Until then the node need not say anything. One that fetches large values from here is not silent, however long they take.
+   * Then it writes them, with long pauses if it is busy (storage/values/give-way.ts): it may use half of the put's time.
    */
   #silentAtMs(node: NodeId, askedMs: number): number {
     const untilMs = askedMs + this.#patienceMs(node, askedMs);
     if (!hasLargeValue(this.#written.record)) return untilMs;
     const fetchedMs = this.#r.underWay.fetchedMs(node);
-    return Math.max(untilMs, fetchedMs + this.#patienceMs(node, askedMs));
+    if (fetchedMs < askedMs) return untilMs;
+    return Math.max(fetchedMs + this.#patienceMs(node, askedMs), (askedMs + this.#endMs) / 2);
   }
 
   #patienceMs(node: NodeId, askedMs: number): number {
