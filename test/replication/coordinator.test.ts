@@ -70,7 +70,7 @@ describe("put and get", () => {
     for (let i = 0; !isOutside(text); i++) text = `k${i}`;
     cluster.drop = (_from, _to, kind) => (kind === "forward" ? "lose-answer" : "deliver");
     const outcome = await cluster.put(0, text, "v");
-    expect(outcome).toMatchObject({ status: "quorum-not-reached", indeterminate: true });
+    expect(outcome).toMatchObject({ status: "quorum-not-reached", needed: 2, indeterminate: true });
     expect(cluster.node(0).sent.filter(({ kind }) => kind === "forward")).toHaveLength(1);
     // Refused before the first byte: certainly not executed, so the next owner is tried.
     const sentBefore = cluster.node(0).sent.length;

@@ -92,6 +92,7 @@ export async function forwardPut(
   let overloaded = false;
   /** The nodes that had no room on their disks, and what each of them said. */
   const full = new Map<NodeId, string>();
+  const terms = (): Terms => ({ owners: route.owners.all.length, needed: plan.needed });
   // Bounded: every pass either returns or marks one more node as tried.
   for (let attempt = 0; attempt < MEMBERS_MAX; attempt++) {
     // A stand-in is no help where owners are overloaded: its hints would only be more work for them. It is no help either
@@ -114,15 +115,15 @@ export async function forwardPut(
       const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, !isOwner);
       const company = attempt === 0 ? companyOf(r, request, route) : undefined;
       const answer = await sendPut(r, node, request, encode, timeoutMs, company);
-      const outcome = outcomeOf(answer, owners.all.length);
+      const outcome = outcomeOf(answer, terms());
       // That node stored nothing, and other disks may have room.
       if (outcome.status !== "disk-full") return outcome;
       full.set(node, outcome.disk ?? `node ${node}`);
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
-      if (error.outcome === "timeout") return notReached(owners.all.length, true);
+      if (error.outcome === "timeout") return notReached(terms(), true);
       if (error.outcome === "refused" && !TRY_ANOTHER.has(error.code))
-        return refusal(error, owners.all.length);
+        return refusal(error, terms());
       overloaded ||= isOwner && error.code === "overloaded";
       if (error.code === "disk_full" || error.code === "namespace_not_found") {
         full.set(node, `node ${node}`);
@@ -138,7 +139,7 @@ export async function forwardPut(
     }
   }
   if (overloaded) return { status: "overloaded" };
-  if (full.size === 0) return notReached(route.owners.all.length, false);
+  if (full.size === 0) return notReached(terms(), false);
   return { status: "disk-full", disk: [...full.values()].join(", ") };
 }
 
@@ -173,27 +174,33 @@ function nextCoordinator(
   return nearest ?? null;
 }
 
+/** What the client is told of a put that no coordinator has answered. */
+interface Terms {
+  readonly owners: number;
+  readonly needed: number;
+}
+
 /** An owner that answers has executed the put. When its answer cannot be read, nobody knows with what outcome. */
-function outcomeOf(answer: WireFields, owners: number): PutOutcome {
+function outcomeOf(answer: WireFields, terms: Terms): PutOutcome {
   try {
     return decodeOutcome(answer);
   } catch (error) {
-    if (error instanceof PeerError) return notReached(owners, true);
+    if (error instanceof PeerError) return notReached(terms, true);
     throw error;
   }
 }
 
-function notReached(owners: number, indeterminate: boolean): PutOutcome {
+function notReached({ owners, needed }: Terms, indeterminate: boolean): PutOutcome {
   return {
     status: "quorum-not-reached",
     acks: { primary: 0, fallback: 0, of: owners },
-    needed: 1,
+    needed,
     indeterminate,
   };
 }
 
-function refusal(error: PeerError, owners: number): PutOutcome {
+function refusal(error: PeerError, terms: Terms): PutOutcome {
   if (error.code === "not_formed") return { status: "not-formed" };
   // "duplicate" and "internal" do not say whether the first attempt took effect.
-  return notReached(owners, error.code === "internal" || error.code === "duplicate");
+  return notReached(terms, error.code === "internal" || error.code === "duplicate");
 }

@@ -103,7 +103,7 @@ export class PutPath {
       if (this.#r.env.clock.monotonicMs() > deadlineMs) {
         const acks = { primary: 0, fallback: 0, of: plan.route.owners.all.length };
         const indeterminate = request.content.idempotencyKey !== "";
-        return { status: "quorum-not-reached", acks, needed: 1, indeterminate };
+        return { status: "quorum-not-reached", acks, needed: plan.needed, indeterminate };
       }
     }
     const standsFor = this.#standsFor(plan, asStandIn);

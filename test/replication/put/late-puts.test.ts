@@ -39,7 +39,8 @@ describe("a process that is stopped while it asks others about a put does not ca
   for (const [name, options] of Object.entries(puts)) {
     test(`one with ${name}`, async () => {
       const c = stoppedWhileItAsks("deliver");
-      expect(await c.put(0, "k", "late", options)).toMatchObject({ status: "quorum-not-reached" });
+      const outcome = await c.put(0, "k", "late", options);
+      expect(outcome).toMatchObject({ status: "quorum-not-reached", needed: 2 });
       expect(c.nodes.map(({ store }) => store.rows.size)).toEqual([0, 0, 0]);
     });
   }
