@@ -9,7 +9,7 @@ import { gyreCommand } from "./dev-cluster.ts";
 import { freePorts } from "./ports.ts";
 import { ask, jsonOf, until } from "./requests.ts";
 import { ResizeLoad } from "./resize-load.ts";
-import { changeOf, idOf, orderRing, ownersAt, untilRingRests } from "./ring-orders.ts";
+import { changeOf, idOf, orderRing, ownersAt, setCopyRate, untilRingRests } from "./ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
 import { ServeNode } from "./serve-node.ts";
 
@@ -22,6 +22,7 @@ const cluster = new ServeCluster({
     nodes: 4,
     founders: 3,
     regions: ["eu"],
+    // So slow that a joiner copies for as long as the backups take.
     flags: ["--partitions", "64", "--copy-bytes-per-second", "64KiB"],
     // One of them loses its data directory.
     environment: { GYRE_BACKUPS: "{data}-backups" },
@@ -98,10 +99,6 @@ test("backups taken while units move restore, the whole cluster and one node alo
     (await changeOf(url)).newcomers.length === 1 ? true : undefined,
   );
   await orderRing(url, { join: true });
-  // So slow that it copies for as long as the backups take.
-  const body = JSON.stringify({ bytesPerSecond: 1024 });
-  const headers = { "content-type": "application/json" };
-  await ask(`${url}/v1/cluster/copy-rate`, { method: "PUT", headers, body });
   await until("units to move", async () =>
     (await changeOf(url)).state === "copying" ? true : undefined,
   );
@@ -120,10 +117,7 @@ test("backups taken while units move restore, the whole cluster and one node alo
 test("a node goes on from a backup of before the change, with the units that are its own now", async () => {
   await Promise.all(drills.splice(0).map((node) => node.stop()));
   const { url } = cluster.node(0);
-  const body = JSON.stringify({ bytesPerSecond: 2 ** 30 });
-  const headers = { "content-type": "application/json" };
-  for (const node of cluster.nodes)
-    await ask(`${node.url}/v1/cluster/copy-rate`, { method: "PUT", headers, body });
+  await setCopyRate(url, 2 ** 30);
   await untilRingRests(url, cluster.nodes.length);
   const ids = await Promise.all(cluster.nodes.map((node) => idOf(node.url)));
 

@@ -1,5 +1,6 @@
 /** Sloppy quorum and hinted handoff on real processes: regions die, writes go on with stand-ins, and everything comes to its owners. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { hintsAt, ownHints, viewOf } from "./hints-kept.ts";
 import { type Answer, ask, jsonOf, parallel, until } from "./requests.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 import type { ServeNode } from "./serve-node.ts";
@@ -17,16 +18,6 @@ const cluster = new ServeCluster({
 
 beforeAll(() => cluster.start());
 afterAll(() => cluster.close());
-
-interface Hinting {
-  readonly self: string;
-  readonly nodes: readonly {
-    readonly id: string;
-    readonly state: string;
-    readonly region: string;
-    readonly hints: { readonly count: number; readonly bytes: number };
-  }[];
-}
 
 interface Explained {
   readonly owners: readonly {
@@ -48,21 +39,6 @@ function keysOf(prefix: string): string[] {
 function put(node: ServeNode, key: string, query: string): Promise<Answer> {
   const url = `${node.url}/v1/kv/default/${key}?${query}`;
   return ask(url, { method: "PUT", body: `value of ${key}` });
-}
-
-async function viewOf(node: ServeNode): Promise<Hinting> {
-  return jsonOf<Hinting>(await ask(`${node.url}/v1/cluster`));
-}
-
-/** What the node says of itself, not what it has heard of others. */
-async function ownHints(node: ServeNode): Promise<{ count: number; bytes: number }> {
-  const view = await viewOf(node);
-  return view.nodes.find(({ id }) => id === view.self)?.hints ?? { count: -1, bytes: -1 };
-}
-
-async function hintsAt(nodes: readonly ServeNode[]): Promise<number> {
-  const counts = await Promise.all(nodes.map(ownHints));
-  return counts.reduce((sum, { count }) => sum + count, 0);
 }
 
 async function metric(node: ServeNode, name: string): Promise<number> {

@@ -55,6 +55,20 @@ export async function orderRing(url: string, order: object): Promise<void> {
   });
 }
 
+/** Lets each member copy so fast, until it is started again. */
+export async function setCopyRate(url: string, bytesPerSecond: number): Promise<void> {
+  await until("all members to take the rate", async () => {
+    const answer = await ask(`${url}/v1/cluster/copy-rate`, {
+      method: "PUT",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ bytesPerSecond }),
+    });
+    if (answer.status === 503) return undefined;
+    if (answer.status !== 200) throw new Error(`copy-rate: ${answer.status} ${answer.body}`);
+    return true;
+  });
+}
+
 /** Until so many nodes are members, nothing moves any more, and nobody has rows that it does not own. */
 export async function untilRingRests(
   url: string,

@@ -9,28 +9,39 @@ const LARGE_ONE_IN = 50;
 const LARGE_BYTES = 700_000;
 /** Never written again, so that each list of them must be whole. */
 const LISTED = Array.from({ length: 50 }, (_, index) => `listed-${String(index).padStart(2, "0")}`);
+/** A prime: the older keys that a client reads lie far apart. */
+const OLDER_STRIDE = 7_919;
 /** Clients of a node that is away would keep the machine from starting it again. */
 const REFUSED_PAUSE_MS = 20;
 
 export class UpgradeLoad {
-  readonly #urls: readonly string[];
+  readonly #urls: string[];
   /** Being stopped or started: requests to it may fail. */
   readonly #restarting = new Set<number>();
   /** Acknowledged, and not deleted since. */
   readonly #kept = new Set<string>();
   /** A delete was acknowledged. */
   readonly #deleted = new Set<string>();
+  /** Kept for good, and owners alone have acknowledged them: every later get must show them. */
+  readonly #lasting: string[] = [];
   /** What must not be: a wrong answer anywhere, a failure at a node that was not being restarted. */
   readonly faults: string[] = [];
   answered = 0;
   /** At the node that was being restarted. */
   excused = 0;
+  /** Puts for which a stand-in counted. Gets may miss them until it has handed them over, so only `verify` reads them. */
+  stoodIn = 0;
   #keys = 0;
   #running = false;
   #clients: Promise<void>[] = [];
 
   constructor(urls: readonly string[]) {
-    this.#urls = urls;
+    this.#urls = [...urls];
+  }
+
+  /** A node that has joined gets its part of the requests. */
+  add(url: string): void {
+    this.#urls.push(url);
   }
 
   get acknowledged(): number {
@@ -67,7 +78,7 @@ export class UpgradeLoad {
     }
   }
 
-  /** Reads every key at every node. REQUIRES: the load was stopped. */
+  /** Reads every key at every node. REQUIRES: the load was stopped, and no node keeps a hint. */
   async verify(): Promise<void> {
     for (const [node] of this.#urls.entries()) {
       await parallel([...this.#kept], CLIENTS, async (key) => await this.#get(node, key));
@@ -82,15 +93,22 @@ export class UpgradeLoad {
       const key = `key-${this.#keys++}`;
       if (!(await this.#put(node, key))) continue;
       await this.#get((node + 1) % this.#urls.length, key);
-      if (step % 8 === 0) await this.#delete(node, key);
-      if (step % 16 === 1) await this.#list(node);
+      if (step % 7 === 0) await this.#delete(node, key);
+      else this.#lasting.push(key);
+      const older = this.#lasting[(step * OLDER_STRIDE) % this.#lasting.length];
+      if (older !== undefined) await this.#get(node, older);
+      if (step % 17 === 1) await this.#list(node);
     }
   }
 
+  /** True when owners alone have acknowledged it. */
   async #put(node: number, key: string): Promise<boolean> {
     const answer = await this.#ask(node, `/v1/kv/default/${key}`, putOf(key), [204]);
-    if (answer !== null) this.#kept.add(key);
-    return answer !== null;
+    if (answer === null) return false;
+    this.#kept.add(key);
+    const isStoodIn = /fallback=[1-9]/.test(answer.headers.get("gyre-acks") ?? "");
+    if (isStoodIn) this.stoodIn++;
+    return !isStoodIn;
   }
 
   async #delete(node: number, key: string): Promise<void> {

@@ -10,14 +10,15 @@ const released = takeReleased();
 afterAll(() => released?.remove());
 
 test.skipIf(released === null)(
-  "nodes of the released program and of today's are one cluster, and lose no write",
+  "nodes of the released program and of today's are one cluster, which then grows, and lose no write",
   async () => {
     if (released === null) return;
     const { acknowledged, faults } = await upgrade({
-      ...{ released, runtime: E2E_RUNTIME },
+      ...{ released, runtime: E2E_RUNTIME, grows: true },
       steps: [
         { node: 0, by: "SIGTERM" },
         { node: 1, by: "SIGKILL" },
+        { node: 2, by: "SIGTERM" },
       ],
     });
     expect(faults).toEqual([]);

@@ -9,15 +9,19 @@
 import process from "node:process";
 import { readCommandLine } from "../support/command-line.ts";
 import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
+import { hintsAt } from "./hints-kept.ts";
 import { RELEASED_COMMIT, type ReleasedProgram, takeReleased } from "./released-program.ts";
 import { until } from "./requests.ts";
-import { changeOf, orderRing, untilRingRests } from "./ring-orders.ts";
+import { changeOf, orderRing, setCopyRate, untilRingRests } from "./ring-orders.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
 
 const NODES = 3;
 const ANSWERS_BETWEEN = 500;
 const FAULTS_SHOWN = 10;
+const READY_MS = 120_000;
+/** The load takes all that the machine has, and at the usual rate a change gives way to it for minutes. */
+const COPY_BYTES_PER_SECOND = 2 ** 30;
 
 interface Step {
   readonly node: number;
@@ -77,11 +81,17 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
     }
     if (options.grows === true) {
       const faultsBefore = load.faults.length;
-      await grow(cluster);
+      await grow(cluster, load);
       await load.untilAnswered(ANSWERS_BETWEEN);
-      say?.(`${NODES + 1} nodes share the data: ${load.faults.length - faultsBefore} faults`);
+      say?.(
+        `${NODES + 1} nodes share the data: ${load.answered} answers so far, stand-ins counted for ` +
+          `${load.stoodIn} puts, ${load.faults.length - faultsBefore} faults`,
+      );
     }
     await load.stop();
+    await until("all hints to be handed over", async () =>
+      (await hintsAt(cluster.nodes)) === 0 ? true : undefined,
+    );
     await load.verify();
     return { steps: steps.length, acknowledged: load.acknowledged, faults: load.faults };
   } finally {
@@ -90,13 +100,16 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
 }
 
 /** REQUIRES: no node of the released program is left. */
-async function grow(cluster: ServeCluster): Promise<void> {
+async function grow(cluster: ServeCluster, load: UpgradeLoad): Promise<void> {
   const { url } = cluster.node(0);
-  cluster.add();
+  const joiner = cluster.add();
   await until("the new node to wait", async () =>
     (await changeOf(url)).newcomers.length === 1 ? true : undefined,
   );
   await orderRing(url, { join: true });
+  await joiner.ready(READY_MS);
+  load.add(joiner.url);
+  await setCopyRate(url, COPY_BYTES_PER_SECOND);
   await untilRingRests(url, NODES + 1);
 }
 
