@@ -167,7 +167,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: "a forward that timed out is tried at another owner",
     file: "src/replication/put/forward.ts",
-    find: 'if (error.outcome === "timeout") return notReached(terms(), true);',
+    find: 'if (error.outcome === "timeout") return notReached(terms, true);',
     replace: "",
   },
   {

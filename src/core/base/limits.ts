@@ -19,6 +19,8 @@ export const LARGE_VALUE_BYTES = 256 * KIB;
 export const PIECE_BYTES = 256 * KIB;
 /** Pieces of one value that are on their way to a node at once: one is written while the next one travels. */
 export const PIECES_AT_ONCE = 2;
+/** After its last piece a node has so long to write a large value, before a put asks a stand-in: ten pauses of a busy node. */
+export const VALUE_WRITE_PATIENCE_MS = 2_000;
 /** Pieces of all values that a node fetches from one peer at once: 4 MiB, which a slow link carries in 4 s. More wait their turn. */
 export const PIECES_FROM_PEER_MAX = 16;
 /** Pieces that one peer was given and another one is likely to ask for next: 4 MiB. Older ones are read anew. */

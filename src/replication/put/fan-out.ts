@@ -10,16 +10,15 @@ import { STAND_IN_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import { NO_PLACE } from "../../core/base/roster.ts";
 import { type AckCounts, WriteTally } from "../../core/layout/quorum.ts";
 import { firstOwnerFor } from "../../core/layout/stand-ins.ts";
-import { hasLargeValue } from "../../core/records/large-value.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { decodeAck, encodeWrite } from "../messages/data-messages.ts";
 import { encodeHint } from "../messages/hint-messages.ts";
-import { morePatienceMs } from "../messages/travel-time.ts";
 import { AckedActors } from "../replica/acked-actors.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
 import { countsTo, type PutPlan } from "../routing/plan.ts";
 import { sendRecord } from "../values/send-record.ts";
+import { type Asking, putPatienceMs, silentAtMs } from "./put-patience.ts";
 import { type AskedStandIn, Relief } from "./relief.ts";
 
 export interface FanOutResult {
@@ -243,7 +242,7 @@ export class FanOut implements Waiting {
     if (node === null) return;
     const entry: AskedStandIn = { node, owner, atMs, replaced: false };
     asked.add(entry);
-    this.#lookMs = Math.min(this.#lookMs, atMs + this.#patienceMs(node, atMs));
+    this.#lookMs = Math.min(this.#lookMs, atMs + putPatienceMs(this.#r, this.#asking(node, atMs)));
     this.#r.sweeper.hasten(this);
     this.#open++;
     this.#tally.addStandIn(node, owner);
@@ -283,14 +282,14 @@ export class FanOut implements Waiting {
     for (const owner of this.#plan.route.owners.all) {
       if (owner === this.#r.self) continue;
       if (!this.#tally.isOpen(owner) || this.#relief?.relieved.has(owner) === true) continue;
-      const untilMs = this.#silentAtMs(owner, this.#startedMs);
+      const untilMs = silentAtMs(this.#r, this.#asking(owner, this.#startedMs));
       if (nowMs >= untilMs) this.#relieve(owner);
       else nextMs = Math.min(nextMs, untilMs);
     }
     if (this.#relief === null) return nextMs;
     for (const entry of this.#relief.asked) {
       if (entry.replaced) continue;
-      const untilMs = this.#silentAtMs(entry.node, entry.atMs);
+      const untilMs = silentAtMs(this.#r, this.#asking(entry.node, entry.atMs));
       if (nowMs >= untilMs) {
         entry.replaced = true;
         this.#askStandIn(entry.owner);
@@ -299,20 +298,8 @@ export class FanOut implements Waiting {
     return nextMs;
   }
 
-  /**
-   * Until then the node need not say anything. One that fetches large values from here is not silent, however long they take.
-   * Then it writes them, with long pauses if it is busy (storage/values/give-way.ts): it may use half of the put's time.
-   */
-  #silentAtMs(node: NodeId, askedMs: number): number {
-    const untilMs = askedMs + this.#patienceMs(node, askedMs);
-    if (!hasLargeValue(this.#written.record)) return untilMs;
-    const fetchedMs = this.#r.underWay.fetchedMs(node);
-    if (fetchedMs < askedMs) return untilMs;
-    return Math.max(fetchedMs + this.#patienceMs(node, askedMs), (askedMs + this.#endMs) / 2);
-  }
-
-  #patienceMs(node: NodeId, askedMs: number): number {
-    return this.#r.patienceMs(node, this.#endMs - askedMs) + morePatienceMs(this.#written.record);
+  #asking(node: NodeId, askedMs: number): Asking {
+    return { node, record: this.#written.record, askedMs, endMs: this.#endMs };
   }
 
   #look(): void {
@@ -348,7 +335,7 @@ export class FanOut implements Waiting {
     const nowMs = this.#r.env.clock.monotonicMs();
     let patienceMs = 0;
     for (const node of this.#plan.route.owners.all) {
-      patienceMs = Math.max(patienceMs, this.#patienceMs(node, nowMs));
+      patienceMs = Math.max(patienceMs, putPatienceMs(this.#r, this.#asking(node, nowMs)));
     }
     this.#deadlineMs = Math.min(this.#deadlineMs, nowMs + patienceMs);
     this.#r.sweeper.hasten(this);

@@ -92,7 +92,7 @@ export async function forwardPut(
   let overloaded = false;
   /** The nodes that had no room on their disks, and what each of them said. */
   const full = new Map<NodeId, string>();
-  const terms = (): Terms => ({ owners: route.owners.all.length, needed: plan.needed });
+  const terms: Terms = { owners: plan.route.owners.all.length, needed: plan.needed };
   // Bounded: every pass either returns or marks one more node as tried.
   for (let attempt = 0; attempt < MEMBERS_MAX; attempt++) {
     // A stand-in is no help where owners are overloaded: its hints would only be more work for them. It is no help either
@@ -115,15 +115,14 @@ export async function forwardPut(
       const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, !isOwner);
       const company = attempt === 0 ? companyOf(r, request, route) : undefined;
       const answer = await sendPut(r, node, request, encode, timeoutMs, company);
-      const outcome = outcomeOf(answer, terms());
+      const outcome = outcomeOf(answer, terms);
       // That node stored nothing, and other disks may have room.
       if (outcome.status !== "disk-full") return outcome;
       full.set(node, outcome.disk ?? `node ${node}`);
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
-      if (error.outcome === "timeout") return notReached(terms(), true);
-      if (error.outcome === "refused" && !TRY_ANOTHER.has(error.code))
-        return refusal(error, terms());
+      if (error.outcome === "timeout") return notReached(terms, true);
+      if (error.outcome === "refused" && !TRY_ANOTHER.has(error.code)) return refusal(error, terms);
       overloaded ||= isOwner && error.code === "overloaded";
       if (error.code === "disk_full" || error.code === "namespace_not_found") {
         full.set(node, `node ${node}`);
@@ -139,7 +138,7 @@ export async function forwardPut(
     }
   }
   if (overloaded) return { status: "overloaded" };
-  if (full.size === 0) return notReached(terms(), false);
+  if (full.size === 0) return notReached(terms, false);
   return { status: "disk-full", disk: [...full.values()].join(", ") };
 }
 

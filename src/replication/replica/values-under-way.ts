@@ -12,10 +12,14 @@ import type { TakenValue } from "../../storage/disk/large-values.ts";
 import type { RecordStore } from "../../storage/disk/record-store.ts";
 import type { Sweeper, Waiting } from "./sweeper.ts";
 
+const NEVER = Number.NEGATIVE_INFINITY;
+
 interface Kept {
   /** Monotonic. */
   untilMs: number;
   readonly release: () => void;
+  /** When each peer last asked for a piece of it, monotonic. */
+  readonly fetchedMs: Map<NodeId, number>;
 }
 
 interface Arriving {
@@ -32,7 +36,7 @@ interface PeerTurns {
   readonly pieces: Turns;
   /** Values that lie in memory as a whole, for a peer that takes no pieces. */
   readonly wholes: Turns;
-  /** When it last asked for a piece, monotonic. */
+  /** When it last asked for a piece of any value, monotonic. */
   fetchedMs: number;
 }
 
@@ -66,7 +70,8 @@ export class ValuesUnderWay implements Waiting {
       kept.untilMs = Math.max(kept.untilMs, untilMs);
       return;
     }
-    this.#kept.set(value.name, { untilMs, release: this.#store.values.hold(value) });
+    const release = this.#store.values.hold(value);
+    this.#kept.set(value.name, { untilMs, release, fetchedMs: new Map() });
     this.#sweeper.add(this);
   }
 
@@ -91,15 +96,33 @@ export class ValuesUnderWay implements Waiting {
     if (this.#kept.size === 0 && this.#arriving.size === 0) this.#sweeper.delete(this);
   }
 
-  /** When the peer last asked this node for a piece, monotonic; 0 for never. */
-  fetchedMs(peer: NodeId): number {
-    return this.#turns.get(peer)?.fetchedMs ?? 0;
+  /** The peer asks for a piece of the value, and wants it kept for so long for the next one. */
+  noteFetch(peer: NodeId, value: LargeValue, nowMs: number, keepMs: number): void {
+    this.keepValue(value, nowMs + keepMs);
+    this.#kept.get(value.name)?.fetchedMs.set(peer, nowMs);
+    this.turnsWith(peer).fetchedMs = nowMs;
+  }
+
+  /** When the peer last asked this node for any piece, monotonic; -Infinity for never. */
+  fetchedAnyMs(peer: NodeId): number {
+    return this.#turns.get(peer)?.fetchedMs ?? NEVER;
+  }
+
+  /** The same for the values of the record. REQUIRES: they are kept. */
+  fetchedMs(peer: NodeId, record: CausalRecord): number {
+    let lastMs = NEVER;
+    for (const sibling of record.siblings) {
+      const value = largeValueOf(sibling);
+      const atMs = value === null ? undefined : this.#kept.get(value.name)?.fetchedMs.get(peer);
+      lastMs = Math.max(lastMs, atMs ?? NEVER);
+    }
+    return lastMs;
   }
 
   turnsWith(peer: NodeId): PeerTurns {
     let turns = this.#turns.get(peer);
     if (turns === undefined) {
-      turns = { pieces: new Turns(PIECES_FROM_PEER_MAX), wholes: new Turns(1), fetchedMs: 0 };
+      turns = { pieces: new Turns(PIECES_FROM_PEER_MAX), wholes: new Turns(1), fetchedMs: NEVER };
       this.#turns.set(peer, turns);
     }
     return turns;

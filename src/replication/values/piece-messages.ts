@@ -73,9 +73,7 @@ async function givePiece(
   const length = readInt(fields, 2, "length", 1, PIECE_BYTES);
   const keepMs = readInt(fields, 3, "keepMs", 0, READ_VALUE_KEPT_MAX_MS);
   const value: LargeValue = { name: bytesToHex(name), node: null };
-  const nowMs = r.env.clock.monotonicMs();
-  r.underWay.turnsWith(from).fetchedMs = nowMs;
-  r.underWay.keepValue(value, nowMs + keepMs);
+  r.underWay.noteFetch(from, value, r.env.clock.monotonicMs(), keepMs);
   try {
     const piece = recent.take(value, at, length);
     whenEncoded?.(piece.release);

@@ -1,0 +1,37 @@
+/** How long a put waits for a node before it gives the same record to a stand-in. */
+import type { NodeId } from "../../core/base/ids.ts";
+import { VALUE_WRITE_PATIENCE_MS } from "../../core/base/limits.ts";
+import { hasLargeValue } from "../../core/records/large-value.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import { morePatienceMs } from "../messages/travel-time.ts";
+import type { Replication } from "../replica/context.ts";
+
+/** Times are monotonic. */
+export interface Asking {
+  readonly node: NodeId;
+  readonly record: CausalRecord;
+  readonly askedMs: number;
+  /** When the client's time is over. */
+  readonly endMs: number;
+}
+
+/** For how long the node need not say anything. */
+export function putPatienceMs(r: Replication, { node, record, askedMs, endMs }: Asking): number {
+  return r.patienceMs(node, endMs - askedMs) + morePatienceMs(record);
+}
+
+/** From when on the node counts as silent. One that fetches the record's large values does not, however long they take. */
+export function silentAtMs(r: Replication, asking: Asking): number {
+  const { node, record, askedMs, endMs } = asking;
+  const patienceMs = putPatienceMs(r, asking);
+  if (!hasLargeValue(record)) return askedMs + patienceMs;
+  const fetchedMs = r.underWay.fetchedMs(node, record);
+  // It may be writing them, with long pauses if it is busy, or be fetching those of earlier puts. Or its disk hangs: so half of
+  // the time is left for a stand-in.
+  const busyMs = Math.max(
+    fetchedMs + VALUE_WRITE_PATIENCE_MS,
+    r.underWay.fetchedAnyMs(node) + patienceMs,
+  );
+  const halfMs = (askedMs + endMs) / 2;
+  return Math.max(Math.max(askedMs, fetchedMs) + patienceMs, Math.min(busyMs, halfMs));
+}
