@@ -15,7 +15,7 @@ const OLDER_STRIDE = 7_919;
 const REFUSED_PAUSE_MS = 20;
 
 export class UpgradeLoad {
-  readonly #urls: string[];
+  readonly #urls: string[] = [];
   /** Being stopped or started: requests to it may fail. */
   readonly #restarting = new Set<number>();
   /** Acknowledged, and not deleted since. */
@@ -35,11 +35,7 @@ export class UpgradeLoad {
   #running = false;
   #clients: Promise<void>[] = [];
 
-  constructor(urls: readonly string[]) {
-    this.#urls = [...urls];
-  }
-
-  /** A node that has joined gets its part of the requests. */
+  /** From now on the node gets its part of the requests. */
   add(url: string): void {
     this.#urls.push(url);
   }

@@ -4,7 +4,7 @@ import { takeReleased } from "./released-program.ts";
 import { E2E_RUNTIME } from "./serve-cluster.ts";
 import { upgrade } from "./upgrade.ts";
 
-setDefaultTimeout(240_000);
+setDefaultTimeout(600_000);
 
 const released = takeReleased();
 afterAll(() => released?.remove());

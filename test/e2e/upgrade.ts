@@ -7,12 +7,14 @@
  *     npm run e2e:upgrade -- [--runtime node|bun|deno] [--from COMMIT]
  */
 import process from "node:process";
+import { checkRows } from "../chaos/checkers/convergence.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { hintsAt } from "./hints-kept.ts";
+import { untilOwnersAgree } from "./owners-agree.ts";
 import { RELEASED_COMMIT, type ReleasedProgram, takeReleased } from "./released-program.ts";
 import { until } from "./requests.ts";
-import { changeOf, orderRing, setCopyRate, untilRingRests } from "./ring-orders.ts";
+import { changeOf, idOf, orderRing, ownersAt, setCopyRate, untilRingRests } from "./ring-orders.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
 
@@ -60,9 +62,10 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
   const cluster = new ServeCluster({
     ...{ nodes: NODES + 1, founders: NODES, regions: ["eu", "us", "ap"], program },
   });
+  const load = new UpgradeLoad();
   try {
     await cluster.start();
-    const load = new UpgradeLoad(cluster.nodes.map(({ url }) => url));
+    for (const { url } of cluster.nodes) load.add(url);
     await load.start();
     for (const { node, by } of steps) {
       const faultsBefore = load.faults.length;
@@ -93,8 +96,13 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
       (await hintsAt(cluster.nodes)) === 0 ? true : undefined,
     );
     await load.verify();
-    return { steps: steps.length, acknowledged: load.acknowledged, faults: load.faults };
+    const faults = [
+      ...load.faults,
+      ...(options.grows === true ? await faultsInFiles(cluster) : []),
+    ];
+    return { steps: steps.length, acknowledged: load.acknowledged, faults };
   } finally {
+    await load.stop();
     await cluster.close();
   }
 }
@@ -111,6 +119,18 @@ async function grow(cluster: ServeCluster, load: UpgradeLoad): Promise<void> {
   load.add(joiner.url);
   await setCopyRate(url, COPY_BYTES_PER_SECOND);
   await untilRingRests(url, NODES + 1);
+}
+
+/** Stops the nodes. Gets find a row at the old owners too: only the files tell that the new node has its share, and nobody else. */
+async function faultsInFiles(cluster: ServeCluster): Promise<readonly string[]> {
+  await untilOwnersAgree(cluster.nodes);
+  const ids = await Promise.all(cluster.nodes.map(({ url }) => idOf(url)));
+  const ring = await ownersAt(cluster.node(0).url, ids);
+  for (const node of cluster.nodes) await node.stop();
+  const directories = cluster.nodes.map((_, index) => cluster.dataOf(index));
+  const faults = checkRows(ring, directories).map(({ key, text }) => `${key}: ${text}`);
+  if (!ring.owners.flat().includes(NODES)) faults.push("the new node owns nothing");
+  return faults;
 }
 
 async function main(): Promise<number> {
