@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { checkRows } from "../chaos/checkers/convergence.ts";
 import { gyreCommand } from "./dev-cluster.ts";
+import { untilOwnersAgree } from "./owners-agree.ts";
 import { freePorts } from "./ports.ts";
 import { ask, jsonOf, until } from "./requests.ts";
 import { ResizeLoad } from "./resize-load.ts";
@@ -93,6 +94,7 @@ test("backups taken while units move restore, the whole cluster and one node alo
   const load = new ResizeLoad([url], KEYS);
   await load.fill();
   load.close();
+  await untilOwnersAgree(cluster.nodes);
   before = await backUp();
   cluster.add();
   await until("the newcomer to wait", async () =>

@@ -34,14 +34,14 @@ async function view(node: ServeNode): Promise<RepairView> {
 
 test("a node that was killed gets what it missed, new values and deletions alike", async () => {
   const first = cluster.node(0);
-  const put = (key: string, body: string) =>
-    ask(`${first.url}/v1/kv/default/${key}`, { method: "PUT", body });
+  const put = (key: string, body: string, level: string) =>
+    ask(`${first.url}/v1/kv/default/${key}?consistency=${level}`, { method: "PUT", body });
   await parallel(KEYS.slice(0, 200), CLIENTS, async (key) => {
-    expect((await put(key, "old")).status).toBe(204);
+    expect((await put(key, "old", "all")).status).toBe(204);
   });
   await kill(2);
   await parallel(KEYS.slice(100), CLIENTS, async (key) => {
-    expect((await put(key, "new")).status).toBe(204);
+    expect((await put(key, "new", "quorum")).status).toBe(204);
   });
   await parallel(KEYS.slice(0, 50), CLIENTS, async (key) => {
     const gone = await ask(`${first.url}/v1/kv/default/${key}`, { method: "DELETE" });

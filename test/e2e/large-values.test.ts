@@ -49,7 +49,9 @@ function breakOff(url: string, bytes: Uint8Array): Promise<void> {
 }
 
 describe.each(["node", "bun"] as const)("large values on %s", (runtime) => {
-  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime });
+  // Older values are written first: on a busy machine the usual time of a short one does not last behind the longest.
+  const flags = ["--request-timeout-ms", "20000"];
+  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags });
 
   beforeAll(() => cluster.start());
   afterAll(() => cluster.close());

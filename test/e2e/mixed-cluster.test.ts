@@ -74,7 +74,7 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
   test("reads at each what was put at each, byte for byte", async () => {
     const values = new Map(nodes.map((node) => [node, randomBytes(1000)]));
     for (const [writer, value] of values) {
-      const put = await fetch(`${address(writer, writer)}?w=3`, {
+      const put = await fetch(`${address(writer, writer)}?consistency=all`, {
         method: "PUT",
         body: new Uint8Array(value),
       });
@@ -94,7 +94,7 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
     const large = (node: ServeNode, writer: ServeNode) =>
       `${node.url}/v1/kv/default/large/${writer.name}`;
     for (const [writer, value] of values) {
-      const put = await fetch(`${large(writer, writer)}?w=3`, {
+      const put = await fetch(`${large(writer, writer)}?consistency=all`, {
         method: "PUT",
         body: new Uint8Array(value),
       });
@@ -113,7 +113,7 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
     for (const [index, writer] of nodes.entries()) {
       const next = nodes[(index + 1) % nodes.length] ?? writer;
       const context = (await fetch(address(next, writer))).headers.get("gyre-context") ?? "";
-      const put = await fetch(address(next, writer), {
+      const put = await fetch(`${address(next, writer)}?consistency=all`, {
         method: "PUT",
         body: "second",
         headers: { "gyre-context": context },

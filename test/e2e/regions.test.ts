@@ -56,10 +56,10 @@ describe("the three regions without containers", () => {
       ]);
       for (const [index, node] of shown.entries()) {
         const key = `v1/kv/default/${node.region}-${index}`;
-        const put = await fetch(`${node.url}/${key}`, { method: "PUT", body: key });
+        const put = await fetch(`${node.url}/${key}?sloppy=false`, { method: "PUT", body: key });
         expect(put.status).toBe(204);
         for (const reader of shown) {
-          const got = await fetch(`${reader.url}/${key}`);
+          const got = await fetch(`${reader.url}/${key}?sloppy=false`);
           expect([reader.region, await got.text()]).toEqual([reader.region, key]);
         }
       }
