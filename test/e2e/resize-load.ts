@@ -188,12 +188,14 @@ export class ResizeLoad {
     const register = this.#registers[at] as Register;
     if (register.isBusy) return;
     register.isBusy = true;
-    const number = ++register.written;
     const path = `${url}/v1/kv/default/register-${at}?${STRICT}`;
+    // A put that leaves siblings is given no context, such as the one after a put that was refused and stored all the same.
+    if (register.acknowledged > 0) register.context ??= (await this.#ask("GET", path))?.context;
+    const number = ++register.written;
     const answer = await this.#ask("PUT", path, String(number), register.context);
     if (answer !== null) {
       register.acknowledged = number;
-      register.context = answer.context ?? register.context;
+      register.context = answer.context;
     }
     register.isBusy = false;
   }

@@ -1,0 +1,35 @@
+/** A put that was refused and stored all the same left a sibling. The load's client then added one with each put, until the key took no more. */
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { ask, until } from "./requests.ts";
+import { ResizeLoad } from "./resize-load.ts";
+import { ServeCluster } from "./serve-cluster.ts";
+
+setDefaultTimeout(240_000);
+
+/** Above every number that the load comes to, so that no read of it is stale. */
+const UNSEEN = "1000000000";
+const cluster = new ServeCluster({ nodes: 1, regions: ["eu"] });
+afterAll(() => cluster.close());
+
+test("the client of a register replaces a value that it has not seen, as the manual tells clients to", async () => {
+  await cluster.start();
+  const { url } = cluster.node(0);
+  const register = `${url}/v1/kv/default/register-0`;
+  const load = new ResizeLoad([url], 10);
+  await load.fill();
+  load.start(1_000);
+  try {
+    await until("the register to be written", async () =>
+      (await ask(register)).status === 200 ? true : undefined,
+    );
+    expect((await ask(register, { method: "PUT", body: UNSEEN })).status).toBe(204);
+    await until("one value of the client to be left", async () => {
+      const { headers, body } = await ask(register);
+      return headers.get("gyre-siblings") === "1" && `${body}` !== UNSEEN ? true : undefined;
+    });
+  } finally {
+    await load.stop();
+    load.close();
+  }
+  expect([load.lost, load.stale]).toEqual([[], []]);
+});
