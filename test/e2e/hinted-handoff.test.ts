@@ -1,7 +1,7 @@
 /** Sloppy quorum and hinted handoff on real processes: regions die, writes go on with stand-ins, and everything comes to its owners. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { hintsAt, ownHints, viewOf } from "./hints-kept.ts";
-import { type Answer, ask, jsonOf, type Problem, parallel, until } from "./requests.ts";
+import { type Answer, ask, jsonOf, parallel, until } from "./requests.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 import type { ServeNode } from "./serve-node.ts";
 
@@ -107,10 +107,11 @@ describe("while one region of three is dead", () => {
   test("with sloppy=false they are refused, indeterminate", async () => {
     const refused = await put(left()[0] as ServeNode, "strict", "w=3&sloppy=false");
     expect(refused.status).toBe(503);
-    const { indeterminate, needed, acks } = jsonOf<Problem>(refused);
-    expect([indeterminate, needed, acks?.fallback, acks?.of]).toEqual([true, 3, 0, 3]);
-    // A put that is lost anyway does not wait long for an owner that is slow on a busy machine.
-    expect([1, 2]).toContain(acks?.primary ?? 0);
+    expect(jsonOf(refused)).toMatchObject({
+      indeterminate: true,
+      needed: 3,
+      acks: { primary: 2, fallback: 0, of: 3 },
+    });
   });
 
   test("explain names who keeps a write for whom, and every node knows of the hints of all", async () => {

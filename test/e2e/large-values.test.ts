@@ -49,9 +49,7 @@ function breakOff(url: string, bytes: Uint8Array): Promise<void> {
 }
 
 describe.each(["node", "bun"] as const)("large values on %s", (runtime) => {
-  // Older values are written first: on a busy machine the usual time of a short one does not last behind the longest.
-  const flags = ["--request-timeout-ms", "20000"];
-  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags });
+  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime });
 
   beforeAll(() => cluster.start());
   afterAll(() => cluster.close());

@@ -65,7 +65,6 @@ async function quorumGoesOn(left: readonly ServeNode[], prefix: string): Promise
 
 /** `all` cannot be had: every put says that it is indeterminate, every get that it is not, and both with the counts. */
 async function allSaysWhatIsMissing(left: readonly ServeNode[], prefix: string): Promise<void> {
-  const counted: number[] = [];
   await parallel(keysOf(prefix).slice(0, 12), CLIENTS, async (key, index) => {
     const node = left[index % left.length] as ServeNode;
     const answers = [
@@ -78,12 +77,9 @@ async function allSaysWhatIsMissing(left: readonly ServeNode[], prefix: string):
       expect([answer.status, problem.code]).toEqual([503, "quorum_not_reached"]);
       expect(problem.indeterminate).toBe(indeterminate);
       expect(problem.needed).toBe(3);
-      expect(problem.acks).toMatchObject({ fallback: 0, of: 3 });
-      counted.push(problem.acks?.primary ?? Number.NaN);
+      expect(problem.acks).toEqual({ primary: 2, fallback: 0, of: 3 });
     }
   });
-  // A request that is lost anyway does not wait long for an owner that is slow on a busy machine.
-  expect(Math.max(...counted)).toBe(2);
 }
 
 async function untilAllAreUp(): Promise<void> {
