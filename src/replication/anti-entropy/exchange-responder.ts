@@ -78,7 +78,9 @@ export class ExchangeResponder {
     const { keyId, busy, isStopping } = this.#parts;
     const layout = this.#r.membership.layout();
     if (layout === undefined) throw new PeerError("refused", "not_ready", "No layout yet");
-    if (decodeExchangeHead(fields).keyId !== keyId) {
+    // Records carry no digests, so a rebalance can transfer them while the secret is being rotated.
+    const isTransfer = kind === "treePull" || kind === "treePush";
+    if (decodeExchangeHead(fields).keyId !== keyId && !isTransfer) {
       throw new PeerError("refused", "other_key", "This node keys its digests with another secret");
     }
     if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
@@ -90,7 +92,6 @@ export class ExchangeResponder {
       throw new PeerError("refused", "overloaded", "Rows are being exchanged with another peer");
     }
     // A rebalance pulls records without comparing first. Such pulls must not block the rounds of other peers.
-    const isTransfer = kind === "treePull" || kind === "treePush";
     if (kind === "treeRows" || (isTransfer && busy.other === from)) busy.noteMessageFrom(from);
     this.#inFlight++;
     try {

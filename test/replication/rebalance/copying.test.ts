@@ -152,6 +152,19 @@ describe("a node that is to own shards", () => {
     expect(worker.work().copied).toBe(round);
   });
 
+  test("copies from owners that have another first secret", async () => {
+    await c.put(0, "k", "v");
+    const round = beginRound();
+    const { replication: r, trees } = c.node(3);
+    const { worker, workers } = createShardTransfer({
+      ...{ r, trees, keyId: "key-2", isStopping: () => false },
+      syncHorizons: () => Promise.resolve(true),
+    });
+    await c.settle(Promise.all(workers.map((one) => one.step())));
+    expect(worker.work().copied).toBe(round);
+    expect(holds(3, "k")).toBe(true);
+  });
+
   test("gets a shard page by page", async () => {
     const keys = Array.from({ length: 20_000 }, (_, i) => c.key(`k${i}`))
       .filter((key) => partitionOf(key.hash, ring.layout.partitions) === 3)
