@@ -1,5 +1,6 @@
 /** A ring with scripted responses, which records the requests that it gets. */
 import type {
+  DepartedNode,
   OrderOutcome,
   PlanOutcome,
   RebalanceControl,
@@ -54,6 +55,12 @@ export class FakeRing implements RebalanceControl {
   views: RebalanceView[] = [SETTLED];
   planned: PlanOutcome = { status: "planned", plan: PLAN };
   ordered: OrderOutcome = { status: "ordered", layoutVersion: 4 };
+
+  gone: DepartedNode[] = [];
+
+  departed(): readonly DepartedNode[] {
+    return this.gone;
+  }
 
   view(): Promise<RebalanceView> {
     const next = this.views.length > 1 ? this.views.shift() : this.views[0];

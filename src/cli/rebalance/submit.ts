@@ -56,8 +56,8 @@ export async function submitOrder(
     if (flags.json !== true) await platform.stderr.write(planText(plan));
     await confirmed(platform, flags, question);
     try {
-      await applyPlan(client, plan.id);
-      return await finish(platform, flags, "submitted");
+      const outcome = await applyPlan(client, plan.id).catch(unchanged);
+      return await finish(platform, flags, outcome ?? "submitted");
     } catch (error) {
       const isOutdated = error instanceof GyreError && error.code === "plan_outdated";
       if (!isOutdated || plans === PLANS_MAX) throw error;

@@ -144,7 +144,16 @@ export interface RebalanceView {
   readonly copyBytesPerSecond: number;
 }
 
+/** A former member. Its addresses are "" if this node never knew them. */
+export interface DepartedNode {
+  readonly id: NodeId;
+  readonly url: string;
+  readonly peerUrl: string;
+}
+
 export interface RebalanceControl {
+  /** The nodes that have left or were removed. An order for their departure is `unchanged`. */
+  departed(): readonly DepartedNode[];
   view(): Promise<RebalanceView>;
   plan(order: RebalanceOrder): Promise<PlanOutcome>;
   /** With a `planId`, refuses if the cluster has changed since that plan. With null, applies unconditionally. */

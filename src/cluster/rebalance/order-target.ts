@@ -17,18 +17,56 @@ export interface KnownNodes {
   isUp(node: NodeId): boolean;
 }
 
+/** An order may be repeated: departures that are under way or complete are no error. */
 export function targetLayoutOf(
   order: RebalanceOrder,
   known: KnownNodes,
 ): TargetLayout | OrderRefusal {
+  const rest = withoutDeparted(order, known.document);
+  return "status" in rest ? rest : targetLayoutOfRest(rest, known);
+}
+
+/** What remains of the order without the nodes that are gone. That is final, so no voter need confirm it. */
+function withoutDeparted(
+  order: RebalanceOrder,
+  { members, removed }: LayoutDocument,
+): RebalanceOrder | OrderRefusal {
+  const isGone = (node: NodeId): boolean => removed.includes(node);
+  const named = [...order.leave, ...order.remove, ...order.replace.map(({ node }) => node)];
+  const gone = named.filter(isGone);
+  if (gone.length === 0) return order;
+  const late = order.replace.find(
+    ({ node, by }) => isGone(node) && !members.some(({ id }) => id === by),
+  );
+  if (late !== undefined) {
+    return invalid(
+      `Node ${late.node} has already left, so ${late.by} cannot take its place: add it as a new node with gyre cluster plan`,
+    );
+  }
+  const hasMore = order.takeIn || order.stay.length + Object.keys(order.policies).length > 0;
+  if (gone.length === named.length && !hasMore) {
+    const who = gone.length === 1 ? `Node ${gone[0]} has` : `Nodes ${gone.join(", ")} have`;
+    return { status: "unchanged", reason: `${who} already left the cluster` };
+  }
+  return {
+    ...order,
+    leave: order.leave.filter((node) => !isGone(node)),
+    remove: order.remove.filter((node) => !isGone(node)),
+    replace: order.replace.filter(({ node }) => !isGone(node)),
+  };
+}
+
+function targetLayoutOfRest(order: RebalanceOrder, known: KnownNodes): TargetLayout | OrderRefusal {
   const { document, newcomers, entryOf, isUp } = known;
-  const leave = order.leave.find((node) => !isUp(node));
+  const isOrdered = (node: NodeId, isLost: boolean): boolean =>
+    document.change?.leaving.some((one) => one.id === node && one.isLost === isLost) === true;
+  const leave = order.leave.find((node) => !isUp(node) && !isOrdered(node, false));
   if (leave !== undefined) {
     return invalid(
       `Node ${leave} is down and cannot hand over its data: start it, or remove it if it will never return`,
     );
   }
-  const remove = order.remove.find(isUp);
+  const remove = order.remove.find((node) => isUp(node) && !isOrdered(node, true));
   if (remove !== undefined) {
     return invalid(`Node ${remove} is up: let it leave, so that it hands over its data`);
   }

@@ -13,6 +13,7 @@ import {
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type {
+  DepartedNode,
   OrderOutcome,
   PlanOutcome,
   RebalanceControl,
@@ -66,6 +67,13 @@ export class RebalanceOrders implements RebalanceControl {
       waiting: admission.waiting(document),
       copyRate: worker.copyRate(),
       entryOf: (node) => this.#entryOf(node),
+    });
+  }
+
+  departed(): readonly DepartedNode[] {
+    return (this.#parts.layouts.current()?.document.removed ?? []).map((id) => {
+      const { url = "", peerUrl = "" } = this.#entryOf(id) ?? {};
+      return { id, url, peerUrl };
     });
   }
 

@@ -14,16 +14,19 @@ export interface KnownNode {
 const ID_DIGITS_MIN = 4;
 const SHORT_ID_DIGITS = 8;
 
-/**
- * Matches an id prefix, an address with or without scheme and port, a port, or the first label of a host name.
- * @throws HttpProblem 400 unless exactly one node matches, naming the candidates.
- */
-export function findNode(text: string, nodes: readonly KnownNode[]): NodeId {
-  const given = withoutScheme(text.trim().toLowerCase());
-  const meant = nodes.filter(
+/** Matches an id prefix, an address with or without scheme and port, a port, or the first label of a host name. */
+export function nodesNamed(text: string, nodes: readonly KnownNode[]): readonly KnownNode[] {
+  const given = normalized(text);
+  return nodes.filter(
     (node) =>
       (given.length >= ID_DIGITS_MIN && node.id.startsWith(given)) || namesOf(node).includes(given),
   );
+}
+
+/** @throws HttpProblem 400 unless exactly one node has this name, naming the candidates. */
+export function findNode(text: string, nodes: readonly KnownNode[]): NodeId {
+  const given = normalized(text);
+  const meant = nodesNamed(text, nodes);
   const [first] = meant;
   if (first !== undefined && meant.length === 1) return first.id;
   if (first !== undefined) {
@@ -52,6 +55,10 @@ export function shortId(id: NodeId, nodes: readonly KnownNode[]): string {
 
 function described({ id, url }: KnownNode): string {
   return url === "" ? id.slice(0, SHORT_ID_DIGITS) : `${id.slice(0, SHORT_ID_DIGITS)} (${url})`;
+}
+
+function normalized(name: string): string {
+  return withoutScheme(name.trim().toLowerCase());
 }
 
 function withoutScheme(url: string): string {

@@ -9,22 +9,32 @@ import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import type { orderBody } from "../openapi/admin-bodies.ts";
-import { findNode, type KnownNode, shortId } from "../request/find-node.ts";
+import { findNode, type KnownNode, nodesNamed, shortId } from "../request/find-node.ts";
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
-/** An order that names nothing adds the waiting nodes. @throws HttpProblem 400, naming the node. */
+/**
+ * An order that names nothing adds the waiting nodes. It may name `departed` nodes, so that it can be repeated.
+ * @throws HttpProblem 400, naming the node.
+ */
 export function parseOrder(
   body: z.output<ReturnType<typeof orderBody>>,
   nodes: readonly KnownNode[],
+  departed: readonly KnownNode[],
 ): RebalanceOrder {
-  const leave = findNodes(body.leave ?? [], nodes);
-  const remove = findNodes(body.remove ?? [], nodes);
+  // A new node may have taken over the address of a departed one, so present nodes come first.
+  const findLeaver = (name: string, successor?: NodeId): NodeId => {
+    const [gone] = nodesNamed(name, departed);
+    const isPresent = nodesNamed(name, nodes).some(({ id }) => id !== successor);
+    return gone === undefined || isPresent ? findNode(name, nodes) : gone.id;
+  };
+  const leave = [...new Set(body.leave?.map((name) => findLeaver(name)))];
+  const remove = [...new Set(body.remove?.map((name) => findLeaver(name)))];
   const stay = findNodes(body.stay ?? [], nodes);
-  const replace = (body.replace ?? []).map(({ node, by }) => ({
-    node: findNode(node, nodes),
-    by: findNode(by, nodes),
-  }));
+  const replace = (body.replace ?? []).map((pair) => {
+    const by = findNode(pair.by, nodes);
+    return { node: findLeaver(pair.node, by), by };
+  });
   const named = [...leave, ...remove, ...stay, ...replace.map(({ node }) => node)];
   const twice = named.find((node, index) => named.indexOf(node) !== index);
   if (twice !== undefined) {
@@ -63,7 +73,7 @@ export function planIdText(order: RebalanceOrder, id: string, nodes: readonly Kn
   return `${words.join("+")}@${id}`;
 }
 
-/** @throws HttpProblem 400 for a malformed id, 409 for one that names a node that is gone. */
+/** @throws HttpProblem 400 for a malformed id, 409 for one that names an unknown node. */
 export function parsePlanId(
   text: string,
   nodes: readonly KnownNode[],

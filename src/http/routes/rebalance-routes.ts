@@ -59,17 +59,19 @@ export class RebalanceRoutes {
   async #plan(req: HttpRequest): Promise<Response> {
     const rebalancer = this.#rebalancer(req);
     const nodes = this.#nodes();
-    const order = parseOrder(await readAdminBody(req, orderBody()), nodes);
+    const departed = rebalancer.departed();
+    const order = parseOrder(await readAdminBody(req, orderBody()), nodes, departed);
     const outcome = await rebalancer.plan(order);
     if (outcome.status !== "planned") throw refused(outcome);
     const { plan } = outcome;
-    return jsonResponse(req, 200, { ...plan, id: planIdText(order, plan.id, nodes) });
+    const id = planIdText(order, plan.id, [...nodes, ...departed]);
+    return jsonResponse(req, 200, { ...plan, id });
   }
 
   async #apply(req: HttpRequest): Promise<Response> {
     const rebalancer = this.#rebalancer(req);
     const { plan } = await readAdminBody(req, applyBody());
-    const { order, id } = parsePlanId(plan, this.#nodes());
+    const { order, id } = parsePlanId(plan, [...this.#nodes(), ...rebalancer.departed()]);
     return orderedResponse(req, await rebalancer.order(order, id));
   }
 

@@ -220,6 +220,11 @@ describe("gyre cluster leave", () => {
     expect(world.ring.asked.filter(([what]) => what === "order")).toHaveLength(5);
   });
 
+  test("is no failure when the same order arrives between plan and apply", async () => {
+    world.ring.ordered = { status: "unchanged", reason: "It leaves already" };
+    expect(await platform.run("cluster", "leave", "us.test", "--yes")).toBe(0);
+  });
+
   test("is no failure when repeated", async () => {
     world.ring.planned = { status: "unchanged", reason: "It leaves already" };
     expect(await platform.run("cluster", "leave", "us.test")).toBe(0);

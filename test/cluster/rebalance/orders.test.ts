@@ -364,3 +364,45 @@ describe("an operator", () => {
     await world.until(() => layoutOf(first).voters.length === 3, 60_000, "both may vote again");
   });
 });
+
+describe("a repeated order", () => {
+  test("to leave changes nothing, while the node is down and after it has left", async () => {
+    const { world, first, last } = await withData(5);
+    const leave = { leave: [last.id] };
+    last.work = { holdsNothing: false };
+    await order(world, first, leave);
+    world.kill(last);
+    await world.runFor(20_000);
+    expect((await order(world, first, leave)).status).toBe("unchanged");
+    last.work = {};
+    world.restart(last);
+    await world.until(() => layoutOf(first).members.length === 4, 120_000, "it has left");
+    world.kill(first);
+    world.restart(first);
+    await world.runFor(5_000);
+    expect(first.cluster.rebalancer.departed()).toMatchObject([
+      { id: last.id, peerUrl: last.config.peerUrl },
+    ]);
+    const reason = `Node ${last.id} has already left the cluster`;
+    for (const again of [leave, { remove: [last.id] }]) {
+      expect(await order(world, first, again)).toEqual({ status: "unchanged", reason });
+    }
+    const other = world.nodes[3] as TestNode;
+    const { members } = await planned(world, first, { leave: [last.id, other.id] });
+    expect(members.filter(({ change }) => change === "leaves")).toMatchObject([{ id: other.id }]);
+  });
+
+  test("to replace changes nothing, but another successor is refused", async () => {
+    const { world, first, last } = await withData(4);
+    const late = world.add();
+    await world.runFor(3_000);
+    const replace = { replace: [{ node: last.id, by: late.id }] };
+    await order(world, first, replace);
+    await world.until(() => last.removed > 0, 120_000, "it has left");
+    expect((await order(world, first, replace)).status).toBe("unchanged");
+    const later = world.add();
+    await world.runFor(3_000);
+    const outcome = await order(world, first, { replace: [{ node: last.id, by: later.id }] });
+    expect("reason" in outcome && outcome.reason).toContain("cannot take its place");
+  });
+});

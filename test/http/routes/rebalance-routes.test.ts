@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { NO_ORDER } from "../../../src/cluster/rebalance/control.ts";
+import { parseNodeId } from "../../../src/core/base/ids.ts";
 import { RebalanceRoutes } from "../../../src/http/routes/rebalance-routes.ts";
 import { SETTLED } from "../../support/fake-ring.ts";
 import {
@@ -91,6 +92,28 @@ describe("POST /v1/cluster/plan", () => {
     expect(problem).toMatchObject({ status: 400, code: "bad_request" });
     expect(problem["detail"]).toContain(message);
     expect(world.ring.asked).toEqual([]);
+  });
+});
+
+describe("a node that has left", () => {
+  const id = parseNodeId("c".repeat(32));
+
+  test.each([
+    ["http://old.test", { leave: ["old.test"] }, { leave: [id] }],
+    ["", { remove: ["cccc"] }, { remove: [id] }],
+    // A new node has its address.
+    ["http://us.test", { leave: ["us.test"] }, { leave: [NODE_B] }],
+    [
+      "http://us.test",
+      { replace: [{ node: "us.test", by: NODE_B }] },
+      { replace: [{ node: id, by: NODE_B }] },
+    ],
+  ])("from %j can be named in %j", async (url, body, order) => {
+    world.ring.gone = [{ id, url, peerUrl: "" }];
+    const plan = (await (await post("plan", body)).json()) as { readonly id: string };
+    await post("apply", { plan: plan.id });
+    const wanted = { ...NO_ORDER, ...order };
+    expect(world.ring.asked.map(([, asked]) => asked)).toEqual([wanted, wanted]);
   });
 });
 
