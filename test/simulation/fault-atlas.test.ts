@@ -55,6 +55,23 @@ describe("the only committed copy of a write may be damaged", () => {
   });
 });
 
+test("undiscovered damage to a value file is undone when its row takes the only copy of a w=1 write", async () => {
+  for (const needed of [1, 2]) {
+    const made = new HandMade(await createTestHasher());
+    const { valueFiles } = made.world.node(0);
+    const value = { name: "a".repeat(24), node: null };
+    await (await valueFiles.open().create(value.name)).append(new Uint8Array(8));
+    const first = made.record(made.begin("put"), dotOf(0, 1), null, null);
+    const siblings = first.siblings.map((one) => ({ ...one, value, valueBytes: 300_000 }));
+    const large = { ...first, siblings };
+    made.store(0, large, dotOf(0, 1));
+    valueFiles.rot(value.name, 0);
+    const op = made.begin("put", { seen: [], terms: { query: "", needed, strict: true } });
+    made.store(0, made.record(op, dotOf(0, 2), large, []), dotOf(0, 2));
+    expect(valueFiles.isWhole(value.name)).toBe(needed === 1);
+  }
+});
+
 test("two databases may be lost at once among five nodes, but not among three or four", () => {
   expect([3, 4, 5, 6].map((all) => mayLoseOneMore(all, 1))).toEqual([false, false, true, true]);
   expect([5, 6, 7].map((all) => mayLoseOneMore(all, 2))).toEqual([false, false, true]);

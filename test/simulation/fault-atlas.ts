@@ -12,7 +12,7 @@ import { isHintSideTable } from "./holdings.ts";
 import type { KeyState } from "./key-state.ts";
 import type { Ledger } from "./ledger.ts";
 import { fewestCopies } from "./ring/owner-sets.ts";
-import type { SimNode } from "./sim-node.ts";
+import { largeNamesOf, type SimNode } from "./sim-node.ts";
 import { majority } from "./terms.ts";
 
 /** Node indexes of the current voters, and of each set that a step may be choosing instead. */
@@ -41,7 +41,10 @@ export class FaultAtlas {
     this.#ledger = ledger;
     this.#nodes = nodes;
     this.#fewestOwners = fewestOwners;
-    ledger.onCommitted.push((node, key, context) => this.#repaired(node, key, context));
+    ledger.onCommitted.push((node, key, context) => {
+      this.#repaired(node, key, context);
+      this.#withdrawFileDamage(node, key);
+    });
   }
 
   /** True if another owner lacks an acknowledged write, so that losing this copy leaves few good ones. */
@@ -150,6 +153,26 @@ export class FaultAtlas {
     const copyId = `${node}/${key.name}`;
     const dots = this.#missing(copyId, key);
     if (dots?.every((dot) => covers(context, dot))) this.#damage.delete(copyId);
+  }
+
+  /**
+   * A write may join a row whose large value is corrupt without the node knowing. With W = 1 that damaged row is its
+   * only promised copy, which exceeds the budget. Nothing has read the damage yet, so it is undone.
+   */
+  #withdrawFileDamage(node: number, key: KeyState): void {
+    const one = this.#nodes[node];
+    if (one?.valueFiles.wereUsed !== true || this.#ledger.rotten.has(`${node}/${key.name}`)) return;
+    const row = one.rowOf(key);
+    if (row === undefined || !one.lacksValue(row)) return;
+    const others = this.#nodes.filter(({ index }) => index !== node);
+    const contexts = others.flatMap(({ index }) => this.#contextsAt(index, key));
+    const isOnlyHere = (dot: Dot): boolean => {
+      const mint = key.dots.of(dot);
+      if (mint === undefined || this.#ledger.op(mint.op).needed > 1) return false;
+      return !contexts.some((context) => covers(context, dot));
+    };
+    if (!this.#promisedDots(key).some(isOnlyHere)) return;
+    for (const name of largeNamesOf(row)) one.valueFiles.mend(name);
   }
 
   /** Undefined if no dot is missing. Dots that were reaped since do not count. */

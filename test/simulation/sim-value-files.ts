@@ -11,6 +11,8 @@ interface SimFile {
   isNamed: boolean;
   /** A fault has changed or removed some of its bytes. */
   isDamaged: boolean;
+  /** Its bytes before that fault. */
+  intact?: Uint8Array;
 }
 
 /** All files at one moment. */
@@ -129,6 +131,7 @@ export class SimValueFiles {
       const whole = file.length;
       file.length = file.synced + random.below(left + 1);
       const torn = file.synced + random.below(left + 1);
+      if (!file.isDamaged && file.length === whole) file.intact = file.bytes;
       // An image may share the bytes.
       file.bytes = file.bytes.slice(0, file.length).fill(0, torn);
       file.isDamaged ||= Math.min(torn, file.length) < whole;
@@ -140,10 +143,19 @@ export class SimValueFiles {
   rot(name: string, at: number): boolean {
     const file = this.#files.get(name);
     if (file === undefined || at >= file.length) return false;
+    if (!file.isDamaged) file.intact = file.bytes;
     file.bytes = file.bytes.slice();
     file.bytes[at] = (file.bytes[at] ?? 0) ^ 0x40;
     file.isDamaged = true;
     return true;
+  }
+
+  /** Undoes the damage that only a read of the file would find. */
+  mend(name: string): void {
+    const file = this.#files.get(name);
+    if (file?.intact === undefined) return;
+    file.bytes = file.intact;
+    file.isDamaged = false;
   }
 
   /** Truncates the file by `bytes`. */

@@ -78,6 +78,9 @@ export class FakeStore implements RecordStore {
     this.databaseId = this.actorId;
   }
 
+  /** What is left of unreadable rows, by key id. */
+  readonly remains = new Map<string, CausalRecord>();
+
   readonly meta = {
     get: (name: string) => this.#meta.get(name),
     set: (name: string, value: Uint8Array) => void this.#meta.set(name, value),
@@ -87,7 +90,10 @@ export class FakeStore implements RecordStore {
   };
 
   read(key: Key): StoredRecord {
-    if (this.unreadable.has(key.id)) return { state: "unknown", sequence: 0 };
+    if (this.unreadable.has(key.id)) {
+      const remains = this.remains.get(key.id);
+      return { state: "unknown", sequence: 0, ...(remains && { remains }) };
+    }
     const row = this.rows.get(key.id);
     if (row === undefined) return { state: "absent", sequence: 0 };
     return { state: "record", ...row };

@@ -3,7 +3,9 @@
 import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { type ActiveLayout, hasOwnersOf } from "../../core/layout/active-layout.ts";
+import { completes } from "../../core/records/salvage.ts";
 import type { Worker } from "../../env/worker.ts";
+import type { ReadResponse } from "../messages/data-messages.ts";
 import type { Needs, RecordMerge, SyncHorizons } from "../replica/context.ts";
 import { othersOf } from "../replica/rebuild-state.ts";
 import type { ShardSet } from "../replica/shard-set.ts";
@@ -136,7 +138,7 @@ async function recoverRow(
   let answered = 0;
   let heard = 0;
   let trusted = 0;
-  for (const [i, response] of responses.entries()) {
+  for (const [i, response] of inMergeOrder(r, key, responses)) {
     if (response === null) continue;
     if (response.record !== null) {
       // A response does not count unless its values arrive.
@@ -160,6 +162,24 @@ async function recoverRow(
   if (over === "all-heard" && !(await mergeFromFallbacks(r, layout, key, route))) return;
   // No trusted owner has the row, so the unreadable data was never acknowledged.
   if (r.replica.read(key).state === "unknown") r.store.discard(key);
+}
+
+/**
+ * The responses with their indexes. The first merge overwrites an unreadable row, and saves its intact siblings only if
+ * it also has the lost ones. Such a response therefore goes first.
+ */
+function inMergeOrder(
+  r: Deps,
+  key: Key,
+  responses: readonly (ReadResponse | null)[],
+): (readonly [number, ReadResponse | null])[] {
+  const stored = r.replica.read(key);
+  const all = [...responses.entries()];
+  if (stored.state === "record" || stored.remains === undefined) return all;
+  const { remains } = stored;
+  const rankOf = (response: ReadResponse | null): number =>
+    response?.record && completes(response.record, remains) ? 0 : 1;
+  return all.sort(([, a], [, b]) => rankOf(a) - rankOf(b));
 }
 
 /** Merges the key from all storage members that are neither owners nor lost. False if one does not respond. */

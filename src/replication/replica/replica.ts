@@ -18,6 +18,7 @@ import {
   recordBytes,
 } from "../../core/records/record.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
+import { withRemains } from "../../core/records/salvage.ts";
 import type { CausalRecord, Context, Dot, Sibling, Stamp } from "../../core/records/version.ts";
 import type { RecordStore, StoredRecord } from "../../storage/contract/record-store.ts";
 import { hintFor, sideRowsIfHints, withHints, writeHint } from "./hint-rows.ts";
@@ -112,7 +113,9 @@ export class Replica {
       local === null ? 0 : newestStamp(local),
     );
     const sibling = this.#siblingOf(put, dot, stamp);
-    const record = putSibling(local, put.context?.entries ?? null, sibling);
+    let record = putSibling(local, put.context?.entries ?? null, sibling);
+    if (fallbackFor === null && stored.state === "unknown")
+      record = withRemains(record, stored.remains);
     if (record.siblings.length > 1) {
       const tooMany =
         record.siblings.length > SIBLINGS_MAX || recordBytes(record) > RECORD_BYTES_MAX;
@@ -151,7 +154,7 @@ export class Replica {
     if (hasTombstone(incoming)) this.#store.settle();
     const stored = this.#store.read(key);
     this.#clock.observe(newestStamp(incoming));
-    const local = stored.state === "record" ? stored.record : EMPTY_RECORD;
+    const local = stored.state === "record" ? stored.record : withRemains(incoming, stored.remains);
     const merged = mergeRecords(local, incoming);
     if (merged === local && stored.state === "record")
       return { sequence: stored.sequence, changed: false };

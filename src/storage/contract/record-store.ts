@@ -18,7 +18,12 @@ export type StoredRecord =
       readonly minted: Minted | null;
       readonly sequence: number;
     }
-  | { readonly state: "absent" | "unknown"; readonly sequence: number };
+  | {
+      readonly state: "absent" | "unknown";
+      readonly sequence: number;
+      /** Only if the head is intact and some values are not: the record, with null for those. See salvage.ts. */
+      readonly remains?: CausalRecord;
+    };
 
 export interface ScanRequest {
   readonly namespace: number;

@@ -28,6 +28,8 @@ const DAMAGE_LOGGED_MAX = 1000;
 const ABSENT = { state: "absent", sequence: 0 } as const;
 const UNKNOWN = { state: "unknown", sequence: 0 } as const;
 
+type NoRecord = Exclude<StoredRecord, { state: "record" }>;
+
 const NO_BYTES = new Uint8Array(0);
 
 /** A record with its size in the usage counter: the bytes of its head and its values. */
@@ -85,7 +87,7 @@ export class RowReader {
   read(
     key: Key,
     cache?: { offer(id: string, found: FoundRecord, row: RowBytes): void },
-  ): FoundRecord | typeof ABSENT | typeof UNKNOWN {
+  ): FoundRecord | NoRecord {
     let row: DiskRow | undefined;
     try {
       row = this.#disk.get(key.namespace, key.bytes);
@@ -101,9 +103,13 @@ export class RowReader {
     try {
       record = decodeRecord(row.head, row.body);
       if (!valuesIntact(this.#hasher, record))
-        return this.#unknown(key, "a value's hash does not match");
+        return this.#withLostValues(key, record, "a value's hash does not match");
       if (!this.#areHere(record))
-        return this.#unknown(key, "the file of a large value is missing, damaged or truncated");
+        return this.#withLostValues(
+          key,
+          record,
+          "the file of a large value is missing, damaged or truncated",
+        );
     } catch (error) {
       return this.#unknown(key, error instanceof Error ? error.message : String(error));
     }
@@ -195,6 +201,15 @@ export class RowReader {
     if (error instanceof SqliteError && error.kind !== "other")
       return this.#unknown(key, error.message);
     return this.#failStop("cannot read a row", error);
+  }
+
+  #withLostValues(key: Key, { context, siblings }: CausalRecord, reason: string): NoRecord {
+    const checked = siblings.map((sibling) => {
+      const alone = { context, siblings: [sibling] };
+      const isIntact = valuesIntact(this.#hasher, alone) && this.#areHere(alone);
+      return isIntact ? sibling : { ...sibling, value: null };
+    });
+    return { ...this.#unknown(key, reason), remains: { context, siblings: checked } };
   }
 
   #unknown(key: Key, reason: string): typeof UNKNOWN {
