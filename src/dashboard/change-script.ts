@@ -4,18 +4,7 @@ let change = null;
 const WAITS = { copying: "to copy its new shards", switching: "to adopt the newest layout", away: ", which is down",
   "handing-over": "to hand off its remaining rows" };
 
-// Progress in the current round is that of the slowest node, or by bytes: shards copied together finish together.
-const shareMoved = ({ unitsAtFirst, unitsLeft, unitsInWave, bytesLeft, members }) => {
-  const copying = members.filter((member) => member.unitsToCopy > 0);
-  const size = copying.reduce((all, member) => all + member.bytesCopied, 0);
-  const roundBytes = ((size + bytesLeft) * unitsInWave) / Math.max(1, unitsLeft);
-  const byBytes = roundBytes === 0 ? 0 : Math.min(0.99, size / roundBytes);
-  const slowest = Math.min(...copying.map((member) => member.unitsCopied / member.unitsToCopy));
-  const copied = copying.length === 0 ? 0 : Math.max(byBytes, slowest);
-  const done = unitsAtFirst - unitsLeft + Math.min(unitsInWave, unitsLeft) * copied;
-  if (unitsLeft === 0) return 1;
-  return unitsAtFirst === 0 ? 0 : Math.max(0, Math.min(1, done / unitsAtFirst));
-};
+const duration = (ms) => ms < 100000 ? Math.ceil(ms / 1000) + " s" : number(Math.round(ms / 60000)) + " min";
 const namesOf = (ids) => ids.map((id) => id.slice(0, 8)).join(", ");
 
 const changeTexts = (view) => {
@@ -26,11 +15,14 @@ const changeTexts = (view) => {
     who.push(one.id.slice(0, 8) + (one.takenInMs === null ? " is new: " + one.reason : " joins in " + Math.ceil(one.takenInMs / 1000) + " s"));
   }
   if (view.state === "settled") return [who.join("; "), ""];
-  const toGo = number(view.unitsLeft) + " shards (about " + bytes(view.bytesLeft) + ") to go";
+  const size = view.bytesLeft === 0 ? "" : " (about " + bytes(view.bytesLeft) + ")";
   const rate = view.members.reduce((all, member) => all + member.bytesPerSecond, 0);
-  const notes = [Math.floor(shareMoved(view) * 100) + " %", toGo];
+  const notes = [Math.floor(view.progress * 100) + " %"];
+  if (view.unitsLeft > 0) notes.push(number(view.unitsLeft) + " shards" + size + " to go");
+  if (view.rowsToHandOff > 0) notes.push(number(view.rowsToHandOff) + " rows to hand off");
   if (rate > 0) notes.push(bytes(rate) + "/s");
   if (view.state === "paused") notes.push("stopped by an operator");
+  else if (view.stalls.length > 0) notes.push("blocked for " + duration(view.stalledMs));
   else if (view.waits !== null && view.waits.for.length > 0) {
     notes.push(("waiting for " + namesOf(view.waits.for) + " " + WAITS[view.waits.why]).replace(" ,", ","));
   }
@@ -45,12 +37,17 @@ const drawChange = () => {
   if ($("change-who").textContent !== who) $("change-who").textContent = who;
   $("change-note").textContent = note;
   $("change-bar").hidden = change.state === "settled";
-  $("change-bar").value = shareMoved(change);
+  $("change-bar").value = change.progress;
+  // Rewritten only when it changes, so that a command in it can be selected.
+  const stalls = change.stalls.map((stall) => stall.reason + ". " + stall.advice).join("\\n");
+  if ($("change-stalls").textContent !== stalls) $("change-stalls").textContent = stalls;
 };
 
+// Behind a load balancer, the response may come from a node that is not upgraded yet.
+const BEFORE_STALLS = { progress: 0, stalls: [] };
 const loadChange = async () => {
   const response = await request(at("/v1/cluster/change"));
-  change = response.ok ? await response.json() : null;
+  change = response.ok ? { ...BEFORE_STALLS, ...await response.json() } : null;
   drawChange();
 };
 `;

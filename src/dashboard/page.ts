@@ -27,6 +27,7 @@ const BODY = `
     <div id="change-who"></div>
     <progress id="change-bar" max="1" value="0" aria-labelledby="change-title"></progress>
     <div id="change-note" class="soft"></div>
+    <div id="change-stalls" role="status"></div>
   </section>
 
   <h2 id="ring-title" hidden>Ring</h2>

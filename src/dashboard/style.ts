@@ -45,6 +45,7 @@ code, .mono { font-family: var(--mono); font-size: .92em; }
 .node .state.down { background: var(--danger); } .node .state.suspect { background: var(--warn); }
 
 #change progress { width: 100%; accent-color: var(--accent); }
+#change-stalls { color: var(--warn); white-space: pre-line; overflow-wrap: anywhere; }
 #ring { display: grid; grid-template-columns: minmax(15rem, 22rem) 1fr; gap: 1.5rem; align-items: center; }
 #ring canvas { width: 100%; aspect-ratio: 1; }
 #shares td { white-space: nowrap; }

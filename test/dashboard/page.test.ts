@@ -8,7 +8,7 @@ import { SCRIPT } from "../../src/dashboard/script.ts";
 import { dotOf, siblingOf } from "../support/arbitraries.ts";
 import { type BrowserPage, CHROMIUM, openPage } from "../support/chromium.ts";
 import { SETTLED } from "../support/fake-ring.ts";
-import { createHttpWorld } from "../support/http-world.ts";
+import { createHttpWorld, NODE_B } from "../support/http-world.ts";
 
 const { html, script } = dashboardPage();
 const HIDDEN_PAGE = { hidden: true, querySelectorAll: () => [] };
@@ -111,6 +111,7 @@ describe("a rebalance", () => {
   const copying = {
     ...{ ...SETTLED, state: "copying", unitsAtFirst: 40, unitsLeft: 20, unitsInWave: 10 },
     bytesLeft: 5000,
+    progress: 0.6,
     waits: { why: "copying", for: [b?.id] },
     members: [a, { ...b, role: "joins", unitsToCopy: 10, unitsCopied: 4, bytesPerSecond: 100 }],
   };
@@ -124,6 +125,19 @@ describe("a rebalance", () => {
     expect(changeTexts(away)[1]).toMatch(/waiting for 00000000, which is down$/);
     const paused = { ...copying, state: "paused", waits: { why: "paused", for: [] } };
     expect(changeTexts(paused)[1]).toMatch(/stopped by an operator$/);
+  });
+
+  test("shows the handoff, and how long it has been blocked", () => {
+    const stalled = {
+      unitsLeft: 0,
+      rowsToHandOff: 7,
+      stalls: [{}],
+      stalledMs: 12_000,
+      members: [],
+    };
+    expect(changeTexts({ ...copying, ...stalled })[1]).toBe(
+      "60 %; 7 rows to hand off; blocked for 12 s",
+    );
   });
 
   test("names nodes that wait to join", () => {
@@ -269,7 +283,7 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("a rebalance in Chromium", ()
   test("is shown while it goes on", async () => {
     const world = await createHttpWorld();
     const round = { unitsAtFirst: 16, unitsLeft: 8, unitsInWave: 8, bytesLeft: 1024 };
-    world.ring.views = [{ ...SETTLED, state: "copying", ...round }];
+    world.ring.views = [{ ...SETTLED, state: "copying", progress: 0.5, ...round }];
     const listener = await listenClient({
       host: "127.0.0.1",
       port: 0,
@@ -281,6 +295,16 @@ describe.skipIf(CHROMIUM === undefined || !isNode)("a rebalance in Chromium", ()
       expect(await page.run("document.getElementById('change-bar').value")).toBe(0.5);
       expect(await page.run("document.getElementById('change-note').textContent")).toBe(
         "50 %; 8 shards (about 1.0 KiB) to go",
+      );
+      const stall = {
+        cause: "disk-full",
+        node: NODE_B,
+        reason: "<b> is full",
+        advice: "Free it",
+      } as const;
+      world.ring.views = [{ ...SETTLED, state: "copying", ...round, stalls: [stall] }];
+      await page.until(
+        "document.getElementById('change-stalls').textContent === '<b> is full. Free it'",
       );
       world.ring.views = [SETTLED];
       await page.until("document.getElementById('change').hidden");

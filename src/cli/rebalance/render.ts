@@ -59,23 +59,24 @@ function fromTo(before: number, after: number, show: (value: number) => string):
   return before === after ? show(after) : `${show(before)} -> ${show(after)}`;
 }
 
-/**
- * Progress from 0 to 1. The current round counts by its slowest node and by bytes, because shards that are copied
- * together also finish together.
- */
-export function shareDone({ members, ...view }: ChangeView): number {
-  const { unitsAtFirst: shardsAtFirst, unitsLeft: shardsLeft, unitsInWave: shardsInRound } = view;
+/** Progress from 0 to 1. For a node that does not report it, counts the shards of the slowest member. */
+export function shareDone(view: ChangeView): number {
+  const { progress, unitsAtFirst: shardsAtFirst, unitsLeft: shardsLeft, members } = view;
+  if (progress !== undefined) return progress;
   if (shardsLeft === 0) return 1;
   if (shardsAtFirst === 0) return 0;
   const copying = members.filter((member) => member.unitsToCopy > 0);
-  const isStuck = copying.length === 0 || isBlocked({ members, ...view });
   const shares = copying.map((member) => member.unitsCopied / member.unitsToCopy);
-  const bytes = sumOf(members, (member) => member.bytesCopied);
-  const roundBytes = ((bytes + view.bytesLeft) * shardsInRound) / shardsLeft;
-  const byBytes = roundBytes === 0 ? 0 : Math.min(0.99, bytes / roundBytes);
-  const copied = isStuck ? 0 : Math.max(byBytes, Math.min(...shares));
-  const done = shardsAtFirst - shardsLeft + Math.min(shardsInRound, shardsLeft) * copied;
+  const copied = copying.length === 0 || isBlocked(view) ? 0 : Math.min(...shares);
+  const done = shardsAtFirst - shardsLeft + Math.min(view.unitsInWave, shardsLeft) * copied;
   return Math.max(0, Math.min(1, done / shardsAtFirst));
+}
+
+export function durationText(ms: number): string {
+  const seconds = Math.ceil(ms / 1000);
+  if (seconds < 100) return `${seconds} s`;
+  const minutes = Math.round(seconds / 60);
+  return minutes < 100 ? `${minutes} min` : `${Math.round(minutes / 60)} h`;
 }
 
 export function sumOf(
@@ -109,13 +110,17 @@ export function changeText(view: ChangeView, commandLine: (words: string) => str
 }
 
 function headlineOf(view: ChangeView): string {
-  const { state, unitsLeft: shardsLeft, bytesLeft } = view;
+  const { state, unitsLeft: shardsLeft, bytesLeft, rowsToHandOff = 0, stalledMs = 0 } = view;
   if (state === "settled") return "Settled: all shards are in place";
-  const toGo = `${counted(shardsLeft, "shard")} with ${about(bytesLeft)}`;
+  const toGo = `${counted(shardsLeft, "shard")}${bytesLeft === 0 ? "" : ` with ${about(bytesLeft)}`}`;
   if (state === "paused") return `Stopped by an operator: ${toGo} would move`;
-  const start = isBlocked(view) ? "Blocked" : "Rebalancing";
-  if (shardsLeft === 0) return `${start}: all shards have moved`;
-  return `${start}: ${Math.floor(shareDone(view) * 100)} % done, ${toGo} to go`;
+  const since = stalledMs === 0 ? "" : ` for ${durationText(stalledMs)}`;
+  const parts = [
+    `${Math.floor(shareDone(view) * 100)} % done`,
+    shardsLeft === 0 ? "all shards have moved" : `${toGo} to go`,
+    ...(rowsToHandOff === 0 ? [] : [`${counted(rowsToHandOff, "row")} to hand off`]),
+  ];
+  return `${isBlocked(view) ? `Blocked${since}` : "Rebalancing"}: ${parts.join(", ")}`;
 }
 
 function copiedText(member: MemberView): string {
@@ -125,9 +130,9 @@ function copiedText(member: MemberView): string {
   return `${unitsCopied} of ${unitsToCopy}: ${counted(keysCopied, "key")}, ${humanBytes(bytesCopied)}${rate}`;
 }
 
-/** True if the rebalance cannot continue until an operator starts or removes a node. */
-function isBlocked(view: ChangeView): boolean {
-  return view.waits?.why === "away" || awayOf(view).length > 0;
+/** True if the rebalance is stalled, or needs a node that is unreachable. */
+export function isBlocked(view: ChangeView): boolean {
+  return (view.stalls ?? []).length > 0 || view.waits?.why === "away" || awayOf(view).length > 0;
 }
 
 /** The unreachable nodes among those being waited for. The rest may be healthy, and waiting for these too. */
@@ -147,7 +152,8 @@ const REASONS = {
 
 /** Short enough to fit beside a progress bar: `copying: 809c6ac8 and 2 others`. Empty if nothing is awaited. */
 export function waitNote(view: ChangeView): string {
-  const { waits } = view;
+  const { waits, stalls = [] } = view;
+  if (stalls.length > 0) return `blocked: ${stalls.map(({ reason }) => reason).join("; ")}`;
   const [first, ...others] = isBlocked(view) ? awayOf(view) : (waits?.for ?? []);
   if (waits === null || first === undefined) return "";
   const more = others.length === 0 ? "" : ` and ${counted(others.length, "other")}`;
@@ -156,8 +162,14 @@ export function waitNote(view: ChangeView): string {
 }
 
 function waitLines(view: ChangeView, commandLine: (words: string) => string): readonly string[] {
-  const { waits, members } = view;
+  const { waits, members, stalls = [] } = view;
   if (view.state === "paused") return [`To continue, see ${commandLine("cluster plan")}`];
+  if (stalls.length > 0) {
+    // A command comes last in an advice. It gets the flags that this one was given.
+    const completed = (advice: string): string =>
+      advice.replace(/: gyre (cluster .*)$/, (_, words: string) => `: ${commandLine(words)}`);
+    return stalls.flatMap(({ reason, advice }) => [reason, `  ${completed(advice)}`]);
+  }
   if (waits === null || waits.for.length === 0) return [];
   const away = awayOf(view);
   const named = (isBlocked(view) ? away : waits.for).map((id) => {

@@ -55,6 +55,16 @@ export interface ChangeView {
   readonly unitsAtFirst: number;
   readonly unitsInWave: number;
   readonly bytesLeft: number;
+  /** Nodes up to version 0.2.0 send none of these four. */
+  readonly progress?: number;
+  readonly rowsToHandOff?: number;
+  readonly stalledMs?: number;
+  readonly stalls?: readonly {
+    readonly cause: string;
+    readonly node: string;
+    readonly reason: string;
+    readonly advice: string;
+  }[];
   readonly waits: {
     readonly why: "paused" | "copying" | "switching" | "away" | "handing-over";
     readonly for: readonly string[];

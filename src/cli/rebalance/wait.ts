@@ -7,16 +7,15 @@ import { CliError, EXIT } from "../kit/errors.ts";
 import { counted, humanBytes } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
-import { shareDone, shortOf, sumOf, waitNote } from "./render.ts";
+import { durationText, isBlocked, shareDone, shortOf, sumOf, waitNote } from "./render.ts";
 import { type ChangeView, type MemberView, readChange } from "./requests.ts";
+import { TimeLeft } from "./time-left.ts";
 
 const POLL_MS = 1_000;
 /** How long to try other nodes, since the polled one may leave or restart. */
 const SILENCE_MAX_MS = 60_000;
 /** The bar counts thousandths, because the amount of work can change. */
 const BAR_TOTAL = 1_000;
-/** Below this much progress, an estimate of the time left would be a guess. */
-const SHARE_FOR_TIME = 0.02;
 
 /**
  * Resolves once the layout matches its target and no new node is about to join automatically.
@@ -31,7 +30,7 @@ export async function waitForRing(
   const progress = startProgress(platform, "moving", BAR_TOTAL, isQuiet);
   const copied = new CopyCount();
   const roles = new RoleTracker();
-  let began: { readonly share: number; readonly atMs: number } | null = null;
+  const timeLeft = new TimeLeft();
   let respondedMs = clock.monotonicMs();
   let urls = urlsOf(platform, flags);
   try {
@@ -58,9 +57,9 @@ export async function waitForRing(
         roles.note(view.members);
         urls = [...new Set([...urlsOf(platform, flags), ...urlsToAsk(view)])];
         const share = shareDone(view);
-        began ??= { share, atMs: respondedMs };
+        if (isBlocked(view)) timeLeft.reset();
         copied.add(view.members);
-        const note = noteOf(view, copied, timeLeftMs(began, share, respondedMs));
+        const note = noteOf(view, copied, timeLeft.estimateMs(share, respondedMs));
         progress.update(share * BAR_TOTAL, note);
       }
       await sleep(clock, POLL_MS);
@@ -81,15 +80,6 @@ function urlsToAsk({ members }: ChangeView): readonly string[] {
     .map(({ url }) => url);
 }
 
-function timeLeftMs(
-  began: { readonly share: number; readonly atMs: number },
-  share: number,
-  nowMs: number,
-): number | null {
-  const done = share - began.share;
-  return done < SHARE_FOR_TIME || share === 1 ? null : ((nowMs - began.atMs) * (1 - share)) / done;
-}
-
 function noteOf(view: ChangeView, copied: CopyCount, leftMs: number | null): string {
   const rate = sumOf(view.members, (member) => member.bytesPerSecond);
   return [
@@ -101,13 +91,6 @@ function noteOf(view: ChangeView, copied: CopyCount, leftMs: number | null): str
   ]
     .filter((part) => part !== "")
     .join(", ");
-}
-
-function durationText(ms: number): string {
-  const seconds = Math.ceil(ms / 1000);
-  if (seconds < 100) return `${seconds} s`;
-  const minutes = Math.round(seconds / 60);
-  return minutes < 100 ? `${minutes} min` : `${Math.round(minutes / 60)} h`;
 }
 
 /** Tracks joining and leaving nodes, to detect a reverted rebalance. */

@@ -102,6 +102,14 @@ export const REBALANCE_SETTLED_MS = 10_000;
 export const REBALANCE_SILENT_MS = 10_000;
 /** A rebalance round stops waiting for a member that is silent this long, and is aborted if it needs that member. */
 export const REBALANCE_AWAY_MS = 60_000;
+/** A rebalance that has made no progress for this long is reported as stalled, if a cause is known. */
+export const REBALANCE_STALL_MS = 10_000;
+/** The same without a cause, or at the rate limit. One large value may take most of this time. */
+export const REBALANCE_STALL_UNEXPLAINED_MS = 60_000;
+/** The most obstacles that a member reports. The rest is left out. */
+export const REBALANCE_OBSTACLES_MAX = 8;
+/** An obstacle's error message is cut off after this. */
+export const REBALANCE_DETAIL_CHARACTERS_MAX = 300;
 /** A rebalance round is sized to copy for about this long. */
 export const REBALANCE_ROUND_MS = 120_000;
 /** The most shards that one rebalance round moves. */

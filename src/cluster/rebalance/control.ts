@@ -2,6 +2,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { RebalanceAct, WaitReason } from "../../core/rebalance/next-step.ts";
+import type { Stall } from "./stall-causes.ts";
 
 /** What an operator wants changed. Each list may be empty. */
 export interface RebalanceOrder {
@@ -123,6 +124,8 @@ export interface RebalanceView {
   readonly layoutVersion: number;
   /** `paused`: an operator stopped the rebalance. The next order resumes it. */
   readonly state: "settled" | "copying" | "switched" | "waiting" | "paused";
+  /** From 0 to 1, including the handoff of leaving nodes. 1 only when it is settled. */
+  readonly progress: number;
   /** Shards that do not match the target layout, including the current round's; and their initial number. */
   readonly unitsLeft: number;
   readonly unitsAtFirst: number;
@@ -130,6 +133,11 @@ export interface RebalanceView {
   readonly unitsInWave: number;
   /** Bytes that new owners still need over all remaining rounds, estimated as in a plan. */
   readonly bytesLeft: number;
+  /** Rows that leaving nodes still hold. */
+  readonly rowsToHandOff: number;
+  /** Why it makes no progress, and for how long. Empty and 0 unless it is stalled. */
+  readonly stalls: readonly Stall[];
+  readonly stalledMs: number;
   readonly waits: { readonly why: WaitReason; readonly for: readonly NodeId[] } | null;
   readonly lastAct: RebalanceAct | null;
   /** Nodes waiting to join. `takenInMs` is the time until automatic admission; if it is null, see `reason`. */

@@ -21,12 +21,15 @@ import {
 import type { MemberEntry } from "../members/member-entry.ts";
 import { LogLimiter } from "../peers/log-limiter.ts";
 import { roundShards } from "./forecast.ts";
-import type { RebalanceReports, RebalanceWatch } from "./watch.ts";
-import type { RebalanceWorker } from "./work.ts";
+import type { RebalanceReports } from "./report.ts";
+import type { RebalanceTracker } from "./tracker.ts";
+import type { RebalanceWatch } from "./watch.ts";
+import { obstacle, type RebalanceWorker } from "./work.ts";
 
 export interface RebalanceDriverParts
   extends Uses<"env" | "self" | "layouts" | "members" | "proposer" | "decisions" | "takeSettings"> {
   readonly watch: RebalanceWatch;
+  readonly tracker: RebalanceTracker;
   readonly worker: RebalanceWorker;
   readonly own: () => MemberEntry;
   readonly roundShardsMax: number | undefined;
@@ -51,7 +54,7 @@ export class RebalanceDriver {
 
   /** Polls the members and takes the step that is due. Returns the delay until the next poll, in ms. */
   async step(): Promise<number> {
-    const { layouts, watch } = this.#parts;
+    const { layouts, watch, tracker } = this.#parts;
     const current = layouts.current();
     if (current === undefined || current.document.change === null) return REBALANCE_TICK_MS;
     const position = this.#rank(current);
@@ -59,6 +62,8 @@ export class RebalanceDriver {
     const reports = await watch.poll(current.document.members.map(({ id }) => id));
     if (layouts.current() !== current) return MEMBERSHIP_TICK_MS;
     const due = this.next(current, watch.facts(current.document, reports));
+    const { entryOf } = this.#roundInput();
+    tracker.track({ document: current.document, reports, step: due, entryOf });
     if (due.status !== "next") {
       this.#dueUnder = 0;
       if (due.status === "settled") return REBALANCE_SETTLED_MS;
@@ -105,7 +110,7 @@ export class RebalanceDriver {
     next: LayoutDocument,
     reports: RebalanceReports,
   ): Promise<boolean> {
-    const { env, self, takeSettings } = this.#parts;
+    const { env, self, takeSettings, tracker } = this.#parts;
     const staying = new Set(next.members.map(({ id }) => id));
     const going = present.members
       .map(({ id }) => id)
@@ -120,6 +125,7 @@ export class RebalanceDriver {
         await takeSettings(node);
         return true;
       } catch (error) {
+        tracker.stepFailed([obstacle("settings", node, String(error))]);
         if (this.#logLimiter.allow(node))
           env.logger.warn("settings-not-passed-on", { node, error: String(error) });
         return false;
@@ -132,12 +138,15 @@ export class RebalanceDriver {
     current: AdoptedLayout,
     { act, document }: Extract<RebalanceStep, { status: "next" }>,
   ): Promise<void> {
-    const { env, layouts, proposer, decisions } = this.#parts;
+    const { env, layouts, proposer, decisions, tracker } = this.#parts;
     await decisions.run(async () => {
       if (layouts.current() !== current) return;
       const deadlineMs = env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
       const decision = await proposer.decide(document, deadlineMs);
       if (decision === "chosen") this.#lastAct = act;
+      if (decision === "unavailable") {
+        tracker.stepFailed([obstacle("no-majority", null, proposer.whyUnavailable())]);
+      }
       env.logger.info("ring-step", { act, version: document.version, decision });
     });
   }

@@ -47,13 +47,16 @@ export function shardBytes(
   return shards === 0 ? 0 : bytes / shards;
 }
 
+/** Counts bytes as the copy rate limit does: small rows take far longer than their size suggests. */
+export function countedBytes({ bytes, keys }: MemberEntry): number {
+  return Math.max(bytes, keys * COPY_ROW_BYTES);
+}
+
 /** Sizes the next round to take a few minutes, so that aborting it is cheap and disk space is freed along the way. */
 export function roundShards(
   { before, moves }: RebalanceForecast,
   { roundShardsMax, copyRate, entryOf }: Pick<PlanInput, "roundShardsMax" | "copyRate" | "entryOf">,
 ): number {
-  // Count bytes as the copy rate limit does: small rows take far longer than their size suggests.
-  const countedBytes = ({ bytes, keys }: MemberEntry) => Math.max(bytes, keys * COPY_ROW_BYTES);
   const size = shardBytes(before, entryOf, countedBytes);
   if (size === 0) return roundShardsMax;
   const receivers = new Set(moves.flatMap(({ to }) => to ?? [])).size;

@@ -3,7 +3,6 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { forcedLayout } from "../../core/rebalance/forced-layout.ts";
-import { forecast } from "../../core/rebalance/plan.ts";
 import type { Admission } from "../layout/admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import {
@@ -41,8 +40,6 @@ export interface RebalanceOrdersParts extends RebalanceWatchParts {
 
 export class RebalanceOrders implements RebalanceControl {
   readonly #parts: RebalanceOrdersParts;
-  /** The most remaining shards that `view` has seen since the layout last matched its target. */
-  #shardsAtFirst = 0;
 
   constructor(parts: RebalanceOrdersParts) {
     this.#parts = parts;
@@ -50,23 +47,19 @@ export class RebalanceOrders implements RebalanceControl {
 
   /** @throws Error while this node has no usable layout. */
   async view(): Promise<RebalanceView> {
-    const { layouts, watch, driver, admission, worker } = this.#parts;
+    const { layouts, watch, driver, admission, worker, tracker } = this.#parts;
     const current = layouts.current();
     if (current === undefined) throw new Error(NO_LAYOUT);
     const { document } = current;
     const reports = await watch.poll(document.members.map(({ id }) => id));
-    const left = forecast(document);
-    this.#shardsAtFirst = left.shards === 0 ? 0 : Math.max(this.#shardsAtFirst, left.shards);
+    const step = driver.next(current, watch.facts(document, reports));
+    const poll = { document, reports, step, entryOf: (node: NodeId) => this.#entryOf(node) };
     return viewRebalance({
-      document,
-      reports,
-      left,
-      shardsAtFirst: this.#shardsAtFirst,
-      step: driver.next(current, watch.facts(document, reports)),
+      ...poll,
+      ...tracker.track(poll),
       lastAct: driver.lastAct,
       waiting: admission.waiting(document),
       copyRate: worker.copyRate(),
-      entryOf: (node) => this.#entryOf(node),
     });
   }
 

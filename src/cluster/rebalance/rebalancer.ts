@@ -10,12 +10,13 @@ import { RebalanceDriver, type RebalanceDriverParts } from "./driver.ts";
 import { LayoutNotice } from "./layout-notice.ts";
 import { RebalanceOrders } from "./orders.ts";
 import { REBALANCE_ACTS } from "./proposal.ts";
+import { RebalanceTracker } from "./tracker.ts";
 import { RebalanceWatch, type RebalanceWatchParts } from "./watch.ts";
 
 export interface RebalanceParts
   extends Omit<RebalanceDecisionsParts, "notice">,
     Pick<RebalanceDriverParts, "takeSettings">,
-    Omit<RebalanceWatchParts, "awayMs"> {
+    Omit<RebalanceWatchParts, "awayMs" | "tracker"> {
   readonly config: ClusterConfig;
   readonly admission: Admission;
   readonly own: () => MemberEntry;
@@ -31,14 +32,23 @@ export class Rebalancer {
 
   constructor(parts: RebalanceParts) {
     const { rebalanceAwayMs: awayMs, roundShardsMax } = parts.config;
-    const watch = new RebalanceWatch({ ...parts, awayMs });
-    const driver = new RebalanceDriver({ ...parts, watch, roundShardsMax });
+    const tracker = new RebalanceTracker(parts.env);
+    const watch = new RebalanceWatch({ ...parts, awayMs, tracker });
+    const driver = new RebalanceDriver({ ...parts, watch, tracker, roundShardsMax });
     this.notice = new LayoutNotice(parts);
     const decided = new RebalanceDecisions({ ...parts, notice: this.notice });
     this.#watch = watch;
     this.#decisions = decided;
     this.driver = driver;
-    this.orders = new RebalanceOrders({ ...parts, awayMs, watch, driver, decided, roundShardsMax });
+    this.orders = new RebalanceOrders({
+      ...parts,
+      awayMs,
+      watch,
+      tracker,
+      driver,
+      decided,
+      roundShardsMax,
+    });
   }
 
   /** Handles `ring`: a report request, a layout notice, a new copy rate or a proposal. @throws PeerError */

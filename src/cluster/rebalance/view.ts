@@ -1,42 +1,37 @@
 /** Builds the operator's view of a rebalance from the members' reports. */
 import type { NodeId } from "../../core/base/ids.ts";
-import type { LayoutDocument } from "../../core/layout/layout.ts";
-import type { RebalanceAct, RebalanceStep } from "../../core/rebalance/next-step.ts";
-import type { RebalanceForecast } from "../../core/rebalance/plan.ts";
+import type { RebalanceAct } from "../../core/rebalance/next-step.ts";
+import { forecast } from "../../core/rebalance/plan.ts";
 import type { Waiting } from "../layout/admission.ts";
-import type { MemberEntry } from "../members/member-entry.ts";
 import type { RebalanceMemberView, RebalanceView } from "./control.ts";
 import { copiedBytes, departureOf, shardBytes } from "./forecast.ts";
-import type { RebalanceReports } from "./watch.ts";
+import { type Poll, progressOf, shardsInRound, shardsToCopy, workLeft } from "./progress.ts";
+import type { Tracked } from "./tracker.ts";
 import { IDLE_WORK } from "./work.ts";
 
-export interface ViewInput {
-  readonly document: LayoutDocument;
-  readonly reports: RebalanceReports;
-  /** From the current layout to the target. */
-  readonly left: RebalanceForecast;
-  readonly shardsAtFirst: number;
-  readonly step: RebalanceStep;
+export interface ViewInput extends Poll, Tracked {
   readonly lastAct: RebalanceAct | null;
   readonly waiting: readonly Waiting[];
   readonly copyRate: number;
-  readonly entryOf: (node: NodeId) => MemberEntry | undefined;
 }
 
 export function viewRebalance(input: ViewInput): RebalanceView {
-  const { document, left, shardsAtFirst, step, lastAct, waiting, entryOf } = input;
+  const { document, baseline, stalls, step, lastAct, waiting, entryOf } = input;
+  const left = forecast(document);
   const members = document.members.map(({ id }) => viewMember(input, id));
   const size = shardBytes(left.before, entryOf);
   const bytes = copiedBytes(left.moves.map(({ to, shards }) => ({ to, bytes: shards * size })));
-  const copied = members.reduce((sum, { bytesCopied }) => sum + bytesCopied, 0);
-  const next = document.change?.round?.next ?? {};
   return {
     layoutVersion: document.version,
     state: stateOf(input),
+    progress: progressOf(input, baseline),
     unitsLeft: left.shards,
-    unitsAtFirst: shardsAtFirst,
-    unitsInWave: Object.values(next).reduce((sum, shards) => sum + shards.size, 0),
-    bytesLeft: Math.max(0, Math.round(bytes - copied)),
+    unitsAtFirst: left.shards === 0 ? 0 : baseline.shards,
+    unitsInWave: shardsInRound(document),
+    bytesLeft: Math.ceil((bytes * shardsToCopy(input)) / Math.max(1, left.shards)),
+    rowsToHandOff: workLeft(input).rows,
+    stalledMs: stalls.length === 0 ? 0 : Math.round(input.idleMs),
+    stalls,
     waits: step.status === "waits" ? { why: step.why, for: step.for } : null,
     lastAct,
     newcomers: waiting.map(({ entry, takenInMs, reason }) => {
@@ -47,17 +42,15 @@ export function viewRebalance(input: ViewInput): RebalanceView {
   };
 }
 
-function stateOf({ document, left, step }: ViewInput): RebalanceView["state"] {
+function stateOf({ document, step }: ViewInput): RebalanceView["state"] {
   const { round = null, isPaused = false } = document.change ?? {};
   if (round !== null) return round.phase;
-  if (isPaused && left.shards > 0) return "paused";
+  if (isPaused && forecast(document).shards > 0) return "paused";
   return step.status === "settled" ? "settled" : "waiting";
 }
 
-function viewMember(
-  { document, reports, left, entryOf }: ViewInput,
-  id: NodeId,
-): RebalanceMemberView {
+function viewMember({ document, reports, entryOf }: ViewInput, id: NodeId): RebalanceMemberView {
+  const left = forecast(document);
   const report = reports.get(id) ?? null;
   const work = report?.work ?? IDLE_WORK;
   const leaver = document.change?.leaving.find((one) => one.id === id);

@@ -12,20 +12,24 @@ import {
 import type { WireFields } from "../peers/peer-channel.ts";
 import { readInt } from "../peers/wire-read.ts";
 import { REBALANCE_ACTS, RING } from "./proposal.ts";
-import { decodeReport, encodeReport, type RebalanceReport } from "./report.ts";
+import {
+  decodeReport,
+  encodeReport,
+  type RebalanceReport,
+  type RebalanceReports,
+} from "./report.ts";
+import type { RebalanceTracker } from "./tracker.ts";
 import type { RebalanceWorker } from "./work.ts";
 
 export interface RebalanceWatchParts
   extends Uses<"env" | "channel" | "self" | "layouts" | "members"> {
   readonly worker: RebalanceWorker;
+  readonly tracker: RebalanceTracker;
   readonly mayVote: () => boolean;
   readonly awayMs: number | undefined;
   /** Free space on this node's disk; 0 if unknown. */
   readonly freeBytes: () => number;
 }
-
-/** The result of one poll; null for members that did not respond. */
-export type RebalanceReports = ReadonlyMap<NodeId, RebalanceReport | null>;
 
 export class RebalanceWatch {
   readonly #parts: RebalanceWatchParts;
@@ -38,7 +42,7 @@ export class RebalanceWatch {
 
   /** This node's own report. */
   report(): RebalanceReport {
-    const { layouts, worker, mayVote, freeBytes } = this.#parts;
+    const { layouts, worker, mayVote, freeBytes, tracker } = this.#parts;
     const version = layouts.current()?.document.version ?? 0;
     return {
       generation: layouts.generation,
@@ -46,6 +50,7 @@ export class RebalanceWatch {
       mayVote: version > 0 && layouts.abstainsThrough <= version && mayVote(),
       work: worker.work(),
       freeBytes: freeBytes(),
+      observation: tracker.observation(version),
     };
   }
 

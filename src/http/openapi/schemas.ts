@@ -3,6 +3,7 @@
  * test/http/openapi/schemas.test.ts checks them against the server's types and responses.
  */
 import { z } from "zod";
+import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
 import { BATCH_OPS_MAX } from "../../core/base/limits.ts";
 import { PROBLEM_CODES } from "../message/problem.ts";
 import * as admin from "./admin-bodies.ts";
@@ -215,10 +216,19 @@ function rebalanceSchemas({ text, int, number, flag } = primitives()) {
     Change: z.object({
       layoutVersion: int,
       state: z.enum(["settled", "copying", "switched", "waiting", "paused"]),
+      progress: number.describe("From 0 to 1, including the handoff of leaving nodes."),
       unitsLeft: int.describe("Shards that still have to move."),
       unitsAtFirst: int,
       unitsInWave: int.describe("Shards in the current rebalance round."),
       bytesLeft: int,
+      rowsToHandOff: int.describe("Rows that leaving nodes still hold."),
+      stalls: list({
+        cause: text.describe(`One of ${STALL_CAUSES.join(", ")}. Later versions may add more.`),
+        node: text.describe("The node that needs attention."),
+        reason: text,
+        advice: text,
+      }).describe("Why the rebalance makes no progress. Empty unless it is stalled."),
+      stalledMs: int,
       waits: z.object({ why, for: texts }).nullable(),
       lastAct: text.nullable(),
       newcomers: list({ id: text, url: text, takenInMs: int.nullable(), reason: text }),

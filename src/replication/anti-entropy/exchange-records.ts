@@ -28,7 +28,7 @@ import type { RoundParts } from "./round-parts.ts";
 import type { ThreadShare } from "./thread-share.ts";
 
 /** Messages in flight per lane of a round, to hide the round trip between regions. */
-const MESSAGES_AT_ONCE = 2;
+export const MESSAGES_AT_ONCE = 2;
 
 /** The other side of an exchange, with the header that every request to it carries. */
 export interface Peer {

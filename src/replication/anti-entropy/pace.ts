@@ -1,6 +1,9 @@
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/worker.ts";
 
+/** A long wait is taken in steps, so that it notices a higher rate. */
+const WAIT_STEP_MS = 5_000;
+
 /** Rate limiter for a background worker. The worker reports its usage afterwards and waits before it does more. */
 export class Pace {
   readonly #clock: Clock;
@@ -13,8 +16,15 @@ export class Pace {
     this.#perSecond = perSecond;
   }
 
-  /** Applies to future usage only. */
+  get isThrottled(): boolean {
+    return this.#paidMs > this.#clock.monotonicMs();
+  }
+
+  /** Also applies to usage that is not paid off yet. At a very low rate that could take days. */
   setRate(perSecond: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.isThrottled)
+      this.#paidMs = nowMs + ((this.#paidMs - nowMs) * this.#perSecond) / perSecond;
     this.#perSecond = perSecond;
   }
 
@@ -29,7 +39,7 @@ export class Pace {
       const leftMs = this.#paidMs - this.#clock.monotonicMs();
       // A timer takes at least 1 ms, so a smaller debt carries over.
       if (leftMs < 1) return;
-      await sleep(this.#clock, leftMs);
+      await sleep(this.#clock, Math.min(leftMs, WAIT_STEP_MS));
     }
   }
 }

@@ -3,7 +3,12 @@
  * from enough current owners to intersect every majority, so no acknowledged write is missing. A node that remains an
  * owner gives the same proof and counts itself. Only copies that began in the current round count.
  */
-import type { RebalanceWork } from "../../cluster/rebalance/work.ts";
+import {
+  COMPARE_COST,
+  type Obstacle,
+  obstacle,
+  type RebalanceWork,
+} from "../../cluster/rebalance/work.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { SHARDS_PER_MESSAGE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -27,20 +32,29 @@ const LANES = 2;
 /** The shortest interval over which throughput is measured. */
 const RATE_MS = 1_000;
 
-export type CopierView = Omit<RebalanceWork, "holdsNothing" | "orphanedRows">;
+export type CopierView = Omit<RebalanceWork, "holdsNothing" | "orphanedRows" | "rowsHeld">;
 
 interface ShardToCopy extends Shard {
   /** Current owners whose rows have all been copied in this round. */
   readonly copiedFrom: Set<NodeId>;
+  /** Its weight in the progress of the round, and how much of it is done, from 0 to 1. */
+  readonly cost: number;
+  done: number;
 }
 
 interface Progress {
   readonly round: number;
   readonly shards: number;
+  /** The cost of all shards. */
+  readonly cost: number;
   /** Shards that are not fully copied yet. */
   readonly left: Set<ShardToCopy>;
   /** Current owners that the remaining shards still wait for. */
   readonly waitsFor: Set<NodeId>;
+  /** The last failure of each source. */
+  readonly failures: Map<NodeId, Obstacle>;
+  /** Why the last pass left shards behind. Empty again as soon as one of them advances. */
+  obstacles: readonly Obstacle[];
   readonly rowsBefore: number;
   readonly bytesBefore: number;
 }
@@ -62,11 +76,13 @@ export class Copier implements Worker {
   view(): CopierView {
     const { rebuild, newShards } = this.#r;
     const { rowsReceived, bytesReceived } = this.#parts.figures;
-    const progress = this.#progress;
+    const progress = this.#progress?.round === this.#round()?.id ? this.#progress : null;
     return {
       copied: rebuild.any ? 0 : newShards.copied,
       shardsToCopy: progress?.shards ?? 0,
       shardsCopied: progress === null ? 0 : progress.shards - progress.left.size,
+      shareCopied: progress === null ? 0 : shareCopied(progress),
+      obstacles: progress?.obstacles ?? [],
       keysCopied: progress === null ? 0 : rowsReceived - progress.rowsBefore,
       bytesCopied: progress === null ? 0 : bytesReceived - progress.bytesBefore,
       bytesPerSecond: this.#measure(bytesReceived),
@@ -102,7 +118,11 @@ export class Copier implements Worker {
       newShards.haveCopied(round.id);
       return IDLE_MS;
     } catch (error) {
-      if (!(error instanceof DiskFullError)) throw error;
+      const isFull = error instanceof DiskFullError;
+      progress.obstacles = [
+        isFull ? obstacle("disk-full") : obstacle("error", null, String(error)),
+      ];
+      if (!isFull) throw error;
       this.#r.env.logger.warn("copying-has-no-room", { reason: error.message });
       return FULL_PAUSE_MS;
     }
@@ -114,18 +134,26 @@ export class Copier implements Worker {
 
   #progressOf(round: RebalanceRound): Progress {
     if (this.#progress?.round === round.id) return this.#progress;
+    const layout = this.#layoutIn(round.id);
     const left = new Set<ShardToCopy>();
     for (const [policy, shards] of Object.entries(round.next)) {
       for (const [partition, next] of shards) {
-        if (next.includes(this.#r.self)) left.add({ policy, partition, copiedFrom: new Set() });
+        if (!next.includes(this.#r.self)) continue;
+        const isOwner = layout?.owners(policy, partition).writes[0].includes(this.#r.self) === true;
+        // A future sole owner reads all its rows again (`keepsLastCopy`).
+        const cost = isOwner && next.length > 1 ? COMPARE_COST : 1;
+        left.add({ policy, partition, copiedFrom: new Set(), cost, done: 0 });
       }
     }
     const { rowsReceived, bytesReceived } = this.#parts.figures;
     this.#progress = {
       round: round.id,
       shards: left.size,
+      cost: [...left].reduce((sum, { cost }) => sum + cost, 0),
       left,
       waitsFor: new Set(),
+      failures: new Map(),
+      obstacles: [],
       rowsBefore: rowsReceived,
       bytesBefore: bytesReceived,
     };
@@ -135,7 +163,7 @@ export class Copier implements Worker {
   /** Tries the owners of each shard one after another. Incomplete shards stay in `left`. @throws DiskFullError */
   async #copyAll(progress: Progress): Promise<void> {
     const tried = new Map([...progress.left].map((shard) => [shard, new Set(shard.copiedFrom)]));
-    progress.waitsFor.clear();
+    progress.failures.clear();
     for (;;) {
       const layout = this.#layoutIn(progress.round);
       if (layout === null || this.#parts.isStopping()) return;
@@ -167,12 +195,22 @@ export class Copier implements Worker {
     // Without the source's horizons, this node would report a restored row as never reaped. Nothing is reaped in a
     // shard that is still being copied, so the horizons are final.
     if (first === null || !(await this.#syncHorizons(first, source))) return;
+    const onProgress = (shard: ShardToCopy, share: number): void => {
+      // The first source supplies nearly all rows. Each further one takes a fraction of the time.
+      const left = [...shard.copiedFrom].reduce((rest) => rest * COMPARE_COST, 1);
+      const done = 1 - left * (1 - (1 - COMPARE_COST) * share);
+      if (done <= shard.done) return;
+      shard.done = done;
+      progress.obstacles = [];
+    };
     const lane = async (): Promise<void> => {
       while (shards.length > 0) {
         const layout = this.#layoutIn(progress.round);
         if (layout === null) return;
         const batch = shards.splice(0, SHARDS_PER_MESSAGE);
-        const { whole, isSilent } = await copyShards(this.#parts, layout, batch, source);
+        const copied = await copyShards(this.#parts, layout, batch, source, onProgress);
+        const { whole, isSilent } = copied;
+        if (copied.obstacle !== null) progress.failures.set(source, copied.obstacle);
         // A copy that began in one round proves nothing in another.
         if (this.#layoutIn(progress.round) === null) return;
         if (isSilent) shards.length = 0;
@@ -209,7 +247,9 @@ export class Copier implements Worker {
     return copiedFrom.size + own >= blockOf(current.length);
   }
 
-  #noteWaits(layout: ActiveLayout, { left, waitsFor }: Progress): void {
+  #noteWaits(layout: ActiveLayout, progress: Progress): void {
+    const { left, waitsFor, failures } = progress;
+    waitsFor.clear();
     for (const shard of left) {
       if (this.#isWhole(layout, shard)) continue;
       const [current] = layout.owners(shard.policy, shard.partition).writes;
@@ -217,6 +257,10 @@ export class Copier implements Worker {
         if (node !== this.#r.self && !shard.copiedFrom.has(node)) waitsFor.add(node);
       }
     }
+    // A source without a failure is down, or did not send its horizons.
+    progress.obstacles = [...waitsFor]
+      .sort()
+      .map((node) => failures.get(node) ?? obstacle("no-response", node));
   }
 
   /** The other current owners that are up, local region first. The order rotates by partition to spread the load. */
@@ -229,4 +273,10 @@ export class Copier implements Worker {
     const isNear = (node: NodeId) => layout.regionOf(node) === region;
     return [...rotated.filter(isNear), ...rotated.filter((node) => !isNear(node))];
   }
+}
+
+function shareCopied({ cost, left }: Progress): number {
+  let costLeft = 0;
+  for (const shard of left) costLeft += shard.cost * (1 - shard.done);
+  return left.size === 0 ? 1 : Math.max(0, 1 - costLeft / cost);
 }

@@ -3,6 +3,7 @@
  * = 1. So, like a hint, each is sent to the owners that lack it and is dropped only when enough of them hold it.
  */
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
@@ -23,6 +24,7 @@ import type { Ask } from "../messages/read-whole.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import { decodeLacking, encodeHeldRows, HELD_ROWS, type RowHead } from "./held-rows.ts";
+import { peerObstacle } from "./peer-obstacle.ts";
 import type { CopyParts, Shard } from "./shard-copy.ts";
 
 /** The pause while there are no orphaned rows. */
@@ -59,9 +61,15 @@ export class OrphanedRows implements Worker {
   #cleanUntilMs = 0;
   /** Ids of the keys whose rows were unreadable on the last attempt. */
   readonly #unreadable = new Set<string>();
+  /** The owners that failed to take the last rows meant for them. Null stands for this node. */
+  readonly #failures = new Map<NodeId | null, Obstacle>();
 
   constructor(parts: CopyParts) {
     this.#parts = parts;
+  }
+
+  get obstacles(): readonly Obstacle[] {
+    return this.#shards.length === 0 ? [] : [...this.#failures.values()];
   }
 
   /** An estimate at first. Once the Merkle trees are built, 0 is exact. */
@@ -94,8 +102,14 @@ export class OrphanedRows implements Worker {
         if (isStopping() || r.membership.layout()?.moved !== layout.moved) return 1;
       }
       await this.#handOverSome(layout, batch);
+      this.#failures.delete(null);
     } catch (error) {
-      if (!(error instanceof DiskFullError)) throw error;
+      const isFull = error instanceof DiskFullError;
+      this.#failures.set(
+        null,
+        isFull ? obstacle("disk-full") : obstacle("error", null, String(error)),
+      );
+      if (!isFull) throw error;
       return FULL_PAUSE_MS;
     }
     this.#rows = this.#kept;
@@ -109,6 +123,7 @@ export class OrphanedRows implements Worker {
       const share = shards.length / Math.max(1, shards.length, this.#allWithRows(layout));
       this.#rows = Math.round(share * this.#parts.r.store.usage().rows);
     }
+    if (layout.moved !== this.#checkedUnder?.moved) this.#failures.clear();
     this.#shards = shards;
     this.#checkedUnder = layout;
   }
@@ -220,7 +235,10 @@ export class OrphanedRows implements Worker {
     const byOwner = new Map<NodeId, OrphanedRow[]>();
     for (const row of rows) {
       for (const owner of new Set(row.sets.flat())) {
-        if (r.membership.liveness(owner) === "down") continue;
+        if (r.membership.liveness(owner) === "down") {
+          this.#failures.set(owner, obstacle("no-response", owner));
+          continue;
+        }
         const owned = byOwner.get(owner) ?? [];
         owned.push(row);
         byOwner.set(owner, owned);
@@ -265,7 +283,11 @@ export class OrphanedRows implements Worker {
 
   /** Pushes the rows that the owner lacks, and records which rows it holds. */
   async #give(layout: ActiveLayout, owner: NodeId, rows: readonly OrphanedRow[]): Promise<void> {
-    const peer = this.#peerOf(layout, owner);
+    let failure: Obstacle | null = null;
+    // Taken from the requests, because `exchangeRecords` does not pass on that the owner's disk is full.
+    const peer = this.#peerOf(layout, owner, (error) => {
+      failure = peerObstacle(owner, error);
+    });
     try {
       const lacking = await this.#ask(peer, rows);
       if (lacking.length === 0) return;
@@ -275,6 +297,9 @@ export class OrphanedRows implements Worker {
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       if (error.code === "stale_layout") this.#parts.r.adoptRefusal(error.detail);
+    } finally {
+      if (failure === null) this.#failures.delete(owner);
+      else this.#failures.set(owner, failure);
     }
   }
 
@@ -288,12 +313,17 @@ export class OrphanedRows implements Worker {
     return rows.filter((_, i) => lacking.has(i));
   }
 
-  #peerOf(layout: ActiveLayout, node: NodeId): Peer {
+  #peerOf(layout: ActiveLayout, node: NodeId, onFailure: (error: PeerError) => void): Peer {
     const { r, keyId } = this.#parts;
-    const ask: Ask = (kind, fields) => {
+    const ask: Ask = async (kind, fields) => {
       // Only a transfer of values gets the long timeout, because a lost request delays all other rows.
       const timeoutMs = kind === HELD_ROWS ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
-      return r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+      try {
+        return await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+      } catch (error) {
+        if (error instanceof PeerError) onFailure(error);
+        throw error;
+      }
     };
     return { node, ask, head: { layoutVersion: layout.version, keyId } };
   }

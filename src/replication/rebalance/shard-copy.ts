@@ -1,8 +1,9 @@
 /** Copies shards from one owner, and proves that every row it had at the time of the request is now durable here. */
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
+import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
-import type { Key } from "../../core/base/key.ts";
+import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
 import {
   REQUEST_TIMEOUT_DEFAULT_MS,
   REQUEST_TIMEOUT_MAX_MS,
@@ -17,6 +18,7 @@ import type { Trees } from "../../storage/trees/trees.ts";
 import {
   type ExchangeParts,
   exchangeRecords,
+  MESSAGES_AT_ONCE,
   type Peer,
 } from "../anti-entropy/exchange-records.ts";
 import { scrubValues } from "../anti-entropy/scrub-values.ts";
@@ -24,6 +26,7 @@ import type { ThreadShare } from "../anti-entropy/thread-share.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import { committed, keyOf } from "../replica/rows.ts";
+import { peerObstacle } from "./peer-obstacle.ts";
 import {
   decodeShardPages,
   encodeShardsRequest,
@@ -66,18 +69,26 @@ interface Asked<U extends Shard> {
   readonly after: PositionCursor | null;
 }
 
-/**
- * `whole` lists the shards that were copied completely. For the others, the source may lack rows itself or a transfer
- * failed. `isSilent` means that the source refused or did not respond, so stop asking it. @throws DiskFullError
- */
+interface Copied<U extends Shard> {
+  /** The shards that were copied completely. */
+  readonly whole: readonly U[];
+  /** Why the others were not. */
+  readonly obstacle: Obstacle | null;
+  /** The source refused or did not respond, so stop asking it. */
+  readonly isSilent: boolean;
+}
+
+/** Calls `onProgress` with the share of a shard, from 0 to 1, that has arrived. @throws DiskFullError */
 export async function copyShards<U extends Shard>(
   parts: CopyParts,
   layout: ActiveLayout,
   shards: readonly U[],
   source: NodeId,
-): Promise<{ readonly whole: readonly U[]; readonly isSilent: boolean }> {
+  onProgress: (shard: U, share: number) => void,
+): Promise<Copied<U>> {
   const peer = peerOf(parts, layout, source);
   const whole: U[] = [];
+  let failure: Obstacle | null = null;
   let left: readonly Asked<U>[] = shards.map((shard) => ({ shard, after: null }));
   try {
     while (left.length > 0 && !parts.isStopping()) {
@@ -87,12 +98,20 @@ export async function copyShards<U extends Shard>(
       );
       for (const { rows } of last) await checkRows(parts, rows);
       const listed = pages.flatMap(({ rows }) => rows);
-      const missing = await takeRows(parts, peer, listed);
+      const missing = await takeRows(parts, peer, listed, (taken) => {
+        for (const [i, { counts, next }] of pages.entries()) {
+          const { shard, after } = left[i] as Asked<U>;
+          const from = shareBefore(layout, shard, after) ?? 0;
+          const to = shareBefore(layout, shard, next) ?? 1;
+          if (counts) onProgress(shard, from + (to - from) * taken);
+        }
+      });
       const unfinished: Asked<U>[] = [];
       for (const [i, page] of pages.entries()) {
         const { shard } = left[i] as Asked<U>;
-        if (!isComplete(layout, shard, page, missing)) continue;
-        if (page.next === null) whole.push(shard);
+        if (!isComplete(layout, shard, page, missing)) {
+          failure = obstacle(page.counts ? "rows-missing" : "rebuilding", source);
+        } else if (page.next === null) whole.push(shard);
         else unfinished.push({ shard, after: page.next });
       }
       left = [...unfinished, ...left.slice(pages.length)];
@@ -101,9 +120,19 @@ export async function copyShards<U extends Shard>(
     if (!(error instanceof PeerError)) throw error;
     if (error.code === "stale_layout") parts.r.adoptRefusal(error.detail);
     parts.r.env.logger.debug("unit-copy-failed", { node: source, code: error.code });
-    return { whole, isSilent: true };
+    return { whole, obstacle: peerObstacle(source, error), isSilent: true };
   }
-  return { whole, isSilent: false };
+  return { whole, obstacle: failure, isSilent: false };
+}
+
+/** The share of the shard that lies before the cursor. Keys are spread evenly over the ring positions. */
+function shareBefore(
+  { partitions }: ActiveLayout,
+  { partition }: Shard,
+  cursor: PositionCursor | null,
+): number | null {
+  if (cursor === null) return null;
+  return Math.max(0, Math.min(1, (cursor.position / RING_POSITIONS) * partitions - partition));
 }
 
 /** False if the source may lack rows itself, or if a listed row or its large value did not arrive. */
@@ -179,15 +208,22 @@ async function checkRows({ r, scanShare }: CopyParts, rows: readonly ShardRow[])
   }
 }
 
-/** Pulls the rows that this node lacks. Returns those that are still missing. */
+/** Pulls the rows that this node lacks, and reports the share that is done. Returns those that are still missing. */
 async function takeRows(
   parts: CopyParts,
   peer: Peer,
   rows: readonly ShardRow[],
+  onProgress: (share: number) => void,
 ): Promise<ReadonlyMap<ShardRow, Key>> {
   const lacking = await lackingOf(parts, rows);
+  const keys = [...lacking.values()];
+  const step = parts.rowsAtOnce * MESSAGES_AT_ONCE;
+  for (let at = 0; at < keys.length; at += step) {
+    onProgress(at / keys.length);
+    await exchangeRecords(parts, peer, keys.slice(at, at + step), []);
+  }
+  onProgress(1);
   if (lacking.size === 0) return lacking;
-  await exchangeRecords(parts, peer, [...lacking.values()], []);
   return await lackingOf(parts, [...lacking.keys()]);
 }
 

@@ -6,7 +6,12 @@ import {
   type WireFields,
 } from "../../cluster/peers/peer-channel.ts";
 import { readInt } from "../../cluster/peers/wire-read.ts";
-import type { RebalanceWork, RebalanceWorker } from "../../cluster/rebalance/work.ts";
+import {
+  type Obstacle,
+  obstacle,
+  type RebalanceWork,
+  type RebalanceWorker,
+} from "../../cluster/rebalance/work.ts";
 import {
   COPY_BYTES_PER_SECOND,
   COPY_ROW_BYTES,
@@ -16,12 +21,14 @@ import {
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Worker } from "../../env/worker.ts";
+import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { LayoutCheck } from "../anti-entropy/anti-entropy.ts";
 import { newAntiEntropyFigures } from "../anti-entropy/anti-entropy-figures.ts";
 import { Pace } from "../anti-entropy/pace.ts";
 import { ThreadShare } from "../anti-entropy/thread-share.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
+import { hintUsage } from "../replica/hint-rows.ts";
 import { Copier } from "./copier.ts";
 import { HELD_ROWS, handleHeldRows } from "./held-rows.ts";
 import { OrphanedRows } from "./orphaned-rows.ts";
@@ -64,11 +71,20 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
   };
   const copier = new Copier(parts, syncHorizons);
   const orphanedRows = new OrphanedRows(parts);
-  const work = (): RebalanceWork => ({
-    ...copier.view(),
-    holdsNothing: holdsNothing(r),
-    orphanedRows: orphanedRows.rows,
-  });
+  const work = (): RebalanceWork => {
+    const copying = copier.view();
+    const isInRound = r.membership.layout()?.document.change?.round != null;
+    const failures = isInRound
+      ? copying.obstacles
+      : [...orphanedRows.obstacles, ...sideTableObstacles(r)];
+    return {
+      ...copying,
+      holdsNothing: holdsNothing(r),
+      orphanedRows: orphanedRows.rows,
+      rowsHeld: rowsHeld(r),
+      obstacles: obstaclesOf(parts, failures),
+    };
+  };
   const setCopyRate = (bytesPerSecond: number): void => {
     rate = bytesPerSecond;
     parts.bytesPace.setRate(bytesPerSecond);
@@ -96,6 +112,36 @@ function threadShareAt(bytesPerSecond: number): number {
 /** True if there are no rows, hints or restored rows, including quarantined ones. */
 function holdsNothing({ store }: Needs<"store">): boolean {
   return store.usage().rows === 0 && store.sideTableUsage().size === 0 && !store.isRestoring;
+}
+
+function rowsHeld({ store }: Needs<"store">): number {
+  return [...store.sideTableUsage().values()].reduce(
+    (sum, { rows }) => sum + rows,
+    store.usage().rows,
+  );
+}
+
+/** The workers do nothing while this node may not use its rows, so their last `failures` are outdated then. */
+function obstaclesOf(
+  { r, bytesPace, rowsPace }: CopyParts,
+  failures: readonly Obstacle[],
+): readonly Obstacle[] {
+  if (r.rebuild.any) return [obstacle("rebuilding")];
+  if (!r.may.showRows) return [obstacle("copy-check")];
+  if (failures.length > 0) return failures;
+  return bytesPace.isThrottled || rowsPace.isThrottled ? [obstacle("rate-limit")] : [];
+}
+
+/** What keeps a leaving node from being empty, apart from its orphaned rows. */
+function sideTableObstacles({ store }: Needs<"store">): readonly Obstacle[] {
+  if (store.isRestoring) return [obstacle("restoring")];
+  if (store.usage().rows > 0) return [];
+  if (hintUsage(store).count > 0) return [obstacle("hints")];
+  const names = [...store.sideTableUsage().keys()];
+  if (names.length === 0) return [];
+  return [
+    obstacle(names.every((name) => name === QUARANTINE_SIDE_TABLE) ? "quarantine" : "restoring"),
+  ];
 }
 
 type Handler = (fields: WireFields, layout: ActiveLayout) => WireFields | Promise<WireFields>;

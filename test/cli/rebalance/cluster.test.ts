@@ -21,6 +21,7 @@ function leaving(shardsCopied: number, more: Partial<RebalanceView> = {}): Rebal
     ...SETTLED,
     layoutVersion: 5,
     state: "copying",
+    progress: shardsCopied / 16,
     unitsAtFirst: 16,
     unitsLeft: 16,
     unitsInWave: 16,
@@ -65,10 +66,27 @@ describe("gyre cluster ring", () => {
     expect(platform.outText()).toContain("4 of 16: 40 keys, 4.0 KiB");
   });
 
-  test("counts the copied bytes of unfinished shards", async () => {
-    world.ring.views = [leaving(0, { bytesLeft: 4096 })];
+  test("counts shards for a node of 0.2.0, however few bytes it says are left", async () => {
+    const { progress, stalls, stalledMs, rowsToHandOff, ...old } = leaving(4, { bytesLeft: 0 });
+    world.ring.views = [old as RebalanceView];
     await platform.run("cluster", "ring");
-    expect(platform.outText()).toContain(": 50 % done");
+    expect(platform.outText()).toContain("Rebalancing: 25 % done, 16 shards to go;");
+  });
+
+  test("says why a rebalance is stalled, also while it waits, and then gives no time left", async () => {
+    const advice = "Stop it: gyre cluster abort";
+    const stalls = [{ cause: "disk-full", node: NODE_B, reason: "B is full", advice }] as const;
+    const stalled = leaving(8, { stalls, stalledMs: 180_000, unitsLeft: 0, rowsToHandOff: 7 });
+    world.ring.views = [stalled];
+    await platform.run("cluster", "ring", "--url", ORIGIN);
+    expect(platform.outText().split("\n").slice(0, 3)).toEqual([
+      "Blocked for 3 min: 50 % done, all shards have moved, 7 rows to hand off; layout version 5",
+      "B is full",
+      `  ${advice} --url ${ORIGIN}`,
+    ]);
+    world.ring.views = [leaving(0), ...Array.from({ length: 6 }, () => stalled), GONE];
+    await platform.run("cluster", "ring", "--wait");
+    expect(platform.errText()).toContain("moving: 50 % blocked: B is full,");
   });
 
   test("gives advice when a required node is unreachable", async () => {
@@ -77,7 +95,7 @@ describe("gyre cluster ring", () => {
     // A healthy node waits too. The advice must not be to remove that one.
     const well = { ...b, id: "f".repeat(32) as typeof b.id };
     const waits = { why: "copying", for: [well.id, a.id] } as const;
-    world.ring.views = [leaving(4, { waits, members: [{ ...a, isHeard: false }, well] })];
+    world.ring.views = [leaving(0, { waits, members: [{ ...a, isHeard: false }, well] })];
     await platform.run("cluster", "ring", "--url", ORIGIN);
     expect(platform.outText()).toContain("for 00000000 (http://eu.test), which");
     expect(platform.outText()).toContain("Blocked: 0 %");

@@ -1,5 +1,8 @@
 import { beforeEach, describe, expect, test } from "bun:test";
+import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
 import { partitionOf } from "../../../src/core/base/key.ts";
+import { DiskFullError } from "../../../src/env/disk.ts";
+import { sleep } from "../../../src/env/worker.ts";
 import { localRead } from "../../../src/replication/get/local-read.ts";
 import { decodeShardPages } from "../../../src/replication/rebalance/shard-rows.ts";
 import { createShardTransfer } from "../../../src/replication/rebalance/shard-transfer.ts";
@@ -179,6 +182,87 @@ describe("a node that is to own shards", () => {
     expect(keys.every((key) => c.node(3).store.rows.has(key.id))).toBe(true);
     expect(c.node(3).sent.filter(({ kind }) => kind === "unitRows").length).toBeGreaterThan(6);
   });
+});
+
+describe("a node that cannot copy", () => {
+  const causes = (): unknown =>
+    c
+      .node(3)
+      .shardTransfer.worker.work()
+      .obstacles.map(({ cause, peer }) => [cause, peer]);
+
+  beforeEach(async () => {
+    ring.give([0]);
+    await c.put(0, "k", "v");
+    beginRound([3]);
+  });
+
+  test.each([
+    ["other-secret", new PeerError("refused", "other_key", "Another secret")],
+    ["refused", new PeerError("refused", "overloaded", "Too many")],
+    ["no-response", new PeerError("timeout", "timeout", "No response")],
+  ])("reports %s, until it can", async (cause, error) => {
+    const { handlers, id } = c.node(0);
+    const { treePull } = handlers;
+    Object.assign(handlers, { treePull: () => Promise.reject(error) });
+    await copy(c.node(3));
+    expect(causes()).toEqual([[cause, id]]);
+    Object.assign(handlers, { treePull });
+    await copy(c.node(3));
+    await c.settle(sleep(c.clock, 1_000));
+    expect(causes()).toEqual([]);
+  });
+
+  test("reports rows that do not arrive", async () => {
+    Object.assign(c.node(0).handlers, { treePull: () => Promise.resolve([null]) });
+    await copy(c.node(3));
+    expect(causes()).toEqual([["rows-missing", c.node(0).id]]);
+  });
+
+  test("reports that the source is rebuilding, or that it is itself", async () => {
+    ring.giveUp();
+    ring.give([0, 1, 2]);
+    beginRound();
+    for (const i of [0, 1]) c.node(i).replication.rebuild.begin();
+    await copy(c.node(3));
+    expect(causes()).toEqual([0, 1].map((i) => ["rebuilding", c.node(i).id]));
+    c.node(3).replication.rebuild.begin();
+    expect(causes()).toEqual([["rebuilding", null]]);
+  });
+
+  test("reports its full disk", async () => {
+    c.node(3).replication.replica.merge = () => {
+      throw new DiskFullError("no space");
+    };
+    await copy(c.node(3));
+    expect(causes()).toEqual([["disk-full", null]]);
+  });
+
+  test("reports its rate limit, and continues when that is raised", async () => {
+    const { worker, workers } = c.node(3).shardTransfer;
+    worker.setCopyRate(1);
+    const step = Promise.all(workers.map((one) => one.step()));
+    await c.settle(sleep(c.clock, 10_000));
+    expect(causes()).toEqual([["rate-limit", null]]);
+    worker.setCopyRate(1_000_000);
+    await c.settle(step, 10_000);
+    expect(holds(3, "k")).toBe(true);
+  });
+});
+
+test("progress advances while the rows of one page arrive", async () => {
+  ring.give([0]);
+  for (let i = 0; i < 96; i++) await c.put(0, `k${i}`, "v");
+  beginRound([3]);
+  const percent = () => Math.round(c.node(3).shardTransfer.worker.work().shareCopied * 100);
+  const seen = new Set<number>();
+  c.drop = () => {
+    seen.add(percent());
+    return "deliver";
+  };
+  await copy(c.node(3));
+  expect([...seen].map((each) => Math.floor(each / 10))).toEqual([0, 2, 4, 6]);
+  expect(percent()).toBe(100);
 });
 
 test("an owner that stays proves by one other that it lacks nothing", async () => {

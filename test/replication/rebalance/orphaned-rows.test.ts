@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
+import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
 import { type Key, partitionOf } from "../../../src/core/base/key.ts";
 import { handoffWorker } from "../../../src/replication/handoff/handoff.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
@@ -90,6 +91,25 @@ describe("orphaned rows", () => {
     c.down.delete(c.node(3).id);
     await run(c.node(0), "left-overs");
     expect(holds(0, c.key("k"))).toBe(false);
+  });
+
+  test("that cannot be handed off name the owners that are down or full", async () => {
+    await c.put(0, "k", "v");
+    await move();
+    const stored = c.node(0).store.read(c.key("k"));
+    if (stored.state !== "record") throw new Error("not written");
+    c.node(0).replication.replica.merge(c.key("late"), stored.record);
+    c.down.add(c.node(2).id);
+    const full = new PeerError("refused", "disk_full", "No space");
+    Object.assign(c.node(3).handlers, { treePush: () => Promise.reject(full) });
+    await run(c.node(0), "left-overs");
+    expect(c.node(0).shardTransfer.worker.work()).toMatchObject({
+      rowsHeld: 1,
+      obstacles: [
+        { cause: "no-response", peer: c.node(2).id },
+        { cause: "disk-full", peer: c.node(3).id },
+      ],
+    });
   });
 
   test("do not wait a minute for a lost request", async () => {
@@ -202,4 +222,16 @@ test("a leaving node drops hints for a node that is down once enough owners have
   ring.adopt();
   await deliver();
   expect(holder.shardTransfer.worker.work().holdsNothing).toBe(true);
+});
+
+test.each([
+  ["hints", `hint/${"a".repeat(32)}`],
+  ["quarantine", "quarantine"],
+  ["restoring", "restored"],
+])("a node that only has side rows left reports %s", (cause, sideTable) => {
+  c.node(0).store.sideTableUsage = () => new Map([[sideTable, { rows: 2, bytes: 9 }]]);
+  expect(c.node(0).shardTransfer.worker.work()).toMatchObject({
+    rowsHeld: 2,
+    obstacles: [{ cause }],
+  });
 });
