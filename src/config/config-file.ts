@@ -1,12 +1,16 @@
 import { ConfigError } from "./config-error.ts";
 import { closestName } from "./config-names.ts";
 import { SERVE_OPTION_KEYS, SERVE_OPTIONS } from "./config-options.ts";
+import { encodingFault } from "./text-encoding.ts";
 
 /** @throws ConfigError */
 export function parseFile(file: {
   readonly path: string;
   readonly text: string;
 }): Readonly<Record<string, unknown>> {
+  const fault = encodingFault(file.text);
+  if (fault !== null)
+    throw new ConfigError(`Cannot read the configuration file ${file.path}: ${fault}`);
   let content: unknown;
   try {
     // Windows editors may prepend a byte order mark.
@@ -19,6 +23,12 @@ export function parseFile(file: {
   if (typeof content !== "object" || content === null || Array.isArray(content)) {
     throw new ConfigError(`Cannot use the configuration file ${file.path}, want one JSON object`);
   }
+  const repeated = repeatedKey(file.text);
+  if (repeated !== null) {
+    throw new ConfigError(
+      `The key ${JSON.stringify(repeated)} is given twice in the configuration file ${file.path}: remove one`,
+    );
+  }
   for (const key of Object.keys(content)) {
     if (!Object.hasOwn(SERVE_OPTIONS, key)) {
       const meant = closestName(key, SERVE_OPTION_KEYS);
@@ -30,4 +40,19 @@ export function parseFile(file: {
     }
   }
   return content as Record<string, unknown>;
+}
+
+/** The first key that one object has twice. JSON.parse would keep the last value. REQUIRES: valid JSON. */
+function repeatedKey(json: string): string | null {
+  const objects: Set<string>[] = [];
+  for (const [token, text, colon] of json.matchAll(/("(?:[^"\\]|\\.)*")(\s*:)?|[{}]/g)) {
+    if (token === "{") objects.push(new Set());
+    else if (token === "}") objects.pop();
+    else if (text !== undefined && colon !== undefined) {
+      const key = JSON.parse(text) as string;
+      if (objects.at(-1)?.has(key)) return key;
+      objects.at(-1)?.add(key);
+    }
+  }
+  return null;
 }

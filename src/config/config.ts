@@ -17,6 +17,7 @@ import {
 import { type PeerTlsConfig, peerTlsOf } from "./config-peer-tls.ts";
 import { explainSlip, findPathSlip, findSlip, type Slip } from "./config-slips.ts";
 import { isLoopback, isWildcard, type ListenAddress, urlOf } from "./config-values.ts";
+import { encodingFault } from "./text-encoding.ts";
 
 /** Everything needed to start a node, except the secrets, which the runtime reads from their file. */
 export interface ServeConfig {
@@ -146,6 +147,12 @@ function findSuspiciousPath(
  * @throws ConfigError; the message never shows a secret.
  */
 export function parseSecrets(path: string, content: string): Uint8Array[] {
+  const fault = encodingFault(content);
+  if (fault !== null) {
+    throw new ConfigError(
+      `Cannot read the cluster secret file ${path}: ${fault}, with 64 or more hex digits per line`,
+    );
+  }
   const secrets: Uint8Array[] = [];
   for (const [index, line] of content.split("\n").entries()) {
     const digits = line.trim();

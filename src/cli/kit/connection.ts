@@ -2,6 +2,7 @@
 import { createClient, type GyreClient } from "../../client/client.ts";
 import type { ConflictName, ConsistencyName } from "../../client/types.ts";
 import { explainSlip, findSlip } from "../../config/config-slips.ts";
+import { encodingFault } from "../../config/text-encoding.ts";
 import { sleep } from "../../env/worker.ts";
 import { usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
@@ -104,6 +105,8 @@ export async function givenToken(
   if (path !== undefined && fromFile === undefined) {
     throw usageError(`There is no token file ${path}`);
   }
+  const fault = encodingFault(fromFile ?? "");
+  if (fault !== null) throw usageError(`Cannot read the token file ${path}: ${fault}`);
   const token = (fromFile ?? platform.environment["GYRE_TOKEN"] ?? "").trim();
   if (token === "" && path === undefined) return undefined;
   if (/^[\x21-\x7e]+$/.test(token)) return token;

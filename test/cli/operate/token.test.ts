@@ -89,6 +89,21 @@ describe("gyre token", () => {
     }
   });
 
+  test("a token, secret or session file in UTF-16 is named as such", async () => {
+    const { platform } = await closedCluster();
+    platform.stored.set("wide", Buffer.from(`\ufeff${"ab".repeat(32)}\r\n`, "utf16le"));
+    for (const words of [
+      "token list --token-file",
+      "token list --cluster-secret-file",
+      "get k --session",
+    ]) {
+      expect(await platform.run(...words.split(" "), "wide")).toBe(2);
+      expect(lastLine(platform.errText().replace(/\n.*--help.*/g, ""))).toContain(
+        "file wide: it is UTF-16",
+      );
+    }
+  });
+
   test("a backup of a running node reads --token-file", async () => {
     const { platform } = await closedCluster();
     expect(await platform.run("backup", "--token-file", "nothing")).toBe(2);
