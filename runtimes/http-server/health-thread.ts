@@ -65,13 +65,14 @@ async function respondTo(method, path, authorization) {
 }
 
 const server = createServer({ headersTimeout: 10000, requestTimeout: 10000 }, async (request, response) => {
-  const { status, contentType, text } = await respondTo(
+  const { status, contentType, challenge, text } = await respondTo(
     request.method,
     request.url.split("?")[0],
     request.headers.authorization,
   );
   response.writeHead(status, {
     "content-type": contentType,
+    ...(challenge ? { "www-authenticate": challenge } : {}),
     "cache-control": "no-store",
     "content-length": Buffer.byteLength(text),
   });
@@ -108,5 +109,7 @@ export interface HealthResponse {
   readonly question: number;
   readonly status: number;
   readonly contentType: string;
+  /** The WWW-Authenticate header. */
+  readonly challenge: string | null;
   readonly text: string;
 }

@@ -96,7 +96,8 @@ export async function listenHealth(options: HealthListenOptions): Promise<Listen
     const response = await fetch(new Request(`http://localhost${path}`, headersGiven), {});
     const { status, headers } = response;
     const contentType = headers.get("content-type") ?? "text/plain";
+    const challenge = headers.get("www-authenticate");
     const text = await response.text();
-    thread.postMessage({ question, status, contentType, text } satisfies HealthResponse);
+    thread.postMessage({ question, status, contentType, challenge, text } satisfies HealthResponse);
   }
 }

@@ -147,7 +147,9 @@ async function statusOf(
     const { code } = await problemOf(response);
     expect(code).toBe(response.status === 401 ? "unauthorized" : "forbidden");
   }
-  expect(response.headers.has("www-authenticate")).toBe(response.status === 401);
+  const challenge = response.headers.get("www-authenticate");
+  expect(challenge !== null).toBe(isRefused);
+  expect(challenge?.includes("insufficient_scope") ?? false).toBe(response.status === 403);
   return response.status;
 }
 

@@ -47,6 +47,14 @@ test("a metrics request passes its token on", async () => {
   expect(await (await fetch(`${url}/metrics`, { headers })).text()).toBe("Bearer gyre_x");
 });
 
+test("a refused metrics request keeps its challenge", async () => {
+  const headers = { "www-authenticate": 'Bearer realm="gyre"' };
+  const url = await listen(() => new Response("", { status: 401, headers }));
+  expect((await fetch(`${url}/metrics`)).headers.get("www-authenticate")).toBe(
+    'Bearer realm="gyre"',
+  );
+});
+
 test("a node that is too busy to respond keeps its last readiness", async () => {
   let busy = false;
   const url = await listen(() => (busy ? new Promise(() => undefined) : new Response("ok\n")));

@@ -24,7 +24,7 @@ import { notFormed, notReady, type Refusal } from "../../service/refusal.ts";
 import type { HttpDeps } from "../message/deps.ts";
 import { httpDate } from "../message/http-date.ts";
 import type { HttpRequest } from "../message/http-request.ts";
-import { HttpProblem } from "../message/problem.ts";
+import { challenge, HttpProblem } from "../message/problem.ts";
 
 /**
  * What a route requires: a right, any valid token, or `admin` even on an open node. Rights on keys are checked later,
@@ -40,7 +40,6 @@ interface Accepted {
 
 /** Size of the cache of accepted Authorization headers. It is cleared when full. */
 const ACCEPTED_MAX = 1_000;
-const CHALLENGE = { headers: { "www-authenticate": 'Bearer realm="gyre"' } } as const;
 const BEARER = /^bearer +/i;
 
 export class Auth {
@@ -92,7 +91,8 @@ export class Auth {
 
   #authorizeAdmin(authorization: string): Permit {
     if (!isAccessToken(authorization)) {
-      throw unauthorized(
+      throw noAccessToken(
+        authorization,
         "Managing tokens needs an admin token, even on an open node: `gyre token create --cluster-secret-file FILE` or `--data DIR` creates the first one",
       );
     }
@@ -108,13 +108,13 @@ export class Auth {
     const { env, keyring } = this.#deps;
     const { key } = keyring.active("first-token");
     if (!env.crypto.equal(env.crypto.hmacSha256(key, sealedBytes(madeAtMs)), mac)) {
-      throw unauthorized(
+      throw invalidToken(
         "The admin token was not sealed with this node's first cluster secret: pass the secret file or data directory that this node uses",
       );
     }
     const offSeconds = Math.round((madeAtMs - env.clock.wallMs()) / 1000);
     if (Math.abs(offSeconds) * 1000 <= SEAL_LIFE_MS) return EVERYTHING;
-    throw unauthorized(
+    throw invalidToken(
       `The admin token was sealed ${Math.abs(offSeconds)} s ${offSeconds < 0 ? "before" : "after"} this node's time, want at most ${SEAL_LIFE_MS / 1000}: correct the clock of one of the two machines`,
     );
   }
@@ -130,7 +130,8 @@ export class Auth {
       case "open":
         return EVERYTHING;
       case "closed":
-        throw unauthorized(
+        throw noAccessToken(
+          "",
           "This node requires an access token: send it as `Authorization: Bearer gyre_...`; `gyre token create` makes one",
         );
       case "unknown":
@@ -159,16 +160,17 @@ export class Auth {
       return known.permit;
     }
     // The header may be meant for a proxy with its own login.
-    if (!isAccessToken(authorization)) return this.#foreignHeader();
+    if (!isAccessToken(authorization)) return this.#foreignHeader(authorization);
     const accepted = this.#accept(authorization);
     if (this.#accepted.size >= ACCEPTED_MAX) this.#accepted.clear();
     this.#accepted.set(authorization, accepted);
     return accepted.permit;
   }
 
-  #foreignHeader(): Permit {
+  #foreignHeader(authorization: string): Permit {
     if (this.#access.isOpenAnyway || this.#access.openness() !== "closed") return this.#anonymous();
-    throw unauthorized(
+    throw noAccessToken(
+      authorization,
       "The Authorization header holds no access token: want `Bearer ` and the token that `gyre token create` printed",
     );
   }
@@ -185,7 +187,7 @@ export class Auth {
     const stored = token === undefined ? undefined : this.#access.find(token.id);
     if (stored === undefined || !crypto.equal(stored.digest, digest)) {
       if (this.#access.openness() === "unknown") throw this.#unknown();
-      throw unauthorized(
+      throw invalidToken(
         "There is no such access token: `gyre token list` shows all tokens without their secrets; `gyre token create` makes another",
       );
     }
@@ -194,15 +196,16 @@ export class Auth {
 
   #checkStored({ id, isRevoked, expiresAtMs, grants }: TokenView): Accepted {
     const token = `The token gyre_${id}_...`;
-    if (isRevoked) throw unauthorized(`${token} was revoked: \`gyre token create\` makes another`);
+    if (isRevoked) throw invalidToken(`${token} was revoked: \`gyre token create\` makes another`);
     if (this.#hasExpired(expiresAtMs)) {
       const when = httpDate(expiresAtMs / 1000);
-      throw unauthorized(`${token} expired on ${when}: \`gyre token create\` makes another`);
+      throw invalidToken(`${token} expired on ${when}: \`gyre token create\` makes another`);
     }
     if (grants === null) {
       throw new HttpProblem(
         "forbidden",
         `${token} has rights that this node's version does not know: use another node, or upgrade this one`,
+        { headers: challenge("insufficient_scope") },
       );
     }
     return { permit: permitOf(id, grants), expiresAtMs };
@@ -217,6 +220,12 @@ function isAccessToken(authorization: string): boolean {
   return tokenIn(authorization).startsWith("gyre_");
 }
 
-function unauthorized(detail: string): HttpProblem {
-  return new HttpProblem("unauthorized", detail, CHALLENGE);
+function invalidToken(detail: string): HttpProblem {
+  return new HttpProblem("unauthorized", detail, { headers: challenge("invalid_token") });
+}
+
+/** The header is empty, has another scheme, or has a bearer token that is not Gyre's. */
+function noAccessToken(authorization: string, detail: string): HttpProblem {
+  if (BEARER.test(authorization)) return invalidToken(detail);
+  return new HttpProblem("unauthorized", detail, { headers: challenge() });
 }

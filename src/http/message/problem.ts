@@ -75,6 +75,12 @@ export class HttpProblem extends Error {
 /** About two rounds of gossip. */
 const RETRY_AFTER = { "retry-after": "1" } as const;
 
+/** The `WWW-Authenticate` header of RFC 6750, section 3. A request without a bearer token gets no `error`. */
+export function challenge(error?: "invalid_token" | "insufficient_scope"): Record<string, string> {
+  const parameter = error === undefined ? "" : `, error="${error}"`;
+  return { "www-authenticate": `Bearer realm="gyre"${parameter}` };
+}
+
 export function badRequest(detail: string): HttpProblem {
   return new HttpProblem("bad_request", detail);
 }
@@ -83,6 +89,9 @@ export function badRequest(detail: string): HttpProblem {
 export function problemOf(cause: HttpProblem | Refusal): HttpProblem {
   if (cause instanceof HttpProblem) return cause;
   const { code, message, extra, isTransient, namespace } = cause;
+  // The service forbids only what a token does not allow.
+  if (code === "forbidden")
+    return new HttpProblem(code, message, { extra, headers: challenge("insufficient_scope") });
   const advice = namespace === null ? "" : `: create it with PUT /v1/namespaces/${namespace}`;
   return new HttpProblem(code === "key_too_long" ? "uri_too_long" : code, message + advice, {
     extra,

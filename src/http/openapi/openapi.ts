@@ -211,7 +211,9 @@ function problemResponses(): Json {
   const content = { "application/problem+json": { schema: ref("schemas", "Problem") } };
   const responses = [...byStatus].map(([name, same]) => {
     const description = same.map(([code, { title }]) => `\`${code}\`: ${title}.`).join(" ");
-    return [name, { description, content }];
+    const isChallenge = name === "problem401" || name === "problem403";
+    const headers = { "WWW-Authenticate": ref("headers", "WWW-Authenticate") };
+    return [name, { description, ...(isChallenge && { headers }), content }];
   });
   return Object.fromEntries(responses);
 }

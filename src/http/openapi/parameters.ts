@@ -83,5 +83,8 @@ export const HEADERS: Json = {
   "Gyre-Durability": text("`process` if the node does not wait for fsync."),
   "Last-Modified": text("When the value was written, by its coordinator's clock."),
   "Server-Timing": text("Milliseconds spent in this node."),
+  "WWW-Authenticate": text(
+    "The Bearer challenge of RFC 6750, with `invalid_token` or `insufficient_scope` as its `error` if a token was sent. Absent if the origin or host name was refused.",
+  ),
   "X-Request-Id": text("Quote it when you ask for help. Problem documents contain it too."),
 };

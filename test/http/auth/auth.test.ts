@@ -36,6 +36,27 @@ function seal(madeAtMs: number, secret = 7): string {
 }
 
 describe("authentication", () => {
+  test("challenges as RFC 6750 says, with an error only if a bearer token was sent", async () => {
+    const world = await createHttpWorld();
+    const reader = addToken(world.access, READ);
+    const revoked = addToken(world.access, READ, { isRevoked: true });
+    world.access.state = "closed";
+    const bare = 'Bearer realm="gyre"';
+    for (const [method, target] of [
+      ["PUT", KEY],
+      ["GET", "/v1/tokens"],
+    ] as const) {
+      const challengeTo = async (headers: Record<string, string>) =>
+        (await world.call(method, target, { headers })).headers.get("www-authenticate");
+      expect(await challengeTo({})).toBe(bare);
+      expect(await challengeTo({ authorization: "Basic YTpi" })).toBe(bare);
+      for (const token of ["other", withoutSecret(reader), revoked])
+        expect(await challengeTo(bearer(token))).toBe(`${bare}, error="invalid_token"`);
+      expect(await challengeTo(bearer(reader))).toBe(`${bare}, error="insufficient_scope"`);
+      expect(await challengeTo({ origin: "https://elsewhere.example" })).toBeNull();
+    }
+  });
+
   test("reveals that a token is revoked or expired only to a caller with its secret", async () => {
     const world = await createHttpWorld();
     const revoked = addToken(world.access, READ, { isRevoked: true });
