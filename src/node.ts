@@ -16,6 +16,7 @@ import {
 } from "./core/base/limits.ts";
 import type { Disk } from "./env/disk.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
+import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
@@ -25,7 +26,7 @@ import { KV_PREFIX } from "./http/message/paths.ts";
 import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
-import { nodeMetrics } from "./node/node-metrics.ts";
+import { nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
 import { readiness } from "./node/node-readiness.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
@@ -102,6 +103,8 @@ export interface NodeOptions {
   readonly data: NodeData;
   /** Such as `node 24.21.0`: shown, never acted upon. */
   readonly runtime: string;
+  /** Absent without TLS between nodes. */
+  readonly tls?: PeerTlsStatus;
 }
 
 /**
@@ -289,6 +292,7 @@ function createHttpApp(options: Base, store: Store, client: PeerClient, plane: D
     counters: [
       nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance }),
       () => antiEntropyMetrics(antiEntropy.figures, trees),
+      () => peerTlsMetrics(options.tls),
     ],
     nodeInfo: () => ({
       version: VERSION,
@@ -296,7 +300,7 @@ function createHttpApp(options: Base, store: Store, client: PeerClient, plane: D
       antiEntropy: antiEntropy.view(),
       reaping: reaping.view(),
     }),
-    ready: () => readiness(cluster, data.nodeId, replication.may.showRows),
+    ready: () => readiness(cluster, data.nodeId, replication.may.showRows, options.tls),
     backup: backup === undefined ? null : () => backup(VERSION, () => store.commitNow()),
     quarantine: (cursor) => quarantinePage(store, cursor),
   });

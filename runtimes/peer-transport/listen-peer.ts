@@ -99,6 +99,7 @@ class Connection {
   readonly #socket: Socket;
   readonly #listener: Connections;
   readonly #isSecure: boolean;
+  readonly #tlsGeneration: number | undefined;
   /** Unconsumed bytes: of the head until it is complete, then of the body. */
   #chunks: Buffer[] = [];
   #bytes = 0;
@@ -119,6 +120,7 @@ class Connection {
     this.#socket = socket;
     this.#listener = listener;
     this.#isSecure = isSecure;
+    this.#tlsGeneration = listener.options.tls?.generation;
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     // A peer that disconnects is not our error, but without a listener it would crash the process.
     socket.on("error", () => this.destroy());
@@ -218,7 +220,7 @@ class Connection {
 
   #judgePlain({ knowsTls }: RequestHead): void {
     const { tls } = this.#listener.options;
-    if (!knowsTls) tls?.metPlain(this.#socket.remoteAddress ?? "");
+    if (!knowsTls) tls?.failures.metPlain(this.#socket.remoteAddress ?? "");
     if (tls?.allowsPlain === true) return;
     this.#refusal = { status: WANTS_TLS, auth: "", body: NO_BYTES };
     this.#chunks = [];
@@ -256,7 +258,8 @@ class Connection {
 
   #finish(response: PeerResponse, keepsConnection: boolean): void {
     this.#sinceMs = performance.now();
-    const keeps = keepsConnection && !this.#closing;
+    const isCurrent = this.#tlsGeneration === this.#listener.options.tls?.generation;
+    const keeps = keepsConnection && !this.#closing && isCurrent;
     this.#send(response, keeps ? "" : "connection: close\r\n");
     if (keeps) return;
     this.#over = true;

@@ -15,6 +15,7 @@ import {
 } from "../../src/env/transport.ts";
 import { takeBytes } from "../system/send-slab.ts";
 import type { PeerTls } from "../tls/peer-tls.ts";
+import { type Address, parseAddress } from "./peer-address.ts";
 import { parseResponseHead, type ResponseHead, TLS_HEADER, WANTS_TLS } from "./peer-head.ts";
 
 export interface NetTransportOptions {
@@ -67,26 +68,6 @@ export function createNetTransport(options: NetTransportOptions): NetTransport {
       clearInterval(sweep);
       for (const pool of pools.values()) pool.close();
     },
-  };
-}
-
-interface Address {
-  readonly host: string;
-  readonly port: number;
-  /** The Host header. */
-  readonly authority: string;
-  /** Prepended to each path. */
-  readonly basePath: string;
-}
-
-function parseAddress(text: string): Address | undefined {
-  const url = URL.parse(text);
-  if (url === null || url.protocol !== "http:" || url.username !== "") return undefined;
-  return {
-    host: url.hostname.replace(/^\[|\]$/g, ""),
-    port: url.port === "" ? 80 : Number(url.port),
-    authority: url.host,
-    basePath: url.pathname.replace(/\/$/, ""),
   };
 }
 
@@ -188,9 +169,15 @@ class Pool {
   }
 }
 
-function fail(pending: PendingRequest, message: string, sent: boolean, cause?: unknown): void {
+function fail(
+  pending: PendingRequest,
+  message: string,
+  sent: boolean,
+  cause?: unknown,
+  isTls = false,
+): void {
   clearTimeout(pending.timer);
-  pending.reject(new TransportError(message, { sent, cause }));
+  pending.reject(new TransportError(message, { sent, cause, isTls }));
 }
 
 /** One socket, with one request at a time. */
@@ -201,6 +188,9 @@ class Connection {
   readonly #connectTimer: ReturnType<typeof setTimeout>;
   /** Set if TLS is configured but this connection is plain. */
   readonly #unusedTls: PeerTls | null;
+  readonly #tlsGeneration: number | undefined;
+  /** Undefined for a plain connection. */
+  readonly #tlsFailure: (() => string | null) | undefined;
   #connected = false;
   #closed = false;
   #pending: PendingRequest | null = null;
@@ -213,10 +203,13 @@ class Connection {
 
   constructor(pool: Pool) {
     this.#pool = pool;
-    const { host, port } = pool.address;
+    const { url, host, port } = pool.address;
     const tls = pool.speaksTls ? pool.tls : null;
     this.#unusedTls = tls === null ? pool.tls : null;
-    this.#socket = tls?.connect(host, port) ?? connect({ host, port, noDelay: true });
+    this.#tlsGeneration = pool.tls?.generation;
+    const secure = tls?.connect(host, port);
+    this.#socket = secure ?? connect({ host, port, noDelay: true });
+    this.#tlsFailure = secure && tls?.failures.watch(url, secure);
     this.#connectTimer = setTimeout(
       () => this.close("connecting took too long"),
       CONNECT_TIMEOUT_MS,
@@ -226,9 +219,16 @@ class Connection {
       clearTimeout(this.#connectTimer);
     });
     this.#socket.on("data", (chunk: Buffer) => this.#onData(chunk));
-    this.#socket.on("error", (error) => this.close(error.message, error));
-    this.#socket.on("end", () => this.close("the peer closed the connection"));
-    this.#socket.on("close", () => this.close("the connection was closed"));
+    this.#socket.on("error", (error) => this.#onLost(error.message, error));
+    this.#socket.on("end", () => this.#onLost("the peer closed the connection"));
+    this.#socket.on("close", () => this.#onLost("the connection was closed"));
+  }
+
+  /** The peer or the network has ended the connection. */
+  #onLost(reason: string, cause?: unknown): void {
+    if (this.#closed) return;
+    const tlsReason = this.#tlsFailure?.() ?? null;
+    this.close(tlsReason ?? reason, cause, tlsReason !== null);
   }
 
   start(pending: PendingRequest): void {
@@ -251,14 +251,15 @@ class Connection {
   }
 
   /** Destroys the socket. A request in flight fails, and counts as unsent only if the socket never connected. */
-  close(reason = "closed", cause?: unknown): void {
+  close(reason = "closed", cause?: unknown, isTls = false): void {
     if (this.#closed) return;
     this.#closed = true;
     clearTimeout(this.#connectTimer);
     const pending = this.#pending;
     this.#pending = null;
     this.#socket.destroy();
-    if (pending !== null) fail(pending, `Call to peer failed: ${reason}`, this.#connected, cause);
+    if (pending !== null)
+      fail(pending, `Call to peer failed: ${reason}`, this.#connected, cause, isTls);
     this.#pool.forget(this);
   }
 
@@ -331,7 +332,8 @@ class Connection {
     this.#pending = null;
     clearTimeout(pending.timer);
     this.lastUsedMs = performance.now();
-    if (head.keepsConnection && !upgrades) this.#pool.release(this);
+    const isCurrent = this.#tlsGeneration === this.#pool.tls?.generation;
+    if (head.keepsConnection && !upgrades && isCurrent) this.#pool.release(this);
     else this.close();
     if (upgrades) this.#pool.speaksTls = true;
     pending.resolve({

@@ -9,12 +9,7 @@ import type { RuntimeParts } from "./runtime-parts.ts";
 export const denoParts: RuntimeParts = {
   name: `deno ${process.versions["deno"] ?? ""}`,
   loadSqlite: loadNodeSqlite,
-  createTransport: (options) => {
-    // Deno's TLS server does not reliably require client certificates.
-    if (options.tls)
-      throw new Error("Cannot use --peer-cert on Deno: run this node on Node or Bun");
-    return createNetTransport(options);
-  },
+  createTransport: createNetTransport,
   listenClient,
   listenPeer,
 };

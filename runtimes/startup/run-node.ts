@@ -63,7 +63,7 @@ export async function runNode(
   const { backupDirectory } = config;
   const opened: Opened[] = [];
   try {
-    const tls = config.peerTls === null ? null : new PeerTls(config.peerTls, logger);
+    const tls = config.peerTls === null ? null : await PeerTls.open(config.peerTls, env);
     const transport = parts.createTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax, tls });
     const closeTransport = (): void => {
       tls?.close();
@@ -88,6 +88,7 @@ export async function runNode(
       env: { ...env, transport: withWan(transport) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
+      ...(tls !== null && { tls }),
     });
     // From here on the node closes the data itself.
     opened[1] = { stop: () => node.stop(), abandon };

@@ -2,53 +2,57 @@
  * Mutual TLS between nodes. A certificate must be signed by the cluster's authority; its names are not checked, because
  * node addresses change. Authentication with the cluster secret still applies on top.
  */
-import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
-import {
-  createSecureContext,
-  createServer,
-  type SecureContextOptions,
-  type Server,
-  connect as tlsConnect,
-} from "node:tls";
+import type { Server, TLSSocket } from "node:tls";
 import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
-import type { Logger } from "../../src/env/logger.ts";
+import type { Env } from "../../src/env/env.ts";
+import type { PeerTlsStatus } from "../../src/env/peer-tls-status.ts";
+import { dateFault, expiryMs, firstToExpire } from "./certificate-chain.ts";
+import { type Credentials, checkCredentials, readPems } from "./credentials.ts";
+import { tlsClient, tlsServer } from "./handshake.ts";
+import { HandshakeFailures } from "./handshake-failures.ts";
 
 const RELOAD_MS = 10_000;
 /** Timeout for the handshake, or for the first byte of a plain connection. */
 const HANDSHAKE_MS = 10_000;
 const HANDSHAKE_RECORD = 0x16;
-/** Minimum interval between warnings about the same peer without TLS. */
-const PLAIN_AGAIN_MS = 60_000;
-const PLAIN_PEERS_MAX = 256;
 const DAY_MS = 86_400_000;
 const EXPIRY_WARNING_DAYS = 14;
 
-type Credentials = SecureContextOptions & {
-  readonly cert: Buffer;
-  readonly key: Buffer;
-  readonly ca: Buffer;
-};
+type TlsEnv = Pick<Env, "clock" | "logger">;
 
-export class PeerTls {
+export class PeerTls implements PeerTlsStatus {
   readonly allowsPlain: boolean;
+  readonly failures: HandshakeFailures;
+  /** Counts reloads. A connection of an earlier generation is closed after its next request. */
+  generation = 0;
   readonly #config: PeerTlsConfig;
-  readonly #logger: Logger;
+  readonly #env: TlsEnv;
   readonly #timer: ReturnType<typeof setInterval>;
-  readonly #plainPeers = new Map<string, number>();
   #credentials: Credentials;
-  #refused = "";
-  #expiryWarnedMs = Number.NEGATIVE_INFINITY;
+  /** Why the files on disk are not in use, or null if they are. */
+  #refused: string | null = null;
+  #expiryLogged: "expiring" | "expired" | null = null;
+  #expiryLoggedMs = 0;
 
-  /** @throws Error when a file cannot be used. */
-  constructor(config: PeerTlsConfig, logger: Logger, reloadMs = RELOAD_MS) {
+  /** @throws Error with the cause if no peer could connect with these files. */
+  static async open(config: PeerTlsConfig, env: TlsEnv): Promise<PeerTls> {
+    // Deno does not verify certificates reliably (docs/decisions/0038-one-port-with-and-without-tls.md).
+    if ("Deno" in globalThis)
+      throw new Error("Cannot use --peer-cert on Deno: run this node on Node or Bun");
+    const credentials = await checkCredentials(config, readPems(config), env.clock.wallMs());
+    return new PeerTls(config, env, credentials);
+  }
+
+  private constructor(config: PeerTlsConfig, env: TlsEnv, credentials: Credentials) {
     this.allowsPlain = config.allowsPlain;
+    this.failures = new HandshakeFailures(env);
     this.#config = config;
-    this.#logger = logger;
-    this.#credentials = readCredentials(config);
+    this.#env = env;
+    this.#credentials = credentials;
     this.#logInUse();
-    this.#timer = setInterval(() => this.#reload(), reloadMs);
+    this.#checkExpiry();
+    this.#timer = setInterval(() => void this.reload(), RELOAD_MS);
     this.#timer.unref();
   }
 
@@ -57,15 +61,8 @@ export class PeerTls {
   }
 
   /** The socket emits `secureConnect` once the peer is authenticated. */
-  connect(host: string, port: number): Socket {
-    const socket = tlsConnect({
-      host,
-      port,
-      ...this.#credentials,
-      checkServerIdentity: () => undefined,
-    });
-    socket.setNoDelay(true);
-    return socket;
+  connect(host: string, port: number): TLSSocket {
+    return tlsClient(this.#credentials.pems, { host, port }).setNoDelay(true);
   }
 
   /** Returns a connection handler that detects TLS, and calls `open` with plain or authenticated TLS sockets. */
@@ -76,14 +73,13 @@ export class PeerTls {
     const secured = (): Server => {
       if (server !== undefined && madeOf === this.#credentials) return server;
       madeOf = this.#credentials;
-      // This server never listens: sockets are handed to it. It is recreated when the credentials change.
-      server = createServer({ ...madeOf, requestCert: true, rejectUnauthorized: true });
+      server = tlsServer(madeOf.pems);
       server.on("secureConnection", (socket) => {
         handshakes.end(socket);
         open(socket, true);
       });
       server.on("tlsClientError", (error, socket) => {
-        this.#logger.debug("peer-tls-refused", { reason: error.message });
+        this.failures.incoming(error, socket);
         socket.destroy();
       });
       return server;
@@ -104,50 +100,68 @@ export class PeerTls {
     };
   }
 
-  /** Warns about a request from a node that does not support TLS. */
-  metPlain(address: string): void {
-    const nowMs = performance.now();
-    const lastMs = this.#plainPeers.get(address) ?? Number.NEGATIVE_INFINITY;
-    if (nowMs - lastMs < PLAIN_AGAIN_MS) return;
-    if (this.#plainPeers.size >= PLAIN_PEERS_MAX) this.#plainPeers.clear();
-    this.#plainPeers.set(address, nowMs);
-    this.#logger.warn("peer-without-tls", { address });
+  trouble(memberUrls: readonly string[]): string | null {
+    // The only member of a cluster needs no certificate to serve its clients.
+    return (memberUrls.length > 0 ? this.#expired() : null) ?? this.failures.cutOff(memberUrls);
   }
 
-  #reload(): void {
+  get expiresAtMs(): number {
+    return expiryMs(firstToExpire(this.#credentials.chain));
+  }
+
+  get isReloadRefused(): boolean {
+    return this.#refused !== null;
+  }
+
+  get failedHandshakes(): number {
+    return this.failures.count;
+  }
+
+  /** Switches to the files on disk if they have changed and pass the checks of a start. Never rejects. */
+  async reload(): Promise<void> {
     try {
-      const read = readCredentials(this.#config);
-      this.#refused = "";
-      const { cert, key, ca } = this.#credentials;
-      if (!read.cert.equals(cert) || !read.key.equals(key) || !read.ca.equals(ca)) {
-        this.#credentials = read;
+      const pems = readPems(this.#config);
+      const { cert, key, ca } = this.#credentials.pems;
+      if (pems.cert !== cert || pems.key !== key || pems.ca !== ca) {
+        this.#credentials = await checkCredentials(this.#config, pems, this.#env.clock.wallMs());
+        this.generation++;
         this.#logInUse();
       }
+      this.#refused = null;
     } catch (error) {
-      const { message } = error as Error;
+      const reason = (error as Error).message;
       // Certificate and key are rarely replaced at the same instant, so keep the old ones and warn once.
-      if (message !== this.#refused)
-        this.#logger.warn("peer-certificate-refused", { reason: message });
-      this.#refused = message;
+      if (reason !== this.#refused) this.#env.logger.warn("peer-certificate-refused", { reason });
+      this.#refused = reason;
     }
-    this.#warnOfExpiry();
+    this.#checkExpiry();
+  }
+
+  #expired(): string | null {
+    return dateFault(firstToExpire(this.#credentials.chain), this.#env.clock.wallMs());
   }
 
   #logInUse(): void {
-    const expires = new Date(expiryMs(this.#credentials)).toISOString();
-    this.#logger.info("peer-certificate-in-use", { file: this.#config.certFile, expires });
-    this.#expiryWarnedMs = Number.NEGATIVE_INFINITY;
-    this.#warnOfExpiry();
+    const { logger } = this.#env;
+    const { ambiguity } = this.#credentials;
+    const expires = new Date(this.expiresAtMs).toISOString();
+    logger.info("peer-certificate-in-use", { file: this.#config.certFile, expires });
+    if (ambiguity !== null) logger.warn("peer-ca-ambiguous", { reason: ambiguity });
+    this.#expiryLogged = null;
   }
 
-  /** Warns once a day, because an expired certificate isolates the node. */
-  #warnOfExpiry(): void {
-    const leftDays = (expiryMs(this.#credentials) - Date.now()) / DAY_MS;
-    const nowMs = performance.now();
-    if (leftDays > EXPIRY_WARNING_DAYS || nowMs - this.#expiryWarnedMs < DAY_MS) return;
-    this.#expiryWarnedMs = nowMs;
-    const days = Math.floor(leftDays);
-    this.#logger.warn("peer-certificate-expires", { file: this.#config.certFile, days });
+  /** Logs once a day, and at once when the chain expires. */
+  #checkExpiry(): void {
+    const { clock, logger } = this.#env;
+    const days = (this.expiresAtMs - clock.wallMs()) / DAY_MS;
+    if (days > EXPIRY_WARNING_DAYS) return;
+    const state = days < 0 ? "expired" : "expiring";
+    if (state === this.#expiryLogged && clock.monotonicMs() - this.#expiryLoggedMs < DAY_MS) return;
+    this.#expiryLogged = state;
+    this.#expiryLoggedMs = clock.monotonicMs();
+    const { file } = firstToExpire(this.#credentials.chain);
+    if (days < 0) logger.error("peer-certificate-expired", { file, reason: this.#expired() ?? "" });
+    else logger.warn("peer-certificate-expires", { file, days: Math.floor(days) });
   }
 }
 
@@ -184,39 +198,4 @@ class Handshakes {
 /** Unique among the open connections of one listener. */
 function nameOf({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
-}
-
-function readCredentials({ certFile, keyFile, caFile }: PeerTlsConfig): Credentials {
-  const credentials = {
-    cert: readPem("--peer-cert", certFile),
-    key: readPem("--peer-key", keyFile),
-    ca: readPem("--peer-ca", caFile),
-    minVersion: "TLSv1.3",
-  } as const;
-  try {
-    createSecureContext(credentials);
-    expiryMs(credentials);
-  } catch (cause) {
-    const { message } = cause as Error;
-    throw new Error(
-      `Cannot use --peer-cert ${certFile} with --peer-key ${keyFile} and --peer-ca ${caFile}: ${message}`,
-      { cause },
-    );
-  }
-  return credentials;
-}
-
-function readPem(flag: string, file: string): Buffer {
-  let text: Buffer;
-  try {
-    text = readFileSync(file);
-  } catch (cause) {
-    throw new Error(`Cannot read ${flag} ${file}: ${(cause as Error).message}`, { cause });
-  }
-  if (text.includes("-----BEGIN ")) return text;
-  throw new Error(`Cannot use ${flag} ${file}: it is not a PEM file (no "-----BEGIN ..." line)`);
-}
-
-function expiryMs({ cert }: Pick<Credentials, "cert">): number {
-  return Date.parse(new X509Certificate(cert).validTo);
 }

@@ -30,9 +30,12 @@ export interface PeerReply extends PeerResponse {
 export class TransportError extends Error {
   override readonly name = "TransportError";
   readonly sent: boolean;
-  constructor(message: string, options: { sent: boolean; cause?: unknown }) {
+  /** The TLS handshake failed, and the message says why. */
+  readonly isTls: boolean;
+  constructor(message: string, options: { sent: boolean; cause?: unknown; isTls?: boolean }) {
     super(message, { cause: options.cause });
     this.sent = options.sent;
+    this.isTls = options.isTls ?? false;
   }
 }
 

@@ -10,6 +10,7 @@ import {
   type Metric,
   type MetricSource,
 } from "../core/base/metrics.ts";
+import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { COUNTED } from "../replication/replica/counters.ts";
 import { hintUsage } from "../replication/replica/hint-rows.ts";
@@ -30,6 +31,24 @@ export function nodeMetrics(parts: {
     ...storeMetrics(parts.store),
     ...rebalanceMetrics(parts.rebalance.work()),
     ...parts.client.metrics(),
+  ];
+}
+
+/** None without TLS, so that an alert on the expiry does not fire there. */
+export function peerTlsMetrics(tls: PeerTlsStatus | undefined): Metric[] {
+  if (tls === undefined) return [];
+  return [
+    gauge(
+      "peer_certificate_expiry_timestamp_seconds",
+      "When the first certificate in this node's chain expires, its authorities included.",
+      tls.expiresAtMs / 1000,
+    ),
+    gauge(
+      "peer_certificate_refused",
+      "1 while the certificate files on disk are unusable. The node uses the previous ones, and would not start again.",
+      tls.isReloadRefused ? 1 : 0,
+    ),
+    counter("peer_tls_failures", "Failed TLS handshakes with peers.", tls.failedHandshakes),
   ];
 }
 

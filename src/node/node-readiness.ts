@@ -1,13 +1,15 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { NodeId } from "../core/base/ids.ts";
+import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 
 /** The state that `/readyz` reports: whether this node should get client requests, and if not, why. */
 export function readiness(
   cluster: Cluster,
   self: NodeId,
   mayShowRows: boolean,
+  tls?: PeerTlsStatus,
 ): { ready: boolean; reason?: string } {
-  const trouble = cluster.trouble();
+  const trouble = cluster.trouble() ?? tls?.trouble(otherMembers(cluster, self)) ?? null;
   if (trouble !== null) return { ready: false, reason: trouble };
   const layout = cluster.layout();
   if (layout === undefined) {
@@ -30,4 +32,10 @@ export function readiness(
     };
   }
   return { ready: true };
+}
+
+/** Their peer addresses, as far as they are known. */
+function otherMembers(cluster: Cluster, self: NodeId): string[] {
+  const members = cluster.layout()?.document.members ?? [];
+  return members.flatMap(({ id }) => (id === self ? [] : (cluster.addressOf(id) ?? [])));
 }

@@ -1,7 +1,9 @@
-/** Switches a cluster of the released program to peer TLS, node by node, under write load. */
+/** TLS between real nodes: switching a cluster of the released program under write load, and a wrong authority. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { createClient } from "../../src/client/client.ts";
-import { makeAuthority, makeCertificate } from "../support/certificates.ts";
+import { makeAsDocumented, makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { gyreCommand } from "./dev-cluster.ts";
 import { takeReleased } from "./released-program.ts";
 import { until } from "./requests.ts";
@@ -82,6 +84,50 @@ test("a running cluster is switched to TLS between its nodes without a refused r
     }
   } finally {
     isRunning = false;
+    await cluster.close();
+  }
+});
+
+test("a member that restarts with certificates of another authority is not ready, and says why", async () => {
+  const flags: string[] = [];
+  const cluster = new ServeCluster({ nodes: 3, regions: ["eu"], flags });
+  const use = (name: string): void => {
+    const at = `${cluster.directory}/${name}`;
+    makeAsDocumented(at);
+    flags.length = 0;
+    flags.push(
+      "--peer-cert",
+      `${at}/node.pem`,
+      "--peer-key",
+      `${at}/node.key`,
+      "--peer-ca",
+      `${at}/ca.pem`,
+    );
+  };
+  try {
+    use("ours");
+    await cluster.start();
+    await cluster.node(2).stop();
+    use("theirs");
+    const stranger = await cluster.restartFor(2, 0);
+    const reason = await until("the reason at /readyz", async () => {
+      const text = await fetch(`${stranger.url}/readyz`).then(
+        (response) => response.text(),
+        String,
+      );
+      return text.includes("TLS fails with every peer") ? text : undefined;
+    });
+    expect(reason).toContain("is not signed by an authority in this node's --peer-ca");
+    const member = cluster.node(0);
+    await until("a member to log it", () => member.output.includes("peer-tls-failed") || undefined);
+    expect((await fetch(`${member.url}/readyz`)).status).toBe(200);
+    const metrics = await (await fetch(`${member.url}/metrics`)).text();
+    const { validTo } = new X509Certificate(readFileSync(`${cluster.directory}/ours/node.pem`));
+    expect(metrics).toContain(
+      `gyre_peer_certificate_expiry_timestamp_seconds ${Date.parse(validTo) / 1000}\n`,
+    );
+    expect(metrics).toMatch(/^gyre_peer_tls_failures_total [1-9]/m);
+  } finally {
     await cluster.close();
   }
 });

@@ -1,12 +1,25 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
-import { copyFileSync, writeFileSync } from "node:fs";
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  describe,
+  expect,
+  setDefaultTimeout,
+  test,
+} from "bun:test";
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
 import { listenPeer } from "../../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../../runtimes/peer-transport/transport-net.ts";
+import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { PeerTls } from "../../runtimes/tls/peer-tls.ts";
+import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
 import type { Logger } from "../../src/env/logger.ts";
-import { makeAuthority, makeCertificate } from "../support/certificates.ts";
+import { freePorts } from "../e2e/ports.ts";
+import { makeAsDocumented, makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { RUNTIME, temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 const directory = temporaryDirectory();
@@ -16,28 +29,58 @@ const say = (event: string, fields?: object) =>
   void said.push(`${event} ${JSON.stringify(fields)}`);
 const logger: Logger = { debug: say, info: say, warn: say, error: say };
 const undo: (() => unknown)[] = [];
+let aheadMs = 0;
+const clock = { ...systemClock, wallMs: () => Date.now() + aheadMs };
+const EXPLICIT_CURVE = ["-pkeyopt", "ec_param_enc:explicit"];
+
+// openssl runs many times.
+setDefaultTimeout(60_000);
 
 beforeAll(() => {
   makeAuthority(directory.path, "ca");
   makeAuthority(directory.path, "other-ca");
   makeCertificate(directory.path, "node", "ca");
   makeCertificate(directory.path, "stranger", "other-ca");
+  makeCertificate(directory.path, "middle", "ca", {
+    request: ["-addext", "basicConstraints=critical,CA:TRUE"],
+  });
+  makeCertificate(directory.path, "low", "middle");
 });
 afterEach(async () => {
   for (const act of undo.splice(0).reverse()) await act();
   said.length = 0;
+  aheadMs = 0;
 });
 afterAll(() => directory.remove());
 
 type Kind = "plain" | "switching" | "strict";
 
-function tlsOf(kind: Kind, name = "node", lookAgainMs?: number): PeerTls | null {
-  if (kind === "plain") return null;
-  const files = { certFile: at(`${name}.pem`), keyFile: at(`${name}.key`), caFile: at("ca.pem") };
-  const tls = new PeerTls({ ...files, allowsPlain: kind === "switching" }, logger, lookAgainMs);
+/** Opens `<name>.pem`, `<name>.key` and `<ca>.pem`. */
+async function open(name: string, ca = "ca", more: Partial<PeerTlsConfig> = {}): Promise<PeerTls> {
+  const files = {
+    certFile: at(`${name}.pem`),
+    keyFile: at(`${name}.key`),
+    caFile: at(`${ca}.pem`),
+  };
+  const tls = await PeerTls.open({ ...files, allowsPlain: false, ...more }, { clock, logger });
   undo.push(() => tls.close());
   return tls;
 }
+
+async function tlsOf(kind: Kind): Promise<PeerTls | null> {
+  return kind === "plain" ? null : await open("node", "ca", { allowsPlain: kind === "switching" });
+}
+
+function write(target: string, ...sources: string[]): void {
+  writeFileSync(at(target), sources.map((name) => readFileSync(at(name), "utf8")).join(""));
+}
+
+function install(target: string, source: string): void {
+  for (const kind of ["pem", "key"]) write(`${target}.${kind}`, `${source}.${kind}`);
+}
+
+const logged = (event: string): string =>
+  said.filter((line) => line.startsWith(`${event} `)).join("\n");
 
 /** An echo listener, and a record of the bytes on the wire in front of it. */
 async function listening(tls: PeerTls | null) {
@@ -85,8 +128,8 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     ["strict", "switching"],
     ["strict", "strict"],
   ] as const)("lets a %s node call a %s one", async (from, to) => {
-    const { url, passed } = await listening(tlsOf(to));
-    const call = calling(url, tlsOf(from));
+    const { url, passed } = await listening(await tlsOf(to));
+    const call = calling(url, await tlsOf(from));
     // The first requests may have to discover whether the peer uses TLS, several at once.
     const first = ["one", "two", "x".repeat(200_000)];
     expect(await Promise.all(first.map(call))).toEqual(first.map((text) => `200 ${text}`));
@@ -97,45 +140,217 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
   });
 
   test("is refused where one of two has none and the other wants it", async () => {
-    const strict = await listening(tlsOf("strict"));
+    const strict = await listening(await tlsOf("strict"));
     expect(await calling(strict.url, null)("x".repeat(200_000))).toBe("426 ");
     const plain = await listening(null);
-    expect(await calling(plain.url, tlsOf("strict"))("a secret")).toContain("Call to peer failed");
+    expect(await calling(plain.url, await tlsOf("strict"))("a secret")).toContain(
+      "needs --peer-allow-plain",
+    );
     expect(plain.passed()).not.toContain("a secret");
   });
 
-  test("neither accepts nor calls a node signed by another authority", async () => {
-    const { url } = await listening(tlsOf("strict"));
-    expect(await calling(url, tlsOf("strict", "stranger"))("x")).toContain("Call to peer failed");
-    const stranger = await listening(tlsOf("strict", "stranger"));
-    expect(await calling(stranger.url, tlsOf("strict"))("x")).toContain("Call to peer failed");
-    expect(stranger.passed()).not.toContain("POST");
+  test("neither accepts nor calls a node of another authority, and both sides say why", async () => {
+    // This one trusts both authorities, as a node does that got its new certificate too early.
+    write("both.pem", "ca.pem", "other-ca.pem");
+    const [ours, theirs] = [await open("node"), await open("stranger", "both")];
+    const [here, there] = [await listening(ours), await listening(theirs)];
+    const unknown = "certificate is not signed by an authority in this node's --peer-ca";
+    expect(await calling(there.url, ours)("x")).toContain(`the peer's ${unknown}`);
+    expect(there.passed()).not.toContain("POST");
+    expect(logged("peer-tls-failed")).toContain(
+      `"url":"${there.url}","reason":"the peer's ${unknown}`,
+    );
+    expect(await calling(here.url, theirs)("x")).toContain("refuses this node's certificate");
+    while (!logged("peer-tls-refused").includes(unknown)) await setImmediate();
+    expect(logged("peer-tls-refused")).toContain(`"address":"127.0.0.1","reason":"the caller's`);
+    expect([ours.failedHandshakes, theirs.failedHandshakes]).toEqual([2, 1]);
+    expect(theirs.trouble([here.url])).toContain(`TLS fails with every peer. ${here.url}`);
+    expect(ours.trouble([there.url, "http://127.0.0.1:1"])).toBeNull();
   });
 
-  test("reloads changed files, and keeps the old ones until the new ones match", async () => {
-    const until = async (event: string) => {
-      while (!said.some((line) => line.startsWith(event)))
-        await new Promise((wake) => setTimeout(wake, 5));
+  test("cuts a node off only until a handshake succeeds", async () => {
+    write("trusted.pem", "other-ca.pem");
+    const tls = await open("stranger", "trusted");
+    write("both.pem", "ca.pem", "other-ca.pem");
+    const { url } = await listening(await open("node", "both"));
+    const call = calling(url, tls);
+    await call("x");
+    // As for a node that is still joining.
+    expect(tls.trouble([])).toContain("not signed by an authority");
+    write("trusted.pem", "both.pem");
+    await tls.reload();
+    expect(await call("x")).toBe("200 x");
+    expect(tls.trouble([url])).toBeNull();
+  });
+
+  test("does not blame TLS for a peer that is down", async () => {
+    const tls = await open("node");
+    const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+    expect(await calling(url, tls)("x")).toContain("ECONNREFUSED");
+    expect([tls.trouble([url]), tls.failedHandshakes]).toEqual([null, 0]);
+  });
+
+  test("keeps the old files until the new ones pass the checks", async () => {
+    install("changing", "node");
+    const tls = await open("changing");
+    const { url } = await listening(tls);
+    write("changing.pem", "stranger.pem");
+    await tls.reload();
+    expect(logged("peer-certificate-refused")).toContain("the key does not belong to");
+    write("changing.key", "stranger.key");
+    await tls.reload();
+    expect(logged("peer-certificate-refused")).toContain("which is not in --peer-ca");
+    expect(tls.isReloadRefused).toBe(true);
+    expect(await calling(url, await open("node"))("still here")).toBe("200 still here");
+    install("changing", "node");
+    await tls.reload();
+    expect(tls.isReloadRefused).toBe(false);
+  });
+
+  test("changes the authority as the manual says, and every call succeeds", async () => {
+    for (const name of ["old", "new"]) makeAsDocumented(at(name));
+    const start = async (name: string) => {
+      install(name, "old/node");
+      write(`${name}-ca.pem`, "old/ca.pem");
+      const tls = await open(name, `${name}-ca`);
+      return { name, tls, url: (await listening(tls)).url };
     };
-    for (const kind of ["pem", "key"]) copyFileSync(at(`node.${kind}`), at(`changing.${kind}`));
-    const { url } = await listening(tlsOf("strict", "changing", 5));
-    copyFileSync(at("stranger.pem"), at("changing.pem"));
-    await until("peer-certificate-refused");
-    expect(await calling(url, tlsOf("strict"))("still here")).toBe("200 still here");
-    said.length = 0;
-    copyFileSync(at("stranger.key"), at("changing.key"));
-    await until("peer-certificate-in-use");
-    expect(await calling(url, tlsOf("strict"))("x")).toContain("Call to peer failed");
+    const [a, b] = [await start("a"), await start("b")];
+    const calls = [calling(b.url, a.tls), calling(a.url, b.tls)];
+    const onEach = async (step: (name: string) => void): Promise<void> => {
+      for (const { name, tls } of [a, b]) {
+        step(name);
+        await tls.reload();
+        // The second call of each has a new connection.
+        for (const call of [...calls, ...calls]) expect(await call("x")).toBe("200 x");
+      }
+    };
+    await onEach((name) => write(`${name}-ca.pem`, "old/ca.pem", "new/ca.pem"));
+    await onEach((name) => install(name, "new/node"));
+    write("old-and-new.pem", "old/ca.pem", "new/ca.pem");
+    const leftBehind = calling(a.url, await open("old/node", "old-and-new"));
+    expect(await leftBehind("x")).toBe("200 x");
+    await onEach((name) => write(`${name}-ca.pem`, "new/ca.pem"));
+    expect(said.filter((line) => /refused|failed|ambiguous/.test(line))).toEqual([]);
+    // Not even a connection that was open before outlives the old authority.
+    await leftBehind("last");
+    expect(await leftBehind("x")).toContain("refuses this node's certificate");
   });
 
-  test("does not start with unusable files, and names them", () => {
-    writeFileSync(at("no.pem"), "hello");
-    const files = { certFile: at("node.pem"), keyFile: at("node.key"), caFile: at("no.pem") };
-    const start = (more: object) => () =>
-      new PeerTls({ ...files, ...more, allowsPlain: false }, logger);
-    expect(start({})).toThrow(`Cannot use --peer-ca ${at("no.pem")}: it is not a PEM file`);
-    expect(start({ caFile: at("none") })).toThrow(`Cannot read --peer-ca ${at("none")}: ENOENT`);
-    const wrongKey = { caFile: at("ca.pem"), keyFile: at("stranger.key") };
-    expect(start(wrongKey)).toThrow(`Cannot use --peer-cert ${at("node.pem")} with --peer-key`);
+  test("names two authorities of one name, as the commands of 0.2.0 made them", async () => {
+    // OpenSSL 3.2 and later would add the key identifier that tells them apart.
+    const asReleased = (commands: string) =>
+      `echo authorityKeyIdentifier=none >ext && ${commands.replace("-$(openssl rand -hex 4)", "")} -extfile ext`;
+    for (const name of ["first", "second"]) makeAsDocumented(at(name), asReleased);
+    write("namesakes.pem", "first/ca.pem", "second/ca.pem");
+    // The TLS library tries only one of the two, and which one depends on the runtime.
+    const starts = await Promise.allSettled(
+      ["first", "second"].map((name) => open(`${name}/node`, "namesakes")),
+    );
+    const refusals = starts.flatMap((each) =>
+      each.status === "rejected" ? [String(each.reason)] : [],
+    );
+    expect(refusals.length).toBe(1);
+    expect(refusals[0]).toContain('two authorities named "CN=gyre"');
+    expect(logged("peer-ca-ambiguous")).toContain("has two authorities named");
+  });
+
+  test("reports the expiry of the whole chain, and recovers with new files", async () => {
+    makeAuthority(directory.path, "brief-ca", { days: 2 });
+    makeCertificate(directory.path, "lasting", "brief-ca", { days: 365 });
+    const tls = await open("lasting", "brief-ca");
+    const { validTo } = new X509Certificate(readFileSync(at("brief-ca.pem")));
+    expect(tls.expiresAtMs).toBe(Date.parse(validTo));
+    expect(logged("peer-certificate-expires")).toContain("brief-ca.pem");
+    const members = ["http://127.0.0.1:1"];
+    expect(tls.trouble(members)).toBeNull();
+    aheadMs = 3 * 86_400_000;
+    expect(tls.trouble(members)).toContain(`--peer-ca ${at("brief-ca.pem")} expired at`);
+    expect(tls.trouble([])).toBeNull();
+    await tls.reload();
+    expect(logged("peer-certificate-expired")).toContain("brief-ca.pem");
+    install("lasting", "node");
+    write("brief-ca.pem", "ca.pem");
+    await tls.reload();
+    expect(tls.trouble(members)).toBeNull();
+  });
+
+  test("starts with an intermediate authority, and with a self-signed certificate", async () => {
+    write("chained.pem", "low.pem", "middle.pem");
+    write("chained.key", "low.key");
+    const { url } = await listening(await open("chained"));
+    expect(await calling(url, await open("node"))("x")).toBe("200 x");
+    write("full.pem", "middle.pem", "ca.pem");
+    await open("low", "full");
+    await open("ca", "ca");
+  });
+
+  test.each([
+    ["has expired", { days: -1 }, "expired at"],
+    [
+      "is for servers only",
+      { request: ["-addext", "extendedKeyUsage=serverAuth"] },
+      "lacks clientAuth",
+    ],
+    [
+      "is for clients only",
+      { request: ["-addext", "extendedKeyUsage=clientAuth"] },
+      "lacks serverAuth",
+    ],
+    ["may not sign", { request: ["-addext", "keyUsage=keyEncipherment"] }, "a trial handshake"],
+    ["has an explicit curve", { request: EXPLICIT_CURVE }, "explicit curve parameters"],
+  ])("does not start with a certificate that %s", async (_name, options, reason) => {
+    makeCertificate(directory.path, "bad", "ca", options);
+    await expect(open("bad")).rejects.toThrow(reason);
+  });
+
+  test("does not start without a usable root authority", async () => {
+    await expect(open("low", "middle")).rejects.toThrow(
+      'is not a root authority. Add the certificate of its issuer "CN=ca"',
+    );
+    await expect(open("low")).rejects.toThrow('issued by "CN=middle", which is not in --peer-ca');
+    makeAuthority(directory.path, "mac-ca", { request: EXPLICIT_CURVE });
+    makeCertificate(directory.path, "mac", "mac-ca");
+    await expect(open("mac", "mac-ca")).rejects.toThrow("mac-ca.pem has explicit curve parameters");
+    aheadMs = -86_400_000;
+    await expect(open("node")).rejects.toThrow("is not valid before");
+  });
+
+  test("does not start with unusable files, and names them", async () => {
+    const pem = readFileSync(at("ca.pem"), "utf8");
+    for (const [content, reason] of [
+      ["hello", "it is not a PEM file"],
+      [Buffer.from(`\ufeff${pem}`, "utf16le"), "it is UTF-16"],
+      [pem + pem.slice(0, 200), "certificate 2 in it is truncated"],
+      [readFileSync(at("ca.key")), 'it has no "-----BEGIN CERTIFICATE-----" line'],
+    ] as const) {
+      writeFileSync(at("no.pem"), content);
+      await expect(open("node", "no")).rejects.toThrow(
+        `Cannot use --peer-ca ${at("no.pem")}: ${reason}`,
+      );
+    }
+    await expect(open("node", "none")).rejects.toThrow(
+      `Cannot read --peer-ca ${at("none.pem")}: ENOENT`,
+    );
+    const withKey = (keyFile: string) => open("node", "ca", { keyFile: at(keyFile) });
+    await expect(withKey("stranger.key")).rejects.toThrow(
+      `Cannot use --peer-cert ${at("node.pem")} with --peer-key`,
+    );
+    await expect(withKey("node.pem")).rejects.toThrow("it holds no valid private key");
+    const locked = {
+      type: "pkcs8",
+      format: "pem",
+      cipher: "aes-128-cbc",
+      passphrase: "word",
+    } as const;
+    writeFileSync(at("locked.key"), createPrivateKey(readFileSync(at("node.key"))).export(locked));
+    await expect(withKey("locked.key")).rejects.toThrow("it has a passphrase");
   });
 });
+
+test.skipIf(RUNTIME !== "deno")(
+  "Deno refuses TLS between nodes before it reads a file",
+  async () => {
+    await expect(open("none")).rejects.toThrow("Cannot use --peer-cert on Deno");
+  },
+);

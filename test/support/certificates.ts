@@ -1,5 +1,6 @@
 /** Certificates for tests, made with the system's openssl. */
 import { execFileSync } from "node:child_process";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const CURVE = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"] as const;
@@ -10,19 +11,59 @@ function openssl(...args: string[]): void {
   execFileSync(PROGRAM, args, { stdio: ["ignore", "ignore", "pipe"] });
 }
 
+interface CertificateOptions {
+  /** Default: 30. Negative for one that has expired. */
+  readonly days?: number;
+  /** More arguments of `openssl req`, such as `-addext`. */
+  readonly request?: readonly string[];
+}
+
 /** An authority, whose certificate is `<name>.pem` in the directory. */
-export function makeAuthority(directory: string, name: string): void {
+export function makeAuthority(
+  directory: string,
+  name: string,
+  { days = 30, request = [] }: CertificateOptions = {},
+): void {
   const files = ["-keyout", join(directory, `${name}.key`), "-out", join(directory, `${name}.pem`)];
-  openssl("req", "-x509", ...CURVE, ...files, "-days", "30", "-subj", `/CN=${name}`);
+  openssl(
+    "req",
+    "-x509",
+    ...CURVE,
+    ...files,
+    "-days",
+    `${days}`,
+    "-subj",
+    `/CN=${name}`,
+    ...request,
+  );
 }
 
 /** A certificate and its key, `<name>.pem` and `<name>.key`, signed by an authority of the same directory. */
-export function makeCertificate(directory: string, name: string, authority: string): void {
+export function makeCertificate(
+  directory: string,
+  name: string,
+  authority: string,
+  { days = 30, request = [] }: CertificateOptions = {},
+): void {
   const at = (file: string) => join(directory, file);
-  const request = at(`${name}.csr`);
+  const csr = at(`${name}.csr`);
   const names = ["-subj", `/CN=${name}`, "-addext", `subjectAltName=DNS:${name}`];
-  openssl("req", ...CURVE, "-keyout", at(`${name}.key`), "-out", request, ...names);
+  openssl("req", ...CURVE, "-keyout", at(`${name}.key`), "-out", csr, ...names, ...request);
   const signer = ["-CA", at(`${authority}.pem`), "-CAkey", at(`${authority}.key`)];
-  const signed = [...signer, "-copy_extensions", "copy", "-days", "30"];
-  openssl("x509", "-req", "-in", request, ...signed, "-out", at(`${name}.pem`));
+  const signed = [...signer, "-copy_extensions", "copy", "-days", `${days}`];
+  openssl("x509", "-req", "-in", csr, ...signed, "-out", at(`${name}.pem`));
+}
+
+/** Runs the manual's commands in a new directory, which then has `ca.pem`, `node.pem` and `node.key`. */
+export function makeAsDocumented(directory: string, edit = (commands: string) => commands): void {
+  const page = readFileSync(
+    join(import.meta.dirname, "../../docs/operations/encryption.md"),
+    "utf8",
+  );
+  const commands = (page.match(/^openssl .*$/gm) ?? []).join(" && ");
+  mkdirSync(directory);
+  execFileSync("sh", ["-c", edit(commands)], {
+    cwd: directory,
+    stdio: ["ignore", "ignore", "pipe"],
+  });
 }

@@ -286,7 +286,8 @@ export class PeerCaller {
 function transportFailure(url: string, cause: unknown): PeerError {
   const unsent = cause instanceof TransportError && !cause.sent;
   const outcome = unsent ? "unreachable" : "timeout";
-  return new PeerError(outcome, outcome, `Cannot reach peer at ${url}: ${String(cause)}`, {
+  const code = cause instanceof TransportError && cause.isTls ? "tls" : outcome;
+  return new PeerError(outcome, code, `Cannot reach peer at ${url}: ${String(cause)}`, {
     cause,
   });
 }

@@ -1,0 +1,10 @@
+/** The state of TLS between nodes, as `/readyz` and `/metrics` report it. */
+export interface PeerTlsStatus {
+  /** Why TLS cuts this node off from the other members, which have these addresses. Null if it does not. */
+  trouble(memberUrls: readonly string[]): string | null;
+  /** When the first certificate in this node's chain expires, its authorities included. */
+  readonly expiresAtMs: number;
+  /** The files on disk are unusable, and the previous ones are still in use. */
+  readonly isReloadRefused: boolean;
+  readonly failedHandshakes: number;
+}
