@@ -57,6 +57,7 @@ function run(
       shardsMax: SHARDS_MAX,
       factsOf: (node) => ({
         isUp: !lost.has(node),
+        hasResponded: !lost.has(node),
         isAway: lost.has(node),
         version,
         copied: change?.round?.id ?? 0,

@@ -30,6 +30,10 @@ export interface NodeOptions {
   readonly role?: "storage" | "gateway" | undefined;
   /** Peer addresses of the cluster to join. Without any, an empty directory starts a new cluster. */
   readonly join?: string | readonly string[] | undefined;
+  /** If false, a new node waits until an operator admits it with `gyre cluster apply`. Default: true. */
+  readonly autoJoin?: boolean | undefined;
+  /** The id, address or host name of a dead member, whose shards this new node takes over. Requires `join`. */
+  readonly replace?: string | undefined;
   /** File with the cluster's secrets. Required with `join`. */
   readonly clusterSecretFile?: string | undefined;
   /** For TLS between nodes: the PEM file with this node's certificate. */

@@ -49,7 +49,7 @@ export class BackgroundTasks {
     };
     // Jitter, so that nodes started together do not gossip in lockstep.
     run("gossip", async () => this.#gossip(), env.random.below(config.gossipIntervalMs));
-    run("suspicion", async () => this.#parts.suspicion.tick(), SUSPICION_TICK_MS);
+    run("suspicion", async () => this.#detectFailures(), SUSPICION_TICK_MS);
     run("membership", () => this.#membership(), 0);
     run("ring", () => this.#rebalance(), REBALANCE_TICK_MS);
   }
@@ -64,6 +64,14 @@ export class BackgroundTasks {
     const { clusterId, identity, gossip, options, layouts } = this.#parts;
     const silent = clusterId === undefined || identity.superseded || layouts.isRemoved;
     return silent ? options.config.gossipIntervalMs : gossip.round();
+  }
+
+  #detectFailures(): number {
+    const { suspicion, reachability } = this.#parts;
+    // Suspicion first: it notices a stall of this process.
+    const delayMs = suspicion.tick();
+    reachability.tick();
+    return delayMs;
   }
 
   async #rebalance(): Promise<number> {

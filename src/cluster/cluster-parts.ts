@@ -11,9 +11,10 @@ import { AccessTokens } from "./access/access-tokens.ts";
 import { announce } from "./announce.ts";
 import { gossipSync } from "./gossip-sync.ts";
 import { Acceptor } from "./layout/acceptor.ts";
-import { Admission, layoutMember } from "./layout/admission.ts";
+import { Admission, type Waiting } from "./layout/admission.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
+import { layoutMember } from "./layout/join-terms.ts";
 import { Joining } from "./layout/joining.ts";
 import { type AdoptedLayout, BELONGS, LayoutStore } from "./layout/layout-store.ts";
 import { Newcomers } from "./layout/newcomers.ts";
@@ -28,6 +29,7 @@ import { ProcessIdentity } from "./members/identity.ts";
 import type { Liveliness, MemberEntry } from "./members/member-entry.ts";
 import { MemberList } from "./members/member-list.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
+import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
 import { ownEntry } from "./own-entry.ts";
 import { Rebalancer } from "./rebalance/rebalancer.ts";
@@ -47,6 +49,7 @@ export class ClusterParts {
   readonly layouts: LayoutStore;
   readonly members: MemberList;
   readonly suspicion: Suspicion;
+  readonly reachability: Reachability;
   readonly clocks: ClockWatch;
   readonly gossip: Gossip;
   readonly acceptor: Acceptor;
@@ -84,6 +87,8 @@ export class ClusterParts {
     const { layouts, members } = this;
     this.tokens = this.#makeTokens();
     this.suspicion = new Suspicion({ env, channel, detector, members, self, own: this.own });
+    const isMember = (node: NodeId): boolean => layouts.known()?.active.member(node) !== undefined;
+    this.reachability = new Reachability({ env, channel, members, isMember });
     // Paxos, and the parts that propose layouts.
     const acceptor = new Acceptor(options, layouts);
     this.acceptor = acceptor;
@@ -94,6 +99,7 @@ export class ClusterParts {
       ...this.#consensus(),
       hasRows,
       newcomers,
+      own: this.own,
       joinPauseMs: config.joinPauseMs,
       sendNotice: (current, next) => this.rebalancer.notice.send(current, next),
     });
@@ -114,13 +120,14 @@ export class ClusterParts {
 
   #consensus(): ConsensusParts {
     const { env, channel, self } = this.options;
-    const { layouts, members, acceptor, proposer } = this;
+    const { layouts, members, reachability, acceptor, proposer } = this;
     return {
       env,
       channel,
       self,
       layouts,
       members,
+      reachability,
       acceptor,
       proposer,
       decisions: this.#decisions,
@@ -179,13 +186,12 @@ export class ClusterParts {
 
   readonly own = (): MemberEntry => ownEntry(this);
 
-  /** Null in an empty cluster, where the wait is too short to report. */
-  #joinsInMs(node: NodeId): number | null {
-    const document = this.layouts.current()?.document;
-    if (document === undefined || !this.holdsData()) return null;
-    return (
-      this.admission.waiting(document).find(({ entry }) => entry.id === node)?.takenInMs ?? null
-    );
+  /** Undefined for the ordinary wait in an empty cluster, which is too short to report. */
+  #waitOf(node: NodeId): Waiting | undefined {
+    const current = this.layouts.current();
+    const waiting = current === undefined ? [] : this.admission.waiting(current);
+    const wait = waiting.find(({ entry }) => entry.id === node);
+    return wait?.takenInMs === null || this.holdsData() ? wait : undefined;
   }
 
   /** Called at startup and for each new layout: this node may have been removed while it was down. */
@@ -252,7 +258,7 @@ export class ClusterParts {
       ...this.#consensus(),
       newcomers,
       own: (bump) => this.#ownAfter(bump),
-      joinsInMs: (node) => this.#joinsInMs(node),
+      waitOf: (node) => this.#waitOf(node),
       seeds: config.join.filter((url) => trimSlash(url) !== trimSlash(config.peerUrl)),
       clusterId: () => this.clusterId,
       onClusterId: (clusterId) => this.belongTo(clusterId),
@@ -292,6 +298,7 @@ export class ClusterParts {
       self,
       members: this.members,
       suspicion: this.suspicion,
+      reachability: this.reachability,
       clocks: this.clocks,
       intervalMs: config.gossipIntervalMs,
       own: (bump) => this.#ownAfter(bump),

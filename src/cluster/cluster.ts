@@ -163,8 +163,8 @@ export class Cluster implements Membership {
   }
 
   members(): readonly MemberStatus[] {
-    const { members, layouts } = this.#parts;
-    return memberStatuses(this.#parts.own(), members, layouts.current());
+    const { members, reachability, layouts } = this.#parts;
+    return memberStatuses(this.#parts.own(), members, reachability, layouts.current());
   }
 
   /**

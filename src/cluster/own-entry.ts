@@ -17,7 +17,13 @@ interface OwnState {
 export function ownEntry({ options, identity, layouts, clocks, leaving }: OwnState): MemberEntry {
   const { self, config, load } = options;
   const { keys, bytes, hints } = load();
-  const isMember = layouts.known()?.active.member(self) !== undefined;
+  const known = layouts.known();
+  const isMember = known?.active.member(self) !== undefined;
+  const asks = !isMember && !layouts.recovering && !layouts.isRemoved;
+  const { autoJoin = true, replace = "" } = config;
+  const joinsOnOrder = asks && (!autoJoin || replace !== "");
+  // No operator can admit a node to a cluster that is still forming.
+  const isFounder = known?.document.formed === false && replace === "";
   return {
     id: self,
     incarnation: identity.incarnation,
@@ -32,7 +38,9 @@ export function ownEntry({ options, identity, layouts, clocks, leaving }: OwnSta
     keys,
     bytes,
     hints,
-    wantsToJoin: !isMember && !layouts.recovering && !layouts.isRemoved,
+    wantsToJoin: asks && (!joinsOnOrder || isFounder),
+    joinsOnOrder,
+    replaces: asks ? replace : "",
     leaving,
     clockIsOff: clocks.isOff,
     takesPieces: true,

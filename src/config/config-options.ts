@@ -24,6 +24,7 @@ import {
 } from "./config-values.ts";
 
 const LOCATION_NAME = z.string().regex(/^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/);
+const NODE_NAME = z.string().regex(/^[\w.~[\]:%/-]{1,255}$/);
 const MIB = 1024 ** 2;
 
 const powerOfTwo = wholeNumber(16, 16_384).refine((value) => (value & (value - 1)) === 0);
@@ -114,6 +115,20 @@ export const SERVE_OPTIONS = {
     want: "peer addresses separated by commas, such as http://10.0.0.1:7071",
     hint: "URL,...",
     help: "Peer addresses of the cluster to join; without it, an empty directory starts a new cluster",
+    fallback: null,
+  }),
+  autoJoin: option({
+    schema: yesOrNo,
+    want: "true or false",
+    hint: "BOOL",
+    help: "false: this new node waits until an operator admits it with `gyre cluster apply`",
+    fallback: "true",
+  }),
+  replace: option({
+    schema: NODE_NAME,
+    want: "the id, address or host name of one member, such as 129b5f54 or gyre-3",
+    hint: "NODE",
+    help: "Dead member whose shards this new node takes over; ignored once it has joined",
     fallback: null,
   }),
   clusterSecretFile: option({

@@ -92,6 +92,8 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       url,
       peerUrl,
       join: values.join ?? [],
+      autoJoin: values.autoJoin,
+      ...(values.replace !== undefined && { replace: values.replace }),
       bootstrapExpect: values.bootstrapExpect,
       partitions: values.partitions,
       copies: values.copies,
@@ -239,6 +241,14 @@ function checkCombinations(values: ServeValues): void {
     throw new ConfigError(
       "Cannot --join without --cluster-secret-file: give the file that the cluster's other nodes use",
     );
+  }
+  if (values.replace !== undefined && values.join === undefined) {
+    throw new ConfigError(
+      "Cannot use --replace without --join: give the peer address of a member that is running",
+    );
+  }
+  if (values.replace !== undefined && values.role === "gateway") {
+    throw new ConfigError("Cannot use --replace with --role gateway: a gateway holds no shards");
   }
   if (values.wanDelayMs > 0 && values.wanMap === undefined) {
     throw new ConfigError(`Cannot use --wan-delay-ms ${values.wanDelayMs} without --wan-map`);

@@ -1,4 +1,5 @@
 /** Why an operation did not succeed. Each interface maps the codes to its own errors. */
+import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
 import type { Failure } from "../replication/replica/requests.ts";
 
@@ -86,14 +87,24 @@ export function namespaceNotFound(namespace: string): Refusal {
   return refusal;
 }
 
+/** A quorum can fail although the count is met, because it also matters which replicas respond. */
+function shortfallOf({ primary, fallback, of }: AckCounts, needed: number, did: string): string {
+  const count = primary + fallback;
+  if (count < needed) return `${count} of the ${needed} required replicas ${did}`;
+  return (
+    `${count} of ${of} replicas ${did}, but an owner that the quorum needs is missing: a next owner while the key's ` +
+    "shard moves (see gyre cluster ring), or an owner that the consistency level requires"
+  );
+}
+
 export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
   switch (failure.status) {
     case "quorum-not-reached": {
       const { acks, needed, indeterminate } = failure;
-      const reached = `${acks.primary + acks.fallback} of the ${needed} required replicas`;
+      const shortfall = shortfallOf(acks, needed, indeterminate ? "have the write" : "responded");
       const message = indeterminate
-        ? `${reached} have the write. It may or may not take effect: read the key to find out, or retry with the same idempotency key`
-        : `${reached} responded`;
+        ? `${shortfall}. It may or may not take effect: read the key to find out, or retry with the same idempotency key`
+        : shortfall;
       return new Refusal("quorum_not_reached", message, { indeterminate, needed, acks });
     }
     case "session-not-reached":

@@ -343,6 +343,13 @@ describe("data commands", () => {
     );
   });
 
+  test("status says why a running node cannot be reached, and that it has not joined", async () => {
+    world.otherMember = { unreachable: "Its port is closed", inLayout: false };
+    expect(await platform.run("status")).toBe(0);
+    expect(platform.outText()).toMatch(/^us +z1 +unreachable, not joined /m);
+    expect(platform.outText()).toMatch(/^Node \w{8}: Its port is closed$/m);
+  });
+
   test("a node of a restored backup shows how often it was started, not its incarnation", async () => {
     const { bootsText } = await import("../../src/cli/kit/output.ts");
     expect([1, 65_535, 65_537, 65_540].map(bootsText)).toEqual([

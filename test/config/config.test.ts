@@ -92,6 +92,26 @@ describe("configuration of serve", () => {
     expect(resolve({ flags }).node.join).toEqual(["http://10.0.0.2:7071"]);
   });
 
+  test("a node joins automatically unless a flag, the environment or the file says otherwise", () => {
+    const sources = [
+      {},
+      { flags: { autoJoin: "false" } },
+      { environment: { GYRE_AUTO_JOIN: "0" } },
+      { file: file({ autoJoin: false }) },
+    ];
+    expect(sources.map((one) => resolve(one).node.autoJoin)).toEqual([true, false, false, false]);
+  });
+
+  test("--replace names one node, and is for a storage node that joins", () => {
+    const flags = { replace: "http://[::1]:7071", join: "http://a:7071", clusterSecretFile: "s" };
+    expect(resolve({ flags }).node.replace).toBe(flags.replace);
+    const using = (other: ConfigSources["flags"]) => () =>
+      resolve({ flags: { ...flags, ...other } });
+    expect(using({ join: undefined })).toThrow("--replace without --join");
+    expect(using({ role: "gateway" })).toThrow("a gateway holds no shards");
+    for (const replace of ["", "a,b"]) expect(using({ replace })).toThrow("of one member");
+  });
+
   test("a wildcard address is not advertised", () => {
     const flags = { peerListen: "[::]:7071", clusterSecretFile: "s" };
     expect(() => resolve({ flags })).toThrow("--advertise-peer");

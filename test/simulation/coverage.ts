@@ -112,6 +112,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "founders 1": "cluster begun with one node",
       "founders 2": "cluster begun with two nodes",
       "spare started": "spare machine added",
+      "port closed": "peer port of a new machine closed",
       "machine died": "machine dead for good",
       "write acknowledged in a round": "write acknowledged during a round",
       "read of a session in a round": "read in a session during a round",

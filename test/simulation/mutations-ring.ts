@@ -60,6 +60,20 @@ export const RING_MUTATIONS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "ring: a round waits for a silent new owner that writes need",
+    schedule: "deaf-newcomer",
+    file: "src/core/rebalance/next-step.ts",
+    find: "isHopeless ||= lacksQuorum && down.some(({ owner }) => !present.includes(owner));",
+    replace: "",
+  },
+  {
+    name: "ring: heartbeats keep an unreachable new owner in its round",
+    schedule: "deaf-newcomer",
+    file: "src/cluster/rebalance/watch.ts",
+    find: "return this.#isAlive(node) && this.#parts.reachability.problem(node) === null;",
+    replace: "return this.#isAlive(node);",
+  },
+  {
     // A round replaces all owners at once, so there is no guard to remove. This bug replaces the live ones first.
     name: "ring: a dead owner leaves after the live ones",
     schedule: "dead-owner",

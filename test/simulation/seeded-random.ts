@@ -20,6 +20,7 @@ const SALTS = {
   "gateways of a ring that changes": 0xb5297a4d,
   "how many cuts at steps": 0x68e31da5,
   "cuts at steps": 0x1b56c4e9,
+  "closed ports": 0x2c1b3c6d,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

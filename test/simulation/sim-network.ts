@@ -89,6 +89,7 @@ export class SimNetwork {
   readonly #cut = new Map<string, number>();
   /** By node: the delay factor for all its messages. */
   readonly #slow = new Map<number, number>();
+  readonly #closed = new Set<number>();
   #faulty = false;
   messages = 0;
   /** In a directed schedule: decides whether each message arrives, and when. */
@@ -111,6 +112,15 @@ export class SimNetwork {
     else this.#cut.delete(link);
   }
 
+  /** Drops requests to the node, as a firewall does. Its own requests, and the responses to them, still arrive. */
+  closePort(node: number): void {
+    this.#closed.add(node);
+  }
+
+  openPort(node: number): void {
+    this.#closed.delete(node);
+  }
+
   /** 1 is its ordinary speed. */
   slow(node: number, factor: number): void {
     if (factor === 1) this.#slow.delete(node);
@@ -122,7 +132,7 @@ export class SimNetwork {
     this.#faulty = true;
   }
 
-  /** From now on every message arrives once, after its ordinary delay. */
+  /** From now on every message arrives once, after its ordinary delay. Closed ports stay closed. */
   heal(): void {
     this.#faulty = false;
     this.#cut.clear();
@@ -163,7 +173,9 @@ export class SimNetwork {
       this.#fail(call, true, "no answer in time"),
     );
     const lost =
-      this.#isCut(from.index, to) || (this.#faulty && random.chance(options.loseRequest));
+      this.#isCut(from.index, to) ||
+      this.#closed.has(to) ||
+      (this.#faulty && random.chance(options.loseRequest));
     const delayMs = this.#delayMs(from.index, to);
     trace.add(
       clock.monotonicMs(),

@@ -342,15 +342,25 @@ export class ClusterWorld {
         if (known === undefined) {
           return Promise.reject(new PeerError("unreachable", "no_address", "Address not known"));
         }
-        const target = this.nodes.find((other) => other.config.peerUrl === known);
+        const target = this.#at(known);
+        if (target !== undefined && target.id !== node) {
+          return Promise.reject(
+            new PeerError("unreachable", "wrong_node", "Another node is there"),
+          );
+        }
         return send(target, nameOf(kind), fields, options);
       },
       sendTo: (url, kind, fields, timeoutMs) => {
-        const named = this.nodes.find((other) => other.config.peerUrl === url);
-        const target = named ?? this.aliases.get(url);
+        const target = this.#at(url) ?? this.aliases.get(url);
         return send(target, nameOf(kind), fields, { timeoutMs, lane: "direct" });
       },
     };
+  }
+
+  /** A running node takes over the address of one that has stopped. */
+  #at(url: string): TestNode | undefined {
+    const named = this.nodes.filter((node) => node.config.peerUrl === url);
+    return named.find((node) => node.running) ?? named[0];
   }
 
   #call(

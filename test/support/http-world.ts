@@ -1,7 +1,11 @@
 /** An app and its service over a fake store, with a clock that stands still unless it is told to move. */
 
 import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
-import type { CreateNamespaceOutcome, Membership } from "../../src/cluster/members/membership.ts";
+import type {
+  CreateNamespaceOutcome,
+  MemberStatus,
+  Membership,
+} from "../../src/cluster/members/membership.ts";
 import { Keyring } from "../../src/cluster/peers/keyring.ts";
 import {
   DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS,
@@ -67,6 +71,8 @@ export interface HttpWorld {
   /** What requests wait for, as after a pause of the process. */
   catchingUp: Promise<void> | null;
   isBehind: boolean;
+  /** Overrides the status of the second member. */
+  otherMember?: Partial<MemberStatus>;
   readonly access: FakeAccess;
   storesSettings: boolean;
   /** How far peers' stamps have moved the clock that judges expiry ahead of the wall. */
@@ -323,7 +329,10 @@ function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">
     liveness: (node) => (node === NODE_A ? "up" : "down"),
     roundTripMs: () => 12.34,
     takesPieces: () => true,
-    members: () => [status(NODE_A, "eu", "up"), status(NODE_B, "us", "down")],
+    members: () => [
+      status(NODE_A, "eu", "up"),
+      { ...status(NODE_B, "us", "down"), ...world.otherMember },
+    ],
     refusesWrites: () => false,
     createNamespace: (name: string, policy: { readonly name: string } | PlacementPolicy) => {
       if (world.createOutcome !== null) return Promise.resolve(world.createOutcome);

@@ -33,7 +33,15 @@ export function diligent(document: LayoutDocument, away: ReadonlySet<NodeId> = n
   return (node: NodeId): MemberFacts => {
     const isUp = !away.has(node);
     const copied = isUp ? (change?.round?.id ?? 0) : 0;
-    return { isUp, isAway: !isUp, version, copied, emptyUnder: isUp ? version : 0, mayVote: isUp };
+    return {
+      isUp,
+      hasResponded: isUp,
+      isAway: !isUp,
+      version,
+      copied,
+      emptyUnder: isUp ? version : 0,
+      mayVote: isUp,
+    };
   };
 }
 

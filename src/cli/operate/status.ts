@@ -47,6 +47,8 @@ interface NodeView {
   readonly role: string;
   readonly url: string;
   readonly state: string;
+  readonly unreachable?: string;
+  readonly inLayout?: boolean;
   readonly clockIsOff?: boolean;
   readonly openAnyway?: boolean;
   readonly incarnation: number;
@@ -99,7 +101,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
   const rows = nodes.map((node) => [
     node.region,
     node.zone,
-    node.clockIsOff === true ? `${node.state}, clock off` : node.state,
+    stateText(node),
     node.role,
     node.url,
     bootsText(node.incarnation),
@@ -114,6 +116,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
       `${state}${changeNote(state, formed)}`,
     "",
     table(["REGION", "ZONE", "STATE", "ROLE", "URL", "BOOTS", "KEYS", "BYTES", "ID"], rows),
+    ...nodes.flatMap(troubleLines),
     ...openLines(nodes),
     ...hintLines(nodes),
     ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
@@ -121,6 +124,18 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     `Namespaces: ${namespaces.map((namespace) => namespace.name + policyNote(namespace)).join(", ") || "none yet"}`,
     "",
   ].join("\n");
+}
+
+function stateText({ state, unreachable, inLayout, clockIsOff }: NodeView): string {
+  return [
+    unreachable === undefined ? state : "unreachable",
+    ...(inLayout === false ? ["not joined"] : []),
+    ...(clockIsOff === true ? ["clock off"] : []),
+  ].join(", ");
+}
+
+function troubleLines({ id, unreachable }: NodeView): string[] {
+  return unreachable === undefined ? [] : [`Node ${id.slice(0, 8)}: ${unreachable}`];
 }
 
 function changeNote(state: string, formed: boolean | undefined): string {

@@ -24,6 +24,7 @@ import { messageKind, PeerError, type WireFields } from "../peers/peer-channel.t
 import { readBoolean, readInt } from "../peers/wire-read.ts";
 import { refusal, requireVersion } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
+import { type JoinTerms, joinTerms, layoutMember } from "./join-terms.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 import type { Newcomers } from "./newcomers.ts";
 
@@ -36,14 +37,24 @@ const FROZEN = "";
 const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
 export const WAITS_FOR_MORE =
   "The cluster holds data, which every change copies, so it waits for more nodes to join together";
+const REPLACES = "It takes over the shards of the member that its --replace names";
 
 export interface AdmissionParts
   extends Uses<
-    "env" | "channel" | "self" | "layouts" | "members" | "acceptor" | "proposer" | "decisions"
+    | "env"
+    | "channel"
+    | "self"
+    | "layouts"
+    | "members"
+    | "reachability"
+    | "acceptor"
+    | "proposer"
+    | "decisions"
   > {
   /** True also when the only rows are not committed yet. */
   readonly hasRows: () => boolean;
   readonly newcomers: Newcomers;
+  readonly own: () => MemberEntry;
   readonly joinPauseMs: number | undefined;
   /** Notifies the members of newcomers before the decision. Returns an obstacle or null (see LayoutNotice). */
   readonly sendNotice: (current: AdoptedLayout, next: LayoutDocument) => Promise<string | null>;
@@ -80,7 +91,7 @@ export class Admission {
       await this.finishVersion();
       return true;
     }
-    const joiners = this.joiners(current.document);
+    const joiners = this.#automatic(current);
     const ids = joiners.map((entry) => entry.id);
     const asking = ids.sort().join();
     const nowMs = this.#parts.env.clock.monotonicMs();
@@ -92,7 +103,9 @@ export class Admission {
     }
     if (joiners.length === 0) return this.#mustDecide();
     if (nowMs < this.#dueMs(current, joiners)) return true;
-    await this.#parts.decisions.run(() => this.#admit(joiners));
+    const reached = await this.#reached(joiners);
+    if (reached.length === 0) return true;
+    await this.#parts.decisions.run(() => this.#admit(reached));
     this.#askingSinceMs = this.#parts.env.clock.monotonicMs();
     this.#firstAskedMs = this.#askingSinceMs;
     return true;
@@ -146,8 +159,19 @@ export class Admission {
     return abstains || layouts.frozen || acceptor.acceptedVersion() > 0;
   }
 
-  /** Nodes that ask to join and are eligible. */
-  joiners(document: LayoutDocument): readonly MemberEntry[] {
+  /** The nodes that an operator may admit: they ask to join, are eligible, and respond at their peer address now. */
+  joiners(document: LayoutDocument): Promise<readonly MemberEntry[]> {
+    return this.#reached(this.#eligible(document));
+  }
+
+  /** Heartbeats prove only that a node reaches this one. As an owner, it must also be reachable itself. */
+  async #reached(entries: readonly MemberEntry[]): Promise<readonly MemberEntry[]> {
+    const { reachability } = this.#parts;
+    const isReached = await Promise.all(entries.map(({ id }) => reachability.reaches(id)));
+    return entries.filter((_, i) => isReached[i]);
+  }
+
+  #eligible(document: LayoutDocument): readonly MemberEntry[] {
     const { members, newcomers } = this.#parts;
     return this.#askers(document, JOINER_FRESH_MS).filter(
       (entry) =>
@@ -155,15 +179,36 @@ export class Admission {
     );
   }
 
+  /** The nodes that the cluster admits without an operator. */
+  #automatic(current: AdoptedLayout): readonly MemberEntry[] {
+    return this.#eligible(current.document).filter(
+      (entry) => this.#termsOf(current, entry).act !== "wait",
+    );
+  }
+
+  #termsOf(current: AdoptedLayout, entry: MemberEntry): JoinTerms {
+    const { self, members, reachability, newcomers } = this.#parts;
+    const problem = reachability.problem(entry.id);
+    if (problem !== null) return { act: "wait", reason: problem };
+    return joinTerms(current, entry, {
+      entryOf: (node) => (node === self ? this.#parts.own() : members.get(node)?.entry),
+      isDown: (node) => node !== self && (members.get(node)?.state ?? "down") === "down",
+      rebalanceObstacle: (document, lost) => newcomers.rebalanceObstacle(document, [lost]),
+    });
+  }
+
   /** All nodes that ask to join, for operators. */
-  waiting(document: LayoutDocument): readonly Waiting[] {
+  waiting(current: AdoptedLayout): readonly Waiting[] {
     const { env, newcomers } = this.#parts;
-    const joiners = this.joiners(document);
-    const dueMs = this.#quietUntilMs(document, joiners) - env.clock.monotonicMs();
+    const { document } = current;
+    const dueMs = this.#quietUntilMs(document, this.#automatic(current)) - env.clock.monotonicMs();
     return this.#askers(document, REFUSED_FRESH_MS).map((entry) => {
-      const obstacle = newcomers.obstacle(document, entry) ?? this.#obstacle;
+      const terms = this.#termsOf(current, entry);
+      const held = terms.act === "wait" ? terms.reason : this.#obstacle;
+      const obstacle = newcomers.obstacle(document, entry) ?? held;
       const takenInMs = obstacle === null ? Math.max(0, Math.ceil(dueMs)) : null;
-      return { entry, takenInMs, reason: obstacle ?? WAITS_FOR_MORE };
+      const reason = obstacle ?? (terms.act === "replace" ? REPLACES : WAITS_FOR_MORE);
+      return { entry, takenInMs, reason };
     });
   }
 
@@ -172,9 +217,11 @@ export class Admission {
     const nowMs = env.clock.monotonicMs();
     const isIn = new Set([...document.members.map(({ id }) => id), ...document.removed]);
     return [...members.others()]
-      .filter(({ entry, roseMs }) => entry.wantsToJoin && nowMs - roseMs <= freshMs)
+      .filter(({ roseMs }) => nowMs - roseMs <= freshMs)
       .map(({ entry }) => entry)
-      .filter(({ id }) => !isIn.has(id));
+      .filter(
+        ({ id, wantsToJoin, joinsOnOrder }) => (wantsToJoin || joinsOnOrder) && !isIn.has(id),
+      );
   }
 
   /**
@@ -202,15 +249,32 @@ export class Admission {
     // All expected members are present, so do not wait.
     const complete = !formed && storage(present) + storage(joiners) >= expect;
     if (complete) return this.#askingSinceMs;
-    if (!formed || !newcomers.bringWork(joiners)) return this.#askingSinceMs + JOIN_QUIET_MS;
+    // A replacement is urgent, because shards are a copy short.
+    const isUrgent = joiners.some(({ replaces }) => replaces !== "");
+    if (!formed || isUrgent || !newcomers.bringWork(joiners)) {
+      return this.#askingSinceMs + JOIN_QUIET_MS;
+    }
     const latestMs = this.#firstAskedMs + JOIN_PAUSES_MAX * joinPauseMs;
     return Math.min(this.#askingSinceMs + joinPauseMs, latestMs);
   }
 
-  async #admit(joiners: readonly MemberEntry[]): Promise<void> {
-    const { env, layouts, proposer, newcomers } = this.#parts;
-    const current = layouts.current();
+  /** Decides one replacement if there is any, and otherwise adds the nodes. */
+  async #admit(reached: readonly MemberEntry[]): Promise<void> {
+    const current = this.#parts.layouts.current();
     if (current === undefined) return;
+    // The layout may have changed during the probes.
+    const joiners = reached.filter(({ id }) => current.active.member(id) === undefined);
+    const terms = joiners.map((entry) => this.#termsOf(current, entry));
+    const replacement = terms.find((one) => one.act === "replace");
+    const added = joiners.filter((_, i) => terms[i]?.act === "add");
+    if (replacement !== undefined) {
+      const { document } = replacement;
+      if (await this.#sendNotice(current, document)) await this.#decide(document, 1);
+    } else if (added.length > 0) await this.#add(current, added);
+  }
+
+  async #add(current: AdoptedLayout, joiners: readonly MemberEntry[]): Promise<void> {
+    const { env, newcomers } = this.#parts;
     const { document, hash } = current;
     const byRebalance = document.formed && newcomers.joinByRebalance(document, joiners);
     const members = joiners.map(layoutMember);
@@ -224,10 +288,14 @@ export class Admission {
     const mayDecide = byRebalance
       ? await this.#sendNotice(current, change.document)
       : await this.#isSafeAtOnce(current, change, members);
-    if (!mayDecide) return;
+    if (mayDecide) await this.#decide(change.document, members.length);
+  }
+
+  async #decide(document: LayoutDocument, joiners: number): Promise<void> {
+    const { env, proposer } = this.#parts;
     const deadlineMs = env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
-    const decision = await proposer.decide(change.document, deadlineMs);
-    env.logger.info("joiners-decided", { decision, joiners: members.length });
+    const decision = await proposer.decide(document, deadlineMs);
+    env.logger.info("joiners-decided", { decision, joiners });
   }
 
   async #sendNotice(current: AdoptedLayout, next: LayoutDocument): Promise<boolean> {
@@ -293,11 +361,6 @@ export class Admission {
 function unchanged(current: AdoptedLayout): LayoutDocument {
   const { document, hash } = current;
   return { ...document, version: document.version + 1, parent: hash };
-}
-
-export function layoutMember(entry: MemberEntry): LayoutMember {
-  const { id, region, zone, weight, role } = entry;
-  return { id, region, zone, weight, role };
 }
 
 /** Whether any shard has different owners in `next`. */

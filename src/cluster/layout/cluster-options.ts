@@ -17,6 +17,10 @@ export interface ClusterConfig {
   readonly peerUrl: string;
   /** Seed addresses. If empty, the node resumes the cluster in its data directory, or creates one. */
   readonly join: readonly string[];
+  /** False: a new node waits until an operator admits it to a formed cluster. Default: true. */
+  readonly autoJoin?: boolean;
+  /** Names the dead member whose shards a new node takes over. Ignored once the node is a member. */
+  readonly replace?: string;
   /** How many storage members the cluster waits for before it accepts data. Used only by the creator. */
   readonly bootstrapExpect: number;
   /** Q, used only by the creator. */

@@ -1,6 +1,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MemberList } from "../members/member-list.ts";
+import type { Reachability } from "../members/reachability.ts";
 import type { PeerChannel } from "../peers/peer-channel.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { LayoutStore } from "./layout-store.ts";
@@ -14,6 +15,7 @@ export interface ConsensusParts {
   readonly self: NodeId;
   readonly layouts: LayoutStore;
   readonly members: MemberList;
+  readonly reachability: Reachability;
   readonly acceptor: Acceptor;
   readonly proposer: Proposer;
   readonly decisions: Serial;

@@ -8,6 +8,7 @@ import { type NodeId, parseClusterId } from "../../core/base/ids.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import {
   JOIN_ADDRESSES_MAX,
+  JOIN_REASON_CHARACTERS_MAX,
   JOIN_REFUSED_RETRY_MS,
   JOIN_RETRY_MAX_MS,
   JOIN_RETRY_MS,
@@ -30,9 +31,10 @@ import {
   readBytesOrNull,
   readInt,
   readParsed,
+  readString,
 } from "../peers/wire-read.ts";
 import { refusal } from "./acceptor.ts";
-import { WAITS_FOR_MORE } from "./admission.ts";
+import { WAITS_FOR_MORE, type Waiting } from "./admission.ts";
 import type { Uses } from "./consensus-parts.ts";
 import type { Newcomers } from "./newcomers.ts";
 
@@ -58,8 +60,8 @@ export interface JoiningParts
   readonly clusterId: () => ClusterId | undefined;
   readonly onClusterId: (clusterId: ClusterId) => void;
   readonly newcomers: Newcomers;
-  /** Time until the cluster admits a joining node. Null if unknown. */
-  readonly joinsInMs: (node: NodeId) => number | null;
+  /** When the cluster admits a joining node, or why it does not. Undefined if there is nothing to report. */
+  readonly waitOf: (node: NodeId) => Waiting | undefined;
 }
 
 type Outcome = "welcome" | "refused" | "unanswered";
@@ -205,20 +207,32 @@ export class Joining {
     for (const entry of entries) members.merge(entry, nowMs);
     // The first entry is the responder's.
     const [responder] = entries;
-    // Version 0.1.0 omits this field.
-    if (typeof response[3] === "number" && this.#logLimiter.allow("waits")) {
-      const inMs = readInt(response, 3, "join.waitMs", 0, Number.MAX_SAFE_INTEGER);
-      env.logger.info("waits-to-join", { inMs, reason: WAITS_FOR_MORE });
-    }
+    this.#logWait(response);
     if (document !== null && responder !== undefined) await adoptLayout(responder.id, document);
   }
 
+  /** Older nodes omit these fields. */
+  #logWait(response: WireFields): void {
+    const { logger } = this.#parts.env;
+    const reason =
+      typeof response[4] === "string"
+        ? readString(response, 4, "join.reason", JOIN_REASON_CHARACTERS_MAX)
+        : null;
+    if (typeof response[3] === "number") {
+      const inMs = readInt(response, 3, "join.waitMs", 0, Number.MAX_SAFE_INTEGER);
+      const fields = { inMs, reason: reason ?? WAITS_FOR_MORE };
+      if (this.#logLimiter.allow("waits")) logger.info("waits-to-join", fields);
+    } else if (reason !== null && this.#logLimiter.allow(reason)) {
+      logger.warn("join-blocked", { reason });
+    }
+  }
+
   /**
-   * Handles `join`: [entry] -> [cluster id, layout document or null, entries, ms until admission or null]. Members also
-   * send it after a restart, to learn the current addresses. @throws PeerError
+   * Handles `join`: [entry] -> [cluster id, layout document or null, entries, ms until admission or null, reason
+   * for the wait or null]. Members also send it after a restart, to learn the current addresses. @throws PeerError
    */
   respond(fields: WireFields, context: MessageContext): WireFields {
-    const { env, layouts, members, own, clusterId, newcomers, joinsInMs } = this.#parts;
+    const { env, layouts, members, own, clusterId, newcomers, waitOf } = this.#parts;
     const entry = decodeEntry(fields[0]);
     if (entry.id !== context.from) throw new BadMessageError("Cannot join for another node");
     // A node may appear in its own `--join` list under another name. A different nonce means another process with this
@@ -240,7 +254,9 @@ export class Joining {
     members.merge(entry, env.clock.monotonicMs());
     if (obstacle !== null) throw refusal("cluster_holds_data", `Cannot join: ${obstacle}`);
     const entries = [own(false), ...[...members.others()].map((member) => member.entry)];
-    const waitMs = isMember ? null : joinsInMs(entry.id);
-    return [id, layouts.current()?.encoded ?? null, entries.map(encodeEntry), waitMs];
+    const wait = isMember ? undefined : waitOf(entry.id);
+    const reason = wait?.reason.slice(0, JOIN_REASON_CHARACTERS_MAX) ?? null;
+    const layout = layouts.current()?.encoded ?? null;
+    return [id, layout, entries.map(encodeEntry), wait?.takenInMs ?? null, reason];
   }
 }

@@ -2,12 +2,14 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { MemberList } from "../members/member-list.ts";
 import type { Liveness, MemberStatus } from "../members/membership.ts";
+import type { Reachability } from "../members/reachability.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 
 /** All members and joining nodes, sorted by region and id, for `gyre status`. */
 export function memberStatuses(
   own: MemberEntry,
   members: MemberList,
+  reachability: Reachability,
   current: AdoptedLayout | undefined,
 ): MemberStatus[] {
   const statuses = new Map<NodeId, MemberStatus>();
@@ -16,7 +18,9 @@ export function memberStatuses(
     const { keys, bytes, hints } = entry;
     const inLayout = current?.active.member(id) !== undefined;
     const node = { id, region, zone, role, url, peerUrl, state, incarnation };
-    statuses.set(id, { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, inLayout });
+    const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, inLayout };
+    const unreachable = reachability.problem(id);
+    statuses.set(id, unreachable === null ? status : { ...status, state: "down", unreachable });
   };
   add(own, "up");
   const removed = new Set(current?.document.removed);

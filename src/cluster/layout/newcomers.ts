@@ -37,14 +37,14 @@ export class Newcomers {
     if (!newcomer.knowsRebalance) {
       return "The cluster holds data, and this node's version cannot rebalance: upgrade it";
     }
-    if (document.change !== null) return null;
-    const old = this.tooOld(document);
-    if (old.length === 0) return null;
-    return this.adviceFor(old);
+    // The member that it replaces is exempt, so join-terms.ts checks the others.
+    return newcomer.replaces === "" ? this.rebalanceObstacle(document, []) : null;
   }
 
-  /** Advice about members that are too old to rebalance. */
-  adviceFor(old: readonly NodeId[]): string {
+  /** Advice about the members, apart from the `lost` ones, that are too old to rebalance. Null if there is none. */
+  rebalanceObstacle(document: LayoutDocument, lost: readonly NodeId[]): string | null {
+    const old = document.change === null ? this.#tooOld(document, lost) : [];
+    if (old.length === 0) return null;
     return (
       "The cluster holds data, so all nodes must support rebalancing. Upgrade these, and start them once if they " +
       `are down, or remove together all that will never return: ${old.map((node) => this.#name(node)).join(", ")}`
@@ -52,7 +52,7 @@ export class Newcomers {
   }
 
   /** Members that never reported support for rebalancing. `lost` members are exempt: they will never read a layout. */
-  tooOld({ members }: LayoutDocument, lost: readonly NodeId[] = []): readonly NodeId[] {
+  #tooOld({ members }: LayoutDocument, lost: readonly NodeId[]): readonly NodeId[] {
     const { self, members: known } = this.#parts;
     return members
       .map(({ id }) => id)

@@ -27,6 +27,10 @@ export const ADDRESS_CHARACTERS_MAX = 255;
 export const PROBE_HELPERS = 3;
 /** A helper waits this long for the suspect. The requester waits twice as long for the helper. */
 export const PROBE_TIMEOUT_MS = 1_000;
+/** How often a node that sends heartbeats but does not respond is probed, and how long a probe waits. */
+export const REACH_PROBE_MS = 2_000;
+/** Such a node counts as unreachable once all probes have failed for this long. */
+export const UNREACHABLE_MS = 6_000;
 /** How often to check for overdue members and expired suspicions. */
 export const SUSPICION_TICK_MS = 250;
 
@@ -62,6 +66,8 @@ export const JOIN_RETRY_MS = 250;
 export const JOIN_RETRY_MAX_MS = 5_000;
 /** After a refusal such as `cluster_holds_data`, frequent retries would only fill the log. */
 export const JOIN_REFUSED_RETRY_MS = 15_000;
+/** The reason why a joiner has to wait is cut to this length in the response to it. */
+export const JOIN_REASON_CHARACTERS_MAX = 2_000;
 /** How long a storage member has to respond to a freeze. */
 export const FREEZE_REQUEST = { timeoutMs: 2_000, lane: "direct" } as const;
 /** How often a node checks for formation or recovery work. */

@@ -25,6 +25,7 @@ import {
   readNodeId,
 } from "./member-entry.ts";
 import type { Member, MemberList } from "./member-list.ts";
+import type { Reachability } from "./reachability.ts";
 import type { Suspicion } from "./suspicion.ts";
 
 export const GOSSIP = messageKind(16, "gossip", "nothing-stored");
@@ -45,6 +46,7 @@ export interface GossipParts {
   readonly channel: PeerChannel;
   readonly members: MemberList;
   readonly suspicion: Suspicion;
+  readonly reachability: Reachability;
   readonly clocks: ClockWatch;
   readonly self: NodeId;
   readonly intervalMs: number;
@@ -124,7 +126,7 @@ export class Gossip {
   }
 
   async #exchange(target: Member, full: boolean): Promise<void> {
-    const { env, own, members, freshness, suspicion, clocks } = this.#parts;
+    const { env, own, members, freshness, suspicion, reachability, clocks } = this.#parts;
     const to = target.entry.id;
     const round = this.#rounds;
     this.#calling.add(to);
@@ -133,6 +135,7 @@ export class Gossip {
       const message = this.#message(freshness(), entries, full ? this.#digest() : null);
       const sentMs = env.clock.monotonicMs();
       const response = await this.#send(to, message);
+      reachability.note(to, true);
       clocks.observe(to, readInt(response, 6, "gossip.wallMs", 0, WALL_MS_MAX), sentMs);
       this.#merge(response, to, true);
       if (this.#lastGoodRound < round) {
@@ -141,6 +144,7 @@ export class Gossip {
       }
       if (full) await this.#sendWanted(to, response);
     } catch (error) {
+      reachability.note(to, false);
       env.logger.debug("gossip-failed", { node: to, error: String(error) });
     } finally {
       this.#calling.delete(to);

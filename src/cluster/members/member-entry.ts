@@ -34,7 +34,7 @@ export interface HintLoad {
   readonly bytes: number;
 }
 
-/** All false for released nodes, and for entries that one of them has relayed. */
+/** An older node drops those that it does not know when it relays an entry. */
 export interface Abilities {
   /** Transfers large values in pieces. */
   readonly takesPieces: boolean;
@@ -44,6 +44,13 @@ export interface Abilities {
   readonly isOpenAnyway: boolean;
   /** Supports layouts with a rebalance. */
   readonly knowsRebalance: boolean;
+  /**
+   * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a released voter would add
+   * it.
+   */
+  readonly joinsOnOrder: boolean;
+  /** With `joinsOnOrder`: the operator's name for the member whose place it takes, or "". */
+  readonly replaces: string;
 }
 
 /** Only the member itself creates its entries. Other nodes relay them unchanged. */
@@ -85,6 +92,7 @@ const TAKES_PIECES = 1;
 const KNOWS_TOKENS = 2;
 const IS_OPEN_ANYWAY = 4;
 const KNOWS_REBALANCE = 8;
+const JOINS_ON_ORDER = 16;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 export const NONCE_MAX = 0xffff_ffff;
@@ -112,7 +120,9 @@ export function encodeEntry(entry: MemberEntry): WireFields {
     (entry.takesPieces ? TAKES_PIECES : 0) +
       (entry.knowsTokens ? KNOWS_TOKENS : 0) +
       (entry.isOpenAnyway ? IS_OPEN_ANYWAY : 0) +
-      (entry.knowsRebalance ? KNOWS_REBALANCE : 0),
+      (entry.knowsRebalance ? KNOWS_REBALANCE : 0) +
+      (entry.joinsOnOrder ? JOINS_ON_ORDER : 0),
+    ...(entry.replaces === "" ? [] : [entry.replaces]),
   ];
 }
 
@@ -125,12 +135,25 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
   const knowsTokens = entry.knowsTokens || other.knowsTokens;
   const isOpenAnyway = entry.isOpenAnyway || other.isOpenAnyway;
   const knowsRebalance = entry.knowsRebalance || other.knowsRebalance;
+  const joinsOnOrder = entry.joinsOnOrder || other.joinsOnOrder;
+  const replaces = entry.replaces || other.replaces;
   const isSame =
     takesPieces === entry.takesPieces &&
     knowsTokens === entry.knowsTokens &&
     isOpenAnyway === entry.isOpenAnyway &&
-    knowsRebalance === entry.knowsRebalance;
-  return isSame ? entry : { ...entry, takesPieces, knowsTokens, isOpenAnyway, knowsRebalance };
+    knowsRebalance === entry.knowsRebalance &&
+    joinsOnOrder === entry.joinsOnOrder &&
+    replaces === entry.replaces;
+  if (isSame) return entry;
+  return {
+    ...entry,
+    takesPieces,
+    knowsTokens,
+    isOpenAnyway,
+    knowsRebalance,
+    joinsOnOrder,
+    replaces,
+  };
 }
 
 /** @throws BadMessageError */
@@ -160,6 +183,9 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     knowsRebalance: (abilities & KNOWS_REBALANCE) !== 0,
     knowsTokens: (abilities & KNOWS_TOKENS) !== 0,
     isOpenAnyway: (abilities & IS_OPEN_ANYWAY) !== 0,
+    joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,
+    replaces:
+      fields.length > 16 ? readString(fields, 16, "member.replaces", ADDRESS_CHARACTERS_MAX) : "",
   };
 }
 

@@ -22,6 +22,8 @@ export interface MemberStatus {
   readonly url: string;
   readonly peerUrl: string;
   readonly state: Liveness;
+  /** Set if it is running but cannot be reached at its peer address, with the reason. Its state is then "down". */
+  readonly unreachable?: string;
   readonly incarnation: number;
   readonly keys: number;
   readonly bytes: number;

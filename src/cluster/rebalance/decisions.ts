@@ -84,9 +84,8 @@ export class RebalanceDecisions {
 
   /** Returns a refusal if a member that is not `lost` does not support rebalancing. */
   tooOldFor(document: LayoutDocument, lost: readonly NodeId[]): OrderRefusal | null {
-    const { newcomers } = this.#parts;
-    const old = document.change === null ? newcomers.tooOld(document, lost) : [];
-    return old.length === 0 ? null : unavailable(newcomers.adviceFor(old));
+    const obstacle = this.#parts.newcomers.rebalanceObstacle(document, lost);
+    return obstacle === null ? null : unavailable(obstacle);
   }
 
   /** The next document for this target layout, or why there is none. */

@@ -2,7 +2,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument, LayoutMember, Leaver } from "../../core/layout/layout.ts";
 import type { TargetLayout } from "../../core/rebalance/target-layout.ts";
-import { layoutMember } from "../layout/admission.ts";
+import { layoutMember } from "../layout/join-terms.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { OrderRefusal, RebalanceOrder } from "./control.ts";
 import { invalid } from "./decisions.ts";
@@ -79,7 +79,9 @@ function targetLayoutOfRest(order: RebalanceOrder, known: KnownNodes): TargetLay
     const newcomer = newcomers.find(({ id }) => id === by);
     if (newcomer !== undefined) members.set(by, layoutMember(newcomer));
     else if (!document.members.some(({ id }) => id === by)) {
-      return invalid(`Node ${by} is no member, and does not ask to join: start it with --join`);
+      return invalid(
+        `Node ${by} is no member, and does not ask to join or cannot be reached at its peer address: start it with --join, and see gyre cluster ring`,
+      );
     }
     leaves.push({ id: node, successor: by, isLost: !isUp(node) });
   }

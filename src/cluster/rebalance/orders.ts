@@ -58,7 +58,7 @@ export class RebalanceOrders implements RebalanceControl {
       ...poll,
       ...tracker.track(poll),
       lastAct: driver.lastAct,
-      waiting: admission.waiting(document),
+      waiting: admission.waiting(current),
       copyRate: worker.copyRate(),
     });
   }
@@ -171,10 +171,14 @@ export class RebalanceOrders implements RebalanceControl {
     document: LayoutDocument,
   ): Promise<ReturnType<typeof targetLayoutOf>> {
     const { admission, watch } = this.#parts;
-    const alive = await watch.alive(document.members.map(({ id }) => id));
+    const admits = order.takeIn || order.replace.length > 0;
+    const [alive, newcomers] = await Promise.all([
+      watch.reachable(document.members.map(({ id }) => id)),
+      admits ? admission.joiners(document) : [],
+    ]);
     return targetLayoutOf(order, {
       document,
-      newcomers: admission.joiners(document),
+      newcomers,
       entryOf: (node) => this.#entryOf(node),
       isUp: (node) => alive.has(node),
     });

@@ -22,7 +22,7 @@ import type { RebalanceTracker } from "./tracker.ts";
 import type { RebalanceWorker } from "./work.ts";
 
 export interface RebalanceWatchParts
-  extends Uses<"env" | "channel" | "self" | "layouts" | "members"> {
+  extends Uses<"env" | "channel" | "self" | "layouts" | "members" | "reachability"> {
   readonly worker: RebalanceWorker;
   readonly tracker: RebalanceTracker;
   readonly mayVote: () => boolean;
@@ -70,7 +70,7 @@ export class RebalanceWatch {
     const reports = await Promise.all(nodes.map(async (id) => [id, await this.#ask(id)] as const));
     const nowMs = this.#parts.env.clock.monotonicMs();
     for (const [id, report] of reports) {
-      if (report !== null || this.#isAlive(id)) this.#silentSinceMs.delete(id);
+      if (report !== null || this.#mayBeReached(id)) this.#silentSinceMs.delete(id);
       else if (!this.#silentSinceMs.has(id)) this.#silentSinceMs.set(id, nowMs);
     }
     return new Map(reports);
@@ -80,6 +80,12 @@ export class RebalanceWatch {
   async alive(nodes: readonly NodeId[]): Promise<ReadonlySet<NodeId>> {
     const reports = await this.poll(nodes);
     return new Set(nodes.filter((id) => reports.get(id) != null || this.#isAlive(id)));
+  }
+
+  /** Like `alive`, without the nodes that run but that no member reaches. Those can take no part in a rebalance. */
+  async reachable(nodes: readonly NodeId[]): Promise<ReadonlySet<NodeId>> {
+    const reports = await this.poll(nodes);
+    return new Set(nodes.filter((id) => reports.get(id) != null || this.#mayBeReached(id)));
   }
 
   facts(document: LayoutDocument, reports: RebalanceReports): (node: NodeId) => MemberFacts {
@@ -92,6 +98,7 @@ export class RebalanceWatch {
       const known = report?.generation === document.generation ? report : null;
       return {
         isUp: sinceMs === undefined,
+        hasResponded: report !== null,
         isAway: sinceMs !== undefined && nowMs - sinceMs >= awayMs,
         version: known?.version ?? 0,
         copied: known?.work.copied ?? 0,
@@ -102,14 +109,21 @@ export class RebalanceWatch {
   }
 
   async #ask(node: NodeId): Promise<RebalanceReport | null> {
-    const { env, self, channel } = this.#parts;
+    const { env, self, channel, reachability } = this.#parts;
     if (node === self) return this.report();
     try {
-      return decodeReport(await channel.send(node, RING, [REBALANCE_ACTS.report], VOTER_REQUEST));
+      const response = await channel.send(node, RING, [REBALANCE_ACTS.report], VOTER_REQUEST);
+      reachability.note(node, true);
+      return decodeReport(response);
     } catch (error) {
+      reachability.note(node, false);
       env.logger.debug("ring-report-missing", { node, error: String(error) });
       return null;
     }
+  }
+
+  #mayBeReached(node: NodeId): boolean {
+    return this.#isAlive(node) && this.#parts.reachability.problem(node) === null;
   }
 
   /**

@@ -22,6 +22,8 @@ import { targetAssignments } from "./target-assignments.ts";
 
 export interface MemberFacts {
   readonly isUp: boolean;
+  /** It has responded to the latest poll. */
+  readonly hasResponded: boolean;
   /** It has been down for so long that a round no longer waits for it. */
   readonly isAway: boolean;
   /** The layout version that it has durably adopted. */
@@ -105,6 +107,11 @@ function whileCopying(
     const away = facts.filter(({ isAway }) => isAway);
     isHopeless ||= away.some(({ owner }) => !present.includes(owner));
     isHopeless ||= next.length - away.length < majorityOf(next.length);
+    // Writes need a quorum of the next owners too. If a silent new owner prevents one, waiting for it fails requests
+    // that the current owners could serve alone.
+    const down = facts.filter(({ isUp }) => !isUp);
+    const lacksQuorum = next.length - down.length < majorityOf(next.length);
+    isHopeless ||= lacksQuorum && down.some(({ owner }) => !present.includes(owner));
     const lacking = facts.filter(({ copied }) => copied !== round.id);
     const isMajority = next.length - lacking.length >= majorityOf(next.length);
     // A majority is enough among the owners that stay. One that lags catches up by anti-entropy.
@@ -192,7 +199,10 @@ function missingFor(
   factsOf: StepInput["factsOf"],
 ): readonly NodeId[] {
   const down = (owner: NodeId) => !factsOf(owner).isUp;
-  const missing = next.filter((owner) => !present.includes(owner) && down(owner));
+  // Heartbeats are not enough for a new owner: it may have restarted with a peer address that does not work.
+  const missing = next.filter(
+    (owner) => !present.includes(owner) && (down(owner) || !factsOf(owner).hasResponded),
+  );
   const away = next.filter(down);
   if (next.length - away.length < majorityOf(next.length)) missing.push(...away);
   const silent = present.filter(down);

@@ -18,6 +18,7 @@ import { checkRegionsExist, type MembersChange } from "../layout/layout-rules.ts
 import { canonicalPolicyText, checkPolicy, isSamePolicy } from "../layout/placement-policy.ts";
 import { shapeOf } from "../layout/placement-shape.ts";
 import { stayingMembers, UNCHANGED } from "../layout/staying.ts";
+import { assignmentsAfterRound } from "./target-assignments.ts";
 
 export interface TargetLayout {
   /** New members, and existing ones whose region, zone, weight or role changes. */
@@ -146,11 +147,34 @@ function checkTargetLayout(
     if (after === 0) {
       return `No node would be left to hold the data of placement policy ${name} (${canonicalPolicyText(policy)}): add a node there first, or change its copies in the same plan`;
     }
-    if (after < Math.min(before, replicationFactor(policy)) && !acceptsFewerCopies) {
+    const isFewer = after < Math.min(before, replicationFactor(policy));
+    if (isFewer && !acceptsFewerCopies && !onlyCancelsJoins(current, next, name, after)) {
       return `Placement policy ${name} wants ${replicationFactor(policy)} copies, and only ${after} would be left: add a node first, or accept fewer copies`;
     }
   }
   return null;
+}
+
+/** Whether the new leavers never got a shard of the policy, and none of its shards has more than `copies` owners. */
+function onlyCancelsJoins(
+  current: LayoutDocument,
+  next: LayoutDocument,
+  policy: string,
+  copies: number,
+): boolean {
+  const staying = new Set(stayingMembers(next).map(({ id }) => id));
+  const going = stayingMembers(current).filter(({ id }) => !staying.has(id));
+  const isSwitched = current.change?.round?.phase === "switched";
+  const shards = [
+    ...(own(current.assignments, policy) ?? []),
+    ...(isSwitched ? (own(assignmentsAfterRound(current), policy) ?? []) : []),
+  ];
+  return (
+    going.length > 0 &&
+    shards.every(
+      (owners) => owners.length <= copies && !going.some(({ id }) => owners.includes(id)),
+    )
+  );
 }
 
 /** Rejects a policy that is invalid, names a misspelt or empty region, or needs more nodes than there are. */

@@ -150,6 +150,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         role: text,
         url: text,
         state,
+        unreachable: text.optional().describe("Why a running node cannot be reached by its peers"),
         incarnation: int,
         keys: int,
         bytes: int,

@@ -68,6 +68,7 @@ export class ClusterRoutes {
       role: member.role,
       url: member.url,
       state: member.state,
+      ...(member.unreachable !== undefined && { unreachable: member.unreachable }),
       incarnation: member.incarnation,
       keys: member.keys,
       bytes: member.bytes,

@@ -5,11 +5,12 @@
 import type { z } from "zod";
 import { NO_ORDER, type RebalanceOrder } from "../../cluster/rebalance/control.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import { nodesNamed } from "../../core/base/node-names.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import type { orderBody } from "../openapi/admin-bodies.ts";
-import { findNode, type KnownNode, nodesNamed, shortId } from "../request/find-node.ts";
+import { findNode, type KnownNode, shortId } from "../request/find-node.ts";
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 

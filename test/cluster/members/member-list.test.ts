@@ -18,6 +18,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     ...{ url: "http://10.0.0.2:7070", peerUrl: "http://10.0.0.2:7071" },
     ...{ region: parseRegionId("eu"), zone: parseZoneId("a"), role: "storage", weight: 1 },
     ...{ keys: 0, bytes: 0, hints: { count: 0, bytes: 0 } },
+    ...{ joinsOnOrder: false, replaces: "" },
     ...{ wantsToJoin: false, leaving: false, clockIsOff: false, takesPieces: true },
     ...{ knowsTokens: true, isOpenAnyway: false, knowsRebalance: true },
     ...changes,

@@ -79,6 +79,8 @@ describe("member entries", () => {
     bytes: 5,
     hints: { count: 6, bytes: 7 },
     wantsToJoin: true,
+    joinsOnOrder: false,
+    replaces: "",
     leaving: true,
     clockIsOff: true,
     takesPieces: true,

@@ -10,7 +10,7 @@ import { lostShards, writtenOff } from "../../../src/core/rebalance/lost-shards.
 import { stoppedRebalance } from "../../../src/core/rebalance/round-steps.ts";
 import { withTargetLayout } from "../../../src/core/rebalance/target-layout.ts";
 import { hash, next, six } from "../../support/layout-cases.ts";
-import { drawnPolicy, nodeId } from "../../support/placement-cases.ts";
+import { drawnPolicy, member, nodeId } from "../../support/placement-cases.ts";
 import { cluster, diligent, leaver, settle, stepOf } from "../../support/rebalance-cases.ts";
 
 const copies = (policy: PlacementPolicy, name = "default") => ({ policies: { [name]: policy } });
@@ -127,6 +127,17 @@ describe("the copies of a policy", () => {
     expect(sizes(current)).toEqual([4]);
     const members = [{ ...(current.members[0] as (typeof current.members)[0]), id: nodeId(9) }];
     expect(sizes(settle(next(withTargetLayout(current, { members }, hash))).current)).toEqual([5]);
+  });
+
+  test("are not reduced by removing a node that owns nothing, unless it was to take a leaver's place", () => {
+    const joiner = member(3);
+    const removal = { leaves: [{ id: joiner.id, successor: null, isLost: true }] };
+    const joined = next(withTargetLayout(cluster(1), { members: [joiner] }, hash));
+    expect(withTargetLayout(joined, removal, hash).status).toBe("next");
+    expect(withTargetLayout(settle(joined).current, removal, hash).status).toBe("invalid");
+    const replace = { members: [joiner], leaves: [leaver(1, { successor: joiner.id })] };
+    const replacing = next(withTargetLayout(cluster(3), replace, hash));
+    expect(withTargetLayout(replacing, removal, hash).status).toBe("invalid");
   });
 
   test("never change together with namespaces, nor before the first rebalance", () => {

@@ -47,6 +47,18 @@ describe("a failure of replication", () => {
     });
   }
 
+  test("that has enough acks, but not the right ones, does not call them too few", async () => {
+    const acks = { primary: 1, fallback: 0, of: 2 };
+    world.store.failures.push({
+      status: "quorum-not-reached",
+      acks,
+      needed: 1,
+      indeterminate: true,
+    });
+    const { detail } = await problemOf(await world.call("PUT", K, { body: "x" }));
+    expect(detail).toMatch(/^1 of 2 replicas have the write, but .* a next owner/);
+  });
+
   test("that time may cure carries Retry-After", async () => {
     for (const status of ["overloaded", "not-formed"] as const) {
       world.store.failures.push({ status });

@@ -1,5 +1,5 @@
 /** Schedules in which a next owner lacks an acknowledged write, and must not be read until it has it. */
-import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
+import { A, B, C, D, RING, type Schedule, Z } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
 
 /** Gives the round time to switch reads to this node, its only next owner, and then reads there. */
@@ -67,6 +67,28 @@ export const COPYING_SCHEDULES = [
       await stage.order({ takeIn: true });
       await stage.reach("copying");
       await readAfterSwitch(stage, D);
+    },
+  },
+  {
+    // D has copied, and then becomes unreachable but keeps gossiping. A acknowledges a write alone before D is back.
+    name: "deaf-newcomer",
+    owners: [A],
+    // Longer than the schedule waits, so that only the abort for a lost quorum can end the round.
+    world: { ring: { ...RING, founders: 5, awayMs: 600_000 } },
+    async play(stage) {
+      await stage.write([A]);
+      await stage.beginRound([A, D]);
+      const copying = stage.stopSteps();
+      await stage.allow();
+      const closed = stage.traffic.lose(({ to }) => to === D);
+      copying.lift();
+      await stage.expect("the round is aborted", () => stage.phase === "over");
+      await stage.allow();
+      await stage.write([A]);
+      closed.lift();
+      await stage.reach("copying");
+      await stage.reach("over");
+      await stage.read([D, A]);
     },
   },
   {

@@ -18,6 +18,9 @@ export interface Schedule {
   readonly play: (stage: Stage) => Promise<void>;
 }
 
+/** No operator acts at random. */
+export const RING = { targetMs: 0, targets: [], roundShardsMax: 16, awayMs: 2_000, stepCuts: 0 };
+
 /** A world with one key and no random faults. The seed decides delays and the nodes' own random choices. */
 export function worldOf({ world = {} }: Schedule, seed: number): SimOptions {
   const { nodes = 5 } = world;
@@ -41,14 +44,7 @@ export function worldOf({ world = {} }: Schedule, seed: number): SimOptions {
     hintAgeMs: 0,
     reaping: null,
     namespace: null,
-    ring: {
-      founders: nodes,
-      targetMs: 0,
-      targets: [],
-      roundShardsMax: 16,
-      awayMs: 2_000,
-      stepCuts: 0,
-    },
+    ring: { ...RING, founders: nodes },
     network: {
       loseRequest: 0,
       loseResponse: 0,

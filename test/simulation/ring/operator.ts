@@ -13,6 +13,7 @@ import type { FaultKit } from "../faults/fault-kit.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
+import { ClosedPorts } from "./closed-ports.ts";
 
 const RESPONSE_LIMIT_MS = 8_000;
 const AGAIN_MS = 700;
@@ -38,6 +39,7 @@ export class Operator {
   readonly #kit: FaultKit;
   readonly #world: World;
   readonly #random: SeededRandom;
+  readonly #ports: ClosedPorts;
   /** Indexes of the nodes that were ordered to leave. */
   readonly #leaving = new Set<number>();
   #open = 0;
@@ -50,11 +52,12 @@ export class Operator {
     this.#kit = kit;
     this.#world = kit.world;
     this.#random = streamOf(kit.world.options.seed, "wishes");
+    this.#ports = new ClosedPorts(kit);
   }
 
-  /** Orders that the cluster has not accepted yet. */
+  /** Orders that the cluster has not accepted yet, and ports that are still closed. */
   get open(): number {
-    return this.#open;
+    return this.#open + this.#ports.closed;
   }
 
   /**
@@ -144,6 +147,7 @@ export class Operator {
     if (spare === null) return;
     this.#say(`join ${spare.index}`);
     this.#enter(spare);
+    this.#ports.mayClose(spare);
   }
 
   #enter(spare: SimNode): void {

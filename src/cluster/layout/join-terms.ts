@@ -1,0 +1,119 @@
+/** Decides whether a node that asks to join is added, takes a member's place, or waits for an operator. */
+import type { NodeId } from "../../core/base/ids.ts";
+import {
+  describeNode,
+  type NamedNode,
+  nodesNamed,
+  SHORT_ID_DIGITS,
+} from "../../core/base/node-names.ts";
+import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
+import { lostShards } from "../../core/rebalance/lost-shards.ts";
+import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
+import type { MemberEntry } from "../members/member-entry.ts";
+import type { AdoptedLayout } from "./layout-store.ts";
+
+export type JoinTerms =
+  | { readonly act: "add" }
+  /** `document` is the next layout. */
+  | { readonly act: "replace"; readonly document: LayoutDocument }
+  /** `reason` is worded for the operator. */
+  | { readonly act: "wait"; readonly reason: string };
+
+/** What this node knows of the members, itself included. */
+export interface KnownMembers {
+  entryOf(node: NodeId): MemberEntry | undefined;
+  isDown(node: NodeId): boolean;
+  /** Why the cluster cannot rebalance yet, even without the lost node. Null if it can. */
+  rebalanceObstacle(document: LayoutDocument, lost: NodeId): string | null;
+}
+
+export function joinTerms(
+  current: AdoptedLayout,
+  newcomer: MemberEntry,
+  known: KnownMembers,
+): JoinTerms {
+  const { document } = current;
+  if (newcomer.replaces !== "") return replacement(current, newcomer, known);
+  // A cluster that is still forming takes no orders, so no operator could admit the node.
+  if (!document.formed) return { act: "add" };
+  const former = formerAt(document, newcomer, known);
+  if (former !== undefined) {
+    const old = shortOf(former);
+    return wait(
+      `It has the peer address of member ${old}. If that node's disk is lost: ` +
+        `gyre cluster replace ${old} ${shortOf(newcomer.id)}`,
+    );
+  }
+  if (!newcomer.joinsOnOrder) return { act: "add" };
+  return wait("It was started with --auto-join=false, and joins when a plan is applied");
+}
+
+/**
+ * The storage member whose address the newcomer has, typically after a restart with an empty disk. Adding the newcomer
+ * would move shards between healthy nodes, and replacing the member later would move them back.
+ */
+function formerAt(
+  { members, change }: LayoutDocument,
+  newcomer: MemberEntry,
+  known: KnownMembers,
+): NodeId | undefined {
+  if (newcomer.role !== "storage") return undefined;
+  const isLost = (node: NodeId): boolean =>
+    change?.leaving.some(({ id, isLost }) => id === node && isLost) === true;
+  return members.find(
+    ({ id, role }) =>
+      role === "storage" && known.entryOf(id)?.peerUrl === newcomer.peerUrl && !isLost(id),
+  )?.id;
+}
+
+/** Does what `gyre cluster replace` does, but only for a member that is down, and never accepts a loss. */
+function replacement(
+  { document, hash }: AdoptedLayout,
+  newcomer: MemberEntry,
+  known: KnownMembers,
+): JoinTerms {
+  const cannot = (why: string): JoinTerms =>
+    wait(`It cannot replace ${JSON.stringify(newcomer.replaces)}: ${why}`);
+  if (!document.formed) return cannot("the cluster is still forming. Start it without --replace");
+  const named = nodesNamed(newcomer.replaces, storageNodes(document, known));
+  const [old] = named;
+  if (old === undefined) return cannot("no storage member has that name. Correct its --replace");
+  if (named.length > 1) {
+    return cannot(`that matches ${named.map(describeNode).join(", ")}. Give an id in --replace`);
+  }
+  const command = `gyre cluster replace ${shortOf(old.id)} ${shortOf(newcomer.id)}`;
+  const successor = document.change?.leaving.find(({ id }) => id === old.id)?.successor ?? null;
+  if (successor !== null) return cannot(`node ${shortOf(successor)} is already replacing it`);
+  if (!known.isDown(old.id)) {
+    return cannot(`that node is not down. To have it hand off its data and leave: ${command}`);
+  }
+  const obstacle = known.rebalanceObstacle(document, old.id);
+  if (obstacle !== null) return cannot(obstacle);
+  const leaves = [{ id: old.id, successor: newcomer.id, isLost: true }];
+  const next = withTargetLayout(document, { members: [layoutMember(newcomer)], leaves }, hash);
+  if (next.status !== "next") return cannot("reason" in next ? next.reason : "nothing to change");
+  const lost = lostShards(next.document).length;
+  if (lost === 0) return { act: "replace", document: next.document };
+  return cannot(
+    `acknowledged writes of ${lost} shards may be gone. To accept that: ${command} --accept-loss`,
+  );
+}
+
+function storageNodes({ members }: LayoutDocument, known: KnownMembers): readonly NamedNode[] {
+  return members
+    .filter(({ role }) => role === "storage")
+    .map(({ id }) => known.entryOf(id) ?? { id, url: "", peerUrl: "" });
+}
+
+export function layoutMember(entry: MemberEntry): LayoutMember {
+  const { id, region, zone, weight, role } = entry;
+  return { id, region, zone, weight, role };
+}
+
+function wait(reason: string): JoinTerms {
+  return { act: "wait", reason };
+}
+
+function shortOf(node: NodeId): string {
+  return node.slice(0, SHORT_ID_DIGITS);
+}

@@ -1,0 +1,134 @@
+/**
+ * Finds nodes that send heartbeats but cannot be reached at their peer address, because it is wrong or its port is
+ * closed. The failure detector considers them up, since they open their own connections.
+ */
+
+import type { NodeId } from "../../core/base/ids.ts";
+import type { Env } from "../../env/env.ts";
+import { type PeerChannel, PeerError, PROBE } from "../peers/peer-channel.ts";
+import { readBoolean } from "../peers/wire-read.ts";
+import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_MS } from "./cluster-limits.ts";
+import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
+import type { MemberList } from "./member-list.ts";
+
+export interface ReachabilityParts {
+  readonly env: Env;
+  readonly channel: PeerChannel;
+  readonly members: MemberList;
+  /** Whether the node is in the layout. */
+  readonly isMember: (node: NodeId) => boolean;
+}
+
+/** A node that has not responded since a request to it failed. */
+interface Unanswered {
+  /** Its heartbeat at the last attempt. Without a newer one it is simply down, which the failure detector handles. */
+  heartbeat: Liveliness;
+  probeAtMs: number;
+  /** When the first of the probes that have failed in a row was sent. */
+  failingSinceMs: number | null;
+  problem: string | null;
+}
+
+const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
+
+export class Reachability {
+  readonly #parts: ReachabilityParts;
+  readonly #unanswered = new Map<NodeId, Unanswered>();
+
+  constructor(parts: ReachabilityParts) {
+    this.#parts = parts;
+  }
+
+  /** Why a running node counts as unreachable, worded for its operator. Null for all other nodes. */
+  problem(node: NodeId): string | null {
+    return this.#unanswered.get(node)?.problem ?? null;
+  }
+
+  /** Records whether the node has responded to a request. */
+  note(node: NodeId, hasResponded: boolean): void {
+    const { env, members } = this.#parts;
+    const heartbeat = members.get(node)?.entry;
+    if (hasResponded || heartbeat === undefined) this.#unanswered.delete(node);
+    else if (!this.#unanswered.has(node)) {
+      const probeAtMs = env.clock.monotonicMs() + REACH_PROBE_MS;
+      this.#unanswered.set(node, { heartbeat, probeAtMs, failingSinceMs: null, problem: null });
+    }
+  }
+
+  /** Probes the node at its peer address now. True if it responds. */
+  async reaches(node: NodeId): Promise<boolean> {
+    const isReached = (await this.#probe(node)) === null;
+    this.note(node, isReached);
+    return isReached;
+  }
+
+  /** Starts the probes that are due, without waiting for them. */
+  tick(): void {
+    const { env, members } = this.#parts;
+    const nowMs = env.clock.monotonicMs();
+    for (const [node, unanswered] of this.#unanswered) {
+      const member = members.get(node);
+      if (member === undefined || member.state === "down") {
+        this.#unanswered.delete(node);
+        continue;
+      }
+      const isRunning = compareLiveliness(member.entry, unanswered.heartbeat) > 0;
+      if (isRunning && nowMs >= unanswered.probeAtMs) void this.#check(member.entry, unanswered);
+    }
+  }
+
+  async #check(entry: MemberEntry, unanswered: Unanswered): Promise<void> {
+    const { env, isMember } = this.#parts;
+    const { id, peerUrl } = entry;
+    const sentMs = env.clock.monotonicMs();
+    unanswered.heartbeat = entry;
+    unanswered.probeAtMs = Number.POSITIVE_INFINITY;
+    const failure = await this.#probe(id);
+    // A node that asks to join must be reached by the voter that admits it, so no other member can vouch for it.
+    const isVouchedFor = failure !== null && isMember(id) && (await this.#mayBeOwnFault(id));
+    if (this.#unanswered.get(id) !== unanswered) return;
+    if (failure === null || isVouchedFor) {
+      this.#unanswered.delete(id);
+      return;
+    }
+    unanswered.probeAtMs = sentMs + REACH_PROBE_MS;
+    unanswered.failingSinceMs ??= sentMs;
+    if (sentMs - unanswered.failingSinceMs < UNREACHABLE_MS) return;
+    const reason =
+      `It is running, but cannot be reached at its peer address ${peerUrl}: check its --advertise-peer and ` +
+      `--peer-listen, and the firewall (${failure})`;
+    if (unanswered.problem === null) env.logger.warn("peer-unreachable", { node: id, reason });
+    unanswered.problem = reason;
+  }
+
+  /** Returns the failure, or null if the node has responded. */
+  async #probe(node: NodeId): Promise<string | null> {
+    try {
+      await this.#parts.channel.send(node, PROBE, [node], REQUEST);
+      return null;
+    } catch (error) {
+      // A node that has no cluster yet refuses, which is a response too.
+      if (error instanceof PeerError && error.code === "not_ready") return null;
+      return error instanceof Error ? error.message : String(error);
+    }
+  }
+
+  /** True if another member reaches the node, or if this node reaches none of the members that it asks. */
+  async #mayBeOwnFault(node: NodeId): Promise<boolean> {
+    const { env, channel, members, isMember } = this.#parts;
+    const others = [...members.others()]
+      .filter(({ entry, state }) => entry.id !== node && state === "up" && isMember(entry.id))
+      .map(({ entry }) => entry.id);
+    const helpers: NodeId[] = [];
+    while (helpers.length < PROBE_HELPERS && others.length > 0) {
+      helpers.push(...others.splice(env.random.below(others.length), 1));
+    }
+    const reports = await Promise.allSettled(
+      helpers.map(async (helper) =>
+        readBoolean(await channel.send(helper, PROBE, [node], REQUEST), 3, "probe.reached"),
+      ),
+    );
+    const reached = reports.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
+    return reached.includes(true) || (helpers.length > 0 && reached.length === 0);
+  }
+}
