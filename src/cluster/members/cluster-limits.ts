@@ -29,8 +29,8 @@ export const PROBE_HELPERS = 3;
 export const PROBE_TIMEOUT_MS = 1_000;
 /** How often a node that sends heartbeats but does not respond is probed, and how long a probe waits. */
 export const REACH_PROBE_MS = 2_000;
-/** Such a node counts as unreachable once all probes have failed for this long. */
-export const UNREACHABLE_MS = 6_000;
+/** Such a node counts as unreachable after this many failed probes in a row. A local stall can fail only one. */
+export const UNREACHABLE_PROBES = 4;
 /** How often to check for overdue members and expired suspicions. */
 export const SUSPICION_TICK_MS = 250;
 

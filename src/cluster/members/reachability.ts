@@ -7,7 +7,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import { type PeerChannel, PeerError, PROBE } from "../peers/peer-channel.ts";
 import { readBoolean } from "../peers/wire-read.ts";
-import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_MS } from "./cluster-limits.ts";
+import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_PROBES } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
 import type { MemberList } from "./member-list.ts";
 
@@ -24,8 +24,7 @@ interface Unanswered {
   /** Its heartbeat at the last attempt. Without a newer one it is simply down, which the failure detector handles. */
   heartbeat: Liveliness;
   probeAtMs: number;
-  /** When the first of the probes that have failed in a row was sent. */
-  failingSinceMs: number | null;
+  failedProbes: number;
   problem: string | null;
 }
 
@@ -46,12 +45,10 @@ export class Reachability {
 
   /** Records whether the node has responded to a request. */
   note(node: NodeId, hasResponded: boolean): void {
-    const { env, members } = this.#parts;
-    const heartbeat = members.get(node)?.entry;
+    const heartbeat = this.#parts.members.get(node)?.entry;
     if (hasResponded || heartbeat === undefined) this.#unanswered.delete(node);
     else if (!this.#unanswered.has(node)) {
-      const probeAtMs = env.clock.monotonicMs() + REACH_PROBE_MS;
-      this.#unanswered.set(node, { heartbeat, probeAtMs, failingSinceMs: null, problem: null });
+      this.#unanswered.set(node, { heartbeat, probeAtMs: 0, failedProbes: 0, problem: null });
     }
   }
 
@@ -92,11 +89,11 @@ export class Reachability {
       return;
     }
     unanswered.probeAtMs = sentMs + REACH_PROBE_MS;
-    unanswered.failingSinceMs ??= sentMs;
-    if (sentMs - unanswered.failingSinceMs < UNREACHABLE_MS) return;
+    unanswered.failedProbes++;
+    if (unanswered.failedProbes < UNREACHABLE_PROBES) return;
     const reason =
-      `It is running, but cannot be reached at its peer address ${peerUrl}: check its --advertise-peer and ` +
-      `--peer-listen, and the firewall (${failure})`;
+      `It is running, but cannot be reached at its peer address ${peerUrl}. Check its --advertise-peer and ` +
+      `--peer-listen, and the firewall. ${failure}`;
     if (unanswered.problem === null) env.logger.warn("peer-unreachable", { node: id, reason });
     unanswered.problem = reason;
   }

@@ -2,7 +2,6 @@
  * Closes the peer port of some new machines, at their start or as their first round begins. They keep sending
  * heartbeats. A port may stay closed beyond the other faults, because the cluster takes a while to notice.
  */
-import { UNREACHABLE_MS } from "../../../src/cluster/members/cluster-limits.ts";
 import type { FaultKit } from "../faults/fault-kit.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
@@ -10,6 +9,8 @@ import type { SimNode } from "../sim-node.ts";
 const SHARE = 1 / 3;
 const AT_START_SHARE = 0.25;
 const POLL_MS = 100;
+/** Long enough for the cluster to notice, and shorter than the deadlines of healing. */
+const CLOSED_MS = [14_000, 22_000] as const;
 
 export class ClosedPorts {
   readonly #kit: FaultKit;
@@ -45,7 +46,7 @@ export class ClosedPorts {
     this.#kit.trace(`close port ${index}`);
     world.network.closePort(index);
     this.#closed++;
-    world.clock.after(this.#random.between(2.5, 3.5) * UNREACHABLE_MS, () => {
+    world.clock.after(this.#random.between(...CLOSED_MS), () => {
       this.#closed--;
       world.network.openPort(index);
     });
