@@ -282,6 +282,7 @@ function createHttpApp(options: Base, store: Store, client: PeerClient, plane: D
     store: coordinator,
     requestTimeoutMs: config.requestTimeoutMs,
     confirmedWallMs: () => cluster.confirmedWallMs(),
+    isClockUnsure: () => cluster.clocks.isUnsure,
   });
   return createApp({
     ...shared,

@@ -103,6 +103,8 @@ const FIGURES: Readonly<Record<string, string>> = {
   "share of the node's time for copying small rows, at that rate": `${core.COPY_THREAD_PERCENT} %`,
   "anti-entropy traffic per second": bytes(core.ANTI_ENTROPY_BYTES_PER_SECOND),
   "clock offset from peers": time(CLOCK_OFFSET_ALARM_MS),
+  "step of the clock": time(core.CLOCK_JUMP_MIN_MS),
+  "lead of a timestamp over the clock": time(core.CLOCK_AHEAD_MAX_MS),
   members: count(core.MEMBERS_MAX),
   namespaces: count(core.NAMESPACES_MAX),
   "distinct placement policies": count(core.POLICIES_MAX),

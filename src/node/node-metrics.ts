@@ -86,6 +86,12 @@ function clockMetrics(clocks: ClockWatch): Metric[] {
       "1 while this node's clock is more than 5 s from the median of its peers'.",
       clocks.isOff ? 1 : 0,
     ),
+    counter("clock_jumps", "Jumps of this node's wall clock by more than 5 s.", clocks.jumps),
+    counter(
+      "future_stamps",
+      "Writes whose timestamp was more than 60 s ahead of this node's time.",
+      clocks.futureStamps,
+    ),
   ];
 }
 

@@ -35,7 +35,7 @@ export interface ReplicationParts {
 
 export function createReplication(parts: ReplicationParts): Replication {
   const { config, env, data, store, client, cluster, mayBeCopy } = parts;
-  const clock = new HybridClock(() => env.clock.wallMs() + cluster.clocks.correctionMs());
+  const clock = new HybridClock(() => cluster.clocks.wallMs(), cluster.clocks);
   const rebuild = new RebuildState({
     meta: store.meta,
     logger: env.logger,

@@ -12,7 +12,7 @@ import type { Env } from "../env/env.ts";
 import type { PutContent } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./deps.ts";
 import type { Expiry, ValueFields, WriteFields } from "./inputs.ts";
-import { invalid, Refusal } from "./refusal.ts";
+import { invalid, notReady, Refusal } from "./refusal.ts";
 import type { ContextValue } from "./sealer.ts";
 import type { KeyTarget } from "./targets.ts";
 import { digest128, type ReceivedValue } from "./value-intake.ts";
@@ -101,6 +101,12 @@ export class PutDraft {
     const seconds = expiry?.ttlSeconds ?? this.#defaultTtlSeconds;
     if (seconds === 0) return 0;
     if (seconds < 0) throw invalid(`Cannot take a ttl of ${seconds} seconds: want 0 or more`);
+    // Counted from the wrong one of two times, the TTL would be over at once or last far too long.
+    if (this.#parts.isClockUnsure()) {
+      throw notReady(
+        "Cannot start a TTL: this node's clock has just jumped. Nothing was stored; retry, or use another node",
+      );
+    }
     // A TTL below a millisecond must not end before it begins: round up, and add at least 1 ms, because the smallest
     // ones vanish in the floating-point sum.
     return checkedExpiry(Math.max(Math.ceil(nowMs + seconds * 1000), Math.floor(nowMs) + 1), nowMs);

@@ -188,8 +188,8 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
       return Promise.resolve();
     },
   };
-  const confirmedWallMs = () => env.clock.wallMs();
-  const service = new Service({ ...shared, store, requestTimeoutMs: 5000, confirmedWallMs });
+  const clocks = { confirmedWallMs: () => env.clock.wallMs(), isClockUnsure: () => false };
+  const service = new Service({ ...shared, store, requestTimeoutMs: 5000, ...clocks });
   const app = createApp({
     ...shared,
     service,

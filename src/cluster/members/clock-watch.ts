@@ -1,15 +1,19 @@
 /**
  * Estimates this node's clock offset from the times in gossip responses. Causality does not depend on clocks, but
  * expiry and the order of concurrent writes do. So a node far from its peers' median raises an alarm and lets others
- * coordinate.
+ * coordinate. It also uses their time in place of its own, from the moment that its clock jumps.
  */
 import type { NodeId } from "../../core/base/ids.ts";
+import type { ClockGuard } from "../../core/records/clock.ts";
 import type { Env } from "../../env/env.ts";
+import { ClockJumps } from "./clock-jumps.ts";
 import {
+  CLOCK_JUMP_HOLD_MS,
   CLOCK_OFFSET_ALARM_MS,
   CLOCK_OFFSET_CLEAR_MS,
   CLOCK_SAMPLE_LIFE_MS,
   CLOCK_SAMPLE_ROUND_TRIP_MAX_MS,
+  FUTURE_STAMP_LOG_PAUSE_MS,
 } from "./cluster-limits.ts";
 
 /** A single peer may itself be wrong. Then both nodes raise the alarm, and neither gives way. */
@@ -26,18 +30,26 @@ interface Sample {
   readonly ownAtZeroMs: number;
 }
 
-export class ClockWatch {
+export class ClockWatch implements ClockGuard {
+  /** Stamps that were too far ahead to be followed. */
+  futureStamps = 0;
+  #futureStampLoggedMs = Number.NEGATIVE_INFINITY;
+  readonly #jumps: ClockJumps;
   readonly #env: Pick<Env, "clock" | "logger">;
   readonly #samples = new Map<NodeId, Sample>();
   #alarm = false;
   /**
    * The median from when enough peers last responded during the alarm, or null. It outlives the samples, so that an
-   * isolated node does not fall back to its wrong clock: one wrong stamp would stick in the hybrid clock.
+   * isolated node does not fall back to its wrong clock.
    */
   #trustedWallAtZeroMs: number | null = null;
+  /** The local time from before a jump that no peer has judged yet. */
+  #held: { readonly wallAtZeroMs: number; readonly untilMs: number } | null = null;
 
   constructor(env: Pick<Env, "clock" | "logger">) {
     this.#env = env;
+    this.#jumps = new ClockJumps(env.logger);
+    this.wallMs();
   }
 
   /** Records that a peer reported `wallMs` in response to a request sent at local monotonic time `sentMs`. */
@@ -47,7 +59,9 @@ export class ClockWatch {
     // The peer read its clock at an unknown point of the round trip, so a slow response is too imprecise.
     if (roundTripMs > CLOCK_SAMPLE_ROUND_TRIP_MAX_MS) return;
     const wallAtZeroMs = wallMs + roundTripMs / 2 - nowMs;
-    const ownAtZeroMs = this.#env.clock.wallMs() - nowMs;
+    const ownWallMs = this.#env.clock.wallMs();
+    this.#checkForJump(ownWallMs, nowMs);
+    const ownAtZeroMs = ownWallMs - nowMs;
     const before = this.#samples.get(peer);
     // Both wall clocks advanced but the monotonic one did not: the machine slept, and all samples are stale.
     const sleptMs = before === undefined ? 0 : ownAtZeroMs - before.ownAtZeroMs;
@@ -93,11 +107,43 @@ export class ClockWatch {
     return this.#samples.size >= PEERS_TO_GIVE_WAY_MIN;
   }
 
-  /** The correction to the local wall clock while it is known to be wrong. Used to stamp puts coordinated here. */
-  correctionMs(): number {
-    const { clock } = this.#env;
-    const atZeroMs = this.#trustedWallAtZeroMs;
-    return atZeroMs === null ? 0 : atZeroMs + clock.monotonicMs() - clock.wallMs();
+  /** The time for stamps and expiry, in ms since 1970: the wall clock, unless it is wrong or has just jumped. */
+  wallMs(): number {
+    const wallMs = this.#env.clock.wallMs();
+    const nowMs = this.#env.clock.monotonicMs();
+    this.#checkForJump(wallMs, nowMs);
+    const atZeroMs = this.#trustedWallAtZeroMs ?? this.#held?.wallAtZeroMs;
+    return atZeroMs === undefined ? wallMs : atZeroMs + nowMs;
+  }
+
+  /** The clock has jumped forward, and no peer has said yet whether it is wrong or the machine has slept. */
+  get isUnsure(): boolean {
+    const wallMs = this.wallMs();
+    if (this.#held === null || this.#trustedWallAtZeroMs !== null) return false;
+    return this.#env.clock.wallMs() - wallMs > CLOCK_OFFSET_ALARM_MS;
+  }
+
+  /** Jumps of the local wall clock since the start. */
+  get jumps(): number {
+    this.wallMs();
+    return this.#jumps.count;
+  }
+
+  beforeJumpsMs(): number {
+    return this.#jumps.earliestMs(this.#env.clock.monotonicMs());
+  }
+
+  sawFutureStamp(aheadMs: number): void {
+    this.futureStamps++;
+    const nowMs = this.#env.clock.monotonicMs();
+    if (nowMs - this.#futureStampLoggedMs < FUTURE_STAMP_LOG_PAUSE_MS) return;
+    this.#futureStampLoggedMs = nowMs;
+    this.#env.logger.warn("stamp-in-future", {
+      aheadMs: Math.round(aheadMs),
+      advice:
+        "a key was written by a clock that was ahead, or this node's clock is behind. Such a write wins over " +
+        "concurrent ones, and its TTL may be too long: check the time service of every node",
+    });
   }
 
   /** The local wall clock if it is close to the peers' median or this node is the whole cluster; otherwise null. */
@@ -106,6 +152,25 @@ export class ClockWatch {
     // Between two peers that disagree, the median may match neither.
     const isConfirmed = isNear(this.offsetMs() ?? 0) && this.#offsets().some(isNear);
     return isAlone || isConfirmed ? this.#env.clock.wallMs() : null;
+  }
+
+  /**
+   * Time never goes back, so a jump back is doubted, unless it undoes an earlier jump. A jump forward may be a sleep,
+   * so it is doubted only if peers had confirmed the time before it, and will soon say which it was.
+   */
+  #checkForJump(wallMs: number, nowMs: number): void {
+    if (this.#held !== null && nowMs > this.#held.untilMs) this.#held = null;
+    const jump = this.#jumps.check(wallMs, nowMs);
+    if (jump === null || jump.isReturn || this.#held !== null) return;
+    if (jump.byMs > 0 && (this.#alarm || !this.#hasPeerNear(jump.fromAtZeroMs, nowMs))) return;
+    this.#held = { wallAtZeroMs: jump.fromAtZeroMs, untilMs: nowMs + CLOCK_JUMP_HOLD_MS };
+  }
+
+  #hasPeerNear(atZeroMs: number, nowMs: number): boolean {
+    this.#forgetOld(nowMs);
+    return [...this.#samples.values()].some(
+      ({ wallAtZeroMs }) => Math.abs(wallAtZeroMs - atZeroMs) <= CLOCK_OFFSET_ALARM_MS,
+    );
   }
 
   #forgetOld(nowMs: number): void {
@@ -121,10 +186,16 @@ export class ClockWatch {
     const alarm = distanceMs > (this.#alarm ? CLOCK_OFFSET_CLEAR_MS : CLOCK_OFFSET_ALARM_MS);
     const changes = alarm !== this.#alarm;
     this.#alarm = alarm;
-    if (!alarm) this.#trustedWallAtZeroMs = null;
-    else if (this.givesWay) {
-      const { clock } = this.#env;
+    const { clock } = this.#env;
+    const held = this.#held?.wallAtZeroMs;
+    if (!alarm) {
+      this.#trustedWallAtZeroMs = null;
+      this.#held = null;
+    } else if (this.givesWay) {
       this.#trustedWallAtZeroMs = offsetMs + clock.wallMs() - clock.monotonicMs();
+    } else if (held !== undefined && this.#hasPeerNear(held, clock.monotonicMs())) {
+      // The only peer and this node's own past outvote the clock that jumped.
+      this.#trustedWallAtZeroMs = held;
     }
     if (!changes) return;
     const fields = { offsetMs: Math.round(offsetMs), peers: this.#samples.size };
@@ -136,7 +207,7 @@ export class ClockWatch {
       ...fields,
       advice:
         "this node's clock is far from its peers' (positive: it is behind): check its time service. Other owners " +
-        "coordinate puts where possible, but this node expires keys by the wrong clock",
+        "coordinate puts where possible",
     });
   }
 }

@@ -95,8 +95,10 @@ export const COUNTER_MAX = 2 ** 32 - 1;
 export const EPOCH_MAX = 2 ** 48 - 1;
 /** A stamp in microseconds is exact until the year 2255. At the limit stamps stop rising and dots break ties. */
 export const STAMP_MAX = 2 ** 53 - 1;
-/** How far past wall time a received stamp may advance the local clock. A record with a later one is stored as is. */
+/** A stamp further ahead of wall time does not advance the local clock. Its record is stored as is. */
 export const CLOCK_AHEAD_MAX_MS = 60_000;
+/** A larger step of the wall clock is a jump. A smaller one is no worse than the skew that nodes tolerate. */
+export const CLOCK_JUMP_MIN_MS = 5_000;
 /** Keeps an expiry time an exact integer. */
 export const EXPIRES_AT_MAX_MS = 2 ** 53 - 1;
 

@@ -2,6 +2,7 @@
  * Conditional requests (RFC 9110, section 13): evaluates the conditions of reads, and explains those that writes
  * failed.
  */
+import { CLOCK_AHEAD_MAX_MS } from "../../core/base/limits.ts";
 import { jsonTagOf } from "../../core/records/etag.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
 import type { ConditionFailed } from "../../service/outcomes.ts";
@@ -35,12 +36,13 @@ export function isNotModified(
   return since !== null && isModified(req, lastModified, since) === false;
 }
 
-/** Null when either date is invalid. */
+/** Null when either date is invalid, or the first is in the future. */
 function isModified(req: HttpRequest, lastModified: string | null, since: string): boolean | null {
   if (lastModified === null) return null;
-  if (lastModified === since) return false;
   const nowSeconds = Math.floor(req.env.clock.wallMs() / 1000);
   const written = parseHttpDate(lastModified, nowSeconds);
+  // Every write to a key with a stamp from the future gets the same date, until that time has come.
+  if (written !== null && written > nowSeconds + CLOCK_AHEAD_MAX_MS / 1000) return null;
   const asked = parseHttpDate(since, nowSeconds);
   return written === null || asked === null ? null : written > asked;
 }

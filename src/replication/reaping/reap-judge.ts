@@ -43,7 +43,7 @@ export function judge(j: Judge, layout: ActiveLayout, item: ReapItem): ReapRespo
   const digest = r.store.digestOf(key);
   if (digest === null || !equalBytes(digest, item.digest)) return "different";
   if (!quiet.isQuietRow(stored.sequence)) return "unquiet";
-  const nowMs = r.clock.nowForExpiryMs();
+  const nowMs = r.clock.nowForReapingMs();
   const isDue = item.act === "reap" ? isReapable : isSettled;
   return isDue(stored.record, nowMs, j.graceMs) ? "agreed" : "early";
 }

@@ -265,7 +265,7 @@ export class RestoredWorker implements Worker {
     reports: readonly OwnerReport[],
   ): number {
     const { store, replica, counters, env, clock, self } = this.#r;
-    const decided = decideRestored(row, reports, clock.nowForExpiryMs());
+    const decided = decideRestored(row, reports, clock.nowForReapingMs());
     if (decided.fate === "drop") {
       counters.restoredDropped++;
       return 0;

@@ -29,6 +29,10 @@ class Watched {
     });
   }
 
+  correctionMs(): number {
+    return this.watch.wallMs() - this.wallMs;
+  }
+
   pass(ms: number): void {
     this.wallMs += ms;
     this.monotonicMs += ms;
@@ -52,7 +56,7 @@ describe("the offset of a node's clock", () => {
       node.pass(500);
       for (const peer of peers) {
         node.respond(peer, 0);
-        expect([node.watch.isOff, node.watch.correctionMs()]).toEqual([false, 0]);
+        expect([node.watch.isOff, node.correctionMs()]).toEqual([false, 0]);
       }
     }
   });
@@ -60,7 +64,7 @@ describe("the offset of a node's clock", () => {
   test("is unknown until a peer has responded", () => {
     const node = new Watched();
     expect(node.watch.offsetMs()).toBeNull();
-    expect(node.watch.correctionMs()).toBe(0);
+    expect(node.correctionMs()).toBe(0);
   });
 
   test("is measured from the median: one wrong peer does not change it", () => {
@@ -83,11 +87,11 @@ describe("the offset of a node's clock", () => {
         right.respond(peer, aheadMs);
       }
       expect([right.watch.isOff, right.watch.givesWay]).toEqual([false, false]);
-      expect(right.watch.correctionMs()).toBe(0);
+      expect(right.correctionMs()).toBe(0);
       expect(right.watch.confirmedWallMs()).toBe(right.wallMs);
       const wrong = new Watched();
       for (const peer of [A, B]) wrong.respond(peer, -wrongMs);
-      expect([wrong.watch.givesWay, wrong.watch.correctionMs()]).toEqual([true, -wrongMs]);
+      expect([wrong.watch.givesWay, wrong.correctionMs()]).toEqual([true, -wrongMs]);
     }
   });
 
@@ -99,7 +103,7 @@ describe("the offset of a node's clock", () => {
     ] as const) {
       node.respond(peer, aheadMs);
     }
-    expect([node.watch.isOff, node.watch.correctionMs()]).toEqual([false, 0]);
+    expect([node.watch.isOff, node.correctionMs()]).toEqual([false, 0]);
     expect(node.watch.confirmedWallMs()).toBeNull();
   });
 
@@ -141,7 +145,7 @@ describe("the clock-offset alarm", () => {
     expect(node.watch.offsetMs()).toBe(-6 * HOUR_MS);
     node.respond(A, -6 * HOUR_MS);
     expect(node.watch.givesWay).toBe(true);
-    expect(node.watch.correctionMs()).toBe(-6 * HOUR_MS);
+    expect(node.correctionMs()).toBe(-6 * HOUR_MS);
   });
 
   test("corrects a node that is then cut off, until its peers say otherwise", () => {
@@ -149,21 +153,21 @@ describe("the clock-offset alarm", () => {
     for (const peer of [A, B]) node.respond(peer, -HOUR_MS);
     for (const minutes of [1, 10, 600]) {
       node.pass(minutes * 60_000 + 1);
-      expect(node.watch.correctionMs()).toBe(-HOUR_MS);
+      expect(node.correctionMs()).toBe(-HOUR_MS);
     }
     expect(node.watch.givesWay).toBe(false);
     // Its clock is fixed while it is isolated.
     node.wallMs -= HOUR_MS;
-    expect(node.watch.correctionMs()).toBe(0);
+    expect(node.correctionMs()).toBe(0);
     node.wallMs += HOUR_MS;
     // The first peer to return does not override the two earlier samples. Two new ones do.
     node.respond(A, -HOUR_MS - 100);
-    expect(node.watch.correctionMs()).toBe(-HOUR_MS);
+    expect(node.correctionMs()).toBe(-HOUR_MS);
     node.respond(C, -HOUR_MS - 100);
-    expect(node.watch.correctionMs()).toBe(-HOUR_MS - 100);
+    expect(node.correctionMs()).toBe(-HOUR_MS - 100);
     for (const peer of [A, C]) node.respond(peer, 0);
     expect(node.watch.isOff).toBe(false);
-    expect(node.watch.correctionMs()).toBe(0);
+    expect(node.correctionMs()).toBe(0);
   });
 
   test("keeps its correction after a sleep, when only one peer responds", () => {
@@ -171,7 +175,7 @@ describe("the clock-offset alarm", () => {
     for (const peer of [A, B]) node.respond(peer, -HOUR_MS);
     node.wallMs += 8 * HOUR_MS;
     node.respond(A, -HOUR_MS);
-    expect(node.watch.correctionMs()).toBe(-HOUR_MS);
+    expect(node.correctionMs()).toBe(-HOUR_MS);
   });
 
   test("with one peer either clock may be wrong, so neither gives way", () => {
@@ -179,8 +183,60 @@ describe("the clock-offset alarm", () => {
     node.respond(A, HOUR_MS);
     expect(node.watch.isOff).toBe(true);
     expect(node.watch.givesWay).toBe(false);
-    expect(node.watch.correctionMs()).toBe(0);
+    expect(node.correctionMs()).toBe(0);
   });
+});
+
+describe("a jump of the local clock", () => {
+  test("is ignored at once, counted, and accepted after a minute without peers", () => {
+    for (const byMs of [HOUR_MS, -HOUR_MS]) {
+      const node = new Watched();
+      node.respond(A, 0);
+      node.wallMs += byMs;
+      expect([node.correctionMs(), node.watch.isUnsure]).toEqual([-byMs, byMs > 0]);
+      node.pass(60_001);
+      expect([node.correctionMs(), node.watch.isUnsure]).toEqual([0, false]);
+      expect([node.watch.jumps, node.said]).toEqual([1, ["clock-jumped"]]);
+    }
+  });
+
+  test("stays ignored when the only peer agrees with the time before it", () => {
+    const node = new Watched();
+    node.respond(A, 0);
+    node.wallMs += HOUR_MS;
+    node.respond(A, -HOUR_MS);
+    node.pass(600_000);
+    expect([node.correctionMs(), node.watch.isUnsure]).toEqual([-HOUR_MS, false]);
+  });
+
+  test("forward is accepted by a single node, and so is the way back", () => {
+    const node = new Watched();
+    for (const byMs of [HOUR_MS, -HOUR_MS]) {
+      node.wallMs += byMs;
+      expect(node.correctionMs()).toBe(0);
+    }
+  });
+
+  test("counts for reaping after an hour, however many follow it", () => {
+    const node = new Watched();
+    const lagMs = (): number => node.watch.wallMs() - node.watch.beforeJumpsMs();
+    node.wallMs += 8 * HOUR_MS;
+    expect(lagMs()).toBe(8 * HOUR_MS);
+    node.pass(HOUR_MS);
+    node.wallMs += HOUR_MS;
+    expect(lagMs()).toBe(9 * HOUR_MS);
+    node.pass(1);
+    expect(lagMs()).toBe(HOUR_MS);
+  });
+});
+
+test("stamps from the future are all counted, and logged once an hour", () => {
+  const node = new Watched();
+  for (const pauseMs of [0, HOUR_MS - 1, 1]) {
+    node.pass(pauseMs);
+    node.watch.sawFutureStamp(HOUR_MS);
+  }
+  expect([node.watch.futureStamps, node.said.length]).toEqual([3, 2]);
 });
 
 describe("a wall clock that peers confirm", () => {

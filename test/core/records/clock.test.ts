@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { CLOCK_AHEAD_MAX_MS, STAMP_MAX } from "../../../src/core/base/limits.ts";
+import { CLOCK_AHEAD_MAX_MS, CLOCK_JUMP_MIN_MS, STAMP_MAX } from "../../../src/core/base/limits.ts";
 import { HybridClock } from "../../../src/core/records/clock.ts";
 
 function clockAt(startMs: number) {
@@ -16,7 +16,7 @@ describe("HybridClock", () => {
     expect(clock.stampAfter()).toBe(1_700_000_000_005_124);
   });
 
-  test("never goes back when the wall does, and rises within one tick", () => {
+  test("does not go back when the wall does by a little, and rises within one tick", () => {
     const { wall, clock } = clockAt(2000);
     const first = clock.stampAfter();
     wall.ms = 10;
@@ -24,13 +24,15 @@ describe("HybridClock", () => {
     expect(clock.stampAfter()).toBe(first + 2);
   });
 
-  test("rises also when the wall was set back by more than the bound", () => {
-    // Found by the property below: the bound on received stamps had held back the clock's own step.
-    const { wall, clock } = clockAt(CLOCK_AHEAD_MAX_MS * 10);
+  test("restarts when the wall jumps back, and still stamps above its floors", () => {
+    const { wall, clock } = clockAt(10_000);
     const first = clock.stampAfter();
-    wall.ms = 0;
-    expect(clock.stampAfter()).toBe(first + 1);
-    expect(clock.stampAfter()).toBe(first + 2);
+    wall.ms -= CLOCK_JUMP_MIN_MS;
+    expect(clock.nowForExpiryMs()).toBe(10_000);
+    wall.ms -= 1;
+    expect(clock.nowForExpiryMs()).toBe(wall.ms);
+    expect(clock.stampAfter()).toBe(wall.ms * 1000 + 1);
+    expect(clock.stampAfter(first)).toBe(first + 1);
   });
 
   test("a stamp is above all its floors, however far ahead they are", () => {
@@ -42,14 +44,14 @@ describe("HybridClock", () => {
     expect(clockAt(1000).clock.stampAfter(own)).toBe(own + 1);
   });
 
-  test("neither a received stamp nor a floor moves the clock more than 60 s ahead of the wall", () => {
+  test("neither a received stamp nor a floor that is more than 60 s ahead of the wall moves the clock", () => {
     for (const meet of [
-      (clock: HybridClock) => clock.observe(STAMP_MAX),
+      (clock: HybridClock) => clock.observe((1001 + CLOCK_AHEAD_MAX_MS) * 1000),
       (clock: HybridClock) => clock.stampAfter(STAMP_MAX - 1),
     ]) {
       const { wall, clock } = clockAt(1000);
       meet(clock);
-      expect(clock.stampAfter()).toBe((1000 + CLOCK_AHEAD_MAX_MS) * 1000 + 1);
+      expect(clock.nowForExpiryMs()).toBe(1000);
       wall.ms = 200_000;
       expect(clock.stampAfter()).toBe(200_000_001);
     }
@@ -58,7 +60,9 @@ describe("HybridClock", () => {
   test("judges expiry by what the requester has seen, within the bound, and for that call only", () => {
     const { clock } = clockAt(1_000);
     expect(clock.nowForExpiryMs(1_500_000)).toBe(1_500);
-    expect(clock.nowForExpiryMs(STAMP_MAX)).toBe(1_000 + CLOCK_AHEAD_MAX_MS);
+    const boundMs = 1_000 + CLOCK_AHEAD_MAX_MS;
+    expect(clock.nowForExpiryMs(boundMs * 1000)).toBe(boundMs);
+    expect(clock.nowForExpiryMs((boundMs + 1) * 1000)).toBe(1_000);
     expect(clock.nowForExpiryMs()).toBe(1_000);
   });
 
@@ -84,7 +88,7 @@ describe("HybridClock", () => {
     expect(clock.nowForExpiryMs()).toBe(5000.5);
   });
 
-  test("stamps rise strictly under any walls, floors and received stamps", () => {
+  test("stamps exceed their floors under any walls, and rise strictly unless the wall jumps back", () => {
     const step = fc.record({
       wallMs: fc.nat(1_000_000),
       seen: fc.nat(1_000_000_000),
@@ -94,8 +98,11 @@ describe("HybridClock", () => {
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const { wall, clock } = clockAt(0);
         let last = 0;
+        let highestMs = 0;
         for (const { wallMs, seen, floor } of steps) {
           wall.ms = wallMs;
+          if (wallMs < highestMs - CLOCK_JUMP_MIN_MS) [last, highestMs] = [0, 0];
+          highestMs = Math.max(highestMs, wallMs);
           clock.observe(seen);
           expect(clock.stampAfter(floor)).toBeGreaterThan(floor);
           const stamp = clock.stampAfter();

@@ -65,6 +65,14 @@ describe("a conditional get", () => {
     }
   });
 
+  test("ignores a date in the future, which later writes to the key would share", async () => {
+    const dot = dotOf(3, 0, 1);
+    const siblings = [siblingOf(dot, { stamp: (START_MS + 3_600_000) * 1000 })];
+    world.store.merge(world.key("k"), { context: [dot], siblings });
+    const headers = { "if-modified-since": httpDate(START_MS / 1000 + 3_600) };
+    expect((await world.call("GET", K, { headers })).status).toBe(200);
+  });
+
   test("of a missing key is 404 whatever it asks for", async () => {
     for (const name of ["if-match", "if-none-match"])
       expect((await world.call("GET", K, { headers: { [name]: "*" } })).status).toBe(404);

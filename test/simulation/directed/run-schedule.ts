@@ -6,6 +6,7 @@ import { formCluster } from "../forming.ts";
 import { heal } from "../healing.ts";
 import { Workload } from "../workload/workload.ts";
 import { World } from "../world.ts";
+import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
@@ -18,6 +19,7 @@ export const SCHEDULES = [
   ...COPYING_SCHEDULES,
   ...LEAVING_SCHEDULES,
   ...DECIDING_SCHEDULES,
+  ...CLOCK_SCHEDULES,
 ] as const;
 
 export type ScheduleName = (typeof SCHEDULES)[number]["name"];

@@ -17,6 +17,7 @@ import type { KeyState } from "../key-state.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
 import { neededOf, STRICT_READ, type Terms } from "../terms.ts";
 import type { Workload } from "../workload/workload.ts";
+import type { WriteCall } from "../workload/writes.ts";
 import type { World } from "../world.ts";
 import { LayoutWatch } from "./layout-watch.ts";
 import { type Message, type Rule, Traffic } from "./traffic.ts";
@@ -166,10 +167,13 @@ export class Stage {
     nodes: readonly [number, ...number[]],
     query = STRICT_READ,
     kind: "put" | "delete" = "put",
+    fields: Pick<WriteCall, "ttlSeconds" | "condition"> = {},
   ): () => Promise<boolean> {
     const call = { kind, key: this.key, node: nodes[0], known: null, terms: this.#termsOf(query) };
     this.#reached = nodes;
-    const answered = this.#begin((onResponse) => this.#workload.write({ ...call, onResponse }));
+    const answered = this.#begin((onResponse) =>
+      this.#workload.write({ ...call, ...fields, onResponse }),
+    );
     return async () => {
       const isDone = await answered();
       this.#reached = [];

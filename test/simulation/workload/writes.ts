@@ -33,6 +33,8 @@ export interface WriteCall {
   readonly terms?: Terms;
   /** Never give the value a TTL. */
   readonly stays?: boolean;
+  /** Drawn, unless given. */
+  readonly ttlSeconds?: number;
   /** Receives the last response, or null if there is none. */
   readonly onResponse?: (response: KeyResponse | null) => void;
 }
@@ -53,7 +55,8 @@ export function write(desk: Desk, call: WriteCall): void {
     bytes: desk.drawValueBytes(op),
     token: known?.token ?? null,
     ttlSeconds:
-      kind === "put" && !stays && random.chance(expiring) ? random.integer(1, 3_000) / 1_000 : 0,
+      call.ttlSeconds ??
+      (kind === "put" && !stays && random.chance(expiring) ? random.integer(1, 3_000) / 1_000 : 0),
     condition,
     isRepeatable: repeats,
   };
