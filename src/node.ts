@@ -30,6 +30,7 @@ import { nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
 import { readiness } from "./node/node-readiness.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
+import { backupPage } from "./replication/backup/backup-page.ts";
 import { localRead } from "./replication/get/local-read.ts";
 import type { ReadResponse } from "./replication/messages/data-messages.ts";
 import { quarantinePage } from "./replication/reaping/quarantine.ts";
@@ -303,6 +304,11 @@ function createHttpApp(options: Base, store: Store, client: PeerClient, plane: D
     }),
     ready: () => readiness(cluster, data.nodeId, replication.may.showRows, options.tls),
     backup: backup === undefined ? null : () => backup(VERSION, () => store.commitNow()),
+    clusterBackup: {
+      syncAll: () => cluster.syncAll(),
+      page: (cursor) => backupPage(replication, cursor),
+      load: (restoreId, stream) => coordinator.load(restoreId, stream),
+    },
     quarantine: (cursor) => quarantinePage(store, cursor),
   });
 }

@@ -64,6 +64,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     "anti-entropy": DATA_PATH,
     recovery: DATA_PATH,
     put: [...DATA_PATH, "get"],
+    backup: [...DATA_PATH, "get", "put"],
     reaping: [...DATA_PATH, "recovery"],
     rebalance: [...DATA_PATH, "anti-entropy", "handoff"],
   },
@@ -84,6 +85,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     rebalance: ["kit"],
     nodes: ["kit", "rebalance"],
     operate: ["kit"],
+    backup: ["kit", "bulk", "operate"],
     help: ["kit"],
   },
 };

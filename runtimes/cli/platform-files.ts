@@ -31,7 +31,8 @@ export const cliFiles: CliFiles = {
     }),
   openRead: (path) => named("read", path, () => openRead(path)),
   openBlob: (path) => named("read", path, () => openAsBlob(path)),
-  openWrite: (path, keepBytes) => named("write", path, () => openWrite(path, keepBytes)),
+  openWrite: (path, keepBytes, options) =>
+    named("write", path, () => openWrite(path, keepBytes, options?.secret === true)),
   sizeBytes: (path) =>
     named("access", path, async () => {
       try {
@@ -98,8 +99,8 @@ async function openRead(
   return { sizeBytes: information.size, stream };
 }
 
-async function openWrite(path: string, keepBytes: number): Promise<FileWriter> {
-  const file = await open(path, keepBytes === 0 ? "w" : "r+");
+async function openWrite(path: string, keepBytes: number, isSecret: boolean): Promise<FileWriter> {
+  const file = await open(path, keepBytes === 0 ? "w" : "r+", isSecret ? 0o600 : 0o666);
   await file.truncate(keepBytes);
   let position = keepBytes;
   return {
@@ -118,6 +119,7 @@ async function openWrite(path: string, keepBytes: number): Promise<FileWriter> {
           position += bytesWritten;
         }
       }),
+    sync: () => named("write", path, () => file.sync()),
     close: () => file.close(),
   };
 }

@@ -137,11 +137,11 @@ const CATALOG: readonly (CommandEntry | GroupEntry)[] = [
   },
   { name: "import", load: async (to) => (await import("./bulk/import.ts")).importCommand(to) },
   { name: "export", load: async (to) => (await import("./bulk/export.ts")).exportCommand(to) },
-  { name: "verify", load: async (to) => (await import("./operate/verify.ts")).verifyCommand(to) },
-  { name: "backup", load: async (to) => (await import("./operate/backup.ts")).backupCommand(to) },
+  { name: "verify", load: async (to) => (await import("./backup/verify.ts")).verifyCommand(to) },
+  { name: "backup", load: async (to) => (await import("./backup/backup.ts")).backupCommand(to) },
   {
     name: "restore",
-    load: async (to) => (await import("./operate/restore.ts")).restoreCommand(to),
+    load: async (to) => (await import("./backup/restore.ts")).restoreCommand(to),
   },
   {
     name: "completions",

@@ -27,6 +27,7 @@ import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import type { NamespaceSettingsStore } from "./settings/namespace-settings.ts";
 import { SharedRun } from "./shared-run.ts";
+import { syncAll } from "./sync-all.ts";
 
 /** How many peers to ask for a newer layout when a namespace is unknown. */
 const REFRESH_PEERS = 2;
@@ -213,6 +214,11 @@ export class Cluster implements Membership {
     this.#fetches.set(holder, fetching);
     await fetching.ask();
     this.#fetches.delete(holder);
+  }
+
+  /** See sync-all.ts. */
+  syncAll(): Promise<readonly NodeId[]> {
+    return syncAll(this, this.#parts);
   }
 
   catchingUp(): Promise<void> | null {

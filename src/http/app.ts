@@ -30,6 +30,7 @@ import { targetOf } from "./request/target.ts";
 import { Representations } from "./response/representation.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
 import { batchRoute } from "./routes/batch-routes.ts";
+import { clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
 import { ClusterRoutes } from "./routes/cluster-routes.ts";
 import type { HttpParts } from "./routes/http-parts.ts";
 import { KvRoutes } from "./routes/kv-routes.ts";
@@ -70,6 +71,7 @@ export function createApp(given: HttpDeps): HttpApp {
     ...new RebalanceRoutes(parts).routes(),
     ...new OpsRoutes(parts).routes(),
     backupRoute(parts),
+    ...clusterBackupRoutes(parts),
     quarantineRoute(parts),
     ...new TokenRoutes(parts).routes(),
   ];

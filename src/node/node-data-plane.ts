@@ -9,6 +9,7 @@ import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
 import { scrubWorker } from "../replication/anti-entropy/scrub.ts";
 import { treeWorker } from "../replication/anti-entropy/tree-worker.ts";
 import { treeWorld } from "../replication/anti-entropy/tree-world.ts";
+import { windowHandlers } from "../replication/backup/read-window.ts";
 import { Coordinator } from "../replication/coordinator.ts";
 import { handoffWorker } from "../replication/handoff/handoff.ts";
 import { PeerService } from "../replication/peer-service.ts";
@@ -83,6 +84,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...new ActorsSeen(store.meta, awakeClock).handlers(),
     ...antiEntropy.handlers(service.admission),
     ...transfer.handlers(service.admission),
+    ...windowHandlers(r, service.admission),
   ];
   const repairWorkers = [treeWorker(r.env, trees), antiEntropy.worker(), scrub];
   const workers = (): Worker[] => [

@@ -4,7 +4,9 @@ import type { Key } from "../core/base/key.ts";
 import { COORDINATED_MAX } from "../core/base/limits.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Sibling } from "../core/records/version.ts";
+import type { ByteStream } from "../env/byte-stream.ts";
 import type { ValueWriter } from "../storage/contract/large-values.ts";
+import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
 import { explainKey } from "./get/explain.ts";
 import { listKeys } from "./get/list.ts";
 import { readHere } from "./get/read-here.ts";
@@ -145,6 +147,11 @@ export class Coordinator implements ReplicatedStore {
     } finally {
       this.#running--;
     }
+  }
+
+  /** Loads the entries of a cluster backup. @throws as `loadEntries` */
+  load(restoreId: string, stream: ByteStream): Promise<LoadOutcome> {
+    return loadEntries(this.#r, this.#reader, restoreId, stream);
   }
 
   beginValue(key: Key): ValueWriter {

@@ -205,6 +205,7 @@ function memoryFiles(stored: Map<string, Uint8Array>): CliFiles {
           stored.set(path, joined([stored.get(path) ?? new Uint8Array(0), bytes]));
           return Promise.resolve();
         },
+        sync: () => Promise.resolve(),
         close: () => Promise.resolve(),
       });
     },

@@ -3,6 +3,7 @@ import type {
   ClientAccess,
   NewToken,
   Openness,
+  StoredToken,
   TokenView,
   Unreached,
 } from "../../src/cluster/access/client-access.ts";
@@ -28,6 +29,15 @@ export class FakeAccess implements ClientAccess {
 
   all(): readonly TokenView[] {
     return [...this.tokens.values()];
+  }
+
+  stored(): readonly StoredToken[] {
+    return this.all().map(({ id, isRevoked, digest }) => ({ id, isRevoked, body: digest }));
+  }
+
+  load(): Promise<"stored" | "uncertain" | "full"> {
+    if (this.isFull) return Promise.resolve("full");
+    return Promise.resolve(this.isCertain ? "stored" : "uncertain");
   }
 
   create(token: NewToken): Promise<Unreached | "full"> {

@@ -223,6 +223,12 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     ready: () => world.readiness,
     counters: [() => world.metrics],
     backup: options.backup ?? null,
+    clusterBackup: {
+      syncAll: () => Promise.resolve([]),
+      page: () =>
+        Promise.resolve({ status: "ok", entries: [], cursor: null, progress: 1, gaps: [] }),
+      load: () => Promise.resolve({ status: "ok", entries: 0 }),
+    },
     quarantine: (cursor) => {
       if (cursor === null) return { rows: [QUARANTINED], cursor: "1.1.aw" };
       return cursor === "1.1.aw" ? { rows: [], cursor: null } : undefined;

@@ -68,7 +68,7 @@ export class LargeCluster extends HintCluster {
   }
 }
 
-async function readAll(reader: ValueReader): Promise<Uint8Array> {
+export async function readAll(reader: ValueReader): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   for (let at = 0; ; at += PIECE_BYTES) {
     const piece = await reader.read(at, PIECE_BYTES);

@@ -19,6 +19,7 @@ import {
   TREE_ROWS,
   TREE_SUMS,
 } from "../../src/replication/anti-entropy/exchange-messages.ts";
+import { WINDOW } from "../../src/replication/backup/backup-messages.ts";
 import { HELD } from "../../src/replication/handoff/held.ts";
 import { READ, SCAN, WRITE } from "../../src/replication/messages/data-messages.ts";
 import { FORWARD } from "../../src/replication/messages/forward-message.ts";
@@ -65,6 +66,7 @@ export const MESSAGES = {
   horizons: HORIZONS,
   restored: RESTORED,
   actorSeen: ACTOR_SEEN,
+  window: WINDOW,
 } as const;
 
 export type MessageName = keyof typeof MESSAGES;

@@ -31,6 +31,7 @@ import { DiskFullError } from "../../src/env/disk.ts";
 import type { DeadlineEnv } from "../../src/env/env.ts";
 import { AntiEntropy } from "../../src/replication/anti-entropy/anti-entropy.ts";
 import { treeWorld } from "../../src/replication/anti-entropy/tree-world.ts";
+import { windowHandlers } from "../../src/replication/backup/read-window.ts";
 import { Coordinator } from "../../src/replication/coordinator.ts";
 import { PeerService } from "../../src/replication/peer-service.ts";
 import {
@@ -318,6 +319,7 @@ export class ReplicationCluster {
       ...service.handlers(),
       ...antiEntropy.handlers(service.admission),
       ...shardTransfer.handlers(service.admission),
+      ...windowHandlers(replication, service.admission),
     ]);
     const parts = { store, replication, coordinator, trees, antiEntropy, shardTransfer };
     return { id: member.id, ...parts, handlers, sent };

@@ -6,6 +6,7 @@ import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
 import type { BulkFormat } from "./bulk-item.ts";
 import { type BulkTarget, differenceOf } from "./bulk-target.ts";
 import type { ExportPosition } from "./export-run.ts";
+import { beginsAsWritten, readState } from "./resume.ts";
 
 /** `FILE.gyre-export`. */
 const STATE = z.strictObject({
@@ -74,7 +75,9 @@ export async function openOutput(
   const statePath = `${file}.gyre-export`;
   const sizeBytes = await platform.files.sizeBytes(file);
   // A user who removed the output wants a fresh export.
-  const state = sizeBytes === undefined ? undefined : await readState(platform, statePath);
+  const advice = "remove it and the output to start over";
+  const state =
+    sizeBytes === undefined ? undefined : await readState(platform, statePath, STATE, advice);
   if (state === undefined && (sizeBytes ?? 0) > 0) {
     throw usageError(
       `${file} exists and is not an unfinished export: choose another FILE or remove it`,
@@ -84,7 +87,11 @@ export async function openOutput(
   const sum = platform.sha256();
   if (state !== undefined) refuseOther(statePath, state, identity);
   if (state !== undefined && state.bytes > 0) {
-    await addExisting(platform, file, state, sum);
+    if (!(await beginsAsWritten(platform, file, state, sum))) {
+      throw new CliError(
+        `${file} has changed since the unfinished export wrote it: choose another FILE, or remove it to start over`,
+      );
+    }
     await platform.stderr.write(
       `resuming after the ${counted(state.items, "key")} already in ${file}, which keep their exported values; remove it to start over\n`,
     );
@@ -115,7 +122,7 @@ function createOutput(
   start: ExportPosition,
   startBytes: number,
   sum: Sha256,
-  writer: FileWriter,
+  writer: Omit<FileWriter, "sync">,
 ): ExportOutput {
   let bytes = startBytes;
   const encoder = new TextEncoder();
@@ -137,18 +144,6 @@ function createOutput(
   };
 }
 
-async function readState(platform: Platform, path: string): Promise<State | undefined> {
-  const text = await platform.files.readText(path);
-  if (text === undefined) return undefined;
-  try {
-    return STATE.parse(JSON.parse(text));
-  } catch (error) {
-    throw new CliError(`Cannot parse ${path}; remove it and the output to start over`, {
-      cause: error,
-    });
-  }
-}
-
 /** @throws CliError (usage) if the state belongs to a different export. */
 function refuseOther(path: string, state: State, now: BulkTarget & ExportIdentity): void {
   const advice = "give the same options to resume, or remove it and the output";
@@ -162,29 +157,4 @@ function refuseOther(path: string, state: State, now: BulkTarget & ExportIdentit
   if (other === undefined) return;
   const was = state[other] === "" ? `without --${other}` : `--${other} ${state[other]}`;
   throw usageError(`${path} belongs to another export, ${was}; ${advice}`);
-}
-
-/** Hashes the existing output, so that the checksum covers the whole file. @throws CliError if it has changed. */
-async function addExisting(
-  platform: Platform,
-  file: string,
-  state: State,
-  sum: Sha256,
-): Promise<void> {
-  const { sizeBytes, stream } = await platform.files.openRead(file);
-  const other = new CliError(
-    `${file} has changed since the unfinished export wrote it: choose another FILE, or remove it to start over`,
-  );
-  if (sizeBytes < state.bytes) throw other;
-  let left = state.bytes;
-  const reader = stream.getReader();
-  while (left > 0) {
-    const { done, value } = await reader.read();
-    if (done) break;
-    const part = value.subarray(0, left);
-    sum.update(part);
-    left -= part.length;
-  }
-  await reader.cancel();
-  if (state.sum !== undefined && state.sum !== sum.hex()) throw other;
 }

@@ -10,12 +10,12 @@ import type {
   GetResult,
   ListedKey,
 } from "../../client/types.ts";
-import { type Backoff, createBackoff, isTransient } from "../kit/backoff.ts";
+import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
-import { getInParts, ValueChangedError } from "../kit/value-parts.ts";
-import { isRetryable } from "./bulk-target.ts";
+import { getInParts } from "../kit/value-parts.ts";
 import type { ExportedValue } from "./bulk-write.ts";
+import { withRetries } from "./resume.ts";
 
 const PAGE_KEYS = 1000;
 const BATCH_KEYS = 200;
@@ -124,22 +124,6 @@ export async function runExport(
     if (options.isStopped()) return { lastKey, items, leftOut, complete: false };
   }
   return { lastKey, items, leftOut, complete: true };
-}
-
-/** A node restart outlasts the client's own retries. */
-async function withRetries<T>(
-  backoff: Backoff,
-  { isStopped }: ExportOptions,
-  request: () => Promise<T>,
-): Promise<T> {
-  for (;;) {
-    try {
-      return await request();
-    } catch (error) {
-      const mayTryAgain = isRetryable(error) || error instanceof ValueChangedError;
-      if (!mayTryAgain || isStopped() || !(await backoff.pause())) throw error;
-    }
-  }
 }
 
 type Fetched = readonly (readonly [ListedKey, ExportedValue])[];

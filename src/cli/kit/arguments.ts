@@ -46,6 +46,16 @@ export function checkArguments(
   return [...flags.values(), "--", ...operands];
 }
 
+/** For flags that belong to another form of the command. `why` follows the flag's name. @throws CliError (usage) */
+export function refuseFlags(
+  given: Readonly<Record<string, unknown>>,
+  names: readonly string[],
+  why: string,
+): void {
+  const name = names.find((one) => given[one] !== undefined && given[one] !== false);
+  if (name !== undefined) throw usageError(`--${name} ${why}`);
+}
+
 function findFlag(
   arg: string,
   args: ArgsDef,

@@ -22,6 +22,8 @@ export interface Input {
 
 export interface FileWriter {
   write(data: string | Uint8Array): Promise<void>;
+  /** Makes what was written durable. */
+  sync(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -36,8 +38,12 @@ export interface CliFiles {
   ): Promise<{ readonly sizeBytes: number; readonly stream: ReadableStream<Uint8Array> }>;
   /** Reads lazily, and can be read again. REQUIRES: a regular file, because pipes and devices have no length. */
   openBlob(path: string): Promise<Blob>;
-  /** Truncates the file to `keepBytes` (0 for a new one) and appends from there. */
-  openWrite(path: string, keepBytes: number): Promise<FileWriter>;
+  /** Truncates the file to `keepBytes` (0 for a new one) and appends from there. `secret` sets mode 0600. */
+  openWrite(
+    path: string,
+    keepBytes: number,
+    options?: { readonly secret?: boolean },
+  ): Promise<FileWriter>;
   /** Undefined when there is no such file. */
   sizeBytes(path: string): Promise<number | undefined>;
   makeDirectory(path: string): Promise<void>;

@@ -7,7 +7,7 @@ import type { Gossip } from "../members/gossip.ts";
 import type { MemberList } from "../members/member-list.ts";
 import type { AccessStore } from "./access-store.ts";
 import type { ClientAccess, NewToken, Openness, TokenView, Unreached } from "./client-access.ts";
-import { encodeContent, type TokenRow } from "./token-row.ts";
+import { encodeContent, isSoundRow, type TokenRow } from "./token-row.ts";
 import { type Spread, type SpreadParts, spreadToken } from "./token-spread.ts";
 
 export interface AccessTokensParts extends SpreadParts {
@@ -44,12 +44,25 @@ export class AccessTokens implements ClientAccess {
     return this.#parts.store.all();
   }
 
+  stored(): readonly TokenRow[] {
+    const { store } = this.#parts;
+    return store.all().flatMap(({ id }) => store.rowOf(id) ?? []);
+  }
+
+  async load(rows: readonly TokenRow[]): ReturnType<ClientAccess["load"]> {
+    const { store } = this.#parts;
+    if (!rows.every(isSoundRow)) return "malformed";
+    const added = rows.filter(({ id }) => store.find(id) === undefined).length;
+    if (added > 0 && store.count + added > TOKENS_MAX) return "full";
+    return (await this.#spread(rows, true)).isCertain ? "stored" : "uncertain";
+  }
+
   async create({ id, ...token }: NewToken): Promise<Unreached | "full"> {
     const { store, env } = this.#parts;
     if (store.count >= TOKENS_MAX) return "full";
     const createdAtMs = Math.max(0, Math.floor(env.clock.wallMs()));
     const body = encodeContent({ ...token, createdAtMs });
-    return await this.#spread({ id, isRevoked: false, body }, false);
+    return await this.#spread([{ id, isRevoked: false, body }], false);
   }
 
   async revoke(id: string): Promise<Spread | undefined> {
@@ -60,7 +73,7 @@ export class AccessTokens implements ClientAccess {
       await Promise.allSettled(others.map((member) => this.syncWith(member.id)));
     }
     const row = store.rowOf(id);
-    return row === undefined ? undefined : await this.#spread({ ...row, isRevoked: true }, true);
+    return row === undefined ? undefined : await this.#spread([{ ...row, isRevoked: true }], true);
   }
 
   /** Syncs tokens with a member in both directions. @throws PeerError; DiskFullError */
@@ -77,14 +90,14 @@ export class AccessTokens implements ClientAccess {
     else if (!equalBytes(digest, store.digest())) await store.exchange(node);
   }
 
-  async #spread(row: TokenRow, waitsForMajority: boolean): Promise<Spread> {
+  async #spread(rows: readonly TokenRow[], waitsForMajority: boolean): Promise<Spread> {
     const { store, members } = this.#parts;
-    store.take([row]);
+    store.take(rows);
     const knowsTokens = async (node: NodeId): Promise<boolean> =>
       members.get(node)?.entry.knowsTokens === true || (await this.#digestOf(node)) !== null;
     const deliver = async (node: NodeId) => {
       if (!(await knowsTokens(node))) return "too-old";
-      await store.send(node, [row]);
+      await store.send(node, rows);
       return "stored";
     };
     return await spreadToken(this.#parts, deliver, waitsForMajority);

@@ -37,6 +37,13 @@ export interface NewToken extends Omit<TokenContent, "createdAtMs"> {
   readonly grants: readonly Grant[];
 }
 
+/** A token as nodes store it. `body` holds the hash of its secret and its grants, in a form that any version keeps. */
+export interface StoredToken {
+  readonly id: string;
+  readonly isRevoked: boolean;
+  readonly body: Uint8Array;
+}
+
 export interface ClientAccess {
   /** Increases whenever a token or the openness changes. */
   readonly version: number;
@@ -46,6 +53,13 @@ export interface ClientAccess {
   find(id: string): TokenView | undefined;
   /** In the order of their creation. */
   all(): readonly TokenView[];
+  /** For a backup, in the same order. */
+  stored(): readonly StoredToken[];
+  /**
+   * Merges the tokens of a backup, which closes the cluster. A revoked token stays revoked. `stored`: a majority of the
+   * voters has them. @throws DiskFullError
+   */
+  load(tokens: readonly StoredToken[]): Promise<"stored" | "uncertain" | "full" | "malformed">;
   /** The first token closes the cluster permanently. `full`: TOKENS_MAX is reached. @throws DiskFullError */
   create(token: NewToken): Promise<Unreached | "full">;
   /**

@@ -21,14 +21,9 @@ import {
   readInt,
   readString,
 } from "../peers/wire-read.ts";
-import type { TokenContent } from "./client-access.ts";
+import type { StoredToken, TokenContent } from "./client-access.ts";
 
-export interface TokenRow {
-  /** 16 hex digits. */
-  readonly id: string;
-  readonly isRevoked: boolean;
-  readonly body: Uint8Array;
-}
+export type TokenRow = StoredToken;
 
 const DIGEST_BYTES = 32;
 /** Fits TOKEN_GRANTS_MAX grants with the longest prefixes. */
@@ -53,6 +48,15 @@ export function decodeRow(value: WireValue | undefined): TokenRow {
     isRevoked: readBoolean(fields, 1, "token.isRevoked"),
     body: readBytes(fields, 2, "token.body", BODY_BYTES_MAX).slice(),
   };
+}
+
+/** Whether peers would accept the row, and this version can read it. */
+export function isSoundRow(row: TokenRow): boolean {
+  try {
+    return decodeContent(decodeRow(encodeRow(row)).body).digest.length === DIGEST_BYTES;
+  } catch {
+    return false;
+  }
 }
 
 /** Merges two rows with the same id. If two tokens collide on an id, all nodes keep the same one. */

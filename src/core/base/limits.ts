@@ -305,6 +305,33 @@ export const SCRUB_ROWS_PER_SECOND = 2000;
 /** Fallbacks that one read asks. The ring may have hundreds, but a hint is nearly always on the first. */
 export const FALLBACK_READS_MAX = 8;
 
+// ---- cluster backups ---------------------------------------------------------------------------------------------
+
+/** Rows that all nodes together read for one page of a cluster backup. */
+export const BACKUP_PAGE_ROWS = 6000;
+/** Bytes of records at which such a page ends, so it exceeds this by one key at most. */
+export const BACKUP_PAGE_BYTES = 8 * MIB;
+/** A node's share of those rows in a large cluster. Otherwise message overhead would dominate. */
+export const BACKUP_NODE_ROWS_MIN = 64;
+/** The same in bytes. */
+export const BACKUP_NODE_BYTES_MIN = 256 * KIB;
+/** Rows that a node reads for a page before yielding to the event loop: a millisecond or two. */
+export const BACKUP_SLICE_ROWS = 64;
+/** The same for hints, which are read with their values. */
+export const BACKUP_SLICE_HINTS = 16;
+/** Time for a node to send its share of a page. Then: the node counts as missing. */
+export const BACKUP_WINDOW_TIMEOUT_MS = 10_000;
+/** Bytes of the line that describes one key: several thousand siblings with the longest metadata. Longer: 400. */
+export const BACKUP_LINE_BYTES_MAX = 16 * MIB;
+/** Bytes of one request that loads keys. It is streamed, and must fit a key with all its siblings. Larger: 413. */
+export const BACKUP_LOAD_BODY_BYTES_MAX = 4096 * MIB;
+/** Keys of such a request that are written at once, so that they share messages and commits. */
+export const BACKUP_LOAD_KEYS_AT_ONCE = 256;
+/** Bytes of those keys, plus at most one key. */
+export const BACKUP_LOAD_BYTES_AT_ONCE = 4 * MIB;
+/** Time to write one of them, which may have large values. Then: 503, and the request can be repeated. */
+export const BACKUP_LOAD_TIMEOUT_MS = 40_000;
+
 // ---- the node ----------------------------------------------------------------------------------------------------
 
 /** Records in one commit batch. Bounds how long a commit blocks. More: committed early. */

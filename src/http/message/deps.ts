@@ -4,8 +4,11 @@ import type { Membership } from "../../cluster/members/membership.ts";
 import type { RebalanceControl } from "../../cluster/rebalance/control.ts";
 import type { NamespaceSettingsStore } from "../../cluster/settings/namespace-settings.ts";
 import type { MetricSource } from "../../core/base/metrics.ts";
+import type { ByteStream } from "../../env/byte-stream.ts";
 import type { Env } from "../../env/env.ts";
 import type { AntiEntropyView } from "../../replication/anti-entropy/anti-entropy-figures.ts";
+import type { BackupPageOutcome } from "../../replication/backup/backup-page.ts";
+import type { LoadOutcome } from "../../replication/backup/load-entries.ts";
 import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
 import type { ReapingView } from "../../replication/reaping/reaping.ts";
 import type { TokenKeys } from "../../service/sealer.ts";
@@ -31,6 +34,14 @@ export interface HttpConfig {
   readonly durability: "power" | "process";
 }
 
+export interface ClusterBackup {
+  /** Fetches the newest layout, settings and tokens. Returns the silent members, if they may know newer ones. */
+  syncAll(): Promise<readonly string[]>;
+  page(cursor: string | null): Promise<BackupPageOutcome>;
+  /** @throws FormatError, DiskFullError, and whatever the stream throws. */
+  load(restoreId: string, stream: ByteStream): Promise<LoadOutcome>;
+}
+
 export interface HttpDeps {
   readonly env: Env;
   readonly membership: Membership;
@@ -47,6 +58,7 @@ export interface HttpDeps {
   readonly counters: readonly MetricSource[];
   /** Writes a backup to this node's disk; null for a node without one. The manifest is returned to the client as is. */
   readonly backup: (() => Promise<{ readonly path: string; readonly manifest: object }>) | null;
+  readonly clusterBackup: ClusterBackup;
   /** Returns undefined for an invalid cursor. */
   readonly quarantine: (cursor: string | null) => QuarantinePage | undefined;
   /** Pulls the newest layout from peers. */

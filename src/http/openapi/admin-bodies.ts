@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { ALL_NAMESPACES, CLUSTER_RIGHTS, RIGHTS, type Right } from "../../core/access/permit.ts";
-import { utf8Length } from "../../core/base/bytes.ts";
+import { base64Decode, utf8Length } from "../../core/base/bytes.ts";
 import { parseRegionId } from "../../core/base/ids.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import {
@@ -112,6 +112,16 @@ export function tokenBody() {
       .default(null)
       .describe("Unix seconds; null for never."),
   });
+}
+
+export function storedTokensBody() {
+  const isBase64 = (text: string) => orNull(() => base64Decode(text)) !== null;
+  const token = object({
+    id: z.string("16 hex digits").regex(/^[0-9a-f]{16}$/),
+    revoked: flag(),
+    body: z.string("base64").refine(isBase64, "base64").describe("Its hash and grants, in base64."),
+  });
+  return object({ tokens: z.array(token, "a list of tokens") });
 }
 
 const node = () => z.string('a node, such as "129b5f54"');

@@ -124,6 +124,64 @@ export function namespacePaths(): Json {
   };
 }
 
+export function clusterBackupPaths(): Json {
+  const tag = "Operations";
+  const entries = { "application/octet-stream": { schema: { type: "string", format: "binary" } } };
+  return {
+    "/v1/cluster/backup": {
+      get: operation({
+        id: "readBackupCatalog",
+        tag,
+        summary: "The namespaces of a cluster backup, as a majority knows them",
+        responses: { 200: response("With their settings.", json("BackupCatalog")) },
+        problems: [400, 403, 503],
+      }),
+    },
+    "/v1/cluster/backup/records": {
+      get: operation({
+        id: "readBackupRecords",
+        tag,
+        summary: "One page of a cluster backup",
+        description:
+          "Used by gyre backup --cluster. A line of JSON with entries, cursor, progress and gaps, and then the entries.",
+        parameters: ["backupCursor"],
+        responses: { 200: response("Complete unless it names gaps.", entries) },
+        problems: [400, 403, 503],
+      }),
+      post: operation({
+        id: "loadBackupRecords",
+        tag,
+        summary: "Load entries of a cluster backup",
+        description: "Used by gyre restore. Loading an entry again changes nothing.",
+        parameters: ["restore"],
+        body: entries,
+        responses: { 200: response("A majority of the owners has each.", json("LoadedEntries")) },
+        problems: [400, 403, 404, 408, 413, 415, 503, 507],
+      }),
+    },
+    "/v1/cluster/backup/tokens": {
+      get: operation({
+        id: "readBackupTokens",
+        tag,
+        summary: "The hashes, grants and revocations of all access tokens",
+        description: "Needs an admin token, even on an open node.",
+        responses: { 200: response("In order of creation.", json("StoredTokens")) },
+        problems: [400, 403, 503],
+      }),
+      post: operation({
+        id: "loadBackupTokens",
+        tag,
+        summary: "Load access tokens of a cluster backup",
+        description:
+          "Needs an admin token, even on an open node. Afterwards every request needs a token.",
+        body: json("StoredTokens"),
+        responses: { 200: response("Stored by a majority of the voters.", json("LoadedTokens")) },
+        problems: [400, 403, 408, 409, 413, 415, 503, 507],
+      }),
+    },
+  };
+}
+
 export function tokenPaths(): Json {
   const tag = "Access tokens";
   return {

@@ -3,7 +3,7 @@
  * parses requests without schemas; test/http/openapi/openapi.test.ts compares them with the routes.
  */
 import { PROBLEM_CODES } from "../message/problem.ts";
-import { namespacePaths, rebalancePaths, tokenPaths } from "./admin-paths.ts";
+import { clusterBackupPaths, namespacePaths, rebalancePaths, tokenPaths } from "./admin-paths.ts";
 import { type Json, json, operation, ref, response } from "./operation.ts";
 import { HEADERS, PARAMETERS } from "./parameters.ts";
 import { jsonSchemas } from "./schemas.ts";
@@ -238,6 +238,7 @@ export function openApiDocument(version: string): Json {
       ...rebalancePaths(),
       ...tokenPaths(),
       ...opsPaths(),
+      ...clusterBackupPaths(),
     },
     components: {
       parameters: PARAMETERS,

@@ -45,6 +45,11 @@ export const PARAMETERS: Json = {
   reverse: query("reverse", "From the last key to the first.", BOOLEAN),
   limit: query("limit", "Maximum keys per page.", { ...COUNT, maximum: LIST_LIMIT_MAX }),
   cursor: query("cursor", "From the previous page, with the same prefix, start, end and reverse."),
+  backupCursor: query("cursor", "From the first line of the previous page."),
+  restore: {
+    ...query("restore", "Random, and the same throughout a restore.", matching("^[0-9a-f]{32}$")),
+    required: true,
+  },
   context: header("Gyre-Context", "The causal context from an earlier response for this key."),
   session: header(
     "Gyre-Session",

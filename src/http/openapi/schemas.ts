@@ -107,6 +107,17 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
       rows: list({ namespaceId: int, key: text, siblings: list({}) }),
       cursor: text.nullable(),
     }),
+    BackupCatalog: z.object({
+      clusterId: text,
+      regions: z.array(text).describe("The region of each storage member."),
+      policies: z.record(text, admin.placement()),
+      namespaces: z.array(Namespace),
+      tokens: int.describe("The number of access tokens, revoked ones included."),
+      unreached: z.array(text).describe("Members that may know newer settings or revocations."),
+    }),
+    StoredTokens: admin.storedTokensBody(),
+    LoadedEntries: z.object({ entries: int }),
+    LoadedTokens: z.object({ tokens: int }),
     Backup: z.object({
       path: text,
       ...optional({ rows: int, files: list({ name: text }) }),

@@ -202,7 +202,10 @@ function refuseNewPolicy(document: LayoutDocument, present: string, asked: Polic
   );
 }
 
-function namespaceJson(document: LayoutDocument, view: NamespaceView): Record<string, unknown> {
+export function namespaceJson(
+  document: LayoutDocument,
+  view: NamespaceView,
+): Record<string, unknown> {
   const { entry, settings } = view;
   return {
     name: entry.name,

@@ -20,6 +20,8 @@ const LAYOUT_ROUNDS_MAX = 5;
 
 export type Written = Extract<CoordinatedOutcome, { status: "written" }>;
 
+type Sent = Pick<Written, "record" | "head" | "sibling">;
+
 export interface Spreading {
   /** The owner for which this node keeps the record as a fallback, or null. */
   readonly keptFor: NodeId | null;
@@ -46,7 +48,7 @@ export function isAlone({ self }: Deps, { owners: { all } }: Route): boolean {
 export async function spread(
   r: Deps,
   key: Key,
-  written: Written,
+  written: Sent,
   first: PutPlan,
   planAgain: () => PutPlan | Failure,
   { keptFor, deadlineMs, durable }: Spreading,
@@ -91,7 +93,7 @@ export async function spread(
 async function holdAgain(
   { self, store, replica }: Deps,
   key: Key,
-  written: Written,
+  written: Sent,
   { route }: PutPlan,
   keptFor: NodeId | null,
 ): Promise<NodeId | null> {

@@ -1,10 +1,13 @@
 import { backupData, type Manifest } from "../../offline/data-tools.ts";
+import { refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { type ConnectionFlags, connect, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, printJson } from "../kit/output.ts";
 import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
+import { backupCluster } from "./backup-cluster.ts";
+import { SESSION_ARGS } from "./backup-session.ts";
 import { yieldingProgress } from "./verify.ts";
 
 /** The response comes only when the backup is complete, which takes a while for a large database. */
@@ -13,8 +16,20 @@ const ONLINE_TIMEOUT_DEFAULT_MS = 3_600_000;
 export function backupCommand(platform: Platform): Command {
   return makeCommand({
     name: "backup",
-    description: "Back up one node: a running one with --url, a stopped one with --data and --to",
+    description: "Back up the whole cluster with --cluster, or one node",
+    examples: ["gyre backup --cluster /mnt/backups/monday --url http://10.0.0.1:7070"],
     args: {
+      cluster: {
+        type: "string",
+        valueHint: "DIR",
+        description: "Write all data of the cluster to this new directory here, or resume that",
+      },
+      "allow-gaps": {
+        type: "boolean",
+        description:
+          "With --cluster: go on although nodes that are missing may hold further writes",
+      },
+      ...SESSION_ARGS,
       data: { type: "string", valueHint: "DIR", description: "Data directory of a stopped node" },
       to: {
         type: "string",
@@ -29,12 +44,23 @@ export function backupCommand(platform: Platform): Command {
       "timeout-ms": {
         type: "string",
         valueHint: "MS",
-        description: "How long to wait for a running node (default: 3600000)",
+        description:
+          "How long to wait for a running node (default: 3600000; with --cluster, 120000)",
       },
       ...JSON_ARG,
     },
     run: async (args) => {
-      const { data, to } = args;
+      const { data, to, cluster } = args;
+      if (cluster !== undefined) {
+        refuseFlags(
+          args,
+          ["data", "to", "with-secret"],
+          "is for the backup of one node, not for --cluster",
+        );
+        await checkPath(platform, "--cluster", cluster);
+        return await backupCluster(platform, cluster, args);
+      }
+      refuseFlags(args, ["allow-gaps", ...Object.keys(SESSION_ARGS)], "needs --cluster");
       const withSecret = args["with-secret"] === true;
       if ((data === undefined) !== (to === undefined)) {
         throw usageError(
@@ -103,6 +129,6 @@ function render(path: string, manifest: Manifest): string {
   const bytes = files.reduce((sum, file) => sum + file.bytes, values?.bytes ?? 0);
   return (
     `${path}: ${counted(manifest.rows, "row")} of node ${manifest.nodeId.slice(0, 8)}, ${humanBytes(bytes)}, read back and verified\n` +
-    "It is one node's share of the data: back up every node, and keep the cluster secret elsewhere.\n"
+    "It is one node's share of the data: back up every node, or all data at once with --cluster. Keep the cluster secret elsewhere.\n"
   );
 }

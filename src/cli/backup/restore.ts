@@ -1,22 +1,66 @@
 import { type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
+import { refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
-import { JSON_ARG } from "../kit/connection.ts";
+import { JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { counted, isoTime, printJson, terminalName } from "../kit/output.ts";
 import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
+import { isClusterBackup } from "./backup-files.ts";
+import { SESSION_ARGS } from "./backup-session.ts";
+import { restoreCluster } from "./restore-cluster.ts";
+
+const CLUSTER_ARGS = {
+  ...SERVER_ARGS,
+  "timeout-ms": {
+    type: "string",
+    valueHint: "MS",
+    description: "Timeout per request (default: 120000)",
+  },
+  namespace: {
+    type: "string",
+    alias: "n",
+    valueHint: "NAME",
+    description: "Restore only this namespace",
+  },
+  into: {
+    type: "string",
+    valueHint: "NAME",
+    description: "With --namespace: its name in the cluster",
+  },
+  "map-policy": {
+    type: "string",
+    valueHint: "OLD:NEW",
+    description: "Give namespaces another placement policy, as in 'eu=2,us=1:default n=5:n=3'",
+  },
+  "with-tokens": {
+    type: "boolean",
+    description: "Also restore the access tokens, after which every request needs one",
+  },
+  resume: {
+    type: "string",
+    valueHint: "FILE",
+    description: "The journal that lets a restore resume (default: in the backup's directory)",
+  },
+  ...SESSION_ARGS,
+} as const;
 
 export function restoreCommand(platform: Platform): Command {
   return makeCommand({
     name: "restore",
-    description: "Restore a node's data directory from a backup",
+    description:
+      "Restore a cluster backup into a running cluster, or a node's backup into a data directory",
+    examples: [
+      "gyre restore /mnt/backups/monday --url http://10.0.0.1:7070",
+      "gyre restore /mnt/backups/monday --namespace shop --into shop-monday",
+    ],
     args: {
       backup: { type: "positional", required: true, description: "the backup's directory" },
+      ...CLUSTER_ARGS,
       data: {
         type: "string",
-        required: true,
         valueHint: "DIR",
-        description: "Data directory to create; it must be new or empty",
+        description: "For a node's backup: the data directory to create; it must be new or empty",
       },
       "whole-cluster": {
         type: "boolean",
@@ -34,6 +78,21 @@ export function restoreCommand(platform: Platform): Command {
     },
     run: async (args) => {
       await checkPath(platform, "BACKUP", args.backup);
+      if (await isClusterBackup(platform, args.backup)) {
+        const why =
+          "is for a node's backup. This is a cluster backup: start a cluster, and name it with --url";
+        refuseFlags(args, ["data", "whole-cluster", "new-cluster"], why);
+        if (args.resume !== undefined) await checkPath(platform, "--resume", args.resume);
+        return await restoreCluster(platform, args.backup, args);
+      }
+      refuseFlags(
+        args,
+        Object.keys(CLUSTER_ARGS),
+        `needs a backup made with --cluster, and ${args.backup} is none`,
+      );
+      if (args.data === undefined) {
+        throw usageError("Missing --data: the data directory to create from a node's backup");
+      }
       await checkPath(platform, "--data", args.data);
       const wholeCluster = args["whole-cluster"] === true;
       const { backup, data, "new-cluster": newCluster } = args;

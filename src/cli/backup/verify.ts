@@ -6,6 +6,8 @@ import { bootsText, counted, humanBytes, printJson, terminalName } from "../kit/
 import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
+import { isClusterBackup } from "./backup-files.ts";
+import { verifyBackup } from "./verify-backup.ts";
 
 /** Yields to the event loop on each update, so that progress is shown and a signal can end the command. */
 export function yieldingProgress(
@@ -29,13 +31,20 @@ export function yieldingProgress(
 export function verifyCommand(platform: Platform): Command {
   return makeCommand({
     name: "verify",
-    description: "Check every file and row in a stopped node's data directory, read-only",
+    description: "Check a cluster backup, or a stopped node's data directory, read-only",
     args: {
-      directory: { type: "positional", required: true, description: "the data directory" },
+      directory: {
+        type: "positional",
+        required: true,
+        description: "the backup or the data directory",
+      },
       ...JSON_ARG,
     },
     run: async (args) => {
       await checkPath(platform, "DIRECTORY", args.directory);
+      if (await isClusterBackup(platform, args.directory)) {
+        return await verifyBackup(platform, args.directory, args.json === true);
+      }
       await refuseClusterDirectory(platform, args.directory);
       const world = await platform.openDataWorld();
       const progress = yieldingProgress(platform, "verify", args.json === true);

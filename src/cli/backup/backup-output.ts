@@ -1,0 +1,182 @@
+/** Writes the directory of a cluster backup, and the state that lets an unfinished one resume. */
+import { z } from "zod";
+import { concatBytes } from "../../core/base/bytes.ts";
+import { beginsAsWritten, readState } from "../bulk/resume.ts";
+import { CliError, usageError } from "../kit/errors.ts";
+import { isoTime } from "../kit/output.ts";
+import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
+import {
+  BACKUP_VERSION,
+  hasFile,
+  MANIFEST_FILE,
+  type Manifest,
+  RECORDS_FILE,
+  SECRET,
+  STATE_FILE,
+  type StoredTokens,
+  SUMMED_FILES,
+  SUMS_FILE,
+  sumOfText,
+  TOKENS_FILE,
+  TOTALS,
+} from "./backup-files.ts";
+import type { Page } from "./backup-pages.ts";
+import type { Catalog } from "./backup-session.ts";
+
+/** More gaps than this tell the operator nothing new. */
+const GAPS_MAX = 100;
+
+const STATE = z.strictObject({
+  gyre: z.literal("cluster backup state"),
+  version: z.literal(BACKUP_VERSION),
+  cluster: z.string(),
+  startedAtMs: z.int(),
+  /** By id, for the namespaces that existed at the start. */
+  totals: z.record(z.string(), TOTALS),
+  gaps: z.array(z.string()),
+  /** Null before the first page and after the last. */
+  cursor: z.string().nullable(),
+  isRead: z.boolean(),
+  /** The valid length of the records, and their SHA-256. Resuming truncates the rest. */
+  bytes: z.int(),
+  sum: z.string(),
+});
+type State = z.infer<typeof STATE>;
+
+export class BackupOutput {
+  readonly state: State;
+  readonly #platform: Platform;
+  readonly #directory: string;
+  readonly #writer: FileWriter;
+  readonly #sum: Sha256;
+
+  /** Begins a backup, or resumes one of the same cluster. @throws CliError before changing anything. */
+  static async open(
+    platform: Platform,
+    directory: string,
+    catalog: Catalog,
+  ): Promise<BackupOutput> {
+    const records = `${directory}/${RECORDS_FILE}`;
+    const advice = `remove ${directory} to start over`;
+    const found = await readState(platform, `${directory}/${STATE_FILE}`, STATE, advice);
+    const sum = platform.sha256();
+    if (found === undefined) await refuseUsed(platform, directory);
+    else if (found.cluster !== catalog.clusterId) {
+      throw usageError(`${directory} holds an unfinished backup of another cluster: ${advice}`);
+    } else if (found.bytes > 0 && !(await beginsAsWritten(platform, records, found, sum))) {
+      throw new CliError(`${records} has changed since the unfinished backup wrote it: ${advice}`);
+    } else {
+      await platform.stderr.write(
+        `resuming the backup that began at ${isoTime(found.startedAtMs)}\n`,
+      );
+    }
+    const state = found ?? newState(platform, catalog, sum);
+    await platform.files.makeDirectory(directory);
+    // The state comes first, because records without one cannot be resumed.
+    await writeJson(platform, `${directory}/${STATE_FILE}`, state);
+    const writer = await platform.files.openWrite(records, state.bytes, SECRET);
+    return new BackupOutput(platform, directory, state, { writer, sum });
+  }
+
+  constructor(
+    platform: Platform,
+    directory: string,
+    state: State,
+    records: { writer: FileWriter; sum: Sha256 },
+  ) {
+    this.state = state;
+    this.#platform = platform;
+    this.#directory = directory;
+    this.#writer = records.writer;
+    this.#sum = records.sum;
+  }
+
+  /** Leaves out the namespaces that were created after the start. */
+  async add(page: Page, gaps: readonly string[]): Promise<void> {
+    const { state } = this;
+    const entries = page.entries.filter(({ namespace }) => state.totals[namespace] !== undefined);
+    const bytes = concatBytes(...entries.map((entry) => entry.bytes));
+    await this.#writer.write(bytes);
+    this.#sum.update(bytes);
+    state.bytes += bytes.length;
+    for (const { namespace, valueBytes } of entries) {
+      const { keys = 0, bytes: before = 0 } = state.totals[namespace] ?? {};
+      state.totals[namespace] = { keys: keys + 1, bytes: before + valueBytes };
+    }
+    this.addGaps(gaps);
+    state.cursor = page.cursor;
+    state.isRead = page.cursor === null;
+  }
+
+  addGaps(gaps: readonly string[]): void {
+    this.state.gaps = [...new Set([...this.state.gaps, ...gaps])].slice(0, GAPS_MAX);
+  }
+
+  async checkpoint(): Promise<void> {
+    await this.#writer.sync();
+    this.state.sum = this.#sum.hex();
+    await writeJson(this.#platform, `${this.#directory}/${STATE_FILE}`, this.state);
+  }
+
+  close(): Promise<void> {
+    return this.#writer.close();
+  }
+
+  /** `catalog` is that of the end: a namespace that was deleted meanwhile is left out. REQUIRES: a checkpoint. */
+  async finish(catalog: Catalog, tokens: StoredTokens): Promise<Manifest> {
+    const platform = this.#platform;
+    const { cluster, startedAtMs, totals, gaps, sum } = this.state;
+    const manifest: Manifest = {
+      gyre: "cluster backup",
+      version: BACKUP_VERSION,
+      cluster,
+      startedAtMs,
+      finishedAtMs: Math.floor(platform.clock.wallMs()),
+      namespaces: catalog.namespaces.flatMap((namespace) => {
+        const counts = totals[namespace.id];
+        return counts === undefined ? [] : [{ namespace, ...counts }];
+      }),
+      tokens: tokens.length,
+      gaps,
+    };
+    const sums = {
+      [MANIFEST_FILE]: await writeJson(platform, `${this.#directory}/${MANIFEST_FILE}`, manifest),
+      [TOKENS_FILE]: await writeJson(platform, `${this.#directory}/${TOKENS_FILE}`, { tokens }),
+      [RECORDS_FILE]: sum,
+    };
+    const lines = SUMMED_FILES.map((name) => `${sums[name]}  ${name}\n`);
+    await platform.files.writeText(`${this.#directory}/${SUMS_FILE}`, lines.join(""), SECRET);
+    await platform.files.remove(`${this.#directory}/${STATE_FILE}`);
+    return manifest;
+  }
+}
+
+function newState(platform: Platform, catalog: Catalog, sum: Sha256): State {
+  return {
+    gyre: "cluster backup state",
+    version: BACKUP_VERSION,
+    cluster: catalog.clusterId,
+    startedAtMs: Math.floor(platform.clock.wallMs()),
+    totals: Object.fromEntries(catalog.namespaces.map(({ id }) => [id, { keys: 0, bytes: 0 }])),
+    gaps: [],
+    cursor: null,
+    isRead: false,
+    bytes: 0,
+    sum: sum.hex(),
+  };
+}
+
+/** Never overwrites a file, and never mixes a backup with a node's data or its backup. */
+async function refuseUsed(platform: Platform, directory: string): Promise<void> {
+  for (const name of [...SUMMED_FILES, SUMS_FILE, "gyre.db", "dev.json"]) {
+    if (!(await hasFile(platform, directory, name))) continue;
+    throw usageError(`${directory} already holds ${name}: give each backup a new directory`);
+  }
+}
+
+/** Returns the file's SHA-256. */
+async function writeJson(platform: Platform, path: string, value: object): Promise<string> {
+  const text = `${JSON.stringify(value, null, 2)}\n`;
+  await platform.files.writeText(path, text, SECRET);
+  return sumOfText(platform, text);
+}

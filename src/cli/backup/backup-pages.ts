@@ -1,0 +1,78 @@
+/** Fetches the pages of a cluster backup, and puts what may be missing from them into words. */
+import { GyreConnectionError } from "../../client/errors.ts";
+import { utf8Decode } from "../../core/base/bytes.ts";
+import { FormatError } from "../../core/base/errors.ts";
+import { BACKUP_LINE_BYTES_MAX } from "../../core/base/limits.ts";
+import {
+  type BackupGap,
+  type BackupPageHead,
+  valueBytesOfEntry,
+} from "../../core/records/backup-entry.ts";
+import { ByteStream } from "../../env/byte-stream.ts";
+import { terminalName } from "../kit/output.ts";
+import { type Namespace, nextEntry } from "./backup-files.ts";
+import { BACKUP_PATH, type Session } from "./backup-session.ts";
+
+const NAMESPACES_NAMED_MAX = 5;
+
+export interface Page extends Omit<BackupPageHead, "entries"> {
+  readonly entries: readonly {
+    readonly namespace: number;
+    readonly valueBytes: number;
+    /** The entry's line and its values. */
+    readonly bytes: Uint8Array;
+  }[];
+}
+
+/** @throws GyreError; GyreConnectionError, also for a response that was cut off. */
+export async function fetchPage({ client }: Session, cursor: string | null): Promise<Page> {
+  const target = `${BACKUP_PATH}/records${cursor === null ? "" : `?cursor=${cursor}`}`;
+  const response = await client.send({ method: "GET", target, repeatable: true, accept: [200] });
+  try {
+    return await readPage(response.body);
+  } catch (cause) {
+    if (!(cause instanceof FormatError)) throw cause;
+    throw new GyreConnectionError(response.endpoint, { cause });
+  }
+}
+
+async function readPage(body: Uint8Array): Promise<Page> {
+  const stream = ByteStream.of(body);
+  const first = await stream.line(BACKUP_LINE_BYTES_MAX);
+  if (first === null) throw new FormatError("The response is empty");
+  const head = JSON.parse(utf8Decode(first)) as BackupPageHead;
+  const entries: Page["entries"][number][] = [];
+  let at = first.length;
+  while (entries.length < head.entries) {
+    const next = await nextEntry(stream);
+    if (next === null) throw new FormatError("The response was cut off");
+    const valueBytes = valueBytesOfEntry(next.entry);
+    await stream.skip(valueBytes);
+    const end = at + next.line.length + valueBytes;
+    entries.push({ namespace: next.entry.namespace, valueBytes, bytes: body.subarray(at, end) });
+    at = end;
+  }
+  return { ...head, entries };
+}
+
+/** Empty if the gap affects none of these namespaces. */
+export function describeGap(gap: BackupGap, namespaces: readonly Namespace[]): string[] {
+  const names = namespaces.filter(({ policy }) => policy === gap.policy).map(({ name }) => name);
+  if (names.length === 0) return [];
+  const more = names.length - NAMESPACES_NAMED_MAX;
+  const listed =
+    names.slice(0, NAMESPACES_NAMED_MAX).join(", ") + (more > 0 ? ` and ${more} more` : "");
+  const where = `${names.length === 1 ? "namespace" : "namespaces"} ${listed}`;
+  const what =
+    gap.key === undefined ? "Writes to" : `The key ${terminalName(JSON.stringify(gap.key))} of`;
+  const nodes = gap.nodes.map(({ id, problem }) => `node ${id.slice(0, 8)} ${problem}`).sort();
+  return [`${what} the ${where} may be missing: ${nodes.join(", ")}`];
+}
+
+export function describeUnreached(nodes: readonly string[]): string[] {
+  if (nodes.length === 0) return [];
+  const names = nodes.map((id) => id.slice(0, 8)).join(", ");
+  return [
+    `Namespaces, settings and revocations may be missing: no response from the nodes ${names}`,
+  ];
+}

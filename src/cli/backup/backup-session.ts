@@ -1,0 +1,118 @@
+/** What a cluster backup and a restore share: their flags, their connection, and their retries. */
+import type { GyreClient } from "../../client/client.ts";
+import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
+import { withRetries } from "../bulk/resume.ts";
+import { type Backoff, createBackoff } from "../kit/backoff.ts";
+import { connect, getJson, givenToken } from "../kit/connection.ts";
+import { CliError } from "../kit/errors.ts";
+import type { Placement } from "../kit/placement.ts";
+import type { Platform } from "../kit/platform.ts";
+import { connectAsAdmin } from "../operate/admin-key.ts";
+import type { Namespace } from "./backup-files.ts";
+
+export const BACKUP_PATH = "/v1/cluster/backup";
+/** A page may hold several large values, and wait for a node that has just failed. */
+const TIMEOUT_DEFAULT_MS = 120_000;
+/** How often the state is saved. An interruption repeats this much work. */
+export const CHECKPOINT_INTERVAL_MS = 1_000;
+
+export const SESSION_ARGS = {
+  "cluster-secret-file": {
+    type: "string",
+    valueHint: "FILE",
+    description:
+      "For the access tokens of a backup, if you have no admin token: the cluster secret",
+  },
+  ...RETRY_ARG,
+  quiet: { type: "boolean", description: "Print only the summary, no progress" },
+} as const;
+
+export interface SessionFlags extends BulkFlags {
+  readonly "cluster-secret-file"?: string | undefined;
+}
+
+/** `GET /v1/cluster/backup`. */
+export interface Catalog {
+  readonly clusterId: string;
+  readonly regions: readonly string[];
+  readonly policies: Readonly<Record<string, Placement>>;
+  readonly namespaces: readonly Namespace[];
+  readonly tokens: number;
+  readonly unreached: readonly string[];
+}
+
+export interface Session {
+  readonly platform: Platform;
+  readonly client: GyreClient;
+  /** A new client for the routes that need an admin token even on an open node. A sealed token soon expires. */
+  admin(): Promise<GyreClient>;
+  /** Not retried the first time, so that a wrong address fails at once. */
+  catalog(): Promise<Catalog>;
+  backoff(): Backoff;
+  retry<T>(request: () => Promise<T>, backoff?: Backoff): Promise<T>;
+  isStopped(): boolean;
+  readonly isQuiet: boolean;
+}
+
+/** Runs `act` while stop signals only set `isStopped`. */
+export async function inSession<T>(
+  platform: Platform,
+  given: SessionFlags,
+  act: (session: Session) => Promise<T>,
+): Promise<T> {
+  const { url, "token-file": tokenFile, "cluster-secret-file": secretFile } = given;
+  const server = {
+    url,
+    namespace: "default",
+    "timeout-ms": given["timeout-ms"] ?? `${TIMEOUT_DEFAULT_MS}`,
+  };
+  const flags = { ...server, "token-file": tokenFile };
+  const budgetMs = retryBudgetMsOf(given);
+  const client = await connect(platform, flags);
+  const stop = watchForStop(platform);
+  let hasResponded = false;
+  const session: Session = {
+    platform,
+    client,
+    admin: async () => {
+      if (secretFile !== undefined) {
+        return await connectAsAdmin(platform, { ...server, "cluster-secret-file": secretFile });
+      }
+      if ((await givenToken(platform, flags)) !== undefined) return client;
+      throw new CliError(
+        "Access tokens are read and loaded only with an admin token (--token-file, GYRE_TOKEN) or the cluster secret (--cluster-secret-file), even on an open node",
+      );
+    },
+    catalog: async () => {
+      const backoff = createBackoff(platform, hasResponded ? budgetMs : 0);
+      const catalog = await session.retry(() => readCatalog(client), backoff);
+      hasResponded = true;
+      return catalog;
+    },
+    backoff: () => createBackoff(platform, budgetMs),
+    retry: (request, backoff = session.backoff()) => withRetries(backoff, session, request),
+    isStopped: () => stop.asked,
+    isQuiet: given.quiet === true || given.json === true,
+  };
+  try {
+    return await act(session);
+  } finally {
+    stop.forget();
+  }
+}
+
+async function readCatalog(client: GyreClient): Promise<Catalog> {
+  try {
+    return await getJson<Catalog>(client, BACKUP_PATH);
+  } catch (error) {
+    if ((error as { readonly code?: unknown }).code !== "route_not_found") throw error;
+    // This throws if the address is wrong.
+    await getJson(client, "/v1/cluster");
+    throw new CliError(
+      "This node runs a version without cluster backups: upgrade the cluster first",
+      {
+        cause: error,
+      },
+    );
+  }
+}

@@ -1,0 +1,161 @@
+/** `gyre restore DIR --url URL`: loads a cluster backup, or one of its namespaces, into a running cluster. */
+import { pagesOf } from "../../client/pages.ts";
+import { jsonOf } from "../kit/connection.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
+import { counted, humanBytes, printJson, table } from "../kit/output.ts";
+import { placementText } from "../kit/placement.ts";
+import type { Platform } from "../kit/platform.ts";
+import { type Namespace, totalsOf } from "./backup-files.ts";
+import { type Catalog, inSession, type Session, type SessionFlags } from "./backup-session.ts";
+import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
+import { type PlanFlags, type Planned, planRestore } from "./restore-plan.ts";
+import { loadRecords } from "./restore-records.ts";
+import { describeTokens, type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
+import { type Backup, checkRecords, describeGaps, openBackup } from "./verify-backup.ts";
+
+interface RestoreFlags extends SessionFlags, PlanFlags {
+  readonly "with-tokens"?: boolean | undefined;
+  readonly resume?: string | undefined;
+}
+
+interface Restored {
+  readonly planned: readonly Planned[];
+  readonly tokens: readonly ListedToken[];
+  readonly storageNodes: number;
+}
+
+export async function restoreCluster(
+  platform: Platform,
+  directory: string,
+  flags: RestoreFlags,
+): Promise<ExitCode> {
+  if (flags.into !== undefined && flags.namespace === undefined) {
+    throw usageError("--into needs --namespace: it gives one namespace another name");
+  }
+  if (flags["with-tokens"] === true && flags.namespace !== undefined) {
+    throw usageError(
+      "--with-tokens restores the tokens of the whole cluster, so it does not go with --namespace",
+    );
+  }
+  const backup = await openBackup(platform, directory);
+  const restored = await inSession(platform, flags, (session) => run(session, backup, flags));
+  const { planned, tokens } = restored;
+  if (flags.json === true) {
+    const namespaces = planned.map(({ name, placement, source: { keys, bytes } }) => ({
+      name,
+      placement,
+      keys,
+      bytes,
+    }));
+    await printJson(platform, {
+      ...totalsOf(namespaces),
+      namespaces,
+      tokens,
+      gaps: backup.manifest.gaps,
+    });
+  } else await platform.stdout.write(describe(platform, backup, flags, restored));
+  return EXIT.done;
+}
+
+/** Everything that can be refused is checked before the first write. Tokens come last, as they close the cluster. */
+async function run(session: Session, backup: Backup, flags: RestoreFlags): Promise<Restored> {
+  const { platform } = session;
+  const target = await session.catalog();
+  const planned = planRestore(backup.manifest, target, flags);
+  const withTokens = flags["with-tokens"] === true && backup.tokens.length > 0;
+  if (withTokens) await listTokens(session);
+  const path =
+    flags.resume ?? `${backup.directory}/restore-${target.clusterId.slice(0, 8)}.journal`;
+  const subject = [backup.recordsSum, target.clusterId, flags.namespace, flags.into].join(" ");
+  const journal = await openRestoreJournal(platform, path, subject);
+  const isBegun = Object.keys(journal.state.namespaces).length > 0;
+  if (isBegun) refuseRenewed(journal, target);
+  else await refuseUnlessEmpty(session, target, planned, flags.namespace === undefined);
+  await checkRecords(platform, backup, session.isQuiet);
+  if (isBegun)
+    await platform.stderr.write(`resuming after ${counted(journal.state.keys, "key")}\n`);
+  else await createNamespaces(session, planned, journal);
+  const { namespaces } = journal.state;
+  const ids = new Map(
+    planned.map(({ name, source }) => [source.namespace.id, namespaces[name] ?? 0]),
+  );
+  await loadRecords(session, backup.directory, ids, journal);
+  const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
+  await journal.remove();
+  return { planned, tokens, storageNodes: target.regions.length };
+}
+
+function refuseRenewed({ state, path }: RestoreJournal, target: Catalog): void {
+  for (const [name, id] of Object.entries(state.namespaces)) {
+    if (target.namespaces.some((namespace) => namespace.id === id)) continue;
+    throw new CliError(
+      `The namespace ${name} was deleted since this restore began: remove ${path} to start over`,
+    );
+  }
+}
+
+async function refuseUnlessEmpty(
+  session: Session,
+  target: Catalog,
+  planned: readonly Planned[],
+  isWhole: boolean,
+): Promise<void> {
+  for (const { name } of target.namespaces) {
+    if (!isWhole && !planned.some((one) => one.name === name)) continue;
+    const wanted = { namespace: name, limit: 1, conflict: "siblings" } as const;
+    for await (const page of pagesOf(wanted, (next) =>
+      session.retry(() => session.client.listPage(next)),
+    )) {
+      if (page.keys.length === 0) continue;
+      throw new CliError(
+        `The namespace ${name} of this cluster holds keys. Nothing was restored. ` +
+          (isWhole
+            ? "Restore into an empty cluster, or one namespace at a time with --namespace"
+            : "Delete the namespace or its keys first, or restore under another name with --into"),
+      );
+    }
+  }
+}
+
+async function createNamespaces(
+  session: Session,
+  planned: readonly Planned[],
+  journal: RestoreJournal,
+): Promise<void> {
+  // A journal that cannot be written must stop the restore before it changes the cluster.
+  await journal.save();
+  const ids: Record<string, number> = {};
+  for (const { name, source, policy } of planned) {
+    const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
+    const body = JSON.stringify({ ...settings, policy });
+    const target = `/v1/namespaces/${encodeURIComponent(name)}`;
+    const request = { method: "PUT", target, body, repeatable: true, accept: [200, 201] } as const;
+    ids[name] = jsonOf<Namespace>(await session.retry(() => session.client.send(request))).id;
+  }
+  journal.state.namespaces = ids;
+  await journal.save();
+}
+
+function describe(
+  platform: Platform,
+  backup: Backup,
+  flags: RestoreFlags,
+  restored: Restored,
+): string {
+  const { planned, tokens, storageNodes } = restored;
+  const { keys, bytes } = totalsOf(planned.map(({ source }) => source));
+  const rows = planned.map(({ name, placement, source }) => [
+    name,
+    placementText(placement),
+    String(source.keys),
+    humanBytes(source.bytes),
+  ]);
+  let text = `Restored ${counted(keys, "key")}, ${humanBytes(bytes)} of values\n`;
+  text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows) + describeGaps(backup.manifest);
+  if (planned.some(({ placement }) => "n" in placement && placement.n > storageNodes)) {
+    text += `This cluster has ${counted(storageNodes, "storage node")}, so it keeps no more copies than that until others join.\n`;
+  }
+  if (tokens.length > 0) return text + describeTokens(tokens, platform.clock.wallMs());
+  if (backup.tokens.length === 0 || flags.namespace !== undefined) return text;
+  return `${text}Not restored without --with-tokens: ${counted(backup.tokens.length, "access token")}. Who may use this cluster has not changed.\n`;
+}

@@ -1,0 +1,62 @@
+/** Records how far a restore has come, so that it can resume in a cluster that is no longer empty. */
+import { z } from "zod";
+import { bytesToHex } from "../../core/base/bytes.ts";
+import { readState } from "../bulk/resume.ts";
+import { CliError, usageError } from "../kit/errors.ts";
+import type { Platform } from "../kit/platform.ts";
+import { SECRET } from "./backup-files.ts";
+
+const JOURNAL = z.strictObject({
+  gyre: z.literal("restore journal"),
+  version: z.literal(1),
+  /** Which backup goes where. It must be the same to resume. */
+  subject: z.string(),
+  id: z.string(),
+  /** The ids of the target's namespaces, by name. Empty until all exist. */
+  namespaces: z.record(z.string(), z.int()),
+  /** The records before this offset are loaded, and these keys with them. */
+  bytes: z.int().min(0),
+  keys: z.int().min(0),
+});
+type State = z.infer<typeof JOURNAL>;
+
+export interface RestoreJournal {
+  readonly path: string;
+  readonly state: State;
+  save(): Promise<void>;
+  remove(): Promise<void>;
+}
+
+/** @throws CliError for the journal of another restore, or any other file. */
+export async function openRestoreJournal(
+  platform: Platform,
+  path: string,
+  subject: string,
+): Promise<RestoreJournal> {
+  const advice = "remove it, or name another journal with --resume";
+  const found = await readState(platform, path, JOURNAL, advice);
+  if (found !== undefined && found.subject !== subject) {
+    throw usageError(`${path} belongs to a restore of another backup or namespace: ${advice}`);
+  }
+  const id = bytesToHex(platform.random.bytes(16));
+  const state = found ?? {
+    gyre: "restore journal",
+    version: 1,
+    subject,
+    id,
+    namespaces: {},
+    bytes: 0,
+    keys: 0,
+  };
+  return {
+    path,
+    state,
+    save: () =>
+      platform.files.writeText(path, `${JSON.stringify(state)}\n`, SECRET).catch((cause: Error) => {
+        throw new CliError(`${cause.message}. Choose a path for the journal with --resume FILE`, {
+          cause,
+        });
+      }),
+    remove: () => platform.files.remove(path),
+  };
+}

@@ -1,0 +1,69 @@
+/** Loads the access tokens of a backup, and lists them. */
+import { getJson } from "../kit/connection.ts";
+import { isoTime, table, terminalName } from "../kit/output.ts";
+import type { StoredTokens } from "./backup-files.ts";
+import { BACKUP_PATH, type Session } from "./backup-session.ts";
+
+/** Keeps a request below the limit for admin bodies, with the longest token. */
+const REQUEST_CHARACTERS = 32 * 1024;
+
+export interface ListedToken {
+  readonly id: string;
+  readonly name: string;
+  readonly expires: number | null;
+  readonly revoked: boolean;
+  readonly grants:
+    | readonly { readonly allow: readonly string[]; readonly namespace?: string }[]
+    | null;
+}
+
+export async function listTokens(session: Session): Promise<readonly ListedToken[]> {
+  const admin = await session.admin();
+  const list = () => getJson<{ readonly tokens: ListedToken[] }>(admin, "/v1/tokens");
+  return (await session.retry(list)).tokens;
+}
+
+/** Returns the tokens as the cluster now has them. */
+export async function loadTokens(
+  session: Session,
+  tokens: StoredTokens,
+): Promise<readonly ListedToken[]> {
+  let batch: StoredTokens = [];
+  for (const [index, token] of tokens.entries()) {
+    batch.push(token);
+    const body = JSON.stringify({ tokens: batch });
+    if (body.length < REQUEST_CHARACTERS && index < tokens.length - 1) continue;
+    const request = {
+      method: "POST",
+      target: `${BACKUP_PATH}/tokens`,
+      body,
+      repeatable: true,
+      accept: [200],
+    } as const;
+    await session.retry(async () => (await session.admin()).send(request));
+    batch = [];
+  }
+  const ids = new Set(tokens.map(({ id }) => id));
+  return (await listTokens(session)).filter(({ id }) => ids.has(id));
+}
+
+export function describeTokens(tokens: readonly ListedToken[], nowMs: number): string {
+  const rows = tokens.map(({ id, name, expires, revoked, grants }) => [
+    `gyre_${id}_...`,
+    terminalName(name),
+    stateOf(revoked, expires, nowMs),
+    (grants ?? [])
+      .map(
+        ({ allow, namespace }) =>
+          allow.join(",") + (namespace === undefined ? "" : ` in ${namespace}`),
+      )
+      .join("; "),
+  ]);
+  return `${table(["TOKEN", "NAME", "STATE", "ALLOWS"], rows)}A token that was revoked after the backup is valid again: revoke it with \`gyre token revoke\`.\n`;
+}
+
+function stateOf(revoked: boolean, expires: number | null, nowMs: number): string {
+  if (revoked) return "revoked";
+  if (expires === null) return "valid";
+  return expires * 1000 <= nowMs ? "expired" : `valid until ${isoTime(expires * 1000)}`;
+}

@@ -1,0 +1,180 @@
+/** Checks a cluster backup against its checksums and its manifest, and describes it. */
+import { FormatError } from "../../core/base/errors.ts";
+import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
+import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
+import { counted, humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
+import { placementText } from "../kit/placement.ts";
+import type { Platform } from "../kit/platform.ts";
+import { startProgress } from "../kit/progress.ts";
+import {
+  BACKUP_VERSION,
+  hasFile,
+  MANIFEST,
+  MANIFEST_FILE,
+  type Manifest,
+  nextEntry,
+  RECORDS_FILE,
+  RecordsReader,
+  STATE_FILE,
+  type StoredTokens,
+  SUMS_FILE,
+  sumOfText,
+  TOKENS,
+  TOKENS_FILE,
+  totalsOf,
+} from "./backup-files.ts";
+
+const PROGRESS_EVERY_KEYS = 256;
+
+/** The backup cannot be used. */
+class DamagedBackupError extends CliError {}
+
+export interface Backup {
+  readonly directory: string;
+  readonly manifest: Manifest;
+  readonly tokens: StoredTokens;
+  /** The SHA-256 that the records should have. */
+  readonly recordsSum: string;
+}
+
+/** `gyre verify DIR`. */
+export async function verifyBackup(
+  platform: Platform,
+  directory: string,
+  isJson: boolean,
+): Promise<ExitCode> {
+  try {
+    const backup = await openBackup(platform, directory);
+    await checkRecords(platform, backup, isJson);
+    const { manifest } = backup;
+    if (isJson) await printJson(platform, { sound: true, ...summaryOf(directory, manifest) });
+    else await platform.stdout.write(describeBackup(`${directory}: sound`, manifest));
+    return EXIT.done;
+  } catch (error) {
+    if (!(error instanceof DamagedBackupError && isJson)) throw error;
+    await printJson(platform, { sound: false, path: directory, fault: error.message });
+    return EXIT.failed;
+  }
+}
+
+/** Checks all but the records. @throws CliError */
+export async function openBackup(platform: Platform, directory: string): Promise<Backup> {
+  const sums = await platform.files.readText(`${directory}/${SUMS_FILE}`);
+  if (sums === undefined && (await hasFile(platform, directory, STATE_FILE))) {
+    throw new DamagedBackupError(
+      `${directory} is an unfinished backup: run its \`gyre backup --cluster\` again to complete it`,
+    );
+  }
+  if (sums === undefined) throw damaged(directory, `${SUMS_FILE} is missing`);
+  const sumOf = (name: string): string =>
+    new RegExp(`^([0-9a-f]{64})  ${name}\\r?$`, "m").exec(sums)?.[1] ?? "";
+  const read = async (name: string): Promise<unknown> => {
+    const text = await platform.files.readText(`${directory}/${name}`);
+    if (text === undefined) throw damaged(directory, `${name} is missing`);
+    if (sumOfText(platform, text) !== sumOf(name)) throw notMatching(directory, name);
+    return JSON.parse(text);
+  };
+  const manifest = MANIFEST.safeParse(await read(MANIFEST_FILE));
+  const tokens = TOKENS.safeParse(await read(TOKENS_FILE));
+  if (!manifest.success || !tokens.success) {
+    throw new CliError(
+      `${directory} is not a cluster backup of format ${BACKUP_VERSION}: use the version of Gyre that made it`,
+    );
+  }
+  return { directory, manifest: manifest.data, ...tokens.data, recordsSum: sumOf(RECORDS_FILE) };
+}
+
+/** Reads every record. @throws CliError */
+export async function checkRecords(
+  platform: Platform,
+  backup: Backup,
+  isQuiet: boolean,
+): Promise<void> {
+  const { directory, manifest } = backup;
+  if (!(await hasFile(platform, directory, RECORDS_FILE))) {
+    throw damaged(directory, `${RECORDS_FILE} is missing`);
+  }
+  const sum = platform.sha256();
+  const reader = await RecordsReader.open(platform, directory, sum);
+  const progress = startProgress(platform, "verify", reader.sizeBytes, isQuiet);
+  const keysOf = new Map<number, number>();
+  let keys = 0;
+  let at = 0;
+  try {
+    for (
+      let next = await nextEntry(reader.stream);
+      next !== null;
+      next = await nextEntry(reader.stream)
+    ) {
+      const { entry, line } = next;
+      await reader.stream.skip(valueBytesOfEntry(entry));
+      at += line.length + valueBytesOfEntry(entry);
+      keysOf.set(entry.namespace, (keysOf.get(entry.namespace) ?? 0) + 1);
+      if (++keys % PROGRESS_EVERY_KEYS === 0) progress.update(at, counted(keys, "key"));
+    }
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+    throw damaged(directory, `${RECORDS_FILE} is unreadable from byte ${at} on (${error.message})`);
+  } finally {
+    await reader.close();
+    await progress.end(counted(keys, "key"));
+  }
+  if (sum.hex() !== backup.recordsSum) throw notMatching(directory, RECORDS_FILE);
+  for (const { namespace, keys: want } of manifest.namespaces) {
+    const found = keysOf.get(namespace.id) ?? 0;
+    if (found !== want)
+      throw damaged(directory, `${namespace.name} has ${found} of its ${want} keys`);
+  }
+}
+
+function notMatching(directory: string, name: string): CliError {
+  return damaged(directory, `${name} does not match its checksum in ${SUMS_FILE}`);
+}
+
+function damaged(directory: string, fault: string): CliError {
+  return new DamagedBackupError(
+    `The backup ${directory} is damaged: ${fault}. Use another copy of it`,
+  );
+}
+
+export function summaryOf(path: string, manifest: Manifest): object {
+  const { cluster, startedAtMs, finishedAtMs, tokens, gaps } = manifest;
+  const namespaces = manifest.namespaces.map(({ namespace, ...totals }) => ({
+    name: namespace.name,
+    ...totals,
+  }));
+  return {
+    path,
+    cluster,
+    startedAtMs,
+    finishedAtMs,
+    ...totalsOf(manifest.namespaces),
+    namespaces,
+    tokens,
+    gaps,
+  };
+}
+
+export function describeBackup(title: string, manifest: Manifest): string {
+  const { keys, bytes } = totalsOf(manifest.namespaces);
+  const rows = manifest.namespaces.map(({ namespace, ...totals }) => [
+    terminalName(namespace.name),
+    terminalName(placementText(namespace.placement)),
+    String(totals.keys),
+    humanBytes(totals.bytes),
+  ]);
+  const began = isoTime(manifest.startedAtMs);
+  return (
+    `${title}: ${counted(keys, "key")}, ${humanBytes(bytes)} of values, ${counted(manifest.tokens, "access token")}\n` +
+    table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows) +
+    (describeGaps(manifest) ||
+      `It holds every write that was acknowledged at quorum before ${began}.\n`)
+  );
+}
+
+/** "" for none. */
+export function describeGaps({ gaps, startedAtMs }: Manifest): string {
+  if (gaps.length === 0) return "";
+  const lines = gaps.map((gap) => `  ${terminalName(gap)}\n`).join("");
+  return `The backup began at ${isoTime(startedAtMs)}, and has gaps:\n${lines}`;
+}

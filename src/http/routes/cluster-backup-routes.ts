@@ -1,0 +1,151 @@
+/** `/v1/cluster/backup`: the routes of cluster backups and restores (docs/internals/backup-format.md). */
+import type { StoredToken } from "../../cluster/access/client-access.ts";
+import { base64Decode, base64Encode, utf8Encode } from "../../core/base/bytes.ts";
+import { FormatError } from "../../core/base/errors.ts";
+import {
+  BACKUP_LOAD_BODY_BYTES_MAX,
+  BACKUP_LOAD_BYTES_AT_ONCE,
+  TOKENS_MAX,
+  UPLOAD_BYTES,
+} from "../../core/base/limits.ts";
+import { type BackupPageHead, encodeBackupEntry } from "../../core/records/backup-entry.ts";
+import { ByteStream } from "../../env/byte-stream.ts";
+import { notFormed, refusalOfFailure } from "../../service/refusal.ts";
+import { announcedBytes, BodyStream } from "../body/body-stream.ts";
+import { reserveUpload } from "../body/value-body.ts";
+import type { HttpDeps } from "../message/deps.ts";
+import {
+  type HttpRequest,
+  jsonResponse,
+  plainHeaders,
+  segmentsResponse,
+} from "../message/http-request.ts";
+import { badRequest, HttpProblem } from "../message/problem.ts";
+import type { Segment } from "../message/segments.ts";
+import { storedTokensBody } from "../openapi/admin-bodies.ts";
+import { parseQuery } from "../request/target.ts";
+import { readAdminBody } from "./admin-body.ts";
+import type { HttpParts } from "./http-parts.ts";
+import { namespaceJson } from "./namespace-routes.ts";
+import type { Route } from "./route.ts";
+
+const PATH = "/v1/cluster/backup";
+const RESTORE_ID = /^[0-9a-f]{32}$/;
+
+export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
+  const records = `${PATH}/records`;
+  const tokens = `${PATH}/tokens`;
+  return [
+    { method: "GET", path: PATH, access: "admin", handler: (req) => readCatalog(deps, req) },
+    { method: "GET", path: records, access: "admin", handler: (req) => readRecords(deps, req) },
+    { method: "POST", path: records, access: "admin", handler: (req) => loadRecords(deps, req) },
+    {
+      method: "GET",
+      path: tokens,
+      access: "admin-always",
+      handler: (req) => readTokens(deps, req),
+    },
+    {
+      method: "POST",
+      path: tokens,
+      access: "admin-always",
+      handler: (req) => loadTokens(deps, req),
+    },
+  ];
+}
+
+async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  parseQuery(req.query, []);
+  const unreached = await deps.clusterBackup.syncAll();
+  const document = deps.membership.layout()?.document;
+  if (document?.formed !== true) throw notFormed();
+  const leaving = new Set(document.change?.leaving.map(({ id }) => id));
+  const storage = document.members.filter(({ id, role }) => role === "storage" && !leaving.has(id));
+  return jsonResponse(req, 200, {
+    clusterId: document.clusterId,
+    regions: storage.map(({ region }) => region),
+    policies: document.policies,
+    namespaces: document.namespaces.map((entry) =>
+      namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }),
+    ),
+    tokens: deps.access.all().length,
+    unreached,
+  });
+}
+
+async function readRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
+  const page = await deps.clusterBackup.page(cursor);
+  if (page.status === "bad-cursor")
+    throw badRequest("Invalid cursor: want that of the previous page");
+  if (page.status === "not-formed") throw notFormed();
+  if (page.status !== "ok") {
+    throw unavailable("The layout kept changing, or the owner of a value did not respond: retry");
+  }
+  const { entries, progress, gaps } = page;
+  const head: BackupPageHead = { entries: entries.length, cursor: page.cursor, progress, gaps };
+  const segments: Segment[] = [utf8Encode(`${JSON.stringify(head)}\n`)];
+  for (const { entry, values } of entries) {
+    segments.push(encodeBackupEntry(entry));
+    for (const [index, source] of values.entries()) {
+      const end = entry.siblings[index]?.valueBytes ?? 0;
+      segments.push(
+        source instanceof Uint8Array ? source : { source, start: 0, end, isBase64: false },
+      );
+    }
+  }
+  return await segmentsResponse(req, 200, plainHeaders(req, "application/octet-stream"), segments);
+}
+
+async function loadRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  const restoreId = parseQuery(req.query, ["restore"]).get("restore") ?? "";
+  if (!RESTORE_ID.test(restoreId)) {
+    throw badRequest(
+      "Cannot read restore: want 32 hex digits, the same for all requests of a restore",
+    );
+  }
+  const announced = announcedBytes(req, BACKUP_LOAD_BODY_BYTES_MAX);
+  await reserveUpload(req, UPLOAD_BYTES + BACKUP_LOAD_BYTES_AT_ONCE);
+  const body = new BodyStream(req, announced, BACKUP_LOAD_BODY_BYTES_MAX);
+  try {
+    const outcome = await deps.clusterBackup.load(restoreId, new ByteStream(() => body.next()));
+    if (outcome.status === "ok") return jsonResponse(req, 200, { entries: outcome.entries });
+    if (outcome.status !== "namespace-not-found") throw refusalOfFailure(outcome, "");
+    throw new HttpProblem("namespace_not_found", "An entry has the id of no namespace");
+  } catch (error) {
+    throw error instanceof FormatError ? badRequest(error.message) : error;
+  } finally {
+    body.end();
+  }
+}
+
+function readTokens({ access }: HttpDeps, req: HttpRequest): Response {
+  parseQuery(req.query, []);
+  const tokens = access
+    .stored()
+    .map(({ id, isRevoked, body }) => ({ id, revoked: isRevoked, body: base64Encode(body) }));
+  return jsonResponse(req, 200, { tokens });
+}
+
+async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): Promise<Response> {
+  parseQuery(req.query, []);
+  const { tokens } = await readAdminBody(req, storedTokensBody());
+  if (membership.layout() === undefined) throw notFormed();
+  const rows = tokens.map(
+    ({ id, revoked, body }): StoredToken => ({ id, isRevoked: revoked, body: base64Decode(body) }),
+  );
+  switch (await access.load(rows)) {
+    case "malformed":
+      throw badRequest(`Cannot read a token's body: want it as GET ${PATH}/tokens returns it`);
+    case "full":
+      throw new HttpProblem("too_many_tokens", `A cluster holds at most ${TOKENS_MAX} tokens`);
+    case "uncertain":
+      throw unavailable("A majority of the voters has not stored the tokens yet: retry");
+    case "stored":
+      return jsonResponse(req, 200, { tokens: rows.length });
+  }
+}
+
+function unavailable(detail: string): HttpProblem {
+  return new HttpProblem("unavailable", detail, { headers: { "retry-after": "1" } });
+}

@@ -1,0 +1,111 @@
+/** Loads a stream of backup entries, many at a time, in bounded memory. */
+import { FormatError } from "../../core/base/errors.ts";
+import { parseNamespaceId } from "../../core/base/ids.ts";
+import { type Key, makeKey } from "../../core/base/key.ts";
+import {
+  BACKUP_LINE_BYTES_MAX,
+  BACKUP_LOAD_BYTES_AT_ONCE,
+  BACKUP_LOAD_KEYS_AT_ONCE,
+  LARGE_VALUE_BYTES,
+  PIECE_BYTES,
+} from "../../core/base/limits.ts";
+import {
+  type BackupEntry,
+  type BackupSibling,
+  decodeBackupEntry,
+  valueBytesOfEntry,
+} from "../../core/records/backup-entry.ts";
+import type { LargeValue } from "../../core/records/version.ts";
+import type { ByteStream } from "../../env/byte-stream.ts";
+import type { TakenValue } from "../../storage/contract/large-values.ts";
+import type { Reader } from "../get/reader.ts";
+import type { Replication } from "../replica/context.ts";
+import type { Failure } from "../replica/requests.ts";
+import { type EntryToLoad, loadEntry } from "./load-entry.ts";
+
+/** After a failure, any of the entries may have been loaded. */
+export type LoadOutcome = { readonly status: "ok"; readonly entries: number } | Failure;
+
+/** @throws FormatError for a malformed entry, DiskFullError, and whatever the stream throws. */
+export async function loadEntries(
+  r: Replication,
+  reader: Reader,
+  restoreId: string,
+  stream: ByteStream,
+): Promise<LoadOutcome> {
+  let entries = 0;
+  for (;;) {
+    const files: TakenValue[] = [];
+    try {
+      const group = await readGroup(r, restoreId, stream, files);
+      if (group.length === 0) return { status: "ok", entries };
+      // Another node may have created the namespace a moment ago.
+      const isKnown = ({ key }: EntryToLoad) => r.membership.layout()?.namespaceById(key.namespace);
+      if (!group.every(isKnown)) await r.refreshLayout();
+      const failures = await Promise.all(group.map((one) => loadEntry(r, reader, one)));
+      for (const failure of failures) if (failure !== null) return failure;
+      entries += group.length;
+    } finally {
+      for (const file of files) file.release();
+    }
+  }
+}
+
+/** The entries that share their messages and commits. Large values go to files, which are added to `files`. */
+async function readGroup(
+  r: Replication,
+  restoreId: string,
+  stream: ByteStream,
+  files: TakenValue[],
+): Promise<EntryToLoad[]> {
+  const group: EntryToLoad[] = [];
+  let bytes = 0;
+  while (group.length < BACKUP_LOAD_KEYS_AT_ONCE && bytes < BACKUP_LOAD_BYTES_AT_ONCE) {
+    const line = await stream.line(BACKUP_LINE_BYTES_MAX);
+    if (line === null) break;
+    const entry = decodeBackupEntry(line);
+    const key = makeKey(r.env.hasher, parseNamespaceId(entry.namespace), entry.key);
+    const values: (Uint8Array | LargeValue)[] = [];
+    for (const sibling of entry.siblings) {
+      const isLarge = sibling.valueBytes > LARGE_VALUE_BYTES;
+      const read = isLarge
+        ? await readLarge(r, key, sibling, stream)
+        : await stream.copy(sibling.valueBytes);
+      if (!(read instanceof Uint8Array)) files.push(read);
+      checkHash(r, entry, sibling, read);
+      values.push(read instanceof Uint8Array ? read : read.value);
+    }
+    group.push({ restoreId, key, entry, values });
+    bytes += line.length + valueBytesOfEntry(entry);
+  }
+  return group;
+}
+
+async function readLarge(
+  r: Replication,
+  key: Key,
+  { valueBytes }: BackupSibling,
+  stream: ByteStream,
+): Promise<TakenValue> {
+  const writer = r.store.values.begin(key);
+  try {
+    for await (const part of stream.parts(valueBytes, PIECE_BYTES)) await writer.write(part);
+    return await writer.end();
+  } catch (error) {
+    writer.abandon();
+    throw error;
+  }
+}
+
+/** The hash is the one that the value got when it was first put, so it covers the whole way since. */
+function checkHash(
+  r: Replication,
+  { key }: BackupEntry,
+  { deleted, valueHash }: BackupSibling,
+  read: Uint8Array | TakenValue,
+): void {
+  if (deleted) return;
+  const { hi, lo } = read instanceof Uint8Array ? r.env.hasher.hash64(read) : read.valueHash;
+  if (hi === valueHash.hi && lo === valueHash.lo) return;
+  throw new FormatError(`A value of the key ${JSON.stringify(key)} does not match its hash`);
+}

@@ -1,0 +1,222 @@
+/** Reads this node's rows or hints in a window of the ring, for a cluster backup. */
+import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { NamespaceId, NodeId, PartitionId } from "../../core/base/ids.ts";
+import { positionOf, RING_POSITIONS } from "../../core/base/key.ts";
+import {
+  BACKUP_PAGE_BYTES,
+  BACKUP_SLICE_HINTS,
+  BACKUP_SLICE_ROWS,
+  READ_VALUE_KEPT_MAX_MS,
+} from "../../core/base/limits.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { largeBytesOf } from "../../core/records/large-value.ts";
+import { recordBytes, withoutValues } from "../../core/records/record.ts";
+import { decodeHead } from "../../core/records/record-codec.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import type { PositionCursor } from "../../env/disk.ts";
+import type { PlacedRow } from "../../storage/contract/record-store.ts";
+import type { Needs } from "../replica/context.ts";
+import { hintTarget } from "../replica/hint-rows.ts";
+import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
+import {
+  decodeWindow,
+  earlier,
+  encodeWindowResponse,
+  shardName,
+  WINDOW,
+  type WindowRequest,
+  type WindowResponse,
+  type WindowRow,
+} from "./backup-messages.ts";
+
+export type WindowDeps = Needs<"env" | "may" | "membership" | "rebuild" | "self" | "store"> &
+  Needs<"underWay">;
+
+/** The next rows of one table. A row without `record` is not for this pass. */
+interface Slice {
+  readonly rows: readonly (PositionCursor & { readonly record?: CausalRecord | null })[];
+  /** Where the next slice begins; null at the end of the window. */
+  readonly next: PositionCursor | null;
+  readonly isDamaged?: boolean;
+}
+
+interface TableRead {
+  readonly end: PositionCursor | null;
+  /** The share of the limits, from 0 to 1. */
+  readonly used: number;
+  readonly isDamaged: boolean;
+}
+
+export function windowHandlers(
+  r: WindowDeps,
+  admit: (version: number, from: NodeId) => Promise<void> | null,
+): MessageHandlers {
+  return [
+    [
+      WINDOW,
+      async (fields, { from }) => {
+        const request = decodeWindow(fields);
+        await admit(request.layoutVersion, from);
+        const layout = r.membership.layout();
+        assert(layout !== undefined, "a message is admitted under a layout");
+        const response = await readWindow(r, layout, request);
+        // A shard may have moved away meanwhile, and its rows with it.
+        await admit(request.layoutVersion, from);
+        return encodeWindowResponse(response);
+      },
+    ],
+  ];
+}
+
+export function partitionAt({ partitions }: ActiveLayout, position: number): PartitionId {
+  return Math.min(
+    partitions - 1,
+    Math.floor(position / (RING_POSITIONS / partitions)),
+  ) as PartitionId;
+}
+
+/** REQUIRES: `may.showRows`. The caller checks afterwards that the layout is still the same. @throws SqliteError */
+export async function readWindow(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  request: WindowRequest,
+): Promise<WindowResponse> {
+  // Both are checked first: a rebuild that ends during the scan does not make the earlier slices complete.
+  const lacking = request.owned ? lackingShards(r, layout, request) : [];
+  let rebuilding = isRebuilding(r);
+  // Hints come before rows, because handoff may turn a hint into a row of this node.
+  const hintTables = [...r.store.sideTableUsage().keys()].filter(
+    (name) => hintTarget(name) !== null,
+  );
+  const tables = [
+    ...(request.owned ? [] : hintTables).map(
+      (name) => (after: PositionCursor) => hintSlice(r, name, after, request.to),
+    ),
+    (after: PositionCursor) => rowSlice(r, layout, request, after),
+  ];
+  const rows: WindowRow[] = [];
+  let end: PositionCursor | null = null;
+  let used = 0;
+  for (const table of tables) {
+    const read = await readTable(r, table, request, request.bytesMax / tables.length, rows);
+    end = earlier(end, read.end);
+    used = Math.max(used, read.used);
+    rebuilding ||= read.isDamaged;
+  }
+  rebuilding ||= isRebuilding(r);
+  return { rows, end, usedPercent: Math.ceil(100 * used), rebuilding, lacking };
+}
+
+function isRebuilding({ may }: WindowDeps): boolean {
+  return !may.countForScans || !may.showAsAll;
+}
+
+function lackingShards(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  { after, to }: WindowRequest,
+): string[] {
+  const lacking: string[] = [];
+  for (const policy of Object.keys(layout.document.policies)) {
+    for (let p = partitionAt(layout, after.position); p <= partitionAt(layout, to); p++) {
+      const isRead = layout.owners(policy, p).reads.includes(r.self);
+      if (isRead && !r.may.countForShard({ layout, policy, partition: p })) {
+        lacking.push(shardName(policy, p));
+      }
+    }
+  }
+  return lacking;
+}
+
+/** Appends to `rows` until the window or a limit ends. Yields between slices, so that clients are not held up. */
+async function readTable(
+  r: WindowDeps,
+  sliceAfter: (after: PositionCursor) => Slice,
+  { after, rowsMax }: WindowRequest,
+  bytesMax: number,
+  rows: WindowRow[],
+): Promise<TableRead> {
+  let count = 0;
+  let bytes = 0;
+  let isDamaged = false;
+  for (let next = after; ; ) {
+    const from = next;
+    const slice = await committed(r, () => sliceAfter(from));
+    isDamaged ||= slice.isDamaged === true;
+    for (const { record, ...cursor } of slice.rows) {
+      if (record !== undefined) rows.push({ ...cursor, record });
+      bytes += record === undefined || record === null ? 0 : recordBytes(record);
+      if (++count >= rowsMax || bytes >= bytesMax) return { end: cursor, used: 1, isDamaged };
+    }
+    if (slice.next === null) {
+      return { end: null, used: Math.max(count / rowsMax, bytes / bytesMax), isDamaged };
+    }
+    next = slice.next;
+    await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
+  }
+}
+
+/** A corrupt hint cannot be assigned to a key, so the whole response counts as incomplete. */
+function hintSlice(r: WindowDeps, name: string, after: PositionCursor, to: number): Slice {
+  const { rows: found, next } = r.store.scanSideTable(name, after, BACKUP_SLICE_HINTS);
+  const hints = found.filter((row) => row.state === "record");
+  const rows = hints
+    .filter(({ key }) => positionOf(key.hash) < to)
+    .map(({ key: { hash, namespace, bytes }, record }) => ({
+      position: positionOf(hash),
+      namespace,
+      keyBytes: bytes,
+      record: toSend(r, record),
+    }));
+  const isDamaged = hints.length < found.length;
+  return { rows, next: next !== null && next.position < to ? next : null, isDamaged };
+}
+
+function rowSlice(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  request: WindowRequest,
+  after: PositionCursor,
+): Slice {
+  const { to } = request;
+  const scan = r.store.scanPositions({ from: after.position, to, after, limit: BACKUP_SLICE_ROWS });
+  const rows: Slice["rows"][number][] = [];
+  let bytes = 0;
+  for (const row of scan.rows) {
+    const { position, namespace, keyBytes } = row;
+    const record = recordOf(r, layout, request, row);
+    rows.push({ position, namespace, keyBytes, ...(record !== undefined && { record }) });
+    bytes += record === undefined || record === null ? 0 : recordBytes(record);
+    if (bytes >= request.bytesMax) return { rows, next: { position, namespace, keyBytes } };
+  }
+  return { rows, next: scan.next };
+}
+
+/** Undefined for a row that is not for this pass, and null for one that is unreadable. */
+function recordOf(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  { owned, senders }: WindowRequest,
+  row: PlacedRow,
+): CausalRecord | null | undefined {
+  const policy = layout.namespaceById(row.namespace as NamespaceId)?.policy;
+  if (policy === undefined) return undefined;
+  const { reads } = layout.owners(policy, partitionAt(layout, row.position));
+  if (reads.includes(r.self) !== owned) return undefined;
+  const sends = !owned || senders.find((node) => reads.includes(node as NodeId)) === r.self;
+  if (row.state === "record" && !sends && r.may.countForAllRows) return decodeHead(row.head);
+  const key = keyOf(r, row.namespace, row.keyBytes);
+  if (key === null || !r.may.countForRow(key)) return null;
+  const stored = r.store.peek(key);
+  if (stored.state === "record") return toSend(r, stored.record);
+  noteUnreadable(r, row);
+  return null;
+}
+
+/** Keeps the record's large values for the reader. A record that might not fit a response is read separately. */
+function toSend(r: WindowDeps, record: CausalRecord): CausalRecord {
+  if (recordBytes(record) - largeBytesOf(record) > BACKUP_PAGE_BYTES) return withoutValues(record);
+  r.underWay.keep(record, r.env.clock.monotonicMs() + READ_VALUE_KEPT_MAX_MS);
+  return record;
+}

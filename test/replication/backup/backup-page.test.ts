@@ -1,0 +1,204 @@
+import { describe, expect, test } from "bun:test";
+import { BACKUP_PAGE_BYTES } from "../../../src/core/base/limits.ts";
+import type { BackupGap } from "../../../src/core/records/backup-entry.ts";
+import {
+  type BackupPage,
+  type BackupPageOutcome,
+  backupPage,
+} from "../../../src/replication/backup/backup-page.ts";
+import type { SideRecord } from "../../../src/storage/contract/record-store.ts";
+import { done, type HintCluster } from "../../support/hint-cluster.ts";
+import { LargeCluster, largeBytes, readAll } from "../../support/large-cluster.ts";
+import { RebalancingRing } from "../../support/rebalancing-ring.ts";
+import type { FakeNode } from "../../support/replication-cluster.ts";
+
+const THREE = ["eu", "us", "ap"];
+
+async function pagesAt(cluster: HintCluster, node: FakeNode): Promise<BackupPage[]> {
+  const pages: BackupPage[] = [];
+  let cursor: string | null = null;
+  do {
+    const page: BackupPageOutcome = await cluster.settle(backupPage(node.replication, cursor));
+    if (page.status !== "ok") throw new Error(page.status);
+    pages.push(page);
+    cursor = page.cursor;
+  } while (cursor !== null);
+  return pages;
+}
+
+/** Each key with its siblings' values, `-` for a tombstone. A key that came twice would show twice. */
+async function backUp(
+  cluster: HintCluster,
+  node: FakeNode,
+): Promise<{ keys: string[]; gaps: BackupGap[] }> {
+  const pages = await pagesAt(cluster, node);
+  const keys = pages.flatMap(({ entries }) =>
+    entries.map(({ entry, values }) => {
+      const texts = values.map((value, at) =>
+        entry.siblings[at]?.deleted ? "-" : new TextDecoder().decode(value as Uint8Array),
+      );
+      return `${entry.key}=${texts.sort()}`;
+    }),
+  );
+  return { keys: keys.sort(), gaps: pages.flatMap(({ gaps }) => gaps) };
+}
+
+function problems(gaps: readonly BackupGap[]): string[] {
+  const all = gaps.flatMap(({ nodes }) =>
+    nodes.map(({ id, problem }) => `${Number.parseInt(id, 16) - 1} ${problem}`),
+  );
+  return [...new Set(all)].sort();
+}
+
+/** Puts the key while all its owners are away, and brings them back without a handoff. */
+async function putOnFallbacks(cluster: HintCluster, key: string) {
+  const { owners, others } = cluster.positions(key);
+  cluster.leave(...owners);
+  expect(done(await cluster.putAt(others[0] as FakeNode, key, "v")).acks.primary).toBe(0);
+  await cluster.clock.run(cluster.clock.monotonicMs() + 1_000);
+  cluster.comeBack(...owners);
+  return { owners, others };
+}
+
+describe("the pages of a cluster backup", () => {
+  test("hold each live key once, and no deleted or expired one", async () => {
+    const cluster = new LargeCluster();
+    const want: string[] = [];
+    for (let i = 0; i < 60; i++) {
+      await cluster.put(i % 6, `k${i}`, `v${i}`);
+      want.push(`k${i}=v${i}`);
+    }
+    await cluster.put(0, "deleted", "v");
+    await cluster.put(0, "deleted", "", { deleted: true, contentType: "" });
+    await cluster.put(0, "expired", "v", { expiresAtMs: cluster.clock.wallMs() + 1 });
+    await cluster.clock.run(cluster.clock.monotonicMs() + 100);
+    expect(await backUp(cluster, cluster.node(1))).toEqual({ keys: want.sort(), gaps: [] });
+  });
+
+  test("merge siblings that no single node has together, and keep a concurrent delete", async () => {
+    const cluster = new LargeCluster(THREE);
+    const alone = { consistency: { level: "one" }, sloppy: false } as const;
+    cluster.also = (_from, _to, kind) => (kind === "write" ? "refuse" : "deliver");
+    await cluster.put(0, "k", "a", alone);
+    await cluster.put(1, "k", "b", alone);
+    await cluster.put(2, "k", "", { ...alone, deleted: true, contentType: "" });
+    expect((await backUp(cluster, cluster.node(0))).keys).toEqual(["k=-,a,b"]);
+  });
+
+  test("hold a write that only fallbacks have", async () => {
+    const cluster = new LargeCluster();
+    const { owners } = await putOnFallbacks(cluster, "k");
+    expect(await backUp(cluster, owners[0] as FakeNode)).toEqual({ keys: ["k=v"], gaps: [] });
+  });
+
+  for (const pass of [1, 2]) {
+    test(`hold a write that is handed off right before pass ${pass} over its position`, async () => {
+      const cluster = new LargeCluster();
+      const { owners, others } = await putOnFallbacks(cluster, "k");
+      const key = cluster.key("k");
+      const { record } = (others[0] as FakeNode).store.sideRowsOf(key)[0] as SideRecord;
+      const handOff = (): void => {
+        for (const { replication } of owners.slice(1)) replication.replica.merge(key, record);
+        for (const { store } of others) store.dropSideRow(store.sideRowsOf(key));
+      };
+      let asked = 0;
+      cluster.also = (_from, _to, kind) => {
+        if (kind === "window" && asked++ === (pass - 1) * 5) handOff();
+        return "deliver";
+      };
+      const whole = `0.0..${2 ** 52}`;
+      const page = await cluster.settle(backupPage((owners[0] as FakeNode).replication, whole));
+      expect(asked).toBe(10);
+      expect((page as BackupPage).entries.map(({ entry }) => entry.key)).toEqual(["k"]);
+    });
+  }
+
+  test("hold a write that only a former owner has", async () => {
+    const cluster = new LargeCluster();
+    const ring = new RebalancingRing(cluster);
+    ring.give([0, 1, 2]);
+    await cluster.put(0, "k", "v");
+    await cluster.clock.run(cluster.clock.monotonicMs() + 100);
+    ring.give([3, 4, 5]);
+    expect((await backUp(cluster, cluster.node(4))).keys).toEqual(["k=v"]);
+  });
+
+  test("are read again under a layout that another node knows first", async () => {
+    const cluster = new LargeCluster();
+    const ring = new RebalancingRing(cluster);
+    ring.give([0, 1, 2]);
+    await cluster.put(0, "k", "v");
+    ring.begin([1, 2, 3]);
+    ring.adopt(...cluster.nodes.slice(1));
+    expect(await backUp(cluster, cluster.node(0))).toEqual({ keys: ["k=v"], gaps: [] });
+  });
+
+  test("have no gap with one node down, and name both of two, whether or not they own the shard", async () => {
+    const cluster = new LargeCluster();
+    new RebalancingRing(cluster).give([0, 1, 2]);
+    await cluster.put(0, "k", "v");
+    cluster.leave(cluster.node(0));
+    expect(await backUp(cluster, cluster.node(1))).toEqual({ keys: ["k=v"], gaps: [] });
+    cluster.leave(cluster.node(5));
+    const { keys, gaps } = await backUp(cluster, cluster.node(1));
+    expect(keys).toEqual(["k=v"]);
+    expect(problems(gaps)).toEqual(["0 is down", "5 is down"]);
+  });
+
+  test("count neither a rebuilding node nor one of a release without backups", async () => {
+    const cluster = new LargeCluster(THREE, { rebuilding: [1] });
+    cluster.node(2).handlers.window = undefined as never;
+    expect(problems((await backUp(cluster, cluster.node(0))).gaps)).toEqual([
+      "1 is recovering from lost or damaged data",
+      "2 runs a version without cluster backups",
+    ]);
+  });
+
+  test("do not count new owners that have not copied their shard", async () => {
+    const cluster = new LargeCluster();
+    const ring = new RebalancingRing(cluster);
+    ring.give([0, 1, 2]);
+    ring.begin([2, 3, 4]);
+    ring.switch();
+    ring.adopt();
+    expect(problems((await backUp(cluster, cluster.node(0))).gaps)).toContain(
+      "3 lacks some of its shards",
+    );
+  });
+
+  test("take a value from another owner if a row is damaged, and name a key that a majority has lost", async () => {
+    const cluster = new LargeCluster(THREE);
+    await cluster.put(0, "k", "v", { consistency: { level: "all" } });
+    cluster.node(0).store.unreadable.add(cluster.key("k").id);
+    expect(await backUp(cluster, cluster.node(0))).toEqual({ keys: ["k=v"], gaps: [] });
+    cluster.node(1).store.unreadable.add(cluster.key("k").id);
+    const { gaps } = await backUp(cluster, cluster.node(0));
+    expect(gaps.map(({ key }) => key)).toEqual(["k"]);
+    expect(problems(gaps)).toEqual(["0 has a damaged row", "1 has a damaged row"]);
+  });
+
+  test("stay within their size, and keep a large value readable after it is replaced", async () => {
+    const cluster = new LargeCluster();
+    const value = largeBytes(1);
+    for (let i = 0; i < 16; i++) await cluster.putLarge(cluster.node(0), `k${i}`, value);
+    const pages = await pagesAt(cluster, cluster.node(1));
+    const entries = pages.flatMap((page) => page.entries);
+    expect(new Set(entries.map(({ entry }) => entry.key)).size).toBe(16);
+    expect(entries.length).toBe(16);
+    for (const page of pages)
+      expect((page.entries.length - 1) * value.length).toBeLessThan(BACKUP_PAGE_BYTES);
+    const { entry, values } = entries[0] as BackupPage["entries"][number];
+    await cluster.put(0, entry.key, "small", { consistency: { level: "all" } });
+    const read = await cluster.settle(readAll(values[0] as Parameters<typeof readAll>[0]));
+    expect(Buffer.compare(read, value)).toBe(0);
+  });
+
+  test("refuse a cursor that no page gave", async () => {
+    const cluster = new LargeCluster(THREE);
+    for (const cursor of ["", "x", "0.0..0", `${2 ** 52}.0..1`, "0.0.A.1", "-1.0..1"]) {
+      expect(await backupPage(cluster.node(0).replication, cursor)).toEqual({
+        status: "bad-cursor",
+      });
+    }
+  });
+});
