@@ -392,6 +392,18 @@ describe("a repeated order", () => {
     expect(members.filter(({ change }) => change === "leaves")).toMatchObject([{ id: other.id }]);
   });
 
+  test("to remove changes nothing, even if the node has returned", async () => {
+    const { world, first, last } = await withData(4);
+    first.work = { copied: 0 };
+    world.kill(last);
+    await world.runFor(20_000);
+    expect((await order(world, first, { remove: [last.id] })).status).toBe("ordered");
+    world.restart(last);
+    await world.runFor(5_000);
+    expect(layoutOf(first).members).toHaveLength(4);
+    expect((await order(world, first, { remove: [last.id] })).status).toBe("unchanged");
+  });
+
   test("to replace changes nothing, but another successor is refused", async () => {
     const { world, first, last } = await withData(4);
     const late = world.add();

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { NO_ORDER } from "../../../src/cluster/rebalance/control.ts";
 import { decodeReport, encodeReport } from "../../../src/cluster/rebalance/report.ts";
+import { findStalls } from "../../../src/cluster/rebalance/stalls.ts";
 import { IDLE_WORK, obstacle } from "../../../src/cluster/rebalance/work.ts";
 import type { ClusterWorld, TestNode } from "../../support/cluster-world.ts";
 import { isSettled, layoutOf, withData } from "../../support/ring-world.ts";
@@ -95,6 +96,26 @@ describe("a stalled rebalance", () => {
     await world.settle(first.cluster.rebalancer.order(order, null));
     await world.runFor(45_000);
     expect(await causesAt(world, last)).toEqual([["settings", last.id]]);
+  });
+
+  test.each([
+    ["old-layout", 1],
+    ["last-voter", 0],
+  ])("names %s for an empty voter that cannot leave", async (cause, behind) => {
+    const { first } = await withData(1);
+    const document = layoutOf(first);
+    const report = {
+      ...{ generation: document.generation, version: document.version - behind, mayVote: true },
+      ...{ work: { ...IDLE_WORK, holdsNothing: true }, freeBytes: 0, observation: null },
+    };
+    const step = { status: "waits", why: "handing-over", for: [first.id] } as const;
+    const poll = {
+      document,
+      reports: new Map([[first.id, report]]),
+      step,
+      entryOf: () => undefined,
+    };
+    expect(findStalls(poll, 10_000)).toMatchObject([{ cause, node: first.id }]);
   });
 
   test("is not one that an operator has stopped, or a slow handoff", async () => {
