@@ -189,8 +189,9 @@ export class ClusterParts {
   /** Undefined for the ordinary wait in an empty cluster, which is too short to report. */
   #waitOf(node: NodeId): Waiting | undefined {
     const current = this.layouts.current();
-    const waiting = current === undefined ? [] : this.admission.waiting(current);
-    const wait = waiting.find(({ entry }) => entry.id === node);
+    // A node that is joining itself has only just heard of the members, and takes dead ones for up.
+    if (current?.active.member(this.options.self) === undefined) return undefined;
+    const wait = this.admission.waiting(current).find(({ entry }) => entry.id === node);
     return wait?.takenInMs === null || this.holdsData() ? wait : undefined;
   }
 

@@ -216,6 +216,17 @@ describe("--replace", () => {
     expect(await reasonOf(world, world.add({ replace }), first)).toContain(reason);
   });
 
+  test("is told why it waits by members only", async () => {
+    const { world } = await withData(3);
+    const other = world.add({ autoJoin: false });
+    await world.runFor(3_000);
+    const fresh = world.add({ replace: "node-9", join: [other.config.peerUrl] });
+    world.interfere = (from, to, kind) =>
+      kind === "join" && from === fresh.index && to !== other.index ? null : undefined;
+    await world.runFor(12_000);
+    expect(world.logged("join-blocked").filter(({ node }) => node === fresh.index)).toEqual([]);
+  });
+
   test("never accepts a loss", async () => {
     const { world, first, last } = await withData(3, { copies: 1 });
     world.kill(last);

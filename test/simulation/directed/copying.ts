@@ -70,17 +70,17 @@ export const COPYING_SCHEDULES = [
     },
   },
   {
-    // D has copied, and then becomes unreachable but keeps gossiping. A acknowledges a write alone before D is back.
+    // C has copied, and then becomes unreachable but keeps gossiping. A acknowledges a write alone before C is back.
     name: "deaf-newcomer",
     owners: [A],
-    // Longer than the schedule waits, so that only the abort for a lost quorum can end the round.
-    world: { ring: { ...RING, founders: 5, awayMs: 600_000 } },
+    // C is no voter, so it cannot drive the round itself. Only the abort for a lost quorum ends the round in time.
+    world: { nodes: 4, ring: { ...RING, founders: 4, awayMs: 600_000 } },
     async play(stage) {
       await stage.write([A]);
-      await stage.beginRound([A, D]);
+      await stage.beginRound([A, C]);
       const copying = stage.stopSteps();
       await stage.allow();
-      const closed = stage.traffic.lose(({ to }) => to === D);
+      const closed = stage.traffic.lose(({ to }) => to === C);
       copying.lift();
       await stage.expect("the round is aborted", () => stage.phase === "over");
       await stage.allow();
@@ -88,7 +88,7 @@ export const COPYING_SCHEDULES = [
       closed.lift();
       await stage.reach("copying");
       await stage.reach("over");
-      await stage.read([D, A]);
+      await stage.read([C, A]);
     },
   },
   {
