@@ -31,7 +31,8 @@ metadata:
   labels: { app: gyre }
 spec:
   serviceName: gyre-nodes
-  # Scale up at any time. Before you scale down, the nodes must leave the cluster: see deploy/README.md.
+  # Change the number of nodes only here, because `kubectl apply` resets any other change. Do not remove the line: that
+  # leaves one node. Before you lower the number, the nodes must leave the cluster: see deploy/README.md.
   replicas: 3
   # Start one node at a time: the first creates the cluster, and the others join it.
   podManagementPolicy: OrderedReady
@@ -43,7 +44,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than a node needs to finish its requests and commit.
+      # Longer than preStop and the 15 s that a node may take to drain its connections and commit.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -95,6 +96,10 @@ spec:
             - { name: clients, containerPort: 7070 }
             - { name: peers, containerPort: 7071 }
             - { name: health, containerPort: 7072 }
+          # Keep serving until every machine has removed the pod from the Service, which happens alongside the stop.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "5"] }
           # Reading a large database after a crash takes a while.
           startupProbe:
             httpGet: { path: /livez, port: health }

@@ -12,6 +12,9 @@ interface Container {
   readonly args: readonly string[];
   readonly env: readonly { readonly name: string; readonly value?: string }[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
+  readonly lifecycle: {
+    readonly preStop: { readonly exec: { readonly command: readonly string[] } };
+  };
   readonly startupProbe: Probe;
   readonly livenessProbe: Probe;
   readonly readinessProbe: Probe;
@@ -24,7 +27,12 @@ interface Part {
     readonly replicas: number;
     readonly serviceName: string;
     readonly podManagementPolicy: string;
-    readonly template: { readonly spec: { readonly containers: readonly [Container] } };
+    readonly template: {
+      readonly spec: {
+        readonly terminationGracePeriodSeconds: number;
+        readonly containers: readonly [Container];
+      };
+    };
   };
 }
 

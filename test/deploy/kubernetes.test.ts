@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { parseAllDocuments } from "yaml";
 import { resolveServeConfig } from "../../src/config/config.ts";
 import { planPods, readParts } from "./kubernetes-pods.ts";
 
@@ -25,6 +26,30 @@ test("each pod has addresses of its own, under the Service that names the nodes"
 test("pods start one after another", () => {
   const set = readParts().find((part) => part.kind === "StatefulSet");
   expect(set?.spec.podManagementPolicy).toBe("OrderedReady");
+});
+
+test("a pod keeps serving before it stops, and then has the 15 s that a stop may take", () => {
+  const pod = readParts().find((part) => part.kind === "StatefulSet")?.spec.template.spec;
+  const [program, seconds] = pod?.containers[0].lifecycle.preStop.exec.command ?? [];
+  expect(program).toBe("sleep");
+  expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(Number(seconds) + 15);
+});
+
+test("the manifest decides the number of nodes, and the guard covers its StatefulSet", () => {
+  const read = (name: string) =>
+    readFileSync(new URL(`../../deploy/${name}`, import.meta.url), "utf8");
+  const set = readParts().find((part) => part.kind === "StatefulSet");
+  // Without the field, an apply would reduce an existing installation to one node.
+  expect(set?.spec.replicas).toBe(3);
+  // The next apply would undo that command.
+  expect(read("README.md")).not.toContain("kubectl scale");
+  const [policy, binding] = parseAllDocuments(read("kubernetes-guard.yaml")).map((each) =>
+    each.toJS(),
+  );
+  expect(set?.metadata).toMatchObject({
+    labels: policy.spec.matchConstraints.objectSelector.matchLabels,
+  });
+  expect(binding.spec).toEqual({ policyName: policy.metadata.name, validationActions: ["Deny"] });
 });
 
 test("the probes use the health listener, which responds even on a busy node", () => {

@@ -75,7 +75,7 @@ test("the pods form one cluster, and the first restarts with FIRST_JOIN set", as
     nodes.push(again);
     await again.ready(60_000);
     expect((await ask(`${again.url}/v1/kv/default/key`)).body.toString()).toBe("value");
-    // `kubectl scale --replicas=4`, and back by the steps of deploy/README.md.
+    // `replicas: 4`, and back by the steps of deploy/README.md.
     const [, , , fourth] = planPods(pods.length + 1);
     if (fourth === undefined) throw new Error("No fourth pod");
     const more = start(fourth, {});
