@@ -67,9 +67,12 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
   const released = Promise.withResolvers<void>();
   const onGone = (): void => released.resolve();
   const handler = new RequestHandler();
+  /** Never closed in order: `stop` drains the listener instead. */
+  const listenerHandler = new RequestHandler();
   let node: StartedNode | null = null;
   const life = new Life(logger, (failure) => {
     handler.abort(failure.message);
+    listenerHandler.abort(failure.message);
     // If the node fails during startup, `runNode` cleans up.
     if (node !== null)
       void node
@@ -83,6 +86,7 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
     node = await runNode(await partsOfRuntime(logger), config, {
       env: { ...env, clock: life.clock, failStop: life.failStop },
       wrap: (fetch) => handler.of(fetch),
+      wrapListener: (fetch) => listenerHandler.of(fetch),
       hasFailed: () => life.failure !== null,
     });
   } catch (error) {

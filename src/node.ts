@@ -92,6 +92,8 @@ export interface GyreNode {
   start(): void;
   /** Resolves when the cluster has removed this node, at once if it already has. The caller should then stop it. */
   readonly removed: Promise<void>;
+  /** Tells all peers to route around this node, which keeps serving them until `stop`. False if it has none. */
+  announceStop(): Promise<boolean>;
   /** Ends background work, then commits and closes the store. Requests under way should have ended before. */
   stop(): Promise<void>;
   /** Resolves when the background work caused by requests so far (read repair) has ended. */
@@ -161,6 +163,7 @@ export function createNode(options: NodeOptions): GyreNode {
       const workers = [...plane.workers(), ...markWorkers];
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
+    announceStop: () => cluster.announceStop(),
     stop: async () => {
       stopping = true;
       plane.antiEntropy.stop();

@@ -1,6 +1,6 @@
 /** Passes an application's requests to the node, and responds 503 once the node is closed or has failed. */
 import type { ClientFetch } from "../http-server/listener.ts";
-import { problemResponse } from "../http-server/refusals.ts";
+import { NOT_READY, problemResponse } from "../http-server/refusals.ts";
 
 export class RequestHandler {
   closedBecause: string | null = null;
@@ -52,11 +52,6 @@ export class RequestHandler {
 
   #refusal(): Response {
     const detail = this.closedBecause ?? "It failed to respond";
-    return problemResponse({
-      status: 503,
-      code: "not_ready",
-      title: "The node is not ready",
-      detail,
-    });
+    return problemResponse({ ...NOT_READY, detail });
   }
 }

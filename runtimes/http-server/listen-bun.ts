@@ -2,6 +2,7 @@
 import { freeBytes } from "../../src/env/free-bytes.ts";
 import type { PeerResponse } from "../../src/env/transport.ts";
 import { BODY_TIMES } from "../../src/node/node-config.ts";
+import { asLast, Drain } from "./drain-bun.ts";
 import {
   CLOSE_GRACE_MS,
   type ClientListenOptions,
@@ -44,7 +45,8 @@ const UNCHECKED_BYTES_MAX = 16_384;
 /** The peer listener. Accepts only POST with a length, and passes each body to the handler whole. */
 export function listenPeer(options: PeerListenOptions): Promise<Listener> {
   let arrivingBytes = 0;
-  return serve(options.host, options.port, options.bodyBytesMax, async (request) => {
+  let isStopping = false;
+  const server = serve(options, options.bodyBytesMax, async (request) => {
     if (request.method !== "POST") return new NativeResponse(null, { status: 405 });
     const { url, headers } = request;
     const length = headers.get("content-length");
@@ -67,7 +69,12 @@ export function listenPeer(options: PeerListenOptions): Promise<Listener> {
     } finally {
       arrivingBytes -= bodyBytes;
     }
-    return responseOf(await options.handler({ path, auth, body }));
+    const response = responseOf(await options.handler({ path, auth, body }));
+    return isStopping ? asLast(response) : response;
+  });
+  return listenerOf(options.host, server, () => {
+    isStopping = true;
+    return server.stop(false);
   });
 }
 
@@ -89,36 +96,38 @@ function responseOf({ status, auth, body }: PeerResponse): Response {
 /** The client listener. Bun hides the raw request target, and sends `100 Continue` before we see the request. */
 export function listenClient(options: ClientListenOptions): Promise<Listener> {
   const info = { respond: createResponder(), isBodyOurs: true } as const;
+  const drain = new Drain();
+  const finish = (response: Response): Promise<Response> | Response =>
+    drain.isDraining ? drain.hold(toNative(response)) : toNative(response);
   const handle = (request: Request): Promise<Response> | Response => {
+    const refusal = drain.isDraining ? drain.refusal() : null;
+    if (refusal !== null) return refusal;
     const response = options.fetch(request, info);
-    return "then" in response ? response.then(toNative) : toNative(response);
+    return "then" in response ? response.then(finish) : finish(response);
   };
   // The application rejects oversized bodies. Bun would close the connection before the client read the response.
-  return serve(options.host, options.port, Number.MAX_SAFE_INTEGER, (request) => {
+  const server = serve(options, Number.MAX_SAFE_INTEGER, (request) => {
     const { method, headers } = request;
     if (method === "GET" || method === "HEAD") return handle(request);
     const expected = headers.get("expect");
-    if (expected !== null && expected.toLowerCase() !== "100-continue") return refuseExpectation();
+    if (expected !== null && expected.toLowerCase() !== "100-continue")
+      return asLast(problemResponse(UNMET));
     const length = headers.get("content-length");
     const isShort = length !== null && Number(length) <= BODY_TIMES.untimedBytes;
     return isShort ? handle(request) : respondToLong(request, handle);
   });
-}
-
-function refuseExpectation(): Response {
-  const response = problemResponse(UNMET);
-  response.headers.set("connection", "close");
-  return response;
+  return listenerOf(options.host, server, (graceMs) =>
+    drain.run(graceMs, () => server.stop(false)),
+  );
 }
 
 function serve(
-  host: string,
-  port: number,
+  { host, port }: { readonly host: string; readonly port: number },
   bodyBytesMax: number,
   fetch: (request: Request) => Promise<Response> | Response,
-): Promise<Listener> {
+): BunServer {
   const { Bun } = globalThis as unknown as { readonly Bun: BunApi };
-  const server = Bun.serve({
+  return Bun.serve({
     hostname: host,
     port,
     development: false,
@@ -129,14 +138,18 @@ function serve(
     fetch,
     error: () => problemResponse(FAILED),
   });
-  return Promise.resolve({
-    url: urlOf(host, server.port),
-    close: (graceMs) => close(server, graceMs),
-  });
 }
 
-async function close(server: BunServer, graceMs = CLOSE_GRACE_MS): Promise<void> {
-  const grace = setTimeout(() => void server.stop(true), graceMs);
-  await server.stop(false);
-  clearTimeout(grace);
+/** `stop` ends the server in order. It is cut short when the grace period is over. */
+function listenerOf(
+  host: string,
+  server: BunServer,
+  stop: (graceMs: number) => Promise<void>,
+): Promise<Listener> {
+  const close = async (graceMs = CLOSE_GRACE_MS): Promise<void> => {
+    const grace = setTimeout(() => void server.stop(true), graceMs);
+    await stop(graceMs);
+    clearTimeout(grace);
+  };
+  return Promise.resolve({ url: urlOf(host, server.port), close });
 }

@@ -1,12 +1,18 @@
 /** The client listener over node:http, on Node and Deno. */
 import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import type { Socket } from "node:net";
 import process from "node:process";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import { BODY_TIMES } from "../../src/node/node-config.ts";
+import {
+  clientConnectionsMax,
+  nameOpenFiles,
+  oncePerMinute,
+  RAISE_LIMIT,
+} from "../system/open-files.ts";
 import { continueWhenRead, endLate, finishBody } from "./arriving-body.ts";
 import { bindServer } from "./bind-server.ts";
+import { Drain } from "./drain-node.ts";
 import { FastPath } from "./fast-path/fast-path.ts";
 import {
   CLOSE_GRACE_MS,
@@ -15,7 +21,7 @@ import {
   SHORT_BODY_MS,
 } from "./listener.ts";
 import { FAILED, MALFORMED, problemResponse } from "./refusals.ts";
-import { handleRefusals, refuse } from "./refuse-node.ts";
+import { closeAfterResponse, handleRefusals, refuse } from "./refuse-node.ts";
 import { refusalOf, refusalOfCoding } from "./request-head.ts";
 import { oneAtATime } from "./serial-requests.ts";
 
@@ -42,7 +48,6 @@ interface Exchange {
 const CONNECTIONS_MAX = 8_192;
 /** Peers close idle connections after 30 s. A server that closed first could race with their next request. */
 const KEEP_ALIVE_MS = 65_000;
-const CLOSE_POLL_MS = 25;
 
 /** Serves a fetch handler through @hono/node-server. */
 export async function listenClient(
@@ -75,6 +80,7 @@ export async function listenClient(
   const begin = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     // The connection has sent its last response.
     if (incoming.socket.writableEnded) return;
+    if (drain.isDraining) closeAfterResponse(outgoing);
     const { headers } = incoming;
     const isChunked = headers["transfer-encoding"] !== undefined;
     const refusal = refusalOf(incoming) ?? (isChunked ? refusalOfCoding(incoming) : null);
@@ -102,20 +108,36 @@ export async function listenClient(
   const server = createServer(LIMITS, inOrder);
   server.on("checkContinue", inOrder);
   handleRefusals(server);
-  server.maxConnections = CONNECTIONS_MAX;
   server.keepAliveTimeout = KEEP_ALIVE_MS;
-  const fastPath = fastPathOf(server, options);
-  closeOnlyIdle(server, fastPath);
-  const url = await bindServer(server, options, (error) =>
-    options.logger?.error("client-listener-failed", { error: String(error) }),
+  const fastPath = fastPathOf(server, options, () => drain.isDraining);
+  const drain: Drain = new Drain(server, (socket) => fastPath?.isBusy(socket) === true);
+  const report = oncePerMinute((error: string) =>
+    options.logger?.error("client-listener-failed", { error }),
   );
-  return { url, close: (graceMs) => close(server, graceMs) };
+  limitConnections(server, report);
+  const url = await bindServer(server, options, (error) => report(String(nameOpenFiles(error))));
+  return { url, close: (graceMs = CLOSE_GRACE_MS) => drain.close(graceMs) };
+}
+
+/** Closes new connections beyond the limit, so that clients cannot take the file descriptors of files and peers. */
+function limitConnections(server: Server, report: (error: string) => void): void {
+  const max = Math.min(CONNECTIONS_MAX, clientConnectionsMax());
+  const reason =
+    max < CONNECTIONS_MAX
+      ? `the remaining file descriptors are reserved for files and peers. ${RAISE_LIMIT}`
+      : "that is the most that a node accepts. Spread the clients over more nodes";
+  server.maxConnections = max;
+  server.on("drop", () => report(`Cannot accept more than ${max} client connections: ${reason}`));
 }
 
 /** Only Node's own server can take over a connection that has already been read from. */
-function fastPathOf(server: Server, { fetch, fastPath }: ClientListenOptions): FastPath | null {
+function fastPathOf(
+  server: Server,
+  { fetch, fastPath }: ClientListenOptions,
+  isDraining: () => boolean,
+): FastPath | null {
   if (fastPath === undefined || "Deno" in globalThis || "Bun" in globalThis) return null;
-  return new FastPath(server, { fetch, prefix: fastPath });
+  return new FastPath(server, { fetch, prefix: fastPath, isDraining });
 }
 
 /**
@@ -131,39 +153,4 @@ function respondWithError(error: unknown): Response {
   if (!(error instanceof RequestError)) return problemResponse(FAILED);
   const detail = `Cannot read the request target: ${error.message}`;
   return problemResponse({ ...MALFORMED, detail });
-}
-
-/**
- * Node considers a connection idle once the response is queued, even if it is still being sent, so a shutdown would cut
- * off downloads. `server.close` also calls the method replaced here. A request with an incomplete head counts as idle.
- */
-function closeOnlyIdle(server: Server, fastPath: FastPath | null): void {
-  const sockets = new Set<Socket & { readonly _httpMessage?: ServerResponse | null }>();
-  server.on("connection", (socket: Socket) => {
-    sockets.add(socket);
-    socket.once("close", () => sockets.delete(socket));
-  });
-  server.closeIdleConnections = () => {
-    // Node detaches a response from its socket once the kernel has all of it.
-    for (const socket of sockets) {
-      if (!socket._httpMessage && fastPath?.isBusy(socket) !== true) socket.destroy();
-    }
-  };
-  server.closeAllConnections = () => {
-    for (const socket of sockets) socket.destroy();
-  };
-}
-
-function close(server: Server, graceMs = CLOSE_GRACE_MS): Promise<void> {
-  return new Promise((resolve) => {
-    // `server.close` does not close connections that become idle later.
-    const idle = setInterval(() => server.closeIdleConnections(), CLOSE_POLL_MS);
-    const grace = setTimeout(() => server.closeAllConnections(), graceMs);
-    server.close(() => {
-      clearInterval(idle);
-      clearTimeout(grace);
-      resolve();
-    });
-    server.closeIdleConnections();
-  });
 }

@@ -6,7 +6,7 @@ import type { PeerTls } from "../tls/peer-tls.ts";
 export interface Listener {
   /** Such as `http://127.0.0.1:7070`, with the port that was actually bound. */
   readonly url: string;
-  /** Stops accepting, closes idle connections and lets requests finish. After `graceMs` it closes everything. */
+  /** Stops accepting, lets requests finish and drains kept-alive connections. After `graceMs` it closes everything. */
   close(graceMs?: number): Promise<void>;
 }
 
@@ -70,6 +70,9 @@ export interface ClientListenOptions {
 /** Timeout for bodies that the application does not time: small or unread ones. Then 408, and the connection closes. */
 export const SHORT_BODY_MS = 30_000;
 export const CLOSE_GRACE_MS = 5_000;
+/** How long a stopping node waits for one more request on an idle connection. Longer than a round trip. */
+export const DRAIN_IDLE_MS = 500;
+export const DRAIN_POLL_MS = 25;
 /**
  * How long to read and discard input after the last response of a connection. Closing at once would make the kernel
  * reset it, and the client would lose what it has not read yet (RFC 9112, section 9.6).

@@ -15,6 +15,17 @@ export const LATE: Refusal = {
   code: "request_timeout",
   title: "The request did not arrive in time",
 };
+/** Sent on an idle connection. Clients and proxies know an unsolicited 408 as the end of one (RFC 9110, 15.5.9). */
+export const STOPPING: Refusal = {
+  ...LATE,
+  detail: "The node is stopping and has closed this connection. Nothing was done; use another node",
+};
+export const NOT_READY: Refusal = {
+  status: 503,
+  code: "not_ready",
+  title: "The node is not ready",
+  detail: "The node is stopping. Nothing was done; use another node",
+};
 export const MALFORMED: Refusal = {
   status: 400,
   code: "bad_request",

@@ -38,12 +38,17 @@ export function refuse(
   outgoing.end(body);
 }
 
-/** Makes this the last response of its connection and discards the rest of the request. REQUIRES: no head sent. */
-export function endAfterResponse(incoming: IncomingMessage, outgoing: ServerResponse): void {
-  const { socket } = incoming;
+/** Makes this the last response of its connection. REQUIRES: no head sent. */
+export function closeAfterResponse(outgoing: ServerResponse): void {
+  const { socket } = outgoing.req;
   outgoing.shouldKeepAlive = false;
   // node:http calls this to close the connection after the response.
   socket.destroySoon = () => endGently(socket);
+}
+
+/** Makes this the last response of its connection and discards the rest of the request. REQUIRES: no head sent. */
+export function endAfterResponse(incoming: IncomingMessage, outgoing: ServerResponse): void {
+  closeAfterResponse(outgoing);
   // A listener may have paused the request, which would block the rest of it.
   incoming.removeAllListeners("data");
   incoming.resume();

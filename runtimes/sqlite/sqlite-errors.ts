@@ -1,4 +1,5 @@
 import { SqliteError } from "../../src/env/sqlite.ts";
+import { lackOfFiles } from "../system/open-files.ts";
 
 type Kind = SqliteError["kind"];
 
@@ -27,6 +28,9 @@ const SHORT_READ = 522;
 /** SQLite's code for a write that exceeds a quota. It recognizes a full disk only by ENOSPC. */
 const FAILED_WRITE = 778;
 
+/** A database, its log and its shared memory. */
+const DATABASE_FILES = 3;
+
 /** The messages of sqlite3_errstr, which are all that Deno's node:sqlite provides, and one of Node's own. */
 const KIND_OF_TEXT: readonly (readonly [string, Kind])[] = [
   ["database is locked", "busy"],
@@ -48,7 +52,10 @@ export function toSqliteError(error: unknown, hasSpace: () => boolean = () => tr
   if (error instanceof SqliteError) return error;
   const message = error instanceof Error ? error.message : String(error);
   const kind = isFailedWrite(error) && !hasSpace() ? "full" : kindOf(error, message);
-  return new SqliteError(kind, message, { cause: error });
+  // SQLite does not say why it could not open a file.
+  const lack = message.includes("unable to open database") ? lackOfFiles(DATABASE_FILES) : null;
+  const text = lack === null ? message : `${message}: ${lack.message}`;
+  return new SqliteError(kind, text, { cause: error });
 }
 
 function isFailedWrite(error: unknown): boolean {

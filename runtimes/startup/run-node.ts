@@ -1,6 +1,7 @@
 /** Starts and stops one node, standalone or embedded: data directory, secrets and listeners. */
 import { resolve } from "node:path";
 import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseSecrets, type ServeConfig } from "../../src/config/config.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { Files } from "../../src/env/files.ts";
@@ -17,15 +18,21 @@ import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
+import { expectFilesForStart, watchOpenFiles } from "../system/open-files.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { warmUpIfDue } from "./warm-up.ts";
 
+/** For the messages that peers had already queued when they learned of the stop. */
+const PEERS_SETTLE_MS = 100;
+
 export interface World {
   readonly env: Omit<Env, "transport">;
-  /** Wraps the node's request handler. */
+  /** Wraps the node's request handler, for the caller and for health checks. */
   readonly wrap?: (fetch: GyreNode["fetch"]) => ClientFetch;
+  /** The same for the client listener, which keeps serving while it drains. */
+  readonly wrapListener?: (fetch: GyreNode["fetch"]) => ClientFetch;
   /** True after a fail-stop that left the process alive. */
   readonly hasFailed?: () => boolean;
   /** True if a stop was requested during startup. */
@@ -53,9 +60,11 @@ interface Opened {
 export async function runNode(
   parts: RuntimeParts,
   config: ServeConfig,
-  { env, wrap = (fetch) => fetch, hasFailed = () => false, isStopping = () => false }: World,
+  world: World,
 ): Promise<StartedNode> {
+  const { env, hasFailed = () => false, isStopping = () => false } = world;
   const { logger } = env;
+  expectFilesForStart();
   const sqlite = await parts.loadSqlite();
   const files = createSystemFiles(sqlite);
   // Absolute, because messages and backup responses show it to people in other working directories.
@@ -92,10 +101,11 @@ export async function runNode(
     });
     // From here on the node closes the data itself.
     opened[1] = { stop: () => node.stop(), abandon };
-    const fetch = wrap(node.fetch);
-    for await (const listener of listeners(parts, config, { node, fetch, logger, tls })) {
-      opened.push({ stop: () => listener.close(), abandon: () => listener.close(0) });
-    }
+    opened.push({ stop: watchOpenFiles((error) => logLackOfFiles(logger, config, error)) });
+    const fetch = world.wrap?.(node.fetch) ?? node.fetch;
+    const clientFetch = world.wrapListener?.(node.fetch) ?? node.fetch;
+    const served = { node, fetch, clientFetch, logger, tls };
+    for await (const each of listeners(parts, config, served)) opened.push(each);
     node.start();
     const { region, zone, url, peerUrl } = config.node;
     logger.info("node-listening", {
@@ -138,6 +148,7 @@ export async function runNode(
 interface Served {
   readonly node: GyreNode;
   readonly fetch: ClientFetch;
+  readonly clientFetch: ClientFetch;
   readonly logger: Env["logger"];
   readonly tls: PeerTls | null;
 }
@@ -146,18 +157,19 @@ interface Served {
 async function* listeners(
   parts: RuntimeParts,
   config: ServeConfig,
-  { node, fetch, logger, tls }: Served,
-): AsyncGenerator<Listener, void, void> {
+  { node, fetch, clientFetch, logger, tls }: Served,
+): AsyncGenerator<Opened, void, void> {
   yield await listening("peers", config.peerListen, {
     listen: parts.listenPeer,
     options: { handler: node.peer, admit: node.admitPeer, tls, ...PEER_LISTENER_LIMITS },
   });
+  yield { stop: () => announceStop(node), abandon: () => undefined };
   const signs = new SignsOfLife();
   if (config.listen !== null) {
     yield await listening("clients", config.listen, {
       listen: parts.listenClient,
       options: {
-        fetch: config.healthListen === null ? fetch : signs.of(fetch),
+        fetch: config.healthListen === null ? clientFetch : signs.of(clientFetch),
         logger,
         fastPath: KEYS_PATH,
       },
@@ -169,6 +181,19 @@ async function* listeners(
       options: { fetch, signs },
     });
   }
+}
+
+/** Peers must stop forwarding puts before their connections close: a put in transit then would be indeterminate. */
+async function announceStop(node: GyreNode): Promise<void> {
+  if (await node.announceStop()) await sleep(PEERS_SETTLE_MS);
+}
+
+function logLackOfFiles(logger: Env["logger"], config: ServeConfig, cause: Error): void {
+  logger.error("out-of-file-descriptors", {
+    error: cause.message,
+    consequence: "new connections, large values and backups fail until some are free",
+  });
+  if (config.listen !== null) logger.error("client-listener-failed", { error: cause.message });
 }
 
 /** Closes in reverse order: clients first, so that their requests can still reach peers, and the data last. */
@@ -185,9 +210,10 @@ async function listening<Options>(
     listen(options: Options & NonNullable<ServeConfig["listen"]>): Promise<Listener>;
     readonly options: Options;
   },
-): Promise<Listener> {
+): Promise<Opened> {
   try {
-    return await how.listen({ ...how.options, ...address });
+    const listener = await how.listen({ ...how.options, ...address });
+    return { stop: () => listener.close(), abandon: () => listener.close(0) };
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new Error(`Cannot listen for ${whom} on ${address.host}:${address.port}: ${reason}`, {

@@ -24,6 +24,7 @@ import { dirname } from "node:path";
 import { type Files, LockedError } from "../../src/env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../src/env/sqlite.ts";
 import { makeDirectory, syncDirectory } from "./make-directory.ts";
+import { nameOpenFiles } from "./open-files.ts";
 import { openValueFiles } from "./value-files.ts";
 
 const OWNER_FILE = 0o600;
@@ -36,7 +37,7 @@ const LOCK_ROUNDS_MAX = 16;
 
 /** File access for a data directory, through node:fs on all runtimes. */
 export function createSystemFiles(driver: SqliteDriver): Files {
-  return {
+  return withNamedErrors({
     makeDirectory: (path) => makeDirectory(path),
     exists: (path) => existsSync(path),
     isSymbolicLink: (path) => lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true,
@@ -73,7 +74,26 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     valueFiles: openValueFiles,
     removeDirectory: (path) => rm(path, { recursive: true, force: true }),
     lock: (path) => takeLock(driver, path),
+  });
+}
+
+/** Makes every operation throw OpenFilesError when no file descriptor is left. */
+function withNamedErrors(files: Files): Files {
+  const rethrow = (error: unknown): never => {
+    throw nameOpenFiles(error);
   };
+  const wrap =
+    (act: (...given: unknown[]) => unknown) =>
+    (...given: unknown[]): unknown => {
+      try {
+        const result = act(...given);
+        return result instanceof Promise ? result.catch(rethrow) : result;
+      } catch (error) {
+        return rethrow(error);
+      }
+    };
+  const wrapped = Object.entries(files).map(([name, act]) => [name, wrap(act)]);
+  return Object.fromEntries(wrapped) as Files;
 }
 
 function closeToOthers(path: string): void {

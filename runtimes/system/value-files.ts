@@ -5,6 +5,7 @@ import { DiskFullError } from "../../src/env/disk.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
 import { isNoSpace } from "./free-space.ts";
 import { makeDirectory } from "./make-directory.ts";
+import { nameOpenFiles } from "./open-files.ts";
 import { removeInParts } from "./remove-in-parts.ts";
 
 const OWNER_FILE = 0o600;
@@ -20,15 +21,15 @@ export function openValueFiles(directory: string, isSynced: boolean): ValueFiles
   const pathOf = (name: string): string => join(directory, name);
   return {
     create: (name) =>
-      withDiskFull("write", pathOf(name), async () => {
+      withNamedErrors("write", pathOf(name), async () => {
         makeDirectory(directory);
         const file = await open(pathOf(name), "wx", OWNER_FILE);
         return new WrittenFile(file, pathOf(name), directory, isSynced);
       }),
     read: (name, at, length) =>
-      withDiskFull("read", pathOf(name), () => readPart(pathOf(name), at, length)),
+      withNamedErrors("read", pathOf(name), () => readPart(pathOf(name), at, length)),
     sizeBytes: (name) => statSync(pathOf(name), { throwIfNoEntry: false })?.size,
-    remove: (name) => withDiskFull("remove", pathOf(name), () => removeInParts(pathOf(name))),
+    remove: (name) => withNamedErrors("remove", pathOf(name), () => removeInParts(pathOf(name))),
     markDamaged: async (name) => {
       try {
         await rename(pathOf(name), `${pathOf(name)}.damaged`);
@@ -56,7 +57,7 @@ class WrittenFile implements ValueFile {
   }
 
   append(bytes: Uint8Array): Promise<void> {
-    return withDiskFull("write", this.#path, async () => {
+    return withNamedErrors("write", this.#path, async () => {
       for (let done = 0; done < bytes.length; ) {
         const left = bytes.length - done;
         const { bytesWritten } = await this.#file.write(bytes, done, left, this.#bytes);
@@ -69,7 +70,7 @@ class WrittenFile implements ValueFile {
   }
 
   end(): Promise<void> {
-    return withDiskFull("write", this.#path, async () => {
+    return withNamedErrors("write", this.#path, async () => {
       await this.#sync();
       await this.#file.close();
       if (!this.#isSynced) return;
@@ -124,17 +125,17 @@ async function* namesIn(directory: string): AsyncIterable<string> {
     entries = await opendir(directory);
   } catch (error) {
     if (isMissing(error)) return;
-    throw error;
+    throw nameOpenFiles(error);
   }
   for await (const { name } of entries) if (NAME.test(name)) yield name;
 }
 
-/** @throws DiskFullError if the disk is full; rethrows other errors. */
-async function withDiskFull<T>(act: string, path: string, run: () => Promise<T>): Promise<T> {
+/** @throws DiskFullError if the disk is full, or OpenFilesError; rethrows other errors. */
+async function withNamedErrors<T>(act: string, path: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (cause) {
-    if (!isNoSpace(cause)) throw cause;
+    if (!isNoSpace(cause)) throw nameOpenFiles(cause);
     throw new DiskFullError(`Cannot ${act} ${path}: the disk is full`, { cause });
   }
 }

@@ -263,15 +263,28 @@ export class Cluster implements Membership {
     this.#watching = startWorker(clock, logger, this.#pauses, 0);
   }
 
-  /** Stops the background tasks, then notifies some peers of the shutdown. No task runs after this resolves. */
+  /** Notifies all reachable peers of the coming shutdown, and waits for their responses. False if there are none. */
+  async announceStop(): Promise<boolean> {
+    const { identity, members, gossip, clusterId } = this.#parts;
+    const reachable = [...members.others()].filter(({ state }) => state !== "down");
+    if (clusterId === undefined || identity.superseded || reachable.length === 0) return false;
+    this.#parts.leaving = true;
+    identity.beat();
+    await gossip.farewell(this.#parts.own(), reachable);
+    return true;
+  }
+
+  /** Stops the background tasks, then notifies some peers unless all were told. No task runs after this resolves. */
   async stop(): Promise<void> {
     const { identity, members, gossip, clusterId, proposer } = this.#parts;
     proposer.stop();
     await Promise.all([this.#tasks.stop(), this.#watching?.stop()]);
     if (clusterId === undefined || identity.superseded) return;
-    this.#parts.leaving = true;
-    identity.beat();
-    await gossip.farewell(this.#parts.own());
+    if (!this.#parts.leaving) {
+      this.#parts.leaving = true;
+      identity.beat();
+      await gossip.farewell(this.#parts.own());
+    }
     saveAddressBook(this.#options.env, this.#options.meta, members);
   }
 }

@@ -60,3 +60,8 @@ export interface Files {
 export class LockedError extends Error {
   override readonly name = "LockedError";
 }
+
+/** No file descriptor is left (EMFILE, ENFILE). Nothing is damaged, and the message has the remedy. */
+export class OpenFilesError extends Error {
+  override readonly name = "OpenFilesError";
+}

@@ -1,6 +1,7 @@
 /** Why an operation did not succeed. Each interface maps the codes to its own errors. */
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
+import { OpenFilesError } from "../env/files.ts";
 import type { Failure } from "../replication/replica/requests.ts";
 
 export type RefusalCode =
@@ -55,6 +56,7 @@ export class Refusal extends Error {
 /** The refusal that a thrown error stands for; null for a bug. */
 export function refusalOf(error: unknown): Refusal | null {
   if (error instanceof Refusal) return error;
+  if (error instanceof OpenFilesError) return overloaded(`${error.message}, or use another node`);
   if (!(error instanceof DiskFullError)) return null;
   const message = `This node's disk is full: ${error.message}. Free some space, or use another node`;
   return new Refusal("disk_full", message);

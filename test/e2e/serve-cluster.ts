@@ -128,6 +128,8 @@ export class ServeCluster {
     for (const node of observers) {
       await until(`${node.name} to see all nodes up`, async () => {
         const response = await ask(`${node.url}/v1/cluster`);
+        // A node that has just started or stalled is catching up on access tokens.
+        if (response.status === 503) return undefined;
         const { nodes } = jsonOf<ClusterView>(response);
         const up = nodes.filter((member) => member.state === "up").length;
         return up === this.#nodes.length ? true : undefined;

@@ -15,12 +15,11 @@ export class FastPath {
   readonly #made = new Map<Socket, Response>();
 
   /** Intercepts new connections. REQUIRES: the server's timeouts are set, and it has only its own listener for them. */
-  constructor(server: Server, { fetch, prefix }: Pick<PlainTerms, "fetch" | "prefix">) {
+  constructor(server: Server, given: Pick<PlainTerms, "fetch" | "prefix" | "isDraining">) {
     const serving = server.listeners("connection");
     server.removeAllListeners("connection");
     const terms: PlainTerms = {
-      fetch,
-      prefix,
+      ...given,
       responses: new PlainResponses(server.keepAliveTimeout),
       firstRequestMs: server.headersTimeout,
       // Like node:http, wait a little longer than advertised to clients.

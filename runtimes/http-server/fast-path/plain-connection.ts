@@ -15,6 +15,8 @@ export interface PlainTerms {
   readonly responses: PlainResponses;
   readonly firstRequestMs: number;
   readonly idleMs: number;
+  /** True once the server is stopping. node:http then sends the responses, and closes their connections. */
+  readonly isDraining?: () => boolean;
   /** Stores a response for node:http to send. */
   keep(socket: Socket, made: Response): void;
   /** Passes the socket to node:http. */
@@ -131,8 +133,8 @@ export class PlainConnection {
   };
 
   #send(response: Response, requestBytes: number): void {
-    const bytes =
-      this.#made?.response === response ? this.#terms.responses.encode(this.#made) : null;
+    const made = this.#terms.isDraining?.() === true ? null : this.#made;
+    const bytes = made?.response === response ? this.#terms.responses.encode(made) : null;
     this.#made = null;
     if (bytes !== null && this.#received?.length === requestBytes && this.#socket.writable) {
       this.#received = null;

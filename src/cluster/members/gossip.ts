@@ -119,9 +119,9 @@ export class Gossip {
   }
 
   /** Announces a shutdown, so that peers need not detect it by timeout. */
-  async farewell(entry: MemberEntry): Promise<void> {
+  async farewell(entry: MemberEntry, to?: readonly Member[]): Promise<void> {
     const message = this.#message(this.#parts.freshness(), [entry], null);
-    const sends = this.#targets().map((target) => this.#send(target.entry.id, message));
+    const sends = (to ?? this.#targets()).map((target) => this.#send(target.entry.id, message));
     await Promise.allSettled(sends);
   }
 

@@ -8,6 +8,7 @@ import type { Key } from "../../core/base/key.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES, PIECES_AT_ONCE } from "../../core/base/limits.ts";
 import { equalDots } from "../../core/records/context.ts";
 import type { CausalRecord, LargeValue, Sibling } from "../../core/records/version.ts";
+import { OpenFilesError } from "../../env/files.ts";
 import { freeBytes } from "../../env/free-bytes.ts";
 import type { TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";
 import { badMessage } from "../messages/data-messages.ts";
@@ -159,7 +160,7 @@ async function takeWhole(writer: ValueWriter, value: Uint8Array): Promise<TakenV
     return await writer.end();
   } catch (error) {
     writer.abandon();
-    throw error;
+    throw notStored(error);
   }
 }
 
@@ -197,13 +198,20 @@ async function fetchValue(
   } catch (error) {
     writer.abandon();
     r.counters.largeFetchesFailed++;
-    throw error instanceof PeerError ? notFetched(node, error) : error;
+    throw error instanceof PeerError ? notFetched(node, error) : notStored(error);
   }
   r.counters.largeFetches++;
   const { hi, lo } = taken.valueHash;
   if (taken.valueBytes === valueBytes && hi === valueHash.hi && lo === valueHash.lo) return taken;
   taken.release();
   throw badMessage("record: a value does not match its hash");
+}
+
+/** Without a file descriptor the value cannot be fetched for now. Returns any other error unchanged. */
+function notStored(cause: unknown): unknown {
+  if (!(cause instanceof OpenFilesError)) return cause;
+  const message = `Cannot store a large value: ${cause.message}`;
+  return new PeerError("refused", VALUE_NOT_FETCHED, message, { cause });
 }
 
 /** Replaces the other node's error code, which the record's sender would take for this node's own. */

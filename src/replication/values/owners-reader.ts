@@ -8,6 +8,7 @@ import {
 } from "../../core/base/limits.ts";
 import { equalDots } from "../../core/records/context.ts";
 import type { LargeValue, Sibling } from "../../core/records/version.ts";
+import { OpenFilesError } from "../../env/files.ts";
 import { sleep } from "../../env/worker.ts";
 import { DamagedValueError } from "../../storage/contract/large-values.ts";
 import { decodeReadResponse, encodeRead, READ } from "../messages/data-messages.ts";
@@ -40,6 +41,8 @@ export class OwnersReader implements ValueReader {
   #release: (() => void) | null = null;
   /** Nodes at which the value could not be read in this pass. */
   readonly #failed = new Set<NodeId>();
+  /** Set if the local file could not be opened. */
+  #lackOfFiles: OpenFilesError | null = null;
   /** The running search for another source, which concurrent reads share. */
   #finding: Promise<void> | null = null;
 
@@ -91,6 +94,7 @@ export class OwnersReader implements ValueReader {
   }
 
   #lost(): ValueLostError {
+    if (this.#lackOfFiles !== null) return new ValueLostError(this.#lackOfFiles.message);
     return new ValueLostError(
       `Cannot read the value: no owner sent a piece of it within ${this.#pieceTimeoutMs} ms. Get the key again`,
     );
@@ -119,14 +123,18 @@ export class OwnersReader implements ValueReader {
 
   /** Drops a source that failed. Rethrows unexpected errors. */
   #gaveUp(source: Source, error: unknown): void {
-    if (!(error instanceof PeerError || error instanceof DamagedValueError)) throw error;
+    if (error instanceof OpenFilesError) this.#lackOfFiles = error;
+    else if (!(error instanceof PeerError || error instanceof DamagedValueError)) throw error;
     // A concurrent read may have moved on to the next source already.
     if (this.#source !== source) return;
     const node = source instanceof Uint8Array ? null : source.node;
-    this.#r.env.logger.info("value-read-elsewhere", {
-      node: node ?? this.#r.self,
-      error: error.message,
-    });
+    // A lack of file descriptors is logged once for the node, not on each pass of each get.
+    if (!(error instanceof OpenFilesError)) {
+      this.#r.env.logger.info("value-read-elsewhere", {
+        node: node ?? this.#r.self,
+        error: error.message,
+      });
+    }
     this.#failed.add(node ?? this.#r.self);
     this.close();
     this.#source = null;

@@ -17,6 +17,7 @@ import {
 } from "../../core/base/limits.ts";
 import { LARGE_NAME_BYTES } from "../../core/records/large-value.ts";
 import type { LargeValue } from "../../core/records/version.ts";
+import { OpenFilesError } from "../../env/files.ts";
 import { DamagedValueError } from "../../storage/contract/large-values.ts";
 import { badMessage } from "../messages/data-messages.ts";
 import { travelMs } from "../messages/travel-time.ts";
@@ -87,8 +88,10 @@ async function givePiece(
   }
 }
 
-/** Turns a DamagedValueError into VALUE_GONE, and returns any other error unchanged. */
+/** Turns a DamagedValueError into VALUE_GONE and an OpenFilesError into `overloaded`. Other errors pass. */
 export function asGone(outcome: "refused" | "unreachable", error: unknown): unknown {
+  if (error instanceof OpenFilesError)
+    return new PeerError(outcome, "overloaded", error.message, { cause: error });
   if (!(error instanceof DamagedValueError)) return error;
   const message = `${error.message}: another owner may have it`;
   return new PeerError(outcome, VALUE_GONE, message, { cause: error });

@@ -1,3 +1,5 @@
+import { OpenFilesError } from "../../env/files.ts";
+
 /** The directory cannot be used. The message names the path, the reason and what to do. */
 export class DataDirectoryError extends Error {
   override readonly name = "DataDirectoryError";
@@ -14,8 +16,9 @@ export function attempt<T>(act: string, remedy: string, run: () => T): T {
 
 export function failure(act: string, remedy: string, cause: unknown): DataDirectoryError {
   const reason = cause instanceof Error ? cause.message : String(cause);
+  const advice = cause instanceof OpenFilesError ? "" : remedy;
   return new DataDirectoryError(
-    `Cannot ${act}: ${reason.replace(/\.$/, "")}. ${remedy}`.trimEnd(),
+    `Cannot ${act}: ${reason.replace(/\.$/, "")}. ${advice}`.trimEnd(),
     { cause },
   );
 }

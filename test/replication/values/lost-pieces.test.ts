@@ -4,6 +4,7 @@ import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
 import { hexToBytes } from "../../../src/core/base/bytes.ts";
 import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import type { Sibling } from "../../../src/core/records/version.ts";
+import { OpenFilesError } from "../../../src/env/files.ts";
 import { ValueLostError, type ValueReader } from "../../../src/replication/replica/requests.ts";
 import { done, found } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes } from "../../support/large-cluster.ts";
@@ -64,6 +65,29 @@ test("an owner whose own file is damaged reads the value from another one", asyn
   owner.store.rows.clear();
   const bytes = await world.settle(reader.read(0, VALUE.length));
   expect(Buffer.compare(bytes, VALUE)).toBe(0);
+});
+
+function runOutOfFiles({ store: { values } }: FakeNode): void {
+  const fail = () => Promise.reject(new OpenFilesError("No file descriptor is left"));
+  values.read = fail;
+  values.begin = () => ({ write: fail, end: fail, abandon: () => undefined });
+}
+
+test("an owner without file descriptors reads the value from another one", async () => {
+  const world = new LargeCluster();
+  const [first, second] = world.positions("k").owners as [FakeNode, FakeNode];
+  done(await world.putLarge(first, "k", VALUE, ALL));
+  for (const owner of [first, second]) runOutOfFiles(owner);
+  expect(Buffer.compare(await world.readLarge(first, "k"), VALUE)).toBe(0);
+});
+
+test("a forwarded put passes over an owner without file descriptors", async () => {
+  for (const index of [0, 1, 2]) {
+    const world = new LargeCluster();
+    const { owners, others } = world.positions("k");
+    runOutOfFiles(owners[index] as FakeNode);
+    done(await world.putLarge(others[0] as FakeNode, "k", VALUE));
+  }
 });
 
 test("a reader that finds the value nowhere fails at its deadline", async () => {

@@ -1,0 +1,85 @@
+/** The orderly stop of a node:http server (docs/decisions/0050-draining-connections.md). */
+import type { Server, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { DRAIN_IDLE_MS, DRAIN_POLL_MS } from "./listener.ts";
+import { STOPPING } from "./refusals.ts";
+import { closeAfterResponse, endGently, refuseOnWire } from "./refuse-node.ts";
+
+/** Node detaches a response from its socket once the kernel has all of it. */
+type HttpSocket = Socket & { readonly _httpMessage?: ServerResponse | null };
+
+/** The size of the kernel's accept queue. */
+const QUEUED_MAX = 511;
+
+export class Drain {
+  /** From now on, each response must be the last of its connection. */
+  isDraining = false;
+  readonly #server: Server;
+  readonly #isBusyElsewhere: (socket: Socket) => boolean;
+  /** The open connections, each with the time that it has been idle during the drain. */
+  readonly #idleMs = new Map<HttpSocket, number>();
+  #accepted = 0;
+
+  /** `isBusyElsewhere`: the connection has a request that node:http does not know of. */
+  constructor(server: Server, isBusyElsewhere: (socket: Socket) => boolean) {
+    this.#server = server;
+    this.#isBusyElsewhere = isBusyElsewhere;
+    server.on("connection", (socket: Socket) => {
+      this.#accepted++;
+      this.#idleMs.set(socket, 0);
+      socket.once("close", () => this.#idleMs.delete(socket));
+    });
+    // `server.close` calls this. It would reset requests in transit, and cut off responses that are still being sent.
+    server.closeIdleConnections = () => undefined;
+  }
+
+  /** As Listener.close. */
+  async close(graceMs: number): Promise<void> {
+    if (graceMs > 0) await this.#acceptQueued();
+    // Stop listening first: a client that is told to close reconnects at once, and must be refused rather than reset.
+    const closed = new Promise((resolve) => this.#server.close(resolve));
+    this.isDraining = true;
+    for (const { _httpMessage: outgoing } of this.#idleMs.keys()) {
+      if (outgoing?.headersSent === false) closeAfterResponse(outgoing);
+    }
+    const poll = setInterval(() => this.#closeIdle(), DRAIN_POLL_MS);
+    const grace = setTimeout(() => {
+      for (const socket of this.#idleMs.keys()) socket.destroy();
+    }, graceMs);
+    await closed;
+    clearInterval(poll);
+    clearTimeout(grace);
+  }
+
+  /** Closing the listener resets the connections that the kernel has queued, and Node accepts only one per turn. */
+  async #acceptQueued(): Promise<void> {
+    const limit = this.#accepted + QUEUED_MAX;
+    // The first turn may begin after its poll for I/O.
+    await nextTurn();
+    for (let before = -1; before < this.#accepted && this.#accepted < limit; await nextTurn()) {
+      before = this.#accepted;
+    }
+  }
+
+  /** Counts polls and not time, so that a stall of this process does not make a connection look idle. */
+  #closeIdle(): void {
+    for (const [socket, before] of this.#idleMs) {
+      const idleMs = this.#isBusy(socket) ? 0 : before + DRAIN_POLL_MS;
+      this.#idleMs.set(socket, idleMs);
+      if (idleMs < DRAIN_IDLE_MS) continue;
+      // A browser opens connections in advance, and would show a 408 on one of them to its user.
+      if (idleMs >= 2 * DRAIN_IDLE_MS || socket.bytesRead === 0) socket.destroy();
+      else if (socket.writable) {
+        // A request may be in transit. Its client takes this as the response, and knows that nothing was done.
+        refuseOnWire(socket, STOPPING);
+        endGently(socket);
+      }
+    }
+  }
+
+  #isBusy(socket: HttpSocket): boolean {
+    if (socket.writableEnded) return socket.writableLength > 0;
+    return Boolean(socket._httpMessage) || this.#isBusyElsewhere(socket);
+  }
+}
