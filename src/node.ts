@@ -304,7 +304,9 @@ function createHttpApp(options: Base, store: Store, client: PeerClient, plane: D
       runtime: options.runtime,
       antiEntropy: antiEntropy.view(),
       reaping: reaping.view(),
+      restore: plane.gapCheck.view(),
     }),
+    acceptGaps: () => plane.gapCheck.accept(),
     ready: () => readiness(cluster, data.nodeId, replication.may.showRows, options.tls),
     backup: backup === undefined ? null : () => backup(VERSION, () => store.commitNow()),
     clusterBackup: {

@@ -87,6 +87,10 @@ const CATALOG: readonly (CommandEntry | GroupEntry)[] = [
         name: "force",
         load: async (to) => (await import("./rebalance/cluster.ts")).clusterForceCommand(to),
       },
+      {
+        name: "accept-gaps",
+        load: async (to) => (await import("./rebalance/accept-gaps.ts")).acceptGapsCommand(to),
+      },
     ],
   },
   {

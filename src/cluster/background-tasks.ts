@@ -25,7 +25,8 @@ const SOLE_VOTER_ADVICE =
   "newer layout, run `gyre cluster force` at another node to continue from its data (docs/operations/disks.md)";
 const REUNION_ADVICE =
   "the whole cluster was restored, and one of these nodes may have the newest layout: start them all with --join. " +
-  "Until then this node does not vote on namespace changes or joins";
+  "Until then this node does not vote on namespace changes or joins. If one has no backup, give it up with " +
+  "`gyre cluster force NODE` (docs/operations/backup.md)";
 
 const JOIN_ADVICE =
   "this node has not joined a cluster yet and serves nothing: start the other nodes, and check their logs, the " +

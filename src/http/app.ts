@@ -28,6 +28,7 @@ import { HttpProblem } from "./message/problem.ts";
 import { UploadBudget } from "./message/upload-budget.ts";
 import { targetOf } from "./request/target.ts";
 import { Representations } from "./response/representation.ts";
+import { acceptGapsRoute } from "./routes/accept-gaps-route.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
 import { batchRoute } from "./routes/batch-routes.ts";
 import { clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
@@ -73,6 +74,7 @@ export function createApp(given: HttpDeps): HttpApp {
     backupRoute(parts),
     ...clusterBackupRoutes(parts),
     quarantineRoute(parts),
+    acceptGapsRoute(parts),
     ...new TokenRoutes(parts).routes(),
   ];
   const hono = createRouter(routes, auth, parts.deps.config.peerUrl);

@@ -18,6 +18,7 @@ import { createShardTransfer } from "../replication/rebalance/shard-transfer.ts"
 import { introductions } from "../replication/recovery/actors-in-use.ts";
 import { ActorsSeen } from "../replication/recovery/actors-seen.ts";
 import { CopyCheck } from "../replication/recovery/copy-check.ts";
+import { GapCheck } from "../replication/recovery/gap-check.ts";
 import { recoveryWorker } from "../replication/recovery/recovery.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { noteUnreadable } from "../replication/replica/rows.ts";
@@ -32,6 +33,7 @@ export interface DataPlane {
   readonly coordinator: Coordinator;
   /** Asks the other members whether this database is an older copy of itself. */
   readonly copyCheck: CopyCheck;
+  readonly gapCheck: GapCheck;
   readonly reaping: ReapingParts;
   readonly trees: Trees;
   readonly antiEntropy: AntiEntropy;
@@ -78,9 +80,11 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     bytesPerSecond,
     syncHorizons,
   });
+  const gapCheck = new GapCheck(r, transfer.mayHaveOrphans);
   const handlers = [
     ...service.handlers(),
     ...reaping.handlers,
+    ...gapCheck.handlers(),
     ...new ActorsSeen(store.meta, awakeClock).handlers(),
     ...antiEntropy.handlers(service.admission),
     ...transfer.handlers(service.admission),
@@ -97,11 +101,14 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...store.workers,
     ...repairWorkers,
     ...transfer.workers,
+    // Only a restore leaves anything to check.
+    ...(r.gaps.isChecking || r.gaps.any ? [gapCheck] : []),
   ];
   return {
     replication: r,
     coordinator,
     copyCheck,
+    gapCheck,
     reaping,
     trees,
     antiEntropy,

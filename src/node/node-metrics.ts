@@ -18,7 +18,7 @@ import type { RebuildState } from "../replication/replica/rebuild-state.ts";
 import type { Store } from "../storage/store.ts";
 
 export function nodeMetrics(parts: {
-  readonly replication: Pick<Replication, "counters" | "rebuild">;
+  readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild">;
   readonly store: Store;
   readonly client: PeerClient;
   readonly clocks: ClockWatch;
@@ -28,6 +28,11 @@ export function nodeMetrics(parts: {
     ...clockMetrics(parts.clocks),
     ...countMetrics(COUNTED, parts.replication.counters),
     ...rebuildMetrics(parts.replication.rebuild),
+    gauge(
+      "restore_gaps",
+      "Shards that no backup of the restored cluster held. Reads of their keys fail.",
+      parts.replication.gaps.shards.size,
+    ),
     ...storeMetrics(parts.store),
     ...rebalanceMetrics(parts.rebalance.work()),
     ...parts.client.metrics(),

@@ -12,6 +12,7 @@ import { NewShards } from "../replication/replica/new-shards.ts";
 import { Permissions } from "../replication/replica/permissions.ts";
 import { RebuildState } from "../replication/replica/rebuild-state.ts";
 import { Replica } from "../replication/replica/replica.ts";
+import { RestoreGaps } from "../replication/replica/restore-gaps.ts";
 import { Sweeper } from "../replication/replica/sweeper.ts";
 import { ValuesUnderWay } from "../replication/replica/values-under-way.ts";
 import { peerPatience } from "../replication/routing/peer-patience.ts";
@@ -45,6 +46,8 @@ export function createReplication(parts: ReplicationParts): Replication {
     holdsApart: () => store.isRestoring || store.sideTableUsage().has(RESTORED_SIDE_TABLE),
   });
   const newShards = new NewShards(store.meta, data.nodeId);
+  const gaps = new RestoreGaps(store.meta, data.nodeId);
+  const layout = () => cluster.layout();
   const counters = newCounters();
   const sweeper = new Sweeper(env.clock);
   // The store has taken an actor id for this start.
@@ -70,7 +73,8 @@ export function createReplication(parts: ReplicationParts): Replication {
     counters,
     rebuild,
     newShards,
-    may: new Permissions({ rebuild, newShards, layout: () => cluster.layout(), store, mayBeCopy }),
+    gaps,
+    may: new Permissions({ rebuild, newShards, gaps, layout, store, mayBeCopy }),
     lifeMs: config.messageLifeMs ?? MESSAGE_LIFE_MS,
     hints: new Hints({ store, clock, counters, bytesMax, ageMs }),
     actors: new ActorBook({

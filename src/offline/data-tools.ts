@@ -16,6 +16,7 @@ import {
   verifyDirectory,
   whileStopped,
 } from "../storage/directory/verify-directory.ts";
+import { holdingsMeta, holdingsOf } from "./holdings.ts";
 import { accessIn, openIfReleased, type RestoredAccess } from "./restored-access.ts";
 import { newCluster, sameCluster } from "./restored-cluster.ts";
 
@@ -94,6 +95,7 @@ export async function backupData(
         target,
         data,
         withSecret: request.withSecret,
+        holdingsOf,
         onProgress,
       }),
     );
@@ -116,15 +118,20 @@ export async function restoreData(
   const { backup, data: target, wholeCluster, newCluster: name } = request;
   const { hasher } = world;
   let access: RestoredAccess = { isOpen: false, validTokens: [] };
-  const addedMeta: RestoreParts["addedMeta"] = (found) => {
+  let holdings: Manifest["holdings"];
+  const goesBack = !wholeCluster && name === undefined;
+  const alone = goesBack ? "running" : "none";
+  const addedMeta: RestoreParts["addedMeta"] = (found, { nodeId }) => {
     access = accessIn(found, world.clock.wallMs());
-    return openIfReleased(found);
+    holdings = holdingsOf(found, nodeId);
+    const lacking = holdingsMeta(found, nodeId, wholeCluster ? "restored" : alone);
+    return new Map([...openIfReleased(found), ...lacking]);
   };
   const afresh: RestoreParts["afresh"] = (found, manifest) =>
     name === undefined
       ? sameCluster(manifest)
       : newCluster(found, manifest, { name, wholeCluster, hasher });
-  const goesBack = !wholeCluster && name === undefined;
   const parts = { backup, target, addedMeta, afresh: goesBack ? null : afresh };
-  return { ...(await restoreBackup({ ...world, ...parts })), access };
+  const manifest = await restoreBackup({ ...world, ...parts });
+  return { ...manifest, ...(holdings !== undefined && { holdings }), access };
 }

@@ -10,10 +10,11 @@ import type { NodeData } from "../node.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/directory/data-directory.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
 import { openSqliteDisk } from "../storage/sqlite/open-sqlite-disk.ts";
+import { holdingsOf } from "./holdings.ts";
 
 /** @throws DataDirectoryError with advice for the operator. */
 export function openData(options: DataDirectoryOptions): DataDirectory {
-  return openDataDirectory({ ...options, vitalMeta: [DOCUMENT], trustMeta: [BELONGS] });
+  return openDataDirectory({ ...options, vitalMeta: [DOCUMENT], trustMeta: [BELONGS], holdingsOf });
 }
 
 /** In-memory data for a short-lived node. It cannot store large values. */

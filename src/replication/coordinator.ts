@@ -8,6 +8,7 @@ import type { ByteStream } from "../env/byte-stream.ts";
 import type { ValueWriter } from "../storage/contract/large-values.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
 import { explainKey } from "./get/explain.ts";
+import { withGaps } from "./get/gap-failure.ts";
 import { listKeys } from "./get/list.ts";
 import { readHere } from "./get/read-here.ts";
 import { Reader } from "./get/reader.ts";
@@ -51,6 +52,7 @@ export class Coordinator implements ReplicatedStore {
     this.#running++;
     try {
       const outcome = await this.#reader.get(request);
+      if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
       return (await this.#refreshNamespace(request)) ?? (await this.#reader.get(request));
     } finally {
@@ -142,6 +144,7 @@ export class Coordinator implements ReplicatedStore {
     try {
       const list = () => listKeys(this.#r, request, (get) => this.#reader.get(get));
       const outcome = await list();
+      if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
       return (await this.#refreshNamespace(request)) ?? (await list());
     } finally {

@@ -63,7 +63,7 @@ import { hasForeignValue, isForeignGiven, takeGiven, withOwnValues } from "./val
 import { pieceHandlers } from "./values/piece-messages.ts";
 import { handleRead } from "./values/read-responses.ts";
 
-type Deps = RecordMerge & LocalRead & Needs<"actors" | "hints" | "refreshLayout">;
+type Deps = RecordMerge & LocalRead & Needs<"actors" | "gaps" | "hints" | "refreshLayout">;
 
 /** The coordinator of a forwarded put gets this share of the time, so that the sender still waits for its response. */
 const HOP_SHARE = 0.9;

@@ -99,6 +99,17 @@ function shortfallOf({ primary, fallback, of }: AckCounts, needed: number, did: 
   );
 }
 
+function restoreNote({
+  gaps,
+  waitsFor,
+}: Extract<Failure, { status: "quorum-not-reached" }>): string {
+  if (gaps !== undefined) {
+    return `. The cluster was restored from backups that lack the shards ${gaps} (policy/partitions): restore other backups, or run \`gyre cluster accept-gaps\``;
+  }
+  if (waitsFor === undefined) return "";
+  return `. The cluster was restored and is waiting for the members ${waitsFor.join(", ")}: see \`gyre status\``;
+}
+
 export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
   switch (failure.status) {
     case "quorum-not-reached": {
@@ -107,7 +118,11 @@ export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
       const message = indeterminate
         ? `${shortfall}. It may or may not take effect: read the key to find out, or retry with the same idempotency key`
         : shortfall;
-      return new Refusal("quorum_not_reached", message, { indeterminate, needed, acks });
+      return new Refusal("quorum_not_reached", message + restoreNote(failure), {
+        indeterminate,
+        needed,
+        acks,
+      });
     }
     case "session-not-reached":
       return new Refusal(

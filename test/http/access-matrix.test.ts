@@ -107,6 +107,7 @@ const ROWS: Readonly<Record<string, Row>> = {
     open: [],
   },
   "POST /v1/backups": { target: "/v1/backups", status: 201, open: [] },
+  "POST /v1/cluster/accept-gaps": { target: "/v1/cluster/accept-gaps", status: 200, open: [] },
   "GET /v1/quarantine": { target: "/v1/quarantine", status: 200, open: [] },
   "GET /v1/tokens": { target: "/v1/tokens", status: 200, open: [] },
   "POST /v1/tokens": { target: "/v1/tokens", body: NEW_TOKEN, status: 201, open: [] },

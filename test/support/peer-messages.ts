@@ -29,6 +29,7 @@ import { RESTORED } from "../../src/replication/reaping/restored-messages.ts";
 import { HELD_ROWS } from "../../src/replication/rebalance/held-rows.ts";
 import { SHARD_ROWS } from "../../src/replication/rebalance/shard-rows.ts";
 import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
+import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messages.ts";
 import { INTRODUCE } from "../../src/replication/recovery/introduction.ts";
 import { PIECE } from "../../src/replication/values/piece-messages.ts";
 
@@ -66,6 +67,8 @@ export const MESSAGES = {
   horizons: HORIZONS,
   restored: RESTORED,
   actorSeen: ACTOR_SEEN,
+  holdings: HOLDINGS,
+  acceptGaps: ACCEPT_GAPS,
   window: WINDOW,
 } as const;
 

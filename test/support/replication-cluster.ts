@@ -53,6 +53,7 @@ import type {
   PutOutcome,
   PutRequest,
 } from "../../src/replication/replica/requests.ts";
+import { RestoreGaps } from "../../src/replication/replica/restore-gaps.ts";
 import { noteUnreadable } from "../../src/replication/replica/rows.ts";
 import { Sweeper } from "../../src/replication/replica/sweeper.ts";
 import { ValuesUnderWay } from "../../src/replication/replica/values-under-way.ts";
@@ -243,6 +244,7 @@ export class ReplicationCluster {
     const counters = newCounters();
     const sweeper = new Sweeper(this.clock);
     const newShards = new NewShards(store.meta, member.id);
+    const gaps = new RestoreGaps(store.meta, member.id);
     const rebuild = new RebuildState({
       meta: store.meta,
       logger: env.logger,
@@ -270,8 +272,9 @@ export class ReplicationCluster {
       counters,
       rebuild,
       newShards,
+      gaps,
       may: new Permissions({
-        ...{ rebuild, newShards, store },
+        ...{ rebuild, newShards, gaps, store },
         layout: () => membership.layout(),
         mayBeCopy: () => this.unsure.has(member.id),
       }),

@@ -8,6 +8,7 @@ import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { backupCluster } from "./backup-cluster.ts";
 import { SESSION_ARGS } from "./backup-session.ts";
+import { holdingsNote } from "./holdings-note.ts";
 import { yieldingProgress } from "./verify.ts";
 
 /** The response comes only when the backup is complete, which takes a while for a large database. */
@@ -129,6 +130,7 @@ function render(path: string, manifest: Manifest): string {
   const bytes = files.reduce((sum, file) => sum + file.bytes, values?.bytes ?? 0);
   return (
     `${path}: ${counted(manifest.rows, "row")} of node ${manifest.nodeId.slice(0, 8)}, ${humanBytes(bytes)}, read back and verified\n` +
+    holdingsNote(manifest) +
     "It is one node's share of the data: back up every node, or all data at once with --cluster. Keep the cluster secret elsewhere.\n"
   );
 }

@@ -8,6 +8,7 @@ import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { isClusterBackup } from "./backup-files.ts";
 import { SESSION_ARGS } from "./backup-session.ts";
+import { holdingsNote } from "./holdings-note.ts";
 import { restoreCluster } from "./restore-cluster.ts";
 
 const CLUSTER_ARGS = {
@@ -110,6 +111,7 @@ export function restoreCommand(platform: Platform): Command {
       const madeAt = isoTime(manifest.createdAtMs);
       await platform.stdout.write(
         `${data}: node ${manifest.nodeId} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
+          holdingsNote(manifest) +
           nextStep(wholeCluster, newCluster) +
           accessNote(manifest.access),
       );

@@ -5,6 +5,7 @@ import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS, urlsOf } from "../kit/
 import { EXIT } from "../kit/errors.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
+import { type RestoreView, restoreLines } from "./gaps.ts";
 import { type NamespaceView, policyText } from "./namespace-settings.ts";
 
 /** The displayed part of `GET /v1/cluster`. */
@@ -16,6 +17,7 @@ interface ClusterView {
   /** Absent in the response of an older node. */
   readonly antiEntropy?: AntiEntropyView;
   readonly reaping?: ReapingView;
+  readonly restore?: RestoreView;
 }
 
 /** Covers only the responding node. */
@@ -121,6 +123,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     ...hintLines(nodes),
     ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
     ...(cluster.reaping === undefined ? [] : reapingLines(cluster.reaping)),
+    ...(cluster.restore === undefined ? [] : restoreLines(cluster.restore)),
     `Namespaces: ${namespaces.map((namespace) => namespace.name + policyNote(namespace)).join(", ") || "none yet"}`,
     "",
   ].join("\n");

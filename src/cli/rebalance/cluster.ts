@@ -214,7 +214,8 @@ export function clusterReplaceCommand(platform: Platform): Command {
 export function clusterForceCommand(platform: Platform): Command {
   return makeCommand({
     name: "cluster force",
-    description: "Recover from the permanent loss of most voters; run it at one node only",
+    description:
+      "Recover from the loss of most voters, or of a restored cluster's member; run it at one node only",
     args: {
       lost: {
         type: "positional",

@@ -105,7 +105,8 @@ export class Recovery {
 
   /**
    * For a restored cluster: asks the remaining storage members for a newer document, and returns those that have still
-   * not responded. Once all have, the known document is the newest and this node votes again.
+   * not responded. Once all have, the known document is the newest and this node votes again. It does not wait for
+   * members that an operator has declared lost.
    */
   async reunite(): Promise<readonly NodeId[]> {
     const { env, layouts, self } = this.#parts;
@@ -123,7 +124,7 @@ export class Recovery {
       this.#reunited.add(node);
     };
     await Promise.all(missing().map(ask));
-    const left = missing();
+    const left = missing().filter((id) => layouts.known()?.active.lost.has(id) !== true);
     if (left.length === 0) layouts.endRecovery(0);
     return left;
   }

@@ -21,6 +21,7 @@ import type {
 } from "./control.ts";
 import { ALL_DONE, invalid, type RebalanceDecisions, unavailable } from "./decisions.ts";
 import type { RebalanceDriver } from "./driver.ts";
+import { hasLayout, reunionObstacle } from "./forced-reunion.ts";
 import { crowded, planOf } from "./forecast.ts";
 import { targetLayoutOf } from "./order-target.ts";
 import { REBALANCE_ACTS, RING } from "./proposal.ts";
@@ -128,15 +129,25 @@ export class RebalanceOrders implements RebalanceControl {
     const alive = await watch.alive(lost);
     if (alive.size > 0)
       return invalid(`These nodes are up, and not lost: ${[...alive].join(", ")}`);
+    const reports = await watch.poll(document.members.map(({ id }) => id));
+    const obstacle = layouts.reuniting ? reunionObstacle(current.active, reports, lost) : null;
+    if (obstacle !== null) return obstacle;
     const old = decided.tooOldFor(document, lost);
     if (old !== null) return old;
-    const reports = await watch.poll(document.members.map(({ id }) => id));
     const mayVote = (node: NodeId): boolean => reports.get(node)?.mayVote === true;
     if (document.voters.filter(mayVote).length >= majorityOf(document.voters.length)) {
       return invalid("A majority of the voters responds: order the change without force");
     }
+    // Restored nodes abstain only until they have heard from all members that are not lost.
+    const willVote = layouts.reuniting ? (node: NodeId) => hasLayout(reports, node) : mayVote;
     const nonce = env.random.below(2 ** 16);
-    const forced = forcedLayout({ current: document, parentHash: hash, lost, mayVote, nonce });
+    const forced = forcedLayout({
+      current: document,
+      parentHash: hash,
+      lost,
+      mayVote: willVote,
+      nonce,
+    });
     if (forced.status !== "next") return invalid("reason" in forced ? forced.reason : ALL_DONE);
     if (layouts.current() !== current || !layouts.adopt(forced.document)) {
       return { status: "moved-on", reason: "The layout has changed meanwhile" };

@@ -11,6 +11,7 @@ import type { BackupPageOutcome } from "../../replication/backup/backup-page.ts"
 import type { LoadOutcome } from "../../replication/backup/load-entries.ts";
 import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
 import type { ReapingView } from "../../replication/reaping/reaping.ts";
+import type { RestoreView } from "../../replication/recovery/gap-check.ts";
 import type { TokenKeys } from "../../service/sealer.ts";
 import type { Service } from "../../service/service.ts";
 
@@ -22,6 +23,7 @@ export interface NodeInfo {
   readonly runtime: string;
   readonly antiEntropy: AntiEntropyView;
   readonly reaping: ReapingView;
+  readonly restore: RestoreView;
 }
 
 /** The part of the node's configuration that affects responses. */
@@ -61,6 +63,8 @@ export interface HttpDeps {
   readonly clusterBackup: ClusterBackup;
   /** Returns undefined for an invalid cursor. */
   readonly quarantine: (cursor: string | null) => QuarantinePage | undefined;
+  /** Gives up the gaps of a restore on all members. Resolves to why some did not, or null. */
+  readonly acceptGaps: () => Promise<string | null>;
   /** Pulls the newest layout from peers. */
   readonly refreshLayout: () => Promise<void>;
 }

@@ -63,6 +63,18 @@ export function rebalancePaths(): Json {
         problems: ORDER_PROBLEMS,
       }),
     },
+    "/v1/cluster/accept-gaps": {
+      post: operation({
+        id: "acceptGaps",
+        tag: TAG,
+        summary: "After a whole-cluster restore, continue without the shards that no backup held",
+        description:
+          "Their missing keys then return 404 instead of 503. `restore` of GET /v1/cluster lists the gaps. " +
+          "503 while a storage member is down or still compares the backups. It can be repeated.",
+        responses: { 200: response("No member has gaps any more.", json("AcceptedGaps")) },
+        problems: [400, 403, 503],
+      }),
+    },
     "/v1/cluster/copy-rate": {
       put: operation({
         id: "setCopyRate",

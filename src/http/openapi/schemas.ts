@@ -125,8 +125,25 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
         .object({ count: int, bytes: int })
         .optional()
         .describe("Large values, stored in separate files. Absent if there are none."),
+      holdings: z
+        .object({
+          layoutVersion: int,
+          isRebalancing: z.boolean(),
+          members: z.array(text),
+          shards: int,
+          held: shardList(),
+          incomplete: shardList(),
+        })
+        .optional()
+        .describe("The shards in the backup. Absent if the node has not joined a cluster."),
     }),
+    AcceptedGaps: z.object({ accepted: shardList() }),
   };
+}
+
+function shardList({ text, int } = primitives()) {
+  const partitions = z.record(z.string(), text).describe("By placement policy, such as 0-3,7.");
+  return z.object({ count: int, partitions });
 }
 
 function clusterSchemas({ text, int, number, flag } = primitives()) {
@@ -154,6 +171,14 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         peers: list({ id: text, completedAtMs: int, rows: int }),
       }),
       reaping: z.object({ state: text, restoredRows: int, quarantinedRows: int }),
+      restore: z
+        .object({
+          state: z.enum(["complete", "checking", "gaps"]),
+          waitsFor: z.array(text),
+          gaps: shardList(),
+          namespaces: z.array(text),
+        })
+        .describe("The shards that no backup held, after a whole-cluster restore."),
       nodes: list({
         id: text,
         region: text,

@@ -54,6 +54,7 @@ export class ClusterRoutes {
       },
       antiEntropy: info.antiEntropy,
       reaping: info.reaping,
+      restore: info.restore,
       nodes: membership.members().map((member) => this.#nodeJson(member)),
     });
   }

@@ -12,7 +12,7 @@ export async function scanLocal(r: Deps, message: ScanMessage): Promise<ScanResp
   const rows: ScanRow[] = [];
   const { namespace } = message;
   let { start, end } = message;
-  let rebuilding = false;
+  let rebuilding = !r.may.countForNamespace(namespace);
   let holdsApart = false;
   let bytes = 0;
   for (;;) {

@@ -50,6 +50,8 @@ export interface ShardTransferOptions {
 export interface ShardTransfer {
   readonly worker: RebalanceWorker;
   readonly workers: readonly Worker[];
+  /** False only if this node certainly has no orphaned rows. */
+  readonly mayHaveOrphans: () => boolean;
   handlers(admit: LayoutCheck): MessageHandlers;
 }
 
@@ -97,6 +99,7 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
   return {
     worker: { work, copyRate: () => rate, setCopyRate },
     workers: [copier, orphanedRows],
+    mayHaveOrphans: () => trees.state !== "built" || orphanedRows.rows > 0,
     handlers: (admit) => [
       [SHARD_ROWS, handler(r, admit, sendPages)],
       [HELD_ROWS, handler(r, admit, (fields, layout) => handleHeldRows(r, fields, layout))],

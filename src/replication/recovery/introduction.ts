@@ -18,6 +18,7 @@ import type { Needs } from "../replica/context.ts";
 import { ShardSet } from "../replica/shard-set.ts";
 
 type Deps = Needs<"actors" | "channel" | "membership" | "rebuild">;
+type Responder = Deps & Needs<"gaps">;
 
 export const INTRODUCE = messageKind(12, "introduce", "nothing-stored");
 /** Allows for current and former members. */
@@ -25,13 +26,22 @@ const BOOK_ENTRIES_MAX = 4 * MEMBERS_MAX;
 const ACTOR_BYTES = 16;
 
 /** REQUIRES: both nodes have the same layout version. @throws PeerError, DiskFullError */
-export function handleIntroduction(r: Deps, fields: WireFields, from: NodeId): WireFields {
+export function handleIntroduction(r: Responder, fields: WireFields, from: NodeId): WireFields {
   const received = readActor(fields, 1);
   const isNewest = r.actors.learn(from, received);
   const layout = r.membership.layout();
-  const shards = layout === undefined ? new ShardSet() : r.rebuild.shards(layout);
+  const shards = layout === undefined ? new ShardSet() : incompleteShards(r, layout);
   const book = [...r.actors.all()].map(([node, known]) => [node, ...encodeActor(known)]);
   return [isNewest, shards.encode(), book];
+}
+
+/** To a peer, a shard that may be a gap of a restore is the same as one that is rebuilding. */
+function incompleteShards({ rebuild, gaps }: Responder, layout: ActiveLayout): ShardSet {
+  const shards = rebuild.shards(layout);
+  for (const [policy, partition] of gaps.owned(layout)) {
+    shards.add(policy, partition, layout.partitions);
+  }
+  return shards;
 }
 
 /**

@@ -14,6 +14,7 @@ import type { NewShards } from "./new-shards.ts";
 import type { Permissions } from "./permissions.ts";
 import type { RebuildState } from "./rebuild-state.ts";
 import type { Replica } from "./replica.ts";
+import type { RestoreGaps } from "./restore-gaps.ts";
 import type { Sweeper } from "./sweeper.ts";
 import type { ValuesUnderWay } from "./values-under-way.ts";
 
@@ -32,6 +33,8 @@ export interface Replication {
   readonly rebuild: RebuildState;
   /** The shards that this node has yet to copy. `may` gives the consequences. */
   readonly newShards: NewShards;
+  /** The shards that a whole-cluster restore may have left without data. `may` gives the consequences. */
+  readonly gaps: RestoreGaps;
   /** What this node may do with its rows now: `if (!r.may.showRows)`. */
   readonly may: Permissions;
   /** The message lifetime D (MESSAGE_LIFE_MS). A record received longer ago must not be merged anywhere. */

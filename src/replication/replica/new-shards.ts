@@ -12,6 +12,12 @@ import type { MetaStore } from "../../env/meta-store.ts";
 const COPIED_META = "wave-copied";
 const ROUND_ID_BYTES = 8;
 
+/** The last rebalance round whose shards are all durable in this database, or 0. */
+export function copiedRound(meta: Pick<MetaStore, "get">): number {
+  const stored = meta.get(COPIED_META);
+  return stored?.length === ROUND_ID_BYTES ? readU64(stored, 0) : 0;
+}
+
 export class NewShards {
   readonly #meta: MetaStore;
   readonly #self: NodeId;
@@ -23,8 +29,7 @@ export class NewShards {
   constructor(meta: MetaStore, self: NodeId) {
     this.#meta = meta;
     this.#self = self;
-    const stored = meta.get(COPIED_META);
-    this.#copied = stored?.length === ROUND_ID_BYTES ? readU64(stored, 0) : 0;
+    this.#copied = copiedRound(meta);
   }
 
   /** The last rebalance round whose shards are all durable here, or 0. */

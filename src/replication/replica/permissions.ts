@@ -3,12 +3,13 @@
  * docs/internals/data-model.md ("What a node may do while its rows are incomplete").
  */
 
-import type { PartitionId } from "../../core/base/ids.ts";
+import type { NamespaceId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
 import type { NewShards } from "./new-shards.ts";
 import type { RebuildState } from "./rebuild-state.ts";
+import type { RestoreGaps } from "./restore-gaps.ts";
 
 interface Shard {
   readonly layout: ActiveLayout;
@@ -19,6 +20,7 @@ interface Shard {
 export class Permissions {
   readonly #rebuild: RebuildState;
   readonly #newShards: NewShards;
+  readonly #gaps: RestoreGaps;
   readonly #layout: () => ActiveLayout | undefined;
   readonly #store: Pick<RecordStore, "isRestoring">;
   readonly #mayBeCopy: () => boolean;
@@ -26,6 +28,7 @@ export class Permissions {
   constructor(parts: {
     readonly rebuild: RebuildState;
     readonly newShards: NewShards;
+    readonly gaps: RestoreGaps;
     readonly layout: () => ActiveLayout | undefined;
     readonly store: Pick<RecordStore, "isRestoring">;
     /** Peers have not yet confirmed that this database is no copy of another (recovery/copy-check.ts). */
@@ -33,6 +36,7 @@ export class Permissions {
   }) {
     this.#rebuild = parts.rebuild;
     this.#newShards = parts.newShards;
+    this.#gaps = parts.gaps;
     this.#layout = parts.layout;
     this.#store = parts.store;
     this.#mayBeCopy = parts.mayBeCopy;
@@ -52,11 +56,13 @@ export class Permissions {
    * Count towards a quorum for every shard: none is rebuilding or still to be copied. See countForRow for single rows.
    */
   get countForAllShards(): boolean {
+    if (this.#gaps.any) return false;
     return !this.#rebuild.any && !this.#newShards.lacksAny(this.#layout());
   }
 
   /** Count to a quorum for the keys of this shard. */
   countForShard({ layout, policy, partition }: Shard): boolean {
+    if (this.#gaps.isUnconfirmed(policy, partition)) return false;
     return (
       !this.#rebuild.of(layout, policy, partition) &&
       !this.#newShards.lacks(layout, layout.owners(policy, partition))
@@ -66,6 +72,16 @@ export class Permissions {
   /** Count in scans of the shards for which it is read. Shards that it is still copying are not among them. */
   get countForScans(): boolean {
     return !this.#rebuild.any;
+  }
+
+  /** Count in scans of this namespace as far as a restore is concerned: none of its shards here may be a gap. */
+  countForNamespace(namespace: number): boolean {
+    if (!this.#gaps.any) return true;
+    const layout = this.#layout();
+    if (layout === undefined) return false;
+    const scanned = layout.namespaceById(namespace as NamespaceId)?.policy;
+    for (const [policy] of this.#gaps.owned(layout)) if (policy === scanned) return false;
+    return true;
   }
 
   /** No single row is rebuilding, so a scan need not check each. */

@@ -13,7 +13,7 @@ import { blockOf } from "../../core/layout/consistency.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import { REBUILDING_META } from "../../storage/contract/meta-names.ts";
-import { ShardSet } from "./shard-set.ts";
+import { ShardSet, shardsOf } from "./shard-set.ts";
 
 /** Followed by the namespace's number, a slash and the key in hex. */
 const META_ROW_PREFIX = "row-in-doubt/";
@@ -264,11 +264,8 @@ export class RebuildState {
   }
 
   *#ownShards(layout: ActiveLayout): Generator<readonly [policy: string, partition: PartitionId]> {
-    for (const policy of Object.keys(layout.document.policies)) {
-      for (let p = 0; p < layout.partitions; p++) {
-        const partition = p as PartitionId;
-        if (layout.owners(policy, partition).all.includes(this.#self)) yield [policy, partition];
-      }
+    for (const [policy, partition] of shardsOf(layout)) {
+      if (layout.owners(policy, partition).all.includes(this.#self)) yield [policy, partition];
     }
   }
 

@@ -59,6 +59,10 @@ export type Failure =
       readonly acks: AckCounts;
       readonly needed: number;
       readonly indeterminate: boolean;
+      /** The shards that the request needed and that no backup of the restored cluster held, as text. */
+      readonly gaps?: string;
+      /** The members that the restored cluster is still waiting for. */
+      readonly waitsFor?: readonly string[];
     }
   /** A quorum responded, but without what the session has seen of the key. Nothing was stored. */
   | { readonly status: "session-not-reached"; readonly acks: AckCounts }

@@ -3,6 +3,8 @@ import { asFields, readBytes, readString } from "../../cluster/peers/wire-read.t
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { PartitionId } from "../../core/base/ids.ts";
 import { PARTITIONS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { rangesText, type ShardList, shardListText } from "../../core/layout/shard-list.ts";
 
 const POLICY_CHARACTERS_MAX = 256;
 
@@ -27,6 +29,29 @@ export class ShardSet {
     return (((this.#bits.get(policy)?.[partition >> 3] ?? 0) >> (partition & 7)) & 1) === 1;
   }
 
+  hasPolicy(policy: string): boolean {
+    return this.#bits.has(policy);
+  }
+
+  get size(): number {
+    return this.list().count;
+  }
+
+  list(): ShardList {
+    let count = 0;
+    const ranges = [...this.#bits].map(([policy, bits]): [string, string] => {
+      const all = Array.from({ length: 8 * bits.length }, (_, p) => p as PartitionId);
+      const partitions = all.filter((partition) => this.has(policy, partition));
+      count += partitions.length;
+      return [policy, rangesText(partitions)];
+    });
+    return { count, partitions: Object.fromEntries(ranges) };
+  }
+
+  toString(): string {
+    return shardListText(this.list());
+  }
+
   equals(other: ShardSet): boolean {
     if (this.#bits.size !== other.#bits.size) return false;
     return [...this.#bits].every(([policy, bits]) => {
@@ -49,5 +74,14 @@ export class ShardSet {
       set.#bits.set(policy, readBytes(flat, i + 1, name, PARTITIONS_MAX / 8).slice());
     }
     return set;
+  }
+}
+
+/** All shards of the layout. */
+export function* shardsOf(
+  layout: ActiveLayout,
+): Generator<readonly [policy: string, partition: PartitionId]> {
+  for (const policy of Object.keys(layout.document.policies)) {
+    for (let p = 0; p < layout.partitions; p++) yield [policy, p as PartitionId];
   }
 }

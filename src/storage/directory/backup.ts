@@ -6,7 +6,14 @@ import { RESTORED_META } from "../contract/meta-names.ts";
 import { RESTORED_SIDE_TABLE } from "../contract/side-tables.ts";
 import { BackedUpValues } from "./backed-up-values.ts";
 import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
-import { type BackedUpFile, encodeManifest, MANIFEST_FILE, type Manifest } from "./manifest.ts";
+import {
+  type BackedUpFile,
+  encodeManifest,
+  type Holdings,
+  type HoldingsReader,
+  MANIFEST_FILE,
+  type Manifest,
+} from "./manifest.ts";
 import { valueFault } from "./value-check.ts";
 import { VALUE_LIST_FILE } from "./value-list.ts";
 import { VALUES_DIRECTORY } from "./values-directory.ts";
@@ -33,6 +40,7 @@ export interface BackupParts {
   readonly target: string;
   /** Whether to include the data directory's `secret`. */
   readonly withSecret: boolean;
+  readonly holdingsOf?: HoldingsReader;
   readonly onProgress: (rowsDone: number, rowsTotal: number) => Promise<void>;
 }
 
@@ -82,6 +90,7 @@ async function fill(parts: BackupParts): Promise<Manifest> {
   );
   const figures = await readBack(parts, copy, taken);
   const values = await taken.end();
+  const holdings = readHoldings(parts, copy);
   const names = [DATABASE_FILE];
   if (values !== undefined) names.push(VALUE_LIST_FILE);
   if (parts.withSecret && files.exists(`${data}/${SECRET_FILE}`)) {
@@ -103,6 +112,7 @@ async function fill(parts: BackupParts): Promise<Manifest> {
     rows: figures.rows,
     files: listed,
     ...(values !== undefined && { values }),
+    ...(holdings !== undefined && { holdings }),
   };
   files.write(`${target}/${MANIFEST_FILE}`, encodeManifest(manifest));
   return manifest;
@@ -128,6 +138,22 @@ function refuseUndecided({ driver }: BackupParts, copy: string): void {
     "Cannot back up now: the node was restored, and some of its rows still await confirmation by their other owners. " +
       "Try again when `restoredRows` of `/v1/cluster` is 0, and keep the backup that it was restored from until then.",
   );
+}
+
+/** Reads the copy, because the node's layout may have changed since. */
+function readHoldings(parts: BackupParts, copy: string): Holdings | undefined {
+  const database = parts.driver.open(copy, { readOnly: true });
+  try {
+    const select = database.prepare("SELECT value FROM meta WHERE name = ?");
+    const get = (name: string): Uint8Array | undefined => {
+      const value = select.get(name)?.["value"];
+      return value instanceof Uint8Array ? value : undefined;
+    };
+    return parts.holdingsOf?.({ get }, parts.nodeId);
+  } finally {
+    database.close();
+    for (const suffix of ["-wal", "-shm"]) parts.files.remove(copy + suffix);
+  }
 }
 
 /** @throws UnsoundBackupError if the node's files or the backup's disk are damaged. */

@@ -6,6 +6,7 @@ import type { Random } from "../../env/random.ts";
 import type { SqliteDriver } from "../../env/sqlite.ts";
 import type { SqliteDiskOptions } from "../sqlite/sqlite-disk-options.ts";
 import type { Durability } from "../tables/schema.ts";
+import type { HoldingsReader } from "./manifest.ts";
 
 export interface DataDirectoryOptions {
   readonly path: string;
@@ -20,6 +21,8 @@ export interface DataDirectoryOptions {
   readonly vitalMeta?: readonly string[];
   /** Meta rows that assert that no promise was lost. They are removed when one may have been. */
   readonly trustMeta?: readonly string[];
+  /** Describes a backup's data for its manifest. */
+  readonly holdingsOf?: HoldingsReader;
   /** Where `backup` creates its directories. Defaults to `backups` in the data directory. */
   readonly backupDirectory?: string;
   /**

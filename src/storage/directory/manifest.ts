@@ -1,5 +1,6 @@
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { type ClusterId, type NodeId, parseClusterId, parseNodeId } from "../../core/base/ids.ts";
+import type { ShardList } from "../../core/layout/shard-list.ts";
 import { asObject, count, type Fields, text } from "./json-fields.ts";
 
 export const MANIFEST_FILE = "manifest.json";
@@ -14,6 +15,28 @@ export interface BackedUpFile {
   readonly sha256: string;
 }
 
+/** Which of the cluster's data a backup holds. */
+export interface Holdings {
+  readonly layoutVersion: number;
+  /** The layout did not match its target. */
+  readonly isRebalancing: boolean;
+  /** The storage members. A whole-cluster restore needs a backup of each. */
+  readonly members: readonly NodeId[];
+  /** The number of shards in the cluster. */
+  readonly shards: number;
+  readonly held: ShardList;
+  /** The node's other shards, which it was still copying or rebuilding. */
+  readonly incomplete: ShardList;
+}
+
+/** The meta rows of a backup's database. */
+export interface BackupMeta {
+  get(name: string): Uint8Array | undefined;
+}
+
+/** Supplied by the layers that know the layout. Undefined if the node had none. */
+export type HoldingsReader = (meta: BackupMeta, node: NodeId) => Holdings | undefined;
+
 /** Describes a backup. It is written last, so a directory without one is not a complete backup. */
 export interface Manifest {
   readonly gyre: string;
@@ -27,6 +50,8 @@ export interface Manifest {
   readonly files: readonly BackedUpFile[];
   /** The files in `values/`, which are listed separately (value-list.ts). Absent if there are none. */
   readonly values?: { readonly count: number; readonly bytes: number };
+  /** For operators and their tools. decodeManifest leaves it out: a restore reads the same from the database. */
+  readonly holdings?: Holdings;
 }
 
 export function encodeManifest(manifest: Manifest): Uint8Array {

@@ -14,7 +14,7 @@ import { takeLock } from "./data-directory.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import { encodeIdentity, type Identity } from "./identity.ts";
 import { IDENTITY_FILES } from "./identity-file.ts";
-import { decodeManifest, MANIFEST_FILE, type Manifest } from "./manifest.ts";
+import { type BackupMeta, decodeManifest, MANIFEST_FILE, type Manifest } from "./manifest.ts";
 import { readValueList, VALUE_LIST_FILE } from "./value-list.ts";
 import { VALUES_DIRECTORY } from "./values-directory.ts";
 
@@ -32,8 +32,11 @@ export interface RestoreParts {
   readonly hasher: Hasher;
   readonly backup: string;
   readonly target: string;
-  /** Meta rows to write in every kind of restore. */
-  readonly addedMeta?: (found: RestoredMeta) => ReadonlyMap<string, Uint8Array>;
+  /** Meta rows to write in every kind of restore; null deletes a row. */
+  readonly addedMeta?: (
+    found: RestoredMeta,
+    manifest: Manifest,
+  ) => ReadonlyMap<string, Uint8Array | null>;
   /**
    * Null if the node rejoins a running cluster and learns the newest layout there. Otherwise only other restored nodes
    * can know a newer layout than the backup, and this function returns the node's identity and meta changes.
@@ -42,8 +45,7 @@ export interface RestoreParts {
 }
 
 /** The meta rows of the backup. */
-export interface RestoredMeta {
-  get(name: string): Uint8Array | undefined;
+export interface RestoredMeta extends BackupMeta {
   names(prefix: string): readonly string[];
 }
 
@@ -167,7 +169,7 @@ function markRestored(parts: RestoreParts, manifest: Manifest): Afresh | null {
       get: (name: string) => disk.getMeta(name),
       names: (prefix: string) => disk.metaNames(prefix),
     };
-    const added = parts.addedMeta?.(found) ?? [];
+    const added = parts.addedMeta?.(found, manifest) ?? [];
     const afresh = parts.afresh?.(found, manifest) ?? null;
     disk.begin(true);
     disk.deleteMeta(ACTOR_META);

@@ -563,6 +563,23 @@ describe("a whole cluster restored from backups of different ages", () => {
     await world.runFor(1_000);
     expect(await create(newest, "later")).toBe("created");
   });
+
+  // Regression: no node could vote, so nothing could give up the member, not even force.
+  test("gives up members without a backup by force, but only if all of them are named", async () => {
+    const world = await formedWorld(5);
+    const [first, second] = [nodeAt(world, 0), nodeAt(world, 1)];
+    const lost = world.nodes.slice(2).map(({ id }) => id);
+    putBack(world, world.nodes.map(restored));
+    for (const node of [first, second]) world.restart(node);
+    await world.runFor(10_000);
+    const force = (ids: readonly NodeId[]) => world.settle(first.cluster.rebalancer.force(ids));
+    expect(await force(lost.slice(0, 2))).toMatchObject({ status: "invalid" });
+    expect(await force(lost)).toMatchObject({ status: "ordered" });
+    await world.runFor(5_000);
+    const created = second.cluster.createNamespace("shop", { name: "default" });
+    expect((await world.settle(created)).status).toBe("created");
+  });
+
   // Regression: the restored nodes and the one with a lost database waited for each other forever.
   for (const how of ["that has lost its disk", "restored by itself"]) {
     test(`goes on with one of them ${how}`, async () => {

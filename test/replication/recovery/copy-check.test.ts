@@ -246,9 +246,9 @@ describe("a database that is a copy", () => {
       ...{ meta, logger, hasher, self: node.id, forgotten: false },
       holdsApart: () => meta.get(RESTORED_META) !== undefined,
     });
-    const { newShards, membership } = node.replication;
+    const { newShards, gaps, membership } = node.replication;
     const may = new Permissions({
-      ...{ rebuild, newShards, store: node.store },
+      ...{ rebuild, newShards, gaps, store: node.store },
       layout: () => membership.layout(),
       mayBeCopy: () => false,
     });

@@ -1,0 +1,24 @@
+import type { Manifest } from "../../offline/data-tools.ts";
+import { counted } from "../kit/output.ts";
+
+/** Says which shards a node's backup holds. Empty for a node that had not joined, or whose version does not tell. */
+export function holdingsNote({ holdings }: Manifest): string {
+  if (holdings === undefined) return "";
+  const { layoutVersion, isRebalancing, members, shards, held, incomplete } = holdings;
+  const lines = [
+    `It holds ${held.count} of ${shards} shards, as of layout version ${layoutVersion} with ${counted(members.length, "storage node")}.`,
+  ];
+  if (incomplete.count > 0) {
+    lines.push(
+      `Warning: the node was still copying or rebuilding ${counted(incomplete.count, "shard")}, which ` +
+        "the backup does not count: their data is incomplete.",
+    );
+  }
+  if (isRebalancing) {
+    lines.push(
+      "Warning: a rebalance was running, so the nodes' backups may be incomplete even together. " +
+        "Prefer backups that were all taken before or after it.",
+    );
+  }
+  return `${lines.join("\n")}\n`;
+}

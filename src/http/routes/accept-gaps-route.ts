@@ -1,0 +1,17 @@
+/** `POST /v1/cluster/accept-gaps`: continues without the shards that no backup of a restored cluster held. */
+import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
+import { HttpProblem } from "../message/problem.ts";
+import { parseQuery } from "../request/target.ts";
+import type { HttpParts } from "./http-parts.ts";
+import type { Route } from "./route.ts";
+
+export function acceptGapsRoute({ deps }: HttpParts): Route {
+  const handler = async (req: HttpRequest): Promise<Response> => {
+    parseQuery(req.query, []);
+    const { gaps } = deps.nodeInfo().restore;
+    const obstacle = await deps.acceptGaps();
+    if (obstacle === null) return jsonResponse(req, 200, { accepted: gaps });
+    throw new HttpProblem("unavailable", obstacle, { headers: { "retry-after": "1" } });
+  };
+  return { method: "POST", path: "/v1/cluster/accept-gaps", access: "admin", handler };
+}

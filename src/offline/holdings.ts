@@ -1,0 +1,71 @@
+/** Works out which shards a backup holds. It reads only meta rows that every release has written. */
+import { decodeLayout } from "../cluster/layout/layout-codec.ts";
+import { DOCUMENT } from "../cluster/layout/layout-store.ts";
+import type { NodeId } from "../core/base/ids.ts";
+import { compileLayout } from "../core/layout/active-layout.ts";
+import { isAtRest } from "../core/rebalance/plan.ts";
+import { copiedRound } from "../replication/replica/new-shards.ts";
+import {
+  CHECKING_META,
+  encodeShards,
+  GAPS_META,
+  LACKING_META,
+  unconfirmedIn,
+} from "../replication/replica/restore-gaps.ts";
+import { ShardSet, shardsOf } from "../replication/replica/shard-set.ts";
+import { REBUILDING_META } from "../storage/contract/meta-names.ts";
+import type { BackupMeta, Holdings } from "../storage/directory/manifest.ts";
+
+/** Undefined if the node had not joined a cluster. */
+export function holdingsOf(meta: BackupMeta, node: NodeId): Holdings | undefined {
+  return examine(meta, node)?.holdings;
+}
+
+/**
+ * The meta rows from which a restored node tells what its backup lacked; null deletes a row.
+ *
+ * @param cluster what becomes of the other nodes: they keep `running`, are `restored` too, or are left out (`none`).
+ */
+export function holdingsMeta(
+  meta: BackupMeta,
+  node: NodeId,
+  cluster: "running" | "restored" | "none",
+): ReadonlyMap<string, Uint8Array | null> {
+  const lacking = examine(meta, node)?.lacking;
+  const rows = new Map([[LACKING_META, lacking === undefined ? null : encodeShards(lacking)]]);
+  if (cluster === "running") return rows;
+  rows.set(GAPS_META, null);
+  rows.set(CHECKING_META, cluster === "restored" ? new Uint8Array([1]) : null);
+  return rows;
+}
+
+/** `lacking` leaves out placement policies that were created after the backup, like any other later write. */
+function examine(
+  meta: BackupMeta,
+  node: NodeId,
+): { readonly holdings: Holdings; readonly lacking: ShardSet } | undefined {
+  const stored = meta.get(DOCUMENT);
+  if (stored === undefined) return undefined;
+  const document = decodeLayout(stored);
+  const layout = compileLayout(document);
+  const hasCopied = document.change?.round?.id === copiedRound(meta);
+  const unconfirmed = meta.get(REBUILDING_META) === undefined ? unconfirmedIn(meta) : null;
+  const [held, incomplete, lacking] = [new ShardSet(), new ShardSet(), new ShardSet()];
+  for (const [policy, partition] of shardsOf(layout)) {
+    const { writes, all } = layout.owners(policy, partition);
+    const isOwner = all.includes(node);
+    const hasArrived = writes[0].includes(node) || (isOwner && hasCopied);
+    const isHeld = hasArrived && unconfirmed?.has(policy, partition) === false;
+    (isHeld ? held : lacking).add(policy, partition, layout.partitions);
+    if (isOwner && !isHeld) incomplete.add(policy, partition, layout.partitions);
+  }
+  const holdings: Holdings = {
+    layoutVersion: layout.version,
+    isRebalancing: !isAtRest(document) || (document.change?.round ?? null) !== null,
+    members: document.members.filter(({ role }) => role === "storage").map(({ id }) => id),
+    shards: held.size + lacking.size,
+    held: held.list(),
+    incomplete: incomplete.list(),
+  };
+  return { holdings, lacking };
+}

@@ -1,0 +1,62 @@
+import { describe, expect, test } from "bun:test";
+import { encodeLayout } from "../../src/cluster/layout/layout-codec.ts";
+import { DOCUMENT } from "../../src/cluster/layout/layout-store.ts";
+import { holdingsMeta, holdingsOf } from "../../src/offline/holdings.ts";
+import { CHECKING_META, GAPS_META } from "../../src/replication/replica/restore-gaps.ts";
+import { REBUILDING_META } from "../../src/storage/contract/meta-names.ts";
+import { RebalancingRing } from "../support/rebalancing-ring.ts";
+import { ReplicationCluster } from "../support/replication-cluster.ts";
+
+const ALL = { count: 16, partitions: { default: "0-15" } };
+const NONE = { count: 0, partitions: {} };
+
+/** Node 0 owns all shards. */
+function world() {
+  const c = new ReplicationCluster(["eu", "eu"], 1);
+  const ring = new RebalancingRing(c);
+  ring.give([0]);
+  const backUp = (index: number) => {
+    const { store, id } = c.node(index);
+    store.meta.set(DOCUMENT, encodeLayout(ring.document));
+    return holdingsOf(store.meta, id);
+  };
+  return { c, ring, backUp };
+}
+
+describe("a backup", () => {
+  test("holds a moving shard at its old owner until the round ends, and at the new one once it is copied", () => {
+    const { c, ring, backUp } = world();
+    ring.begin([1]);
+    expect(backUp(0)).toMatchObject({ held: ALL, incomplete: NONE, isRebalancing: true });
+    expect(backUp(1)).toMatchObject({ held: NONE, incomplete: ALL, shards: 16 });
+    c.node(1).replication.newShards.haveCopied(ring.document.version);
+    expect(backUp(1)).toMatchObject({ held: ALL, incomplete: NONE });
+    ring.switch();
+    expect(backUp(0)).toMatchObject({ held: ALL });
+    ring.end();
+    expect(backUp(0)).toMatchObject({ held: NONE, incomplete: NONE });
+    expect(backUp(1)).toMatchObject({ held: ALL, members: c.nodes.map(({ id }) => id) });
+  });
+
+  test("of a rebuilding node holds no shard", () => {
+    const { c, backUp } = world();
+    c.node(0).store.meta.set(REBUILDING_META, new Uint8Array([1]));
+    expect(backUp(0)).toMatchObject({ held: NONE, incomplete: ALL });
+  });
+
+  test("of a node without a layout says nothing", () => {
+    const { store, id } = world().c.node(0);
+    expect(holdingsOf(store.meta, id)).toBeUndefined();
+  });
+
+  test("is compared with the others only if all nodes are restored", () => {
+    const { store, id } = world().c.node(0);
+    const rows = (cluster: "running" | "restored" | "none") => {
+      const changes = holdingsMeta(store.meta, id, cluster);
+      return [changes.get(CHECKING_META), changes.get(GAPS_META)];
+    };
+    expect(rows("restored")).toEqual([new Uint8Array([1]), null]);
+    expect(rows("none")).toEqual([null, null]);
+    expect(rows("running")).toEqual([undefined, undefined]);
+  });
+});
