@@ -87,15 +87,18 @@ async function backUp(
   );
   await load.fill();
   await fillSpecial(url, options.largeBytes);
+  const before = await contentsOf(url);
   load.start(LOAD_PER_SECOND);
   try {
-    const before = await contentsOf(url);
     source.add();
     await admitNewcomer(url);
     const isMoving = async () => (await changeOf(url)).unitsLeft > 0;
     await until("the rebalance to begin", async () =>
       (await changeOf(url)).state === "copying" ? true : undefined,
     );
+    for (const prefix of ["added-", REGISTER]) {
+      for (const [key, value] of await contentsOf(url, prefix)) before.set(key, value);
+    }
     await gyre(options, source.nodes, "backup", "--cluster", directory, "--url", url);
     if (!(await isMoving())) faults.push("the rebalance ended before the backup");
     return before;
@@ -133,21 +136,27 @@ async function fillSpecial(url: string, largeBytes: readonly number[]): Promise<
 }
 
 /** By namespace and key: a register's number, or all that a get shows but for the dots. */
-type Contents = ReadonlyMap<string, string>;
+type Contents = Map<string, string>;
 
-async function contentsOf(url: string): Promise<Contents> {
+async function contentsOf(url: string, prefix = ""): Promise<Contents> {
   const contents = new Map<string, string>();
   for (const namespace of ["default", "shop"]) {
-    const keys = await listAll(url, namespace);
+    const keys = await listAll(url, namespace, prefix);
     // Only this namespace has large values.
     const size = namespace === "shop" ? 1 : BATCH_KEYS;
     const starts = Array.from({ length: Math.ceil(keys.length / size) }, (_, at) => at * size);
     await parallel(starts, 2, async (start) => {
-      const names = keys.slice(start, start + size);
-      const results = await until("a batch of gets", () => getAll(url, namespace, names));
-      for (const [index, name] of names.entries()) {
-        contents.set(`${namespace}/${name}`, describe(name, results[index] as Result));
-      }
+      let names = keys.slice(start, start + size);
+      // On a busy machine some gets of a batch may fail.
+      await until("a batch of gets", async () => {
+        const results = await getAll(url, namespace, names);
+        names = names.filter((name, index) => {
+          const result = results[index] ?? { status: 503 };
+          if (result.status < 500) contents.set(`${namespace}/${name}`, describe(name, result));
+          return result.status >= 500;
+        });
+        return names.length === 0 ? true : undefined;
+      });
     });
   }
   return contents;
@@ -158,18 +167,13 @@ interface Result {
   readonly value?: string;
 }
 
-async function getAll(
-  url: string,
-  namespace: string,
-  keys: readonly string[],
-): Promise<Result[] | undefined> {
+async function getAll(url: string, namespace: string, keys: readonly string[]): Promise<Result[]> {
   const response = await ask(`${url}/v1/batch/${namespace}`, {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ ops: keys.map((key) => ({ op: "get", key })) }),
   });
-  const { results } = response.status === 200 ? jsonOf<{ results: Result[] }>(response) : {};
-  return results?.every(({ status }) => status < 500) ? results : undefined;
+  return response.status === 200 ? jsonOf<{ results: Result[] }>(response).results : [];
 }
 
 function describe(name: string, result: Result): string {
