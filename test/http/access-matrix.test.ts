@@ -108,6 +108,15 @@ const ROWS: Readonly<Record<string, Row>> = {
   },
   "POST /v1/backups": { target: "/v1/backups", status: 201, open: [] },
   "POST /v1/cluster/accept-gaps": { target: "/v1/cluster/accept-gaps", status: 200, open: [] },
+  "GET /v1/cluster/backup": { target: "/v1/cluster/backup", status: 200, open: [] },
+  "GET /v1/cluster/backup/records": { target: "/v1/cluster/backup/records", status: 200, open: [] },
+  "POST /v1/cluster/backup/records": {
+    ...{ target: `/v1/cluster/backup/records?restore=${"0".repeat(32)}`, status: 200, open: [] },
+  },
+  "GET /v1/cluster/backup/tokens": { target: "/v1/cluster/backup/tokens", status: 200, open: [] },
+  "POST /v1/cluster/backup/tokens": {
+    ...{ target: "/v1/cluster/backup/tokens", body: '{"tokens":[]}', status: 200, open: [] },
+  },
   "GET /v1/quarantine": { target: "/v1/quarantine", status: 200, open: [] },
   "GET /v1/tokens": { target: "/v1/tokens", status: 200, open: [] },
   "POST /v1/tokens": { target: "/v1/tokens", body: NEW_TOKEN, status: 201, open: [] },
