@@ -238,6 +238,17 @@ describe("failure detection", () => {
     expect(world.logged("member-suspected")).toEqual([]);
   });
 
+  test("every peer knows of an announced stop before the node goes on to close its listener", async () => {
+    const world = await steadyWorld(8);
+    const [leaver, ...rest] = world.nodes as [TestNode, ...TestNode[]];
+    const seen = () => rest.map((node) => node.cluster.liveness(leaver.id));
+    const down = rest.map(() => "down" as const);
+    expect(await world.settle(leaver.cluster.announceStop().then(seen))).toEqual(down);
+    // It still gossips while it finishes its work.
+    await world.runFor(3_000);
+    expect(seen()).toEqual(down);
+  });
+
   test("after a restart of all at once they find each other without a seed list", async () => {
     const world = await steadyWorld(3);
     for (const node of world.nodes) {
