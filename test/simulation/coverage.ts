@@ -133,4 +133,18 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "an owner misses writes before a round": "writes missed by an owner just before a round",
     },
   },
+  {
+    title: "backups",
+    states: {
+      "backup begun": "backup begun",
+      "backup completed": "backup completed and checked",
+      "backup completed during faults": "backup completed before the faults ended",
+      "backup while a key moved": "backup while a key's shard moved",
+      "backup page failed": "page failed",
+      "backup page with a gap": "page with a gap",
+      "backup held a sloppy write": "write held that no majority of the owners acknowledged",
+      "backup excused a write": "sloppy write excused: too few copies left",
+      "backup after a reap": "reaped write checked",
+    },
+  },
 ];

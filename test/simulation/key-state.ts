@@ -69,6 +69,6 @@ export function isDoubled(key: KeyState, op: number): boolean {
 }
 
 /** True if the key has had a weak owner at any time since the operation began. */
-export function metWeakOwner(key: KeyState, op: Op): boolean {
+export function metWeakOwner(key: KeyState, op: Pick<Op, "startMs">): boolean {
   return key.weakOwners.size > 0 || key.weakUntilMs >= op.startMs;
 }

@@ -1,4 +1,5 @@
 import type { Mutation } from "./mutation.ts";
+import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
 import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RESPONSE_MUTATIONS } from "./mutations-responses.ts";
@@ -188,4 +189,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REQUEST_MUTATIONS,
   ...RING_MUTATIONS,
   ...SHARD_COPY_MUTATIONS,
+  ...BACKUP_MUTATIONS,
 ];

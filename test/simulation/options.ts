@@ -123,6 +123,8 @@ export interface SimOptions {
   readonly requestTimeoutMs: number;
   /** How long the faults last, in virtual ms. */
   readonly safetyMs: number;
+  /** How many cluster backups begin during the faults. None by default. */
+  readonly backups?: number;
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
   /** Null: no rebalancing. */

@@ -1,6 +1,6 @@
 /**
  * A profile selects the kind of world. `full` has everything but rebalancing, and in `ring` machines join and leave.
- * `smoke` and `ring-smoke` are their small versions.
+ * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds.
  */
 import { drawOptions } from "./draw-options.ts";
 import { drawRing } from "./draw-ring.ts";
@@ -8,16 +8,22 @@ import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import type { SimOptions } from "./options.ts";
 
-export type Profile = "full" | "smoke" | "ring" | "ring-smoke";
+export type Profile = "full" | "smoke" | "ring" | "ring-smoke" | "backup";
 
 export const PROFILES = [
   "full",
   "smoke",
   "ring",
   "ring-smoke",
+  "backup",
 ] as const satisfies readonly Profile[];
 
+const BACKUPS = 24;
+
 export function drawWorld(seed: number, profile: Profile): SimOptions {
+  if (profile === "backup") {
+    return { ...drawWorld(seed, seed % 3 === 0 ? "ring" : "full"), backups: BACKUPS };
+  }
   if (profile === "ring") return drawRing(seed);
   if (profile === "ring-smoke") return drawRingSmoke(seed);
   return profile === "full" ? drawOptions(seed) : drawSmoke(seed);

@@ -11,6 +11,7 @@ import { formCluster } from "./forming.ts";
 import { heal } from "./healing.ts";
 import type { SimOptions } from "./options.ts";
 import { drawWorld, type Profile } from "./profile.ts";
+import { Backups } from "./workload/backups.ts";
 import { Workload } from "./workload/workload.ts";
 import { World } from "./world.ts";
 
@@ -63,6 +64,8 @@ async function run(world: World): Promise<void> {
   const faults = new Faults(world, workload);
   faults.start();
   workload.schedule(options.safetyMs);
+  const backups = new Backups(world);
+  backups.schedule(options.safetyMs);
   await clock.run(world.nowMs + options.safetyMs);
   faults.stop();
   workload.stop();
@@ -71,6 +74,8 @@ async function run(world: World): Promise<void> {
   if (world.violations.length > 0) return;
   await heal(world, workload, faults);
   if (world.violations.length > 0) return;
+  if (backups.open > 0)
+    await clock.runUntil(() => backups.open === 0, 60_000, "every backup is complete");
   judgeStrayRows(world);
   judgeFinalState(world);
   await judgeCaches(world, workload);

@@ -21,6 +21,7 @@ const SALTS = {
   "how many cuts at steps": 0x68e31da5,
   "cuts at steps": 0x1b56c4e9,
   "closed ports": 0x2c1b3c6d,
+  backups: 0x297a2d39,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

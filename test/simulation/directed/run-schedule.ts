@@ -6,6 +6,7 @@ import { formCluster } from "../forming.ts";
 import { heal } from "../healing.ts";
 import { Workload } from "../workload/workload.ts";
 import { World } from "../world.ts";
+import { BACKUP_SCHEDULES } from "./backups.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
@@ -20,6 +21,7 @@ export const SCHEDULES = [
   ...LEAVING_SCHEDULES,
   ...DECIDING_SCHEDULES,
   ...CLOCK_SCHEDULES,
+  ...BACKUP_SCHEDULES,
 ] as const;
 
 export type ScheduleName = (typeof SCHEDULES)[number]["name"];

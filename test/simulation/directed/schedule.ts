@@ -1,5 +1,5 @@
 /**
- * A directed schedule: a fixed order of events, played by real nodes, in which only one rebalance rule prevents harm.
+ * A directed schedule: a fixed order of events, played by real nodes, in which only one rule prevents harm.
  */
 import { CALM } from "../draw-ring.ts";
 import type { SimOptions } from "../options.ts";

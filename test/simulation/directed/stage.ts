@@ -157,6 +157,11 @@ export class Stage {
     return this.traffic.lose(({ from, to }) => from === node || to === node);
   }
 
+  /** Lets handoff write to these nodes, until the next client write. */
+  letWritesReach(nodes: readonly number[]): void {
+    this.#reached = nodes;
+  }
+
   /** Writes at the first of the nodes, and blocks all other owners. Returns true if the write is acknowledged. */
   tryWrite(...call: Parameters<Stage["beginWrite"]>): Promise<boolean> {
     return this.beginWrite(...call)();

@@ -35,7 +35,7 @@ export function fewestCopies(key: Owned): number {
 }
 
 /** Every owner set of which the operation may have needed a quorum. */
-export function setsDuring(key: Owned, op: Op): readonly (readonly number[])[] {
+export function setsDuring(key: Owned, op: Pick<Op, "startMs">): readonly (readonly number[])[] {
   if (key.moves.length === 0) return [key.owners];
   return key.moves.filter(({ endMs }) => endMs >= op.startMs).flatMap(({ writes }) => writes);
 }

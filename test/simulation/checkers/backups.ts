@@ -1,0 +1,130 @@
+/**
+ * A cluster backup without gaps must hold every write that was acknowledged at quorum before it began, or a write that
+ * replaced it. It must hold no value that those writes replaced, even if their tombstones have been reaped since.
+ */
+import { covers } from "../../../src/core/records/context.ts";
+import { decodeHead } from "../../../src/core/records/record-codec.ts";
+import type { Op } from "../history.ts";
+import { isHintSideTable } from "../holdings.ts";
+import { isDoubled, type KeyState, metWeakOwner } from "../key-state.ts";
+import { isSurelyLive, isSurelyOver } from "../lifetimes.ts";
+import { asksMajority, setsDuring } from "../ring/owner-sets.ts";
+import type { SimNode } from "../sim-node.ts";
+import { majority } from "../terms.ts";
+import type { World } from "../world.ts";
+
+export interface BackedUpKey {
+  readonly namespace: number;
+  readonly name: string;
+  /** The writes whose values it holds. */
+  readonly values: readonly number[];
+}
+
+/** What one backup owes. It begins when this is constructed. */
+export class BackupPromise {
+  readonly startMs: number;
+  readonly #world: World;
+  readonly #name: string;
+  readonly #owed = new Set<Op>();
+
+  constructor(world: World, name: string) {
+    this.#world = world;
+    this.#name = name;
+    this.startMs = world.nowMs;
+    for (const key of world.ledger.keys.values()) {
+      for (const write of key.acked) {
+        if (key.strong.includes(write) || asksMajority(key, write)) this.#owed.add(write);
+      }
+    }
+    this.excuseLosses();
+  }
+
+  /**
+   * A rebuild restores only what a majority of the owners had. A sloppy write that has lost a copy, or whose replication
+   * factor has risen, is on too few nodes for the backup's count. Call this before and after each page.
+   */
+  excuseLosses(): void {
+    const { ledger, nodes } = this.#world;
+    for (const write of this.#owed) {
+      const key = ledger.key(write.key);
+      if (key.strong.includes(write) || ledger.mayBeReaped(key, write.id)) continue;
+      const needed = majority(Math.max(...setsDuring(key, this).map((set) => set.length)));
+      if (nodes.filter((node) => this.#holds(node, key, write)).length >= needed) continue;
+      this.#owed.delete(write);
+      this.#world.count("backup excused a write");
+    }
+  }
+
+  /** REQUIRES: the backup is complete, and no page had a gap. */
+  judge(entries: readonly BackedUpKey[]): void {
+    const { ledger } = this.#world;
+    const held = new Map<KeyState, readonly number[]>();
+    for (const { namespace, name, values } of entries) {
+      const key = ledger.keys.get(name);
+      if (key?.namespace !== namespace) this.#report(`holds ${name}, which nobody wrote`);
+      else if (held.has(key)) this.#report(`holds ${name} twice`);
+      else held.set(key, values);
+    }
+    for (const key of ledger.keys.values()) {
+      const values = held.get(key) ?? [];
+      for (const id of values) this.#judgeValue(key, id);
+      if (new Set(values).size < values.length) this.#report(`holds a value of ${key.name} twice`);
+      if (metWeakOwner(key, this)) continue;
+      for (const write of key.acked) if (this.#owed.has(write)) this.#judgeOwed(key, write, values);
+    }
+  }
+
+  #judgeValue(key: KeyState, id: number): void {
+    const put = this.#world.ledger.ops[id];
+    if (put?.kind !== "put" || put.key !== key.name || put.status === "fail") {
+      this.#report(`holds a value of ${key.name} that nobody put there`);
+    } else if (isSurelyOver(this.#world.options, put, this.startMs)) {
+      this.#report(`holds op ${id} of ${key.name}, which had expired`);
+    }
+  }
+
+  #judgeOwed(key: KeyState, write: Op, values: readonly number[]): void {
+    const world = this.#world;
+    const { ledger, options, nowMs } = world;
+    for (const id of values) {
+      if (write.past?.has(id) !== true || isDoubled(key, id) || isDoubled(key, write.id)) continue;
+      this.#report(`holds op ${id} of ${key.name}, which op ${write.id} had replaced`);
+    }
+    if (ledger.mayBeReaped(key, write.id)) {
+      world.count("backup after a reap");
+      return;
+    }
+    if (values.includes(write.id) && !key.strong.includes(write)) {
+      world.count("backup held a sloppy write");
+    }
+    // A backup leaves out deletes and expired values, so any that may have happened explains an absence.
+    const isAccountedFor = (op: Op): boolean =>
+      values.includes(op.id) || op.kind === "delete" || !isSurelyLive(options, op, nowMs);
+    const replaces = (op: Op): boolean => op.past?.has(write.id) === true;
+    if (isAccountedFor(write) || ledger.ops.filter(replaces).some(isAccountedFor)) return;
+    this.#report(
+      `lacks op ${write.id} of ${key.name}, acknowledged at ${write.endMs} by ${write.acks} owners and ${write.fallbacks} fallbacks`,
+    );
+  }
+
+  /** True if an intact row or hint of the node has the write, or has replaced it. */
+  #holds(node: SimNode, key: KeyState, write: Op): boolean {
+    if (node.part === "gone" || node.isSetBack) return false;
+    const { ledger } = this.#world;
+    const own = ledger.rotten.has(`${node.index}/${key.name}`) ? undefined : node.rowOf(key);
+    const hints = node.disk
+      .sideRows()
+      .filter((row) => isHintSideTable(row.sideTable) && ledger.keyOf(row) === key);
+    const mints = key.mintsOf.get(write.id) ?? [];
+    return [own, ...hints].some(
+      (row) =>
+        row !== undefined &&
+        !node.lacksValue(row) &&
+        mints.some(({ dot }) => covers(decodeHead(row.head).context, dot)),
+    );
+  }
+
+  #report(text: string): void {
+    this.#world.violate("backups", `${this.#name}, begun at ${this.startMs}, ${text}`);
+  }
+}
