@@ -22,12 +22,17 @@ export const cliFiles: CliFiles = {
       const temporary = `${path}.${randomUUID()}.tmp`;
       const file = await open(temporary, "wx", options?.secret === true ? 0o600 : 0o644);
       try {
-        await file.writeFile(text);
-        await file.sync();
-      } finally {
-        await file.close();
+        try {
+          await file.writeFile(text);
+          await file.sync();
+        } finally {
+          await file.close();
+        }
+        await rename(temporary, path);
+      } catch (error) {
+        await rm(temporary, { force: true });
+        throw error;
       }
-      await rename(temporary, path);
     }),
   openRead: (path) => named("read", path, () => openRead(path)),
   openBlob: (path) => named("read", path, () => openAsBlob(path)),

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { mkdirSync, readdirSync } from "node:fs";
 import { cliFiles } from "../../runtimes/cli/platform-files.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
 
@@ -9,5 +10,15 @@ test("a file that cannot be read is named once, with the reason in words", async
     new Error(`Cannot read ${missing}: no such file or directory`),
   );
   await expect(cliFiles.openRead(temporary.path)).rejects.toThrow("it is a directory");
+  temporary.remove();
+});
+
+test("a write that fails leaves no temporary file", async () => {
+  const temporary = temporaryDirectory();
+  mkdirSync(`${temporary.path}/taken`);
+  await expect(cliFiles.writeText(`${temporary.path}/taken`, "text")).rejects.toThrow(
+    "Cannot write",
+  );
+  expect(readdirSync(temporary.path)).toEqual(["taken"]);
   temporary.remove();
 });

@@ -24,6 +24,12 @@ interface BackupFlags extends SessionFlags {
   readonly "allow-gaps"?: boolean | undefined;
 }
 
+/** A response, and what may be missing from it. */
+interface Read<T> {
+  readonly value: T;
+  readonly gaps: readonly string[];
+}
+
 export async function backupCluster(
   platform: Platform,
   directory: string,
@@ -43,7 +49,7 @@ async function run(session: Session, directory: string, allowsGaps: boolean): Pr
     complete(session, allowsGaps, session.catalog, ({ unreached }) => describeUnreached(unreached));
   const first = await readCatalog();
   // Fail now, and not after all the keys, if the caller may not read the tokens.
-  await readTokens(session, first.value);
+  await readTokens(session, first.value, allowsGaps);
   const output = await BackupOutput.open(session.platform, directory, first.value);
   try {
     if (!allowsGaps && output.state.gaps.length > 0) {
@@ -62,8 +68,9 @@ async function run(session: Session, directory: string, allowsGaps: boolean): Pr
       "The servers of --url belong to different clusters: remove the backup and start over",
     );
   }
-  output.addGaps(last.gaps);
-  return await output.finish(last.value, await readTokens(session, last.value));
+  const tokens = await readTokens(session, last.value, allowsGaps);
+  output.addGaps([...last.gaps, ...tokens.gaps]);
+  return await output.finish(last.value, tokens.value);
 }
 
 async function readPages(
@@ -92,10 +99,14 @@ async function readPages(
       await output.checkpoint();
       checkpointMs = platform.clock.monotonicMs() + CHECKPOINT_INTERVAL_MS;
     }
+  } catch (error) {
+    // On a full disk this fails too, and the previous checkpoint stays valid.
+    await output.checkpoint().catch(() => undefined);
+    throw error;
   } finally {
     await progress.end(keys());
-    await output.checkpoint();
   }
+  await output.checkpoint();
 }
 
 /** Reads until nothing may be missing, since a node may only be restarting. @throws CliError that names the gaps. */
@@ -104,7 +115,7 @@ async function complete<T>(
   allowsGaps: boolean,
   read: () => Promise<T>,
   gapsOf: (value: T) => readonly string[],
-): Promise<{ readonly value: T; readonly gaps: readonly string[] }> {
+): Promise<Read<T>> {
   const backoff = session.backoff();
   for (let attempt = 0; ; attempt++) {
     const value = await read();
@@ -112,6 +123,7 @@ async function complete<T>(
     if (gaps.length === 0 || allowsGaps) return { value, gaps };
     if (attempt === 1 && !session.isQuiet)
       await session.platform.stderr.write(`waiting: ${gaps[0]}\n`);
+    await session.useNextServer();
     if (!session.isStopped() && (await backoff.pause())) continue;
     throw new CliError(
       `The backup would be incomplete.\n${gaps.map((gap) => `  ${gap}\n`).join("")}` +
@@ -122,9 +134,19 @@ async function complete<T>(
 }
 
 /** A cluster without tokens has no admin token either, and needs none for a backup. */
-async function readTokens(session: Session, catalog: Catalog): Promise<StoredTokens> {
-  if (catalog.tokens === 0) return [];
-  const admin = await session.admin();
-  const read = () => getJson<{ readonly tokens: StoredTokens }>(admin, `${BACKUP_PATH}/tokens`);
-  return (await session.retry(read)).tokens;
+async function readTokens(
+  session: Session,
+  catalog: Catalog,
+  allowsGaps: boolean,
+): Promise<Read<StoredTokens>> {
+  if (catalog.tokens === 0) return { value: [], gaps: [] };
+  type Body = Pick<Catalog, "unreached"> & { readonly tokens: StoredTokens };
+  const read = async () => getJson<Body>(await session.admin(), `${BACKUP_PATH}/tokens`);
+  const { value, gaps } = await complete(
+    session,
+    allowsGaps,
+    () => session.retry(read),
+    ({ unreached }) => describeUnreached(unreached),
+  );
+  return { value: value.tokens, gaps };
 }

@@ -126,6 +126,7 @@ export class BackupOutput {
   async finish(catalog: Catalog, tokens: StoredTokens): Promise<Manifest> {
     const platform = this.#platform;
     const { cluster, startedAtMs, totals, gaps, sum } = this.state;
+    await this.#readBack();
     const manifest: Manifest = {
       gyre: "cluster backup",
       version: BACKUP_VERSION,
@@ -148,6 +149,19 @@ export class BackupOutput {
     await platform.files.writeText(`${this.#directory}/${SUMS_FILE}`, lines.join(""), SECRET);
     await platform.files.remove(`${this.#directory}/${STATE_FILE}`);
     return manifest;
+  }
+
+  /** Nothing locks the directory, so a second run of the command may have written to it. @throws CliError */
+  async #readBack(): Promise<void> {
+    const platform = this.#platform;
+    const records = `${this.#directory}/${RECORDS_FILE}`;
+    const isWhole =
+      (await platform.files.sizeBytes(records)) === this.state.bytes &&
+      (await beginsAsWritten(platform, records, this.state, platform.sha256()));
+    if (isWhole) return;
+    throw new CliError(
+      `${records} does not hold what was written to it. Is another backup writing there? Remove ${this.#directory} and start over`,
+    );
   }
 }
 

@@ -3,7 +3,7 @@ import type { GyreClient } from "../../client/client.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import { withRetries } from "../bulk/resume.ts";
 import { type Backoff, createBackoff } from "../kit/backoff.ts";
-import { connect, getJson, givenToken } from "../kit/connection.ts";
+import { connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Placement } from "../kit/placement.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -21,7 +21,7 @@ export const SESSION_ARGS = {
     type: "string",
     valueHint: "FILE",
     description:
-      "For the access tokens of a backup, if you have no admin token: the cluster secret",
+      "On an open cluster, in place of an admin token: read or load access tokens with this secret",
   },
   ...RETRY_ARG,
   quiet: { type: "boolean", description: "Print only the summary, no progress" },
@@ -44,6 +44,8 @@ export interface Catalog {
 export interface Session {
   readonly platform: Platform;
   readonly client: GyreClient;
+  /** Prefers the next address of `--url` from now on. A node that is cut off from its peers still responds. */
+  useNextServer(): Promise<void>;
   /** A new client for the routes that need an admin token even on an open node. A sealed token soon expires. */
   admin(): Promise<GyreClient>;
   /** Not retried the first time, so that a wrong address fails at once. */
@@ -60,25 +62,32 @@ export async function inSession<T>(
   given: SessionFlags,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
-  const { url, "token-file": tokenFile, "cluster-secret-file": secretFile } = given;
-  const server = {
-    url,
+  const { "token-file": tokenFile, "cluster-secret-file": secretFile } = given;
+  const urls = [...urlsOf(platform, given)];
+  const server = () => ({
+    url: urls.join(","),
     namespace: "default",
     "timeout-ms": given["timeout-ms"] ?? `${TIMEOUT_DEFAULT_MS}`,
-  };
-  const flags = { ...server, "token-file": tokenFile };
+  });
+  const flags = () => ({ ...server(), "token-file": tokenFile });
   const budgetMs = retryBudgetMsOf(given);
-  const client = await connect(platform, flags);
+  let client = await connect(platform, flags());
   const stop = watchForStop(platform);
   let hasResponded = false;
   const session: Session = {
     platform,
-    client,
+    get client() {
+      return client;
+    },
+    useNextServer: async () => {
+      urls.push(...urls.splice(0, 1));
+      client = await connect(platform, flags());
+    },
     admin: async () => {
       if (secretFile !== undefined) {
-        return await connectAsAdmin(platform, { ...server, "cluster-secret-file": secretFile });
+        return await connectAsAdmin(platform, { ...server(), "cluster-secret-file": secretFile });
       }
-      if ((await givenToken(platform, flags)) !== undefined) return client;
+      if ((await givenToken(platform, flags())) !== undefined) return client;
       throw new CliError(
         "Access tokens are read and loaded only with an admin token (--token-file, GYRE_TOKEN) or the cluster secret (--cluster-secret-file), even on an open node",
       );

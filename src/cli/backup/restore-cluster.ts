@@ -71,7 +71,7 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
   const isBegun = Object.keys(journal.state.namespaces).length > 0;
   if (isBegun) refuseRenewed(journal, target);
   else await refuseUnlessEmpty(session, target, planned, flags.namespace === undefined);
-  await checkRecords(platform, backup, session.isQuiet);
+  await checkRecords(session, backup);
   if (isBegun)
     await platform.stderr.write(`resuming after ${counted(journal.state.keys, "key")}\n`);
   else await createNamespaces(session, planned, journal);

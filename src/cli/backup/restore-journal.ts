@@ -34,7 +34,9 @@ export async function openRestoreJournal(
   subject: string,
 ): Promise<RestoreJournal> {
   const advice = "remove it, or name another journal with --resume";
-  const found = await readState(platform, path, JOURNAL, advice);
+  const stored = await readState(platform, path, JOURNAL, advice);
+  // A restore that was refused before it loaded a key leaves nothing to resume.
+  const found = Object.keys(stored?.namespaces ?? {}).length > 0 ? stored : undefined;
   if (found !== undefined && found.subject !== subject) {
     throw usageError(`${path} belongs to a restore of another backup or namespace: ${advice}`);
   }

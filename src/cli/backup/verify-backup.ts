@@ -23,6 +23,7 @@ import {
   TOKENS_FILE,
   totalsOf,
 } from "./backup-files.ts";
+import type { Session } from "./backup-session.ts";
 
 const PROGRESS_EVERY_KEYS = 256;
 
@@ -45,7 +46,7 @@ export async function verifyBackup(
 ): Promise<ExitCode> {
   try {
     const backup = await openBackup(platform, directory);
-    await checkRecords(platform, backup, isJson);
+    await checkRecords({ platform, isQuiet: isJson, isStopped: () => false }, backup);
     const { manifest } = backup;
     if (isJson) await printJson(platform, { sound: true, ...summaryOf(directory, manifest) });
     else await platform.stdout.write(describeBackup(`${directory}: sound`, manifest));
@@ -86,9 +87,8 @@ export async function openBackup(platform: Platform, directory: string): Promise
 
 /** Reads every record. @throws CliError */
 export async function checkRecords(
-  platform: Platform,
+  { platform, isQuiet, isStopped }: Pick<Session, "platform" | "isQuiet" | "isStopped">,
   backup: Backup,
-  isQuiet: boolean,
 ): Promise<void> {
   const { directory, manifest } = backup;
   if (!(await hasFile(platform, directory, RECORDS_FILE))) {
@@ -106,6 +106,7 @@ export async function checkRecords(
       next !== null;
       next = await nextEntry(reader.stream)
     ) {
+      if (isStopped()) throw new CliError("Stopped while checking the backup. Nothing was changed");
       const { entry, line } = next;
       await reader.stream.skip(valueBytesOfEntry(entry));
       at += line.length + valueBytesOfEntry(entry);

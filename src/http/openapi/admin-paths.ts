@@ -177,7 +177,7 @@ export function clusterBackupPaths(): Json {
         tag,
         summary: "The hashes, grants and revocations of all access tokens",
         description: "Needs an admin token, even on an open node.",
-        responses: { 200: response("In order of creation.", json("StoredTokens")) },
+        responses: { 200: response("In order of creation.", json("BackupTokens")) },
         problems: [400, 403, 503],
       }),
       post: operation({

@@ -116,6 +116,9 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
       unreached: z.array(text).describe("Members that may know newer settings or revocations."),
     }),
     StoredTokens: admin.storedTokensBody(),
+    BackupTokens: admin.storedTokensBody().extend({
+      unreached: z.array(text).describe("Members that may know newer revocations."),
+    }),
     LoadedEntries: z.object({ entries: int }),
     LoadedTokens: z.object({ tokens: int }),
     Backup: z.object({

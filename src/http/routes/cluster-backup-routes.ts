@@ -119,12 +119,17 @@ async function loadRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> 
   }
 }
 
-function readTokens({ access }: HttpDeps, req: HttpRequest): Response {
+/** The caller may have read the catalog from another node, so this one catches up too. */
+async function readTokens(
+  { access, clusterBackup }: HttpDeps,
+  req: HttpRequest,
+): Promise<Response> {
   parseQuery(req.query, []);
+  const unreached = await clusterBackup.syncAll();
   const tokens = access
     .stored()
     .map(({ id, isRevoked, body }) => ({ id, revoked: isRevoked, body: base64Encode(body) }));
-  return jsonResponse(req, 200, { tokens });
+  return jsonResponse(req, 200, { tokens, unreached });
 }
 
 async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): Promise<Response> {

@@ -291,6 +291,73 @@ describe("a cluster backup", () => {
     expect((await target.fetch("/v1/kv/default/k")).status).toBe(401);
   });
 
+  test("moves on from a server that is cut off from its peers, and misses no revocation because of it", async () => {
+    const cluster = await start("eu", "us", "ap");
+    const second = "http://127.0.0.1:1";
+    const via = (url: string): FakePlatform => {
+      const platform = cli(cluster);
+      platform.servers.set(second, ({ method, target, headers, body }) =>
+        cluster.fetch(target, { method, headers, ...(body && { body: body.slice() }) }, 1),
+      );
+      platform.environment["GYRE_URL"] = url;
+      return platform;
+    };
+    const secret = ["--cluster-secret-file", "secret"];
+    const create = async (): Promise<{ id: string; token: string }> =>
+      JSON.parse(
+        (
+          await succeeds(cli(cluster), "token", "create", "--allow", "admin", ...secret, "--json")
+        ).outText(),
+      );
+    const [admin, revoked] = [await create(), await create()];
+    cluster.away.add(0);
+    await succeeds(via(second), "token", "revoke", revoked.id, ...secret);
+    // The first server is down while the catalog is read, so only the request for the tokens reaches it.
+    const tokensOnly: FakeServer = (request) =>
+      request.target.endsWith("/tokens")
+        ? cluster.server(request)
+        : Promise.reject(new TypeError("fetch failed"));
+    for (const first of [cluster.server, tokensOnly]) {
+      const run = via(`${cluster.url},${second}`);
+      run.servers.set(cluster.url, first);
+      run.environment["GYRE_TOKEN"] = admin.token;
+      await succeeds(run, "backup", "--cluster", "b", ...secret);
+      const { tokens } = JSON.parse(new TextDecoder().decode(run.stored.get("b/tokens.json")));
+      expect(tokens).toContainEqual(expect.objectContaining({ id: revoked.id, revoked: true }));
+    }
+  });
+
+  test("fails if another run has written to its records", async () => {
+    let catalogs = 0;
+    const run: FakePlatform = cli(source, new Map(), (request) => {
+      if (request.target === "/v1/cluster/backup" && catalogs++ > 0)
+        run.stored.get("b/records")?.fill(0, 0, 8);
+      return source.server(request);
+    });
+    expect(await run.run("backup", "--cluster", "b")).toBe(1);
+    expect(run.errText()).toContain("does not hold what was written");
+    expect(run.stored.has("b/SHA256SUMS")).toBe(false);
+  });
+
+  test("is restored under a valid name after an invalid one was refused", async () => {
+    const target = await start("home");
+    const argv = ["restore", "b", "--namespace", "shop", "--into"];
+    const refused = cli(target, backup);
+    expect(await refused.run(...argv, "Bad Name")).toBe(1);
+    await succeeds(cli(target, refused.stored), ...argv, "good");
+  });
+
+  test("changes nothing if the restore is stopped before it has checked the records", async () => {
+    const target = await start("home");
+    const run: FakePlatform = cli(target, backup, (request) => {
+      if (request.target === "/v1/cluster/backup")
+        for (const stop of run.stopListeners) stop("SIGINT");
+      return target.server(request);
+    });
+    expect(await run.run("restore", "b", ...MAP)).toBe(1);
+    expect((await target.fetch("/v1/namespaces/shop")).status).toBe(404);
+  });
+
   test("does not mix with the flags of a node's backup", async () => {
     for (const argv of [
       ["backup", "--cluster", "x", "--data", "d", "--to", "t"],
