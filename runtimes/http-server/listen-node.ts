@@ -127,7 +127,12 @@ function limitConnections(server: Server, report: (error: string) => void): void
       ? `the remaining file descriptors are reserved for files and peers. ${RAISE_LIMIT}`
       : "that is the most that a node accepts. Spread the clients over more nodes";
   server.maxConnections = max;
-  server.on("drop", () => report(`Cannot accept more than ${max} client connections: ${reason}`));
+  // Deno does not emit "drop", so report when the last place is taken.
+  let open = 0;
+  server.on("connection", (socket) => {
+    socket.once("close", () => open--);
+    if (++open >= max) report(`Cannot accept more than ${max} client connections: ${reason}`);
+  });
 }
 
 /** Only Node's own server can take over a connection that has already been read from. */

@@ -57,7 +57,7 @@ for (const runtime of ["node", "bun", "deno"] as const) {
       if (runtime !== "bun") {
         sockets.push(...flood(node.url));
         await logged("client-listener-failed");
-        expect(node.output).toContain("Raise the limit on open files");
+        expect(node.output).toMatch(/Cannot accept more than \d+ client connections/);
         expect(await ask("GET", KEY)).toBe("200");
       }
       sockets.push(...flood(cluster.peerUrlOf(0)));
