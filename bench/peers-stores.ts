@@ -20,6 +20,12 @@ export interface Store {
   prepare?(): Promise<void>;
 }
 
+interface EtcdOverrides {
+  /** The members reach each other through relays from this port on. Their own peer ports follow the client ports. */
+  readonly relayPort?: number;
+  readonly options?: Readonly<Record<string, number>>;
+}
+
 const COPIES = 3;
 const HINTS = {
   etcd: [
@@ -101,10 +107,16 @@ export function overHttp(store: Store): Store {
 }
 
 /** Default settings: writes are fsynced on a majority, and gets are linearizable. */
-export async function etcd(workspace: Workspace, program: string, port: number): Promise<Store> {
+export async function etcd(
+  workspace: Workspace,
+  program: string,
+  port: number,
+  overrides: EtcdOverrides = {},
+): Promise<Store> {
   const url = (at: number): string => `http://127.0.0.1:${at}`;
   const peerPort = port + COPIES;
-  const all = nodes((i) => `n${i}=${url(peerPort + i)}`).join(",");
+  const advertised = overrides.relayPort ?? peerPort;
+  const all = nodes((i) => `n${i}=${url(advertised + i)}`).join(",");
   return {
     title: `etcd ${await versionOf(program)}`,
     wire: "etcd",
@@ -116,12 +128,13 @@ export async function etcd(workspace: Workspace, program: string, port: number):
         "listen-client-urls": url(port + i),
         "advertise-client-urls": url(port + i),
         "listen-peer-urls": url(peerPort + i),
-        "initial-advertise-peer-urls": url(peerPort + i),
+        "initial-advertise-peer-urls": url(advertised + i),
         "initial-cluster": all,
         // Version 3.4 (Debian 12) can log to a file only with this logger.
         logger: "zap",
         "log-level": "error",
         "log-outputs": join(workspace.path, `etcd-${i}.log`),
+        ...overrides.options,
       };
       const args = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
       return new Server(port + i, [program, ...args], `${url(port + i)}/health`);

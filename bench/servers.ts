@@ -18,7 +18,7 @@ const LOOP_WATCH = fileURLToPath(new URL("loop-watch.mjs", import.meta.url));
 const CLOCK_TICK_MS = 10;
 
 /** Offset from a node's client port to its peer port. */
-const PEER_PORT = 50;
+export const PEER_PORT = 50;
 
 export type Runtime = "node" | "bun";
 
@@ -131,6 +131,10 @@ export class Server {
     return this.#child !== null;
   }
 
+  get pid(): number | undefined {
+    return this.#child?.pid;
+  }
+
   /** Resident memory in MiB: current (VmRSS) or peak (VmHWM). */
   residentMiB(field: "VmRSS" | "VmHWM" = "VmRSS"): number {
     const status = readFileSync(`/proc/${this.#child?.pid}/status`, "utf8");
@@ -186,6 +190,15 @@ export function bareServer(runtime: Runtime, port: number): Server {
   return onRuntime(runtime, port, [`${ROOT}bench/bare.ts`, String(port)], "/v1/kv/a/b");
 }
 
+/** Runs a command of `gyre` on Node, such as `import`. */
+export function runCommand(args: readonly string[]): ChildProcess {
+  const child = spawn(process.execPath, [`${ROOT}runtimes/node.ts`, ...args], {
+    stdio: ["ignore", "ignore", "inherit"],
+  });
+  endWithThis(child);
+  return child;
+}
+
 interface NodeOverrides {
   readonly logLevel?: string;
   /** Flags for `gyre serve`. */
@@ -193,6 +206,16 @@ interface NodeOverrides {
   readonly runtimeFlags?: readonly string[];
   /** Runs the sources in this directory instead. */
   readonly root?: string;
+}
+
+export const REGIONS = ["eu", "us", "ap"] as const;
+
+interface ClusterShape {
+  readonly name: string;
+  /** The client port of the first node. */
+  readonly port: number;
+  /** How many nodes form the cluster. Further ones join it. */
+  readonly founders: number;
 }
 
 /** Data directories of one run, removed at its end. */
@@ -224,22 +247,25 @@ export class Workspace {
 
   /** Three nodes in three regions, with a replication factor of 3. */
   cluster(runtime: Runtime, name: string, port: number, overrides: NodeOverrides = {}): Server[] {
+    return REGIONS.map((_, i) => this.member(runtime, { name, port, founders: 3 }, i, overrides));
+  }
+
+  /** Node `index` of a cluster. Regions are assigned round robin. The first node creates the cluster. */
+  member(runtime: Runtime, shape: ClusterShape, index: number, overrides: NodeOverrides): Server {
+    const { name, port, founders } = shape;
     const secret = join(this.path, `${name}-secret`);
-    writeFileSync(secret, `${"5".repeat(64)}\n`, { mode: 0o600 });
-    return ["eu", "us", "ap"].map((region, i) =>
-      this.#serve(
-        runtime,
-        `${name}-${region}`,
-        port + i,
-        [
-          ...["--region", region, "--cluster-secret-file", secret],
-          ...(i === 0
-            ? ["--bootstrap-expect", "3"]
-            : ["--join", `http://127.0.0.1:${port + PEER_PORT}`]),
-        ],
-        overrides,
-      ),
-    );
+    if (index === 0) writeFileSync(secret, `${"5".repeat(64)}\n`, { mode: 0o600 });
+    const region = REGIONS[index % REGIONS.length] ?? "";
+    const zone = Math.floor(index / REGIONS.length);
+    const extra = [
+      ...["--region", region, "--cluster-secret-file", secret],
+      ...(zone === 0 ? [] : ["--zone", `z${zone}`]),
+      ...(index === 0
+        ? ["--bootstrap-expect", String(founders)]
+        : ["--join", `http://127.0.0.1:${port + PEER_PORT}`]),
+    ];
+    const directory = `${name}-${region}${zone === 0 ? "" : zone}`;
+    return this.#serve(runtime, directory, port + index, extra, overrides);
   }
 
   #serve(

@@ -1,0 +1,143 @@
+/** Gyre and etcd in three regions, and the same requests in the protocol of each. */
+import { BATCH_ITEMS, batchBody, sendBatch, VALUE } from "../bulk/batches.ts";
+import { etcd } from "../peers-stores.ts";
+import { PEER_PORT, REGIONS, type Runtime, type Server, type Workspace } from "../servers.ts";
+import { startRelay } from "./relay.ts";
+
+/** How many items of a request failed, or "refused" if the store does not know the request. */
+export type Outcome = number | "refused";
+
+/** A client in the region of the node that it asks. */
+export interface Requests {
+  put(key: string, value: Buffer<ArrayBuffer>): Promise<Outcome>;
+  get(key: string): Promise<Outcome>;
+  /** Of `key-FIRST` and up. */
+  batch(op: "put" | "get", first: number): Promise<Outcome>;
+  /** 100 keys, without asking another region. */
+  localList(): Promise<Outcome>;
+  /** May return an old value. */
+  staleGet(key: string): Promise<Outcome>;
+}
+
+export interface Column {
+  readonly title: string;
+  readonly requests: Requests;
+}
+
+export interface Deployment {
+  readonly servers: readonly Server[];
+  /** Call once the servers are ready. */
+  columns(): Promise<Column[]>;
+}
+
+const GYRE_NODES = 6;
+/** Offset from a server's client port to the relay in front of its peer port. */
+const RELAY_PORT = 20;
+const LIST_KEYS = 100;
+
+export async function gyreInRegions(
+  workspace: Workspace,
+  runtime: Runtime,
+  port: number,
+  rttMs: number,
+): Promise<Deployment> {
+  const shape = { name: "regions", port, founders: GYRE_NODES };
+  const servers = Array.from({ length: GYRE_NODES }, (_, i) => {
+    const flags = ["--advertise-peer", `http://127.0.0.1:${port + RELAY_PORT + i}`];
+    return workspace.member(runtime, shape, i, { logLevel: "error", flags });
+  });
+  for (const i of servers.keys()) {
+    const near = servers.filter((_, other) => (other - i) % REGIONS.length === 0);
+    const nearPids = () => near.map(({ pid }) => pid);
+    const targetPort = port + PEER_PORT + i;
+    await startRelay({ port: port + RELAY_PORT + i, targetPort, rttMs, nearPids });
+  }
+  // The others join at the first node's own peer port and may keep that connection. The last node is behind its relay for all.
+  const requests = gyreRequests(port + GYRE_NODES - 1);
+  const title = `Gyre on ${runtime === "node" ? "Node" : "Bun"}`;
+  return { servers, columns: async () => [{ title, requests }] };
+}
+
+function gyreRequests(port: number): Requests {
+  const send = async (path: string, init?: RequestInit): Promise<Outcome> => {
+    const response = await fetch(`http://127.0.0.1:${port}/v1/${path}`, init);
+    await response.arrayBuffer();
+    if (response.status === 400) return "refused";
+    return response.ok ? 0 : 1;
+  };
+  return {
+    put: (key, body) => send(`kv/default/${key}`, { method: "PUT", body }),
+    get: (key) => send(`kv/default/${key}`),
+    batch: (op, first) => sendBatch(port, batchBody(op, first)),
+    localList: () => send(`keys/default?prefix=key-&limit=${LIST_KEYS}&consistency=one`),
+    staleGet: (key) => send(`kv/default/${key}?stale=60`),
+  };
+}
+
+/** One member in each region, so three copies as in Gyre. */
+export async function etcdInRegions(
+  workspace: Workspace,
+  program: string,
+  port: number,
+  rttMs: number,
+): Promise<Deployment> {
+  const relayPort = port + RELAY_PORT;
+  const heartbeatMs = Math.max(100, rttMs);
+  const options = {
+    // The ratios that etcd's tuning guide recommends.
+    "heartbeat-interval": heartbeatMs,
+    "election-timeout": 10 * heartbeatMs,
+    // The defaults would refuse the batch and the largest value.
+    "max-txn-ops": BATCH_ITEMS,
+    "max-request-bytes": 10 * 1024 * 1024,
+  };
+  const { title, servers } = await etcd(workspace, program, port, { relayPort, options });
+  for (const i of servers.keys()) {
+    await startRelay({ port: relayPort + i, targetPort: port + servers.length + i, rttMs });
+  }
+  const columns = async (): Promise<Column[]> => {
+    const leads = await Promise.all(servers.map((server) => isLeader(server.port)));
+    return [
+      { title: `${title} at a follower`, requests: etcdRequests(port + leads.indexOf(false)) },
+      { title: "at its leader", requests: etcdRequests(port + leads.indexOf(true)) },
+    ];
+  };
+  return { servers, columns };
+}
+
+function postToEtcd(port: number, path: string, body: object): Promise<Response> {
+  const init = { method: "POST", body: JSON.stringify(body) };
+  return fetch(`http://127.0.0.1:${port}/v3/${path}`, init);
+}
+
+async function isLeader(port: number): Promise<boolean> {
+  const response = await postToEtcd(port, "maintenance/status", {});
+  const status = (await response.json()) as { leader: string; header: { member_id: string } };
+  return status.leader === status.header.member_id;
+}
+
+function etcdRequests(port: number): Requests {
+  const send = async (path: string, body: object, items = 1): Promise<Outcome> => {
+    const response = await postToEtcd(port, `kv/${path}`, body);
+    await response.arrayBuffer();
+    return response.ok ? 0 : items;
+  };
+  return {
+    put: (key, value) => send("put", { key: btoa(key), value: value.toString("base64") }),
+    get: (key) => send("range", { key: btoa(key) }),
+    batch: (op, first) => {
+      const success = Array.from({ length: BATCH_ITEMS }, (_, i) => {
+        const key = btoa(`key-${first + i}`);
+        return op === "put"
+          ? { requestPut: { key, value: btoa(VALUE) } }
+          : { requestRange: { key } };
+      });
+      return send("txn", { success }, BATCH_ITEMS);
+    },
+    localList: () => {
+      const range = { key: btoa("key-"), range_end: btoa("key.") };
+      return send("range", { ...range, limit: LIST_KEYS, keys_only: true, serializable: true });
+    },
+    staleGet: (key) => send("range", { key: btoa(key), serializable: true }),
+  };
+}
