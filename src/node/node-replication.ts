@@ -86,6 +86,8 @@ export function createReplication(parts: ReplicationParts): Replication {
     }),
     clockIsOff: () => cluster.clocks.givesWay,
     ...peerPatience(client),
+    sliceMs: (node) => 2 * client.bulkLatencyMs(node),
+    distanceMs: (node) => client.distanceMs(node),
     adoptRefusal: (detail) => cluster.adoptRefusal(detail),
     refreshLayout: (holder) => cluster.refreshLayout(holder),
   };

@@ -7,15 +7,17 @@ import type { Sibling } from "../core/records/version.ts";
 import type { ByteStream } from "../env/byte-stream.ts";
 import type { ValueWriter } from "../storage/contract/large-values.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
+import { bulkPath, type RequestPath, singlePath } from "./bulk/bulk-path.ts";
+import { SingleRequests } from "./bulk/single-requests.ts";
+import { SliceScheduler } from "./bulk/slice-scheduler.ts";
 import { explainKey } from "./get/explain.ts";
 import { withGaps } from "./get/gap-failure.ts";
 import { listKeys } from "./get/list.ts";
 import { readHere } from "./get/read-here.ts";
-import { Reader } from "./get/reader.ts";
 import { forwardPut } from "./put/forward.ts";
-import { PutPath } from "./put/put-path.ts";
 import type { Replication } from "./replica/context.ts";
 import type {
+  BulkWork,
   Explanation,
   Failure,
   GetOutcome,
@@ -32,14 +34,38 @@ import { OwnersReader } from "./values/owners-reader.ts";
 
 export class Coordinator implements ReplicatedStore {
   readonly #r: Replication;
-  readonly #reader: Reader;
-  readonly #putPath: PutPath;
+  readonly #single: RequestPath;
+  readonly #bulk: RequestPath;
+  readonly #slices: SliceScheduler;
+  readonly singles: SingleRequests;
   #running = 0;
 
   constructor(r: Replication) {
     this.#r = r;
-    this.#reader = new Reader(r);
-    this.#putPath = new PutPath(r, this.#reader);
+    this.singles = new SingleRequests(r);
+    this.#single = singlePath(r);
+    this.#bulk = bulkPath(r, this.singles);
+    this.#slices = new SliceScheduler(r.env.clock, {
+      mustYield: () => this.singles.areServed,
+      distanceMs: () => this.#farthestMs(),
+    });
+  }
+
+  inSlices(work: BulkWork): Promise<void> {
+    return this.#slices.run(work);
+  }
+
+  noteSingleRequest(): void {
+    this.singles.note();
+  }
+
+  #farthestMs(): number {
+    const members = this.#r.membership.layout()?.document.members ?? [];
+    return members.reduce((mostMs, { id }) => Math.max(mostMs, this.#r.distanceMs(id)), 0);
+  }
+
+  #pathOf({ isBulk }: GetRequest): RequestPath {
+    return isBulk === true ? this.#bulk : this.#single;
   }
 
   get(request: GetRequest): GetOutcome | Promise<GetOutcome> {
@@ -51,10 +77,11 @@ export class Coordinator implements ReplicatedStore {
   async #quorumGet(request: GetRequest): Promise<GetOutcome> {
     this.#running++;
     try {
-      const outcome = await this.#reader.get(request);
+      const { reader } = this.#pathOf(request);
+      const outcome = await reader.get(request);
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
-      return (await this.#refreshNamespace(request)) ?? (await this.#reader.get(request));
+      return (await this.#refreshNamespace(request)) ?? (await reader.get(request));
     } finally {
       this.#running--;
     }
@@ -97,44 +124,44 @@ export class Coordinator implements ReplicatedStore {
   }
 
   #put(request: PutRequest): Promise<PutOutcome> | PutOutcome {
-    const plan = this.#putPath.plan(request);
+    const { r, putPath } = this.#pathOf(request);
+    const plan = putPath.plan(request);
     if ("status" in plan) return plan;
     const { reads } = plan.route.owners;
     if (reads.includes(this.#r.self)) {
       const isUnsure = this.#r.clockIsOff() || !this.#r.may.coordinate;
       const delegates = isUnsure && reads.length > 1;
-      return delegates
-        ? this.#delegate(request, plan)
-        : this.#putPath.coordinate(request, false, plan);
+      return delegates ? this.#delegate(request, plan) : putPath.coordinate(request, false, plan);
     }
     this.#r.counters.forwards++;
-    return forwardPut(this.#r, request, plan, (put) => this.#putPath.coordinate(put, true));
+    return forwardPut(r, request, plan, (put) => putPath.coordinate(put, true));
   }
 
   /** Prefers another owner because this node's clock is off or it has just started. If none accepts, it coordinates. */
   async #delegate(request: PutRequest, plan: PutPlan): Promise<PutOutcome> {
     const startMs = this.#r.env.clock.monotonicMs();
+    const { r, putPath } = this.#pathOf(request);
     // An unresponsive owner would hold the put until its deadline and leave it indeterminate.
     const { route } = plan;
     const others = route.owners.reads.filter(
       (owner) => owner !== this.#r.self && !this.#r.isSilent(owner),
     );
-    if (others.length === 0) return this.#putPath.coordinate(request, false, plan);
+    if (others.length === 0) return putPath.coordinate(request, false, plan);
     this.#r.counters.forwards++;
     const owners = { ...route.owners, reads: others };
-    const outcome = await forwardPut(this.#r, request, { ...plan, route: { ...route, owners } });
+    const outcome = await forwardPut(r, request, { ...plan, route: { ...route, owners } });
     const isRefused = outcome.status === "quorum-not-reached" && !outcome.indeterminate;
     const isFull = outcome.status === "overloaded" || outcome.status === "disk-full";
     if (!isRefused && !isFull) return outcome;
     const timeoutMs = request.timeoutMs - (this.#r.env.clock.monotonicMs() - startMs);
     // After the deadline the client may write again. A put that started later would hide that write with a newer stamp.
-    return timeoutMs > 0 ? this.#putPath.coordinate({ ...request, timeoutMs }) : outcome;
+    return timeoutMs > 0 ? putPath.coordinate({ ...request, timeoutMs }) : outcome;
   }
 
   /** Runs a forwarded put, which is never forwarded again. REQUIRES: see PutPath.coordinate. */
   coordinateForwarded(request: PutRequest, asFallback: boolean): Promise<PutOutcome> {
     this.#r.counters.puts++;
-    return this.#putPath.coordinate(request, asFallback);
+    return this.#pathOf(request).putPath.coordinate(request, asFallback);
   }
 
   async list(request: ListRequest): Promise<ListOutcome> {
@@ -142,7 +169,7 @@ export class Coordinator implements ReplicatedStore {
     this.#running++;
     this.#r.counters.lists++;
     try {
-      const list = () => listKeys(this.#r, request, (get) => this.#reader.get(get));
+      const list = () => listKeys(this.#r, request, (get) => this.#single.reader.get(get));
       const outcome = await list();
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
@@ -154,7 +181,7 @@ export class Coordinator implements ReplicatedStore {
 
   /** Loads the entries of a cluster backup. @throws as `loadEntries` */
   load(restoreId: string, stream: ByteStream): Promise<LoadOutcome> {
-    return loadEntries(this.#r, this.#reader, restoreId, stream);
+    return loadEntries(this.#bulk, this.#slices, restoreId, stream);
   }
 
   beginValue(key: Key): ValueWriter {
@@ -175,7 +202,8 @@ export class Coordinator implements ReplicatedStore {
   }
 
   /** Resolves when the running read repairs have finished. */
-  idle(): Promise<void> {
-    return this.#reader.idle();
+  async idle(): Promise<void> {
+    await this.#single.reader.idle();
+    await this.#bulk.reader.idle();
   }
 }

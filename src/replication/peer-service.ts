@@ -96,6 +96,7 @@ export class PeerService {
       [FORWARD, (fields, context) => this.#forward(fields, context)],
       [SCAN, (fields, context) => this.#scan(fields, context.from)],
       [INTRODUCE, (fields, context) => this.#introduce(fields, context.from)],
+      ...this.#coordinator.singles.handlers(),
       [HINT, (fields, context) => this.#hint(fields, context)],
       [HINTS, (fields, context) => this.#hints(fields, context.from)],
       [HELD, (fields, context) => this.#held(fields, context.from)],

@@ -2,7 +2,7 @@
 import { hideTokens } from "../core/access/access-token.ts";
 import type { Permit } from "../core/access/permit.ts";
 import { concatBytes } from "../core/base/bytes.ts";
-import { BATCH_BYTES_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
+import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { Session } from "../core/records/session.ts";
 import type { GetFound } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./deps.ts";
@@ -47,8 +47,8 @@ export interface BatchDone<Result> {
   readonly session: Session | null;
 }
 
-/** Operations in flight: enough to keep replicas busy, few enough to bound the large values in memory. */
-const CONCURRENT_OPS = 32;
+/** The assumed size of a value until the first get of the batch has returned. */
+const READ_BYTES_GUESS = 2048;
 /** Approximate size of a result without its value, metadata and context. */
 const RESULT_OVERHEAD_BYTES = 512;
 
@@ -103,6 +103,9 @@ class BatchRun<Result> {
   readonly #batch: Batch<Result>;
   readonly #pace: Pace;
   #responseBytes = 0;
+  /** The gets that have returned. */
+  #reads = 0;
+  #isBulk = false;
   /** Includes the operations that have ended. */
   #session: Session | null;
 
@@ -115,15 +118,38 @@ class BatchRun<Result> {
 
   async run(operations: readonly BatchOperation[]): Promise<BatchDone<Result>> {
     const results = new Array<Result>(operations.length);
-    let next = 0;
-    const worker = async (): Promise<void> => {
-      for (let index = next++; index < operations.length; index = next++) {
-        while (this.#pace.shouldPause) await this.#pace.pause();
-        results[index] = await this.#execute(operations[index] as BatchOperation);
-      }
+    const start = async (index: number): Promise<void> => {
+      results[index] = await this.#execute(operations[index] as BatchOperation);
     };
-    await Promise.all(Array.from({ length: CONCURRENT_OPS }, worker));
+    this.#isBulk = operations.length > BATCH_UNSLICED_OPS_MAX;
+    if (this.#isBulk) {
+      const { source, deadlineMs } = this.#batch;
+      let skipped: Result | undefined;
+      await this.#parts.store.inSlices({
+        count: operations.length,
+        timeoutMs: Math.max(0, deadlineMs - this.#parts.env.clock.monotonicMs()),
+        bytesOf: (index) => this.#bytesOf(operations[index] as BatchOperation),
+        start,
+        skip: (index) => {
+          skipped ??= source.render(notStarted());
+          results[index] = skipped;
+        },
+      });
+    } else {
+      const running: Promise<void>[] = [];
+      for (const index of operations.keys()) {
+        while (this.#pace.shouldPause) await this.#pace.pause();
+        running.push(start(index));
+      }
+      await Promise.all(running);
+    }
     return { kind: "batch", results, session: this.#session };
+  }
+
+  /** An operation without a value is taken to return as much as the gets of this batch have so far. */
+  #bytesOf({ valueBytes = 0 }: BatchOperation): number {
+    if (valueBytes > 0) return valueBytes;
+    return this.#reads === 0 ? READ_BYTES_GUESS : Math.ceil(this.#responseBytes / this.#reads);
   }
 
   async #execute(operation: BatchOperation): Promise<Result> {
@@ -154,8 +180,9 @@ class BatchRun<Result> {
 
   async #get(target: KeyTarget): Promise<Result> {
     if (this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
-    const request = keyRequest(target, this.#batch.reads, this.#timeLeftMs());
+    const request = keyRequest(target, this.#batch.reads, this.#timeLeftMs(), this.#isBulk);
     const found = await this.#parts.store.get(request);
+    this.#reads++;
     if (found.status === "ok" && found.chosen.length > 0) this.#charge(found);
     return this.#finish(readOutcome(this.#parts, target, this.#session, found));
   }
@@ -188,7 +215,7 @@ class BatchRun<Result> {
     received: ReceivedValue | null,
   ): Promise<Result> {
     const parts = this.#parts;
-    const head = keyRequest(target, this.#batch.writes, this.#timeLeftMs());
+    const head = keyRequest(target, this.#batch.writes, this.#timeLeftMs(), this.#isBulk);
     const context = contextOf(parts, target, fields);
     const content =
       received === null
@@ -210,10 +237,14 @@ class BatchRun<Result> {
   #timeLeftMs(): number {
     const leftMs = this.#batch.deadlineMs - this.#parts.env.clock.monotonicMs();
     if (leftMs > 0) return leftMs;
-    throw overloaded(
-      "The batch timed out before this operation started. Nothing was done; send it again in a smaller batch",
-    );
+    throw notStarted();
   }
+}
+
+function notStarted(): Refusal {
+  return overloaded(
+    "The batch timed out before this operation started. Nothing was done; send it again in a smaller batch",
+  );
 }
 
 function responseTooLarge(): Refusal {

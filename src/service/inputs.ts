@@ -72,4 +72,6 @@ export interface BatchOperation extends ValueFields {
   readonly key: string | null;
   /** A long value comes in pieces, so that other requests can run between them. */
   readonly value?: Uint8Array | Iterable<Uint8Array>;
+  /** About the size of the value; 0 for none. Must not throw. */
+  readonly valueBytes?: number;
 }

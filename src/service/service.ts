@@ -52,6 +52,7 @@ export class Service {
   get(permit: Permit, input: KeyInput): ReadOutcome | Promise<ReadOutcome> {
     try {
       const located = locateKey(this.#parts, permit, "read", input);
+      this.#parts.store.noteSingleRequest();
       if (!(located instanceof Promise)) return this.#read(located, input);
       return located.then((target) => this.#read(target, input)).catch(refused);
     } catch (error) {
@@ -82,6 +83,7 @@ export class Service {
     let intake: ValueIntake | null = null;
     try {
       const located = locateKey(parts, permit, "write", input);
+      parts.store.noteSingleRequest();
       const target = located instanceof Promise ? await located : located;
       const terms = termsOf(input.options, target.settings, "w");
       const context = contextOf(parts, target, input);

@@ -118,7 +118,12 @@ export function checkCount(name: string, count: number, max: number): void {
 }
 
 /** The request for a get, and the common part of a write. */
-export function keyRequest(target: KeyTarget, terms: Terms, timeoutMs: number): GetRequest {
+export function keyRequest(
+  target: KeyTarget,
+  terms: Terms,
+  timeoutMs: number,
+  isBulk = false,
+): GetRequest {
   const { key, session } = target;
   return {
     key,
@@ -128,5 +133,6 @@ export function keyRequest(target: KeyTarget, terms: Terms, timeoutMs: number): 
     conflict: terms.conflict,
     timeoutMs,
     session: session === null ? null : demandOf(session, key.hash),
+    isBulk,
   };
 }

@@ -226,7 +226,7 @@ describe("a batch", () => {
     };
     const keys = Array.from({ length: 33 }, (_, index) => `k${index}`);
     expect((await batch(gets(...keys), EVERYTHING, { render })).at(-1)).toBe("overloaded");
-    expect(world.store.gets).toHaveLength(32);
+    expect(world.store.gets).toHaveLength(1);
   });
 
   test("turns a bug into the result of one operation, and logs it", async () => {

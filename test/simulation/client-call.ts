@@ -64,11 +64,13 @@ export function writeRequest(op: Op, key: KeyState, node: number, options: Write
   });
 }
 
+/** `stride`: each operation is followed by malformed ones up to this number, which spreads a few over several slices. */
 export function batchRequest(
   node: number,
   space: string,
   ops: readonly Op[],
   tokens: readonly (string | null)[],
+  stride: number,
 ): Request {
   const items = ops.map((op, index) => {
     const context = tokens[index] ?? undefined;
@@ -79,10 +81,11 @@ export function batchRequest(
     const value = base64Encode(utf8Encode(valueText(op.id, 0)));
     return { op: "put", key: op.key, context, value, metadata: op.id };
   });
+  const padding = Array.from({ length: stride - 1 }, () => ({}));
   return new Request(urlOf(node, `/v1/batch/${space}`, ""), {
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: JSON.stringify({ ops: items }),
+    body: JSON.stringify({ ops: items.flatMap((item) => [item, ...padding]) }),
   });
 }
 
@@ -135,30 +138,33 @@ export function keyResponseOf(
 
 export function batchResponsesOf(
   body: string,
+  stride: number,
   readToken: (index: number, token: string) => Context,
 ): KeyResponse[] {
   const { results = [] } = JSON.parse(body) as Json;
-  return results.map((item, index) => {
-    const token = item.context ?? null;
-    let values: number[] = [];
-    if (item.value !== undefined) values = [idOfValue(utf8Decode(base64Decode(item.value)))];
-    else if (typeof item.siblings === "object") values = idsOf(item.siblings);
-    return {
-      status: item.status ?? 0,
-      values,
-      token,
-      context: token === null ? null : readToken(index, token),
-      etag: null,
-      live: item.siblingCount ?? 0,
-      // A batch response does not count tombstones, so its context cannot be checked.
-      deleted: Number.POSITIVE_INFINITY,
-      acks: item.acks?.primary ?? 0,
-      fallbacks: item.acks?.fallback ?? 0,
-      session: null,
-      code: item.error?.code ?? "",
-      indeterminate: item.error?.indeterminate !== false,
-    };
-  });
+  return results
+    .filter((_, at) => at % stride === 0)
+    .map((item, index) => {
+      const token = item.context ?? null;
+      let values: number[] = [];
+      if (item.value !== undefined) values = [idOfValue(utf8Decode(base64Decode(item.value)))];
+      else if (typeof item.siblings === "object") values = idsOf(item.siblings);
+      return {
+        status: item.status ?? 0,
+        values,
+        token,
+        context: token === null ? null : readToken(index, token),
+        etag: null,
+        live: item.siblingCount ?? 0,
+        // A batch response does not count tombstones, so its context cannot be checked.
+        deleted: Number.POSITIVE_INFINITY,
+        acks: item.acks?.primary ?? 0,
+        fallbacks: item.acks?.fallback ?? 0,
+        session: null,
+        code: item.error?.code ?? "",
+        indeterminate: item.error?.indeterminate !== false,
+      };
+    });
 }
 
 function idsOf(siblings: readonly Sibling[]): number[] {

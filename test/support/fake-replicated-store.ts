@@ -22,6 +22,7 @@ import {
   presentEtag,
 } from "../../src/replication/replica/precondition.ts";
 import type {
+  BulkWork,
   Explanation,
   Failure,
   GetFound,
@@ -68,6 +69,14 @@ export class FakeReplicatedStore implements ReplicatedStore {
     this.values = new MemoryValues(hasher);
     this.#hasher = hasher;
     this.#nowMs = nowMs;
+  }
+
+  async inSlices(work: BulkWork): Promise<void> {
+    for (let index = 0; index < work.count; index++) await work.start(index);
+  }
+
+  noteSingleRequest(): void {
+    // There are no slices here.
   }
 
   /** Merges a record as if it came from another coordinator, to create siblings. */

@@ -20,6 +20,7 @@ import {
   TREE_SUMS,
 } from "../../src/replication/anti-entropy/exchange-messages.ts";
 import { WINDOW } from "../../src/replication/backup/backup-messages.ts";
+import { SINGLES } from "../../src/replication/bulk/single-requests.ts";
 import { HELD } from "../../src/replication/handoff/held.ts";
 import { READ, SCAN, WRITE } from "../../src/replication/messages/data-messages.ts";
 import { FORWARD } from "../../src/replication/messages/forward-message.ts";
@@ -70,6 +71,7 @@ export const MESSAGES = {
   holdings: HOLDINGS,
   acceptGaps: ACCEPT_GAPS,
   window: WINDOW,
+  singles: SINGLES,
 } as const;
 
 export type MessageName = keyof typeof MESSAGES;

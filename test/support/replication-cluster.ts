@@ -296,6 +296,8 @@ export class ReplicationCluster {
       clockIsOff: () => this.clocksOff.has(member.id),
       usualMs: () => 20,
       patienceMs: () => 150,
+      sliceMs: () => 0,
+      distanceMs: () => 0,
       isSilent: () => false,
       sessionLostMs: () => Number.NEGATIVE_INFINITY,
       adoptRefusal: ignore,

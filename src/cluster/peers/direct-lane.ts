@@ -1,4 +1,9 @@
 /** The direct lane to one peer. Its requests never wait for earlier ones, and carry one message or one group. */
+import {
+  PEER_QUEUE_ITEMS_MAX,
+  SLICE_BYTES,
+  SLICE_OPERATION_BYTES,
+} from "../../core/base/limits.ts";
 import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
 import type { AloneLaneOptions } from "./alone-lane.ts";
 import { PeerError, PROBE, type WireFields, type WireValue } from "./peer-channel.ts";
@@ -12,12 +17,31 @@ import {
   tooLarge,
 } from "./peer-message.ts";
 
-/** Messages in flight; more are refused. Well below the receiver's replay window. */
-const IN_FLIGHT_MAX = 512;
-/** Messages per request. */
-const GROUP_MAX = 64;
-/** A larger message gains nothing from grouping. */
-const GROUPED_BYTES_MAX = 16_384;
+/** More messages or requests in flight are refused. The requests of both lanes fit the receiver's replay window. */
+export interface DirectLimits {
+  readonly messagesMax: number;
+  readonly requestsMax: number;
+  /** Messages per request. */
+  readonly groupMax: number;
+  /** A larger message gains nothing from grouping. */
+  readonly groupedBytesMax: number;
+}
+
+const SINGLE_LIMITS: DirectLimits = {
+  messagesMax: 512,
+  requestsMax: 512,
+  groupMax: 64,
+  groupedBytesMax: 16_384,
+};
+
+/** A group is at most one slice, which is limited by bytes. */
+export const BULK_LIMITS: DirectLimits = {
+  messagesMax: 2 * PEER_QUEUE_ITEMS_MAX,
+  requestsMax: 384,
+  groupMax: SLICE_BYTES / SLICE_OPERATION_BYTES,
+  groupedBytesMax: SLICE_BYTES,
+};
+
 /** A request has the earliest deadline of its messages. A message loses at most this share of its timeout to that. */
 const TIME_LOST_MAX = 0.02;
 
@@ -32,9 +56,12 @@ export class DirectLane {
   readonly #options: AloneLaneOptions;
   /** Sent at the end of this event-loop turn. */
   readonly #groups = new Roster<Group>();
+  readonly #limits: DirectLimits;
   #inFlight = 0;
+  #requests = 0;
 
-  constructor(options: AloneLaneOptions) {
+  constructor(options: AloneLaneOptions, limits: DirectLimits = SINGLE_LIMITS) {
+    this.#limits = limits;
     this.#options = options;
   }
 
@@ -42,7 +69,8 @@ export class DirectLane {
   send(kind: number, fields: WireFields, timeoutMs: number, group?: string): Promise<WireFields> {
     const { env, stats } = this.#options;
     return new Promise((resolve, reject) => {
-      if (this.#inFlight >= IN_FLIGHT_MAX) {
+      const { messagesMax, requestsMax, groupedBytesMax } = this.#limits;
+      if (this.#inFlight >= messagesMax || this.#requests >= requestsMax) {
         stats.overloaded++;
         throw new PeerError("refused", "overloaded", "Not sent: too many messages in flight");
       }
@@ -61,14 +89,14 @@ export class DirectLane {
         settled: false,
       };
       this.#inFlight++;
-      if (group === undefined || bytes > GROUPED_BYTES_MAX) void this.#request([message]);
+      if (group === undefined || bytes > groupedBytesMax) void this.#request([message]);
       else this.#join(group, message);
     });
   }
 
   #join(name: string, message: PendingMessage): void {
     const waiting = this.#groups.items.find((group) => group.name === name);
-    if (waiting !== undefined && fitsInto(waiting.messages, message)) {
+    if (waiting !== undefined && fitsInto(waiting.messages, message, this.#limits)) {
       waiting.messages.push(message);
       return;
     }
@@ -87,6 +115,7 @@ export class DirectLane {
     const [{ kind, queuedMs }] = messages;
     const deadlineMs = Math.min(...messages.map((message) => message.deadlineMs));
     const isProbe = kind === PROBE.id;
+    this.#requests++;
     try {
       if (!(isProbe ? caller.isOpen : caller.hasSession)) {
         await caller.greetWithin(Math.max(0, deadlineMs - env.clock.monotonicMs()), isProbe);
@@ -105,11 +134,16 @@ export class DirectLane {
       for (const message of messages) fail(message, asPeerError(error));
     } finally {
       this.#inFlight -= messages.length;
+      this.#requests--;
     }
   }
 }
 
-function fitsInto(group: Messages, { deadlineMs, queuedMs }: PendingMessage): boolean {
+function fitsInto(
+  group: Messages,
+  { deadlineMs, queuedMs }: PendingMessage,
+  { groupMax }: DirectLimits,
+): boolean {
   const apartMs = Math.abs(deadlineMs - group[0].deadlineMs);
-  return group.length < GROUP_MAX && apartMs <= (deadlineMs - queuedMs) * TIME_LOST_MAX;
+  return group.length < groupMax && apartMs <= (deadlineMs - queuedMs) * TIME_LOST_MAX;
 }

@@ -56,6 +56,7 @@ export class PeerCaller {
   /** Failed requests since the last response, and when the first of them was sent. */
   #unanswered = 0;
   #unansweredSinceMs = 0;
+  #leastRoundTripMs = Number.POSITIVE_INFINITY;
 
   constructor(options: PeerCallerOptions) {
     this.#options = options;
@@ -77,6 +78,11 @@ export class PeerCaller {
   silentForMs(): number {
     if (this.#unanswered < CALLS_FOR_SILENCE) return 0;
     return this.#options.env.clock.monotonicMs() - this.#unansweredSinceMs;
+  }
+
+  /** The fastest response of this session, which shows the distance without any queueing. 0 before the first. */
+  get distanceMs(): number {
+    return Number.isFinite(this.#leastRoundTripMs) ? this.#leastRoundTripMs : 0;
   }
 
   /** Call when the peer has restarted. */
@@ -256,6 +262,8 @@ export class PeerCaller {
       const response = await env.transport.call({ url, path, auth, body, timeoutMs });
       stats.bytesReceived += response.body.length;
       this.#unanswered = 0;
+      const tookMs = env.clock.monotonicMs() - calledMs;
+      if (path === HELLO_PATH || tookMs < this.#leastRoundTripMs) this.#leastRoundTripMs = tookMs;
       return response;
     } catch (cause) {
       stats.failures++;

@@ -81,6 +81,8 @@ export interface SendOptions {
    * slowest of them, so they should depend on the same things.
    */
   readonly group?: string | undefined;
+  /** Part of a slice of a batch. It travels in a second lane of the same kind, so that it delays no single request. */
+  readonly isBulk?: boolean;
 }
 
 /** Sends one message to a member and returns the fields of its response. */

@@ -2,7 +2,7 @@ import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
-import { DirectLane } from "./direct-lane.ts";
+import { BULK_LIMITS, DirectLane, type DirectLimits } from "./direct-lane.ts";
 import type { Keyring } from "./keyring.ts";
 import { LoadShedder } from "./load-shedder.ts";
 import { PeerCaller } from "./peer-caller.ts";
@@ -46,6 +46,9 @@ interface Peer {
   readonly shedder: LoadShedder;
   readonly lane: PeerLane;
   readonly direct: DirectLane;
+  /** The same two lanes for the slices of batches. */
+  readonly bulk: PeerLane;
+  readonly bulkDirect: DirectLane;
 }
 
 /** The sending side of the peer protocol, shared by all modules of a node. */
@@ -76,10 +79,11 @@ export class PeerClient implements PeerChannel {
   ): Promise<WireFields> {
     const peer = this.#peers.get(node) ?? this.#addPeer(node);
     const timeoutMs = Math.min(options.timeoutMs, this.#options.messageLifeMs);
+    const isBulk = options.isBulk === true;
     if (options.lane === "batch") {
-      return peer.lane.send(kind.id, fields, timeoutMs, options.gather);
+      return (isBulk ? peer.bulk : peer.lane).send(kind.id, fields, timeoutMs, options.gather);
     }
-    return peer.direct.send(kind.id, fields, timeoutMs, options.group);
+    return (isBulk ? peer.bulkDirect : peer.direct).send(kind.id, fields, timeoutMs, options.group);
   }
 
   sendTo(
@@ -95,6 +99,17 @@ export class PeerClient implements PeerChannel {
   /** A percentile of the node's recent response times, queueing included. 0 before the first response. */
   latencyMs(node: NodeId, percent: number): number {
     return this.#peers.get(node)?.lane.latencyMs(percent) ?? 0;
+  }
+
+  /** The 99th percentile of the node's recent response times to slices, and at least its distance. */
+  bulkLatencyMs(node: NodeId): number {
+    const peer = this.#peers.get(node);
+    return peer === undefined ? 0 : Math.max(peer.bulk.latencyMs(99), peer.caller.distanceMs);
+  }
+
+  /** The round trip to the node without any queueing. 0 before the first response. */
+  distanceMs(node: NodeId): number {
+    return this.#peers.get(node)?.caller.distanceMs ?? 0;
   }
 
   /** How long requests to the node have been failing, see PeerCaller. 0 before the first request. */
@@ -124,18 +139,21 @@ export class PeerClient implements PeerChannel {
 
   metrics(): readonly Metric[] {
     let queued = 0;
-    for (const peer of this.#peers.values()) queued += peer.lane.queued;
+    for (const peer of this.#peers.values()) queued += peer.lane.queued + peer.bulk.queued;
     return peerMetrics(this.stats, queued);
   }
 
   /** Cancels all timers and fails the queued messages. */
   close(): void {
-    for (const peer of this.#peers.values()) peer.lane.close();
+    for (const peer of this.#peers.values()) {
+      peer.lane.close();
+      peer.bulk.close();
+    }
   }
 
-  #newDirectLane(caller: PeerCaller): DirectLane {
+  #newDirectLane(caller: PeerCaller, limits?: DirectLimits): DirectLane {
     const { env, clusterId } = this.#options;
-    return new DirectLane({ env, caller, clusterId, stats: this.stats });
+    return new DirectLane({ env, caller, clusterId, stats: this.stats }, limits);
   }
 
   #addPeer(node: NodeId): Peer {
@@ -143,8 +161,15 @@ export class PeerClient implements PeerChannel {
     const shedder = new LoadShedder(env);
     const onSession = () => shedder.open();
     const caller = this.#newCaller(node, () => addressOf(node), onSession);
-    const lane = new PeerLane({ env, caller, clusterId, stats: this.stats, shedder });
-    const peer: Peer = { caller, shedder, lane, direct: this.#newDirectLane(caller) };
+    const laneOptions = { env, caller, clusterId, stats: this.stats, shedder };
+    const peer: Peer = {
+      caller,
+      shedder,
+      lane: new PeerLane(laneOptions),
+      direct: this.#newDirectLane(caller),
+      bulk: new PeerLane(laneOptions),
+      bulkDirect: this.#newDirectLane(caller, BULK_LIMITS),
+    };
     this.#peers.set(node, peer);
     return peer;
   }

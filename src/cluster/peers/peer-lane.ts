@@ -169,7 +169,8 @@ export class PeerLane {
   }
 
   #paceMs(): number {
-    return Math.max(PACE_MIN_MS, (this.#roundTripMs ?? 0) / PEER_INFLIGHT_MAX);
+    const roundTripMs = this.#roundTripMs ?? this.#options.caller.distanceMs;
+    return Math.max(PACE_MIN_MS, roundTripMs / PEER_INFLIGHT_MAX);
   }
 
   #flush(): void {

@@ -305,6 +305,27 @@ export const SCRUB_ROWS_PER_SECOND = 2000;
 /** Fallbacks that one read asks. The ring may have hundreds, but a hint is nearly always on the first. */
 export const FALLBACK_READS_MAX = 8;
 
+// ---- slices of batches -------------------------------------------------------------------------------------------
+
+/** A batch of at most this many operations starts at once, like single requests. A larger one runs in slices. */
+export const BATCH_UNSLICED_OPS_MAX = 32;
+/** Bytes of the operations that start together: what one commit and one peer request hold. A single one always fits. */
+export const SLICE_BYTES = MIB;
+/** The same while single requests are served, each of which may wait for one slice. */
+export const SLICE_YIELDING_BYTES = 128 * KIB;
+/** How long after a single request slices stay that small. */
+export const SLICE_YIELD_FOR_MS = 1_000;
+/** What an operation counts as besides its value: its state in memory, and the page that it writes. */
+export const SLICE_OPERATION_BYTES = 4 * KIB;
+/** Bytes of all slices in flight on one node, however far its peers are. More wait until their batch times out. */
+export const SLICE_WINDOW_BYTES_MAX = 16 * MIB;
+/** How long the next slice waits for an earlier one, besides three round trips. Then: it starts anyway. */
+export const SLICE_WAIT_MS = 500;
+/** After this further time, operations that wait for a silent owner no longer count as in flight. */
+export const SLICE_STUCK_MS = 1_500;
+/** Minimum wait for an unresponsive owner before the writes of a slice also go to fallbacks. */
+export const SLICE_FALLBACK_AFTER_MIN_MS = 1_000;
+
 // ---- cluster backups ---------------------------------------------------------------------------------------------
 
 /** Rows that all nodes together read for one page of a cluster backup. */
@@ -325,8 +346,8 @@ export const BACKUP_WINDOW_TIMEOUT_MS = 10_000;
 export const BACKUP_LINE_BYTES_MAX = 16 * MIB;
 /** Bytes of one request that loads keys. It is streamed, and must fit a key with all its siblings. Larger: 413. */
 export const BACKUP_LOAD_BODY_BYTES_MAX = 4096 * MIB;
-/** Keys of such a request that are written at once, so that they share messages and commits. */
-export const BACKUP_LOAD_KEYS_AT_ONCE = 256;
+/** Keys of such a request that are read ahead, and then written in slices. */
+export const BACKUP_LOAD_KEYS_AT_ONCE = 2048;
 /** Bytes of those keys, plus at most one key. */
 export const BACKUP_LOAD_BYTES_AT_ONCE = 4 * MIB;
 /** Time to write one of them, which may have large values. Then: 503, and the request can be repeated. */
@@ -363,6 +384,14 @@ assert(
   (PEER_SESSION_LIFE_MS * 1_000) / 1_000_000 <
     (MESSAGE_LIFE_MS * (100 - MESSAGE_AGE_PERCENT - CLOCK_GAP_PERCENT)) / 100,
   "clock drift must stay within its margin",
+);
+assert(
+  SLICE_BYTES / SLICE_OPERATION_BYTES <= COMMIT_BATCH_RECORDS_MAX,
+  "a slice must fit one commit",
+);
+assert(
+  SLICE_WINDOW_BYTES_MAX / SLICE_OPERATION_BYTES <= PEER_QUEUE_ITEMS_MAX,
+  "all slices must fit the queue of one peer",
 );
 assert(SIBLINGS_WARN < SIBLINGS_MAX, "the warning must come before the refusal");
 assert(VALUE_BYTES_MAX < RECORD_BYTES_MAX, "a value alone must fit a record");

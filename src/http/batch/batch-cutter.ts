@@ -8,6 +8,8 @@ export interface CutOperation {
   readonly fields: BatchItem;
   /** Replaces the field `value`, which is then empty; null when the value is short or absent. */
   readonly longValue: Iterable<Uint8Array> | null;
+  /** Its size in the request, value included. */
+  readonly bytes: number;
 }
 
 export interface BatchCutter {
@@ -104,8 +106,10 @@ export class Blocks {
   readonly parts: Uint8Array[] = [];
   #space: Uint8Array = new Uint8Array(0);
   #used = 0;
+  length = 0;
 
   add(bytes: Uint8Array): void {
+    this.length += bytes.length;
     // Keep only large chunks uncopied: a small view would pin its whole buffer.
     if (bytes.length >= BLOCK_BYTES / 4 && bytes.length * 2 > bytes.buffer.byteLength) {
       this.end();

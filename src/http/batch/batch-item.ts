@@ -27,11 +27,13 @@ export class HttpBatchOperation implements BatchOperation {
   readonly #item: BatchItem;
   readonly #longValue: CutOperation["longValue"];
   readonly key: string | null;
+  readonly valueBytes: number;
 
-  constructor(form: BatchForm, { fields, longValue }: CutOperation) {
+  constructor(form: BatchForm, { fields, longValue, bytes }: CutOperation) {
     this.#form = form;
     this.#item = fields;
     this.#longValue = longValue;
+    this.valueBytes = fields["value"] === undefined ? 0 : bytes;
     this.key = typeof fields["key"] === "string" ? fields["key"] : null;
   }
 

@@ -164,12 +164,13 @@ export class JsonCutter implements BatchCutter {
     const fields = asItem(parsed(this.#operation.from(0)), this.#taken);
     this.#longValue?.end();
     const longValue = this.#longValue === null ? null : decodeLongBase64(this.#longValue.parts);
+    const bytes = this.#operation.length + (this.#longValue?.length ?? 0);
     this.#operation.length = 0;
     this.#longValue = null;
     this.#isInside = false;
     this.#frame.add(EMPTY_OBJECT);
     this.#taken++;
-    this.#take({ fields, longValue });
+    this.#take({ fields, longValue, bytes });
   }
 
   /** Offset of the closing quote, or the end of the chunk. */

@@ -136,12 +136,13 @@ export class MsgpackCutter implements BatchCutter {
     const fields = asItem(this.#decoded(this.#operation), this.#taken);
     this.#longValue?.end();
     const longValue = this.#longValue?.parts ?? null;
+    const bytes = this.#operation.length + (this.#longValue?.length ?? 0);
     this.#operation.length = 0;
     this.#longValue = null;
     this.#isInside = false;
     this.#frame.add(EMPTY_MAP);
     this.#taken++;
-    this.#take({ fields, longValue });
+    this.#take({ fields, longValue, bytes });
   }
 
   /** Decodes a copy, because decoded bytes are views of the input. */

@@ -6,6 +6,7 @@ import {
   BACKUP_LINE_BYTES_MAX,
   BACKUP_LOAD_BYTES_AT_ONCE,
   BACKUP_LOAD_KEYS_AT_ONCE,
+  BACKUP_LOAD_TIMEOUT_MS,
   LARGE_VALUE_BYTES,
   PIECE_BYTES,
 } from "../../core/base/limits.ts";
@@ -18,7 +19,8 @@ import {
 import type { LargeValue } from "../../core/records/version.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";
-import type { Reader } from "../get/reader.ts";
+import type { RequestPath } from "../bulk/bulk-path.ts";
+import type { SliceScheduler } from "../bulk/slice-scheduler.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
 import { type EntryToLoad, loadEntry } from "./load-entry.ts";
@@ -28,11 +30,12 @@ export type LoadOutcome = { readonly status: "ok"; readonly entries: number } | 
 
 /** @throws FormatError for a malformed entry, DiskFullError, and whatever the stream throws. */
 export async function loadEntries(
-  r: Replication,
-  reader: Reader,
+  path: RequestPath,
+  slices: SliceScheduler,
   restoreId: string,
   stream: ByteStream,
 ): Promise<LoadOutcome> {
+  const { r } = path;
   let entries = 0;
   for (;;) {
     const files: TakenValue[] = [];
@@ -42,8 +45,8 @@ export async function loadEntries(
       // Another node may have created the namespace a moment ago.
       const isKnown = ({ key }: EntryToLoad) => r.membership.layout()?.namespaceById(key.namespace);
       if (!group.every(isKnown)) await r.refreshLayout();
-      const failures = await Promise.all(group.map((one) => loadEntry(r, reader, one)));
-      for (const failure of failures) if (failure !== null) return failure;
+      const failure = await loadGroup(path, slices, group);
+      if (failure !== null) return failure;
       entries += group.length;
     } finally {
       for (const file of files) file.release();
@@ -51,7 +54,30 @@ export async function loadEntries(
   }
 }
 
-/** The entries that share their messages and commits. Large values go to files, which are added to `files`. */
+/** Returns the first failure, after which no further entry starts. */
+async function loadGroup(
+  { r, reader }: RequestPath,
+  slices: SliceScheduler,
+  group: readonly EntryToLoad[],
+): Promise<Failure | null> {
+  let failure: Failure | null = null;
+  await slices.run({
+    count: group.length,
+    timeoutMs: BACKUP_LOAD_TIMEOUT_MS,
+    bytesOf: (index) => valueBytesOfEntry((group[index] as EntryToLoad).entry),
+    start: async (index) => {
+      if (failure !== null) return;
+      const failed = await loadEntry(r, reader, group[index] as EntryToLoad);
+      failure ??= failed;
+    },
+    skip: () => {
+      failure ??= { status: "overloaded" };
+    },
+  });
+  return failure;
+}
+
+/** The entries that are in memory together. Large values go to files, which are added to `files`. */
 async function readGroup(
   r: Replication,
   restoreId: string,

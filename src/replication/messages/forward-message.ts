@@ -143,6 +143,8 @@ const PUT = wireStruct({
   sloppy: boolean,
   session: sessionDemand,
   asFallback: boolean,
+  // Released nodes neither send nor read it.
+  isBulk: plain((fields, at) => fields[at] === true),
 });
 
 export function encodeForward(
@@ -173,6 +175,7 @@ export function encodeForward(
     sloppy: request.sloppy,
     session: request.session,
     asFallback,
+    isBulk: request.isBulk === true,
   });
 }
 
@@ -207,6 +210,7 @@ export function decodeForward(hasher: Hasher, fields: WireFields, from: NodeId):
     consistency,
     sloppy,
     session,
+    isBulk: put.isBulk,
   };
   return { requestId: put.requestId, layoutVersion, asFallback: put.asFallback, request };
 }

@@ -47,6 +47,15 @@ function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined
   return JSON.stringify([consistency, sloppy, readsFirst, regions]);
 }
 
+/**
+ * The puts of a slice always share requests, since their batch waits for the slowest anyway. Those with an unresponsive
+ * owner are kept apart, so that the others leave the window in time.
+ */
+function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): string | undefined {
+  if (!(content.value instanceof Uint8Array)) return undefined;
+  return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
+}
+
 function isResponsive(r: Deps, node: NodeId): boolean {
   return r.membership.liveness(node) !== "down" && !r.isSilent(node);
 }
@@ -111,7 +120,9 @@ export async function forwardPut(
     const isOwner = owners.reads.includes(node);
     try {
       const encode = (put: PutRequest) => encodeForward(requestId, layout.version, put, !isOwner);
-      const group = attempt === 0 ? groupOf(r, request, route) : undefined;
+      let group: string | undefined;
+      if (request.isBulk === true) group = bulkGroupOf(r, request, route);
+      else if (attempt === 0) group = groupOf(r, request, route);
       const response = await sendPut(r, node, request, encode, timeoutMs, group);
       const outcome = outcomeOf(response, terms);
       // That node stored nothing, and others may have free space.

@@ -49,6 +49,10 @@ export interface Replication {
   readonly usualMs: (node: NodeId) => number;
   /** How long to wait for a node before a hedged request: max(2 x its p99, 150 ms), at most half of `leftMs`. */
   readonly patienceMs: (node: NodeId, leftMs: number) => number;
+  /** How long the node may take to respond to a slice of a batch: twice its p99 for slices. */
+  readonly sliceMs: (node: NodeId) => number;
+  /** The round trip to the node without any queueing; 0 if unknown. */
+  readonly distanceMs: (node: NodeId) => number;
   /** This node's requests to it have had no response for PEER_SILENT_MS, so another node is asked as well. */
   readonly isSilent: (node: NodeId) => boolean;
   /** See PeerClient. A response from before this time may be older than the local clocks say. */

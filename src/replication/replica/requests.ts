@@ -18,6 +18,8 @@ interface KeyRequest {
   readonly timeoutMs: number;
   /** What the request's session must not miss; null without one. */
   readonly session: SessionDemand | null;
+  /** It runs in a slice of a batch. */
+  readonly isBulk?: boolean;
 }
 
 export interface GetRequest extends KeyRequest {
@@ -173,12 +175,28 @@ export class ValueLostError extends Error {
   override readonly name = "ValueLostError";
 }
 
+/** Many independent operations, numbered from 0. */
+export interface BulkWork {
+  readonly count: number;
+  /** Operations that have not started by then are skipped. */
+  readonly timeoutMs: number;
+  /** The bytes that the operation will move, or an estimate. Asked just before it starts. */
+  bytesOf(index: number): number;
+  /** Its requests must have `isBulk`. Never throws, and rejects only for a bug. */
+  start(index: number): Promise<void>;
+  skip(index: number): void;
+}
+
 /** All that the service layer may ask. Implemented by coordinator.ts. No method rejects for an expected outcome. */
 export interface ReplicatedStore {
   /** Synchronous when this node is the only owner. */
   get(request: GetRequest): GetOutcome | Promise<GetOutcome>;
   put(request: PutRequest): Promise<PutOutcome>;
   list(request: ListRequest): Promise<ListOutcome>;
+  /** Starts the operations in order, a slice at a time. Resolves when each has ended or was skipped. */
+  inSlices(work: BulkWork): Promise<void>;
+  /** A client has sent a single get, put or delete. Slices stay small for a while, so that the next ones pass. */
+  noteSingleRequest(): void;
   /** Stores a large value ahead of its put. */
   beginValue(key: Key): ValueWriter;
   /** REQUIRES: a get has returned the sibling in this event-loop turn. `pieceTimeoutMs` applies to each read. */

@@ -1,4 +1,5 @@
 /** Batches: several operations in one request, each with its own result. */
+import { BATCH_UNSLICED_OPS_MAX } from "../../../src/core/base/limits.ts";
 import { judgeStatus } from "../checkers/responses.ts";
 import { batchRequest, batchResponsesOf, type KeyResponse } from "../client-call.ts";
 import type { OpKind } from "../history.ts";
@@ -28,11 +29,16 @@ export function batch(desk: Desk, node: number, client: Client): void {
   });
   world.count("batch");
   const tokens = knowns.map((known) => known?.token ?? null);
-  calls.call(ops, batchRequest(node, space, ops, tokens), (response, body) => {
+  // Two in three are long enough to run in slices.
+  const isSliced = (ops[0]?.id ?? 0) % 3 !== 0;
+  const stride = isSliced ? Math.ceil((BATCH_UNSLICED_OPS_MAX + 1) / ops.length) : 1;
+  calls.call(ops, batchRequest(node, space, ops, tokens, stride), (response, body) => {
     judgeStatus(desk.report, "list", response.status, "a batch");
     if (response.status !== 200) return () => calls.giveUp(ops);
     const keyOf = (index: number): KeyState => keys[index] as KeyState;
-    const responses = batchResponsesOf(body, (index, token) => desk.readToken(keyOf(index), token));
+    const responses = batchResponsesOf(body, stride, (index, token) =>
+      desk.readToken(keyOf(index), token),
+    );
     responses.forEach((reply, index) => {
       desk.checkDurable(keyOf(index), reply, "a batch");
     });

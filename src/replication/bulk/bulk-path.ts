@@ -1,0 +1,50 @@
+/**
+ * The path of operations in slices. They follow the rules of single requests, with the same code and messages, but
+ * travel in lanes of their own and give peers the time that a whole slice takes.
+ */
+import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import { FALLBACK_AFTER_MIN_MS, SLICE_FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
+import { Reader } from "../get/reader.ts";
+import { PutPath } from "../put/put-path.ts";
+import type { Replication } from "../replica/context.ts";
+import type { SingleRequests } from "./single-requests.ts";
+
+/** What runs the gets and puts of one kind of traffic. */
+export interface RequestPath {
+  /** For writes. */
+  readonly r: Replication;
+  readonly reader: Reader;
+  readonly putPath: PutPath;
+}
+
+export function singlePath(r: Replication): RequestPath {
+  const reader = new Reader(r);
+  return { r, reader, putPath: new PutPath(r, reader) };
+}
+
+export function bulkPath(single: Replication, singles: SingleRequests): RequestPath {
+  const channel = bulkChannel(single.channel, singles);
+  const patience = (leastMs: number) => (node: NodeId, leftMs: number) =>
+    Math.min(leastMs + single.sliceMs(node), Math.max(0, leftMs) / 2);
+  // A hedged read only costs a read, but a fallback costs a hint and its handoff, so writes wait longer.
+  const reader = new Reader({
+    ...single,
+    channel,
+    patienceMs: patience(FALLBACK_AFTER_MIN_MS),
+    // No spare reads: their budget is a small part of one slice.
+    usualMs: () => 0,
+  });
+  const r = { ...single, channel, patienceMs: patience(SLICE_FALLBACK_AFTER_MIN_MS) };
+  return { r, reader, putPath: new PutPath(r, reader) };
+}
+
+function bulkChannel(channel: PeerChannel, singles: SingleRequests): PeerChannel {
+  return {
+    send: (node, kind, fields, { timeoutMs, lane, group }) => {
+      singles.ask(node);
+      return channel.send(node, kind, fields, { timeoutMs, lane, group, isBulk: true });
+    },
+    sendTo: (...message) => channel.sendTo(...message),
+  };
+}
