@@ -2,6 +2,7 @@
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
 import type { NodeId } from "../core/base/ids.ts";
+import { orNull } from "../core/base/or-null.ts";
 import { compileLayout } from "../core/layout/active-layout.ts";
 import { isAtRest } from "../core/rebalance/plan.ts";
 import { copiedRound } from "../replication/replica/new-shards.ts";
@@ -16,7 +17,7 @@ import { ShardSet, shardsOf } from "../replication/replica/shard-set.ts";
 import { REBUILDING_META } from "../storage/contract/meta-names.ts";
 import type { BackupMeta, Holdings } from "../storage/directory/manifest.ts";
 
-/** Undefined if the node had not joined a cluster. */
+/** Undefined if the node had not joined a cluster, or its layout is unreadable: the rows are still worth saving. */
 export function holdingsOf(meta: BackupMeta, node: NodeId): Holdings | undefined {
   return examine(meta, node)?.holdings;
 }
@@ -45,8 +46,8 @@ function examine(
   node: NodeId,
 ): { readonly holdings: Holdings; readonly lacking: ShardSet } | undefined {
   const stored = meta.get(DOCUMENT);
-  if (stored === undefined) return undefined;
-  const document = decodeLayout(stored);
+  const document = stored === undefined ? null : orNull(() => decodeLayout(stored));
+  if (document === null) return undefined;
   const layout = compileLayout(document);
   const hasCopied = document.change?.round?.id === copiedRound(meta);
   const unconfirmed = meta.get(REBUILDING_META) === undefined ? unconfirmedIn(meta) : null;
