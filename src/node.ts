@@ -13,6 +13,7 @@ import {
   PEER_BODIES_ARRIVING_BYTES_MAX,
   PEER_BODY_BYTES_MAX,
   PEER_CONNECTIONS_MAX,
+  STALE_CACHE_BYTES_DEFAULT,
 } from "./core/base/limits.ts";
 import type { Disk } from "./env/disk.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
@@ -284,6 +285,7 @@ function createHttpApp(options: Base, store: Store, client: PeerClient, plane: D
   const service = new Service({
     ...shared,
     store: coordinator,
+    staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
     confirmedWallMs: () => cluster.confirmedWallMs(),
     isClockUnsure: () => cluster.clocks.isUnsure,

@@ -97,6 +97,8 @@ const FIGURES: Readonly<Record<string, string>> = {
   ),
   "client connections, on Node and Deno": count(constantIn(listener, "CONNECTIONS_MAX")),
   "record cache": bytes(core.CACHE_BYTES_DEFAULT),
+  "cache for gets with `stale=`": bytes(core.STALE_CACHE_BYTES_DEFAULT),
+  "`stale=`": count(core.STALE_SECONDS_MAX, "s"),
   "stored hints": bytes(core.HINT_BYTES_MAX),
   "age of a hint": time(core.HINT_AGE_MAX_MS),
   "data copied per second in a rebalance": `${bytes(core.COPY_BYTES_PER_SECOND)}, with each row counted as at least ${bytes(core.COPY_ROW_BYTES)}`,

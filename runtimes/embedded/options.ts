@@ -52,6 +52,8 @@ export interface NodeOptions {
   readonly copies?: number | undefined;
   /** Size of the record cache, in bytes or as text. Default: `64MiB`. */
   readonly cacheBytes?: number | string | undefined;
+  /** Size of the cache for gets with `stale`, in bytes or as text. Default: `32MiB`. */
+  readonly staleCacheBytes?: number | string | undefined;
   /** Rate limit for anti-entropy traffic in both directions, in bytes or as text. Default: `32MiB`. */
   readonly antiEntropyBytesPerSecond?: number | string | undefined;
   /** Rate limit for copying during a rebalance, in bytes or as text. Default: `16MiB`. */

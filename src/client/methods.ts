@@ -120,10 +120,11 @@ export class Client implements GyreClient {
     const { consistency, r, sloppy, resolve, timeoutMs, signal } = options;
     if (resolve) checkFunction("resolve", resolve);
     const conflict = options.conflict ?? (resolve ? "siblings" : undefined);
+    const stale = options.fresh ? undefined : options.stale;
     const path = keyPath(this.#namespace(options), key);
     return this.send({
       method: "GET",
-      target: withQuery(path, { consistency, r, sloppy, conflict }),
+      target: withQuery(path, { consistency, r, sloppy, conflict, stale }),
       // A single value comes back as raw bytes regardless. Accept only selects JSON for siblings.
       headers: {
         accept: "application/json, */*;q=0.5",
@@ -211,9 +212,19 @@ export class Client implements GyreClient {
 
   async listPage(options: ListOptions = {}): Promise<ListPage> {
     checkList(options);
-    const { prefix, start, end, reverse, limit, cursor, conflict, timeoutMs, signal } = options;
+    const { prefix, start, end, reverse, limit, cursor, conflict, consistency } = options;
+    const { timeoutMs, signal } = options;
     const base = namespacePath("keys", this.#namespace(options));
-    const target = withQuery(base, { prefix, start, end, reverse, limit, cursor, conflict });
+    const target = withQuery(base, {
+      prefix,
+      start,
+      end,
+      reverse,
+      limit,
+      cursor,
+      conflict,
+      consistency,
+    });
     const response = await this.send({
       method: "GET",
       target,

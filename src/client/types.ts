@@ -112,6 +112,8 @@ export interface ReadOptions extends CallOptions {
   readonly resolve?: Resolver | undefined;
   /** Bypasses HTTP caches. Set it if you will write what you read, in a namespace with `maxAgeSeconds`. */
   readonly fresh?: boolean | undefined;
+  /** Allows a result from the node's cache that is under this many seconds old. `fresh` and sessions override it. */
+  readonly stale?: number | undefined;
 }
 
 export interface ConditionalReadOptions extends ReadOptions {
@@ -232,6 +234,8 @@ export interface ListOptions extends CallOptions {
   /** Keys per page, 1 to 1000. */
   readonly limit?: number | undefined;
   readonly cursor?: string | undefined;
+  /** Defaults to "quorum", whatever the namespace's level is. */
+  readonly consistency?: ConsistencyName | undefined;
   readonly conflict?: ConflictName | undefined;
 }
 

@@ -168,6 +168,13 @@ export const SERVE_OPTIONS = {
     help: "Memory for the record cache",
     fallback: "64MiB",
   }),
+  staleCacheBytes: option({
+    schema: byteCount(MIB, 1024 * 1024 * MIB),
+    want: "1MiB or more, such as 32MiB",
+    hint: "SIZE",
+    help: "Memory for the cache that serves gets with stale=",
+    fallback: "32MiB",
+  }),
   antiEntropyBytesPerSecond: option({
     schema: byteCount(64 * 1024, 1024 * 1024 * MIB),
     want: "64KiB or more, such as 32MiB",

@@ -98,6 +98,7 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       partitions: values.partitions,
       copies: values.copies,
       cacheBytes: values.cacheBytes,
+      staleCacheBytes: values.staleCacheBytes,
       antiEntropyBytesPerSecond: values.antiEntropyBytesPerSecond,
       copyBytesPerSecond: values.copyBytesPerSecond,
       durability: values.durability,

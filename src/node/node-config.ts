@@ -20,6 +20,8 @@ export interface NodeConfig extends ClusterConfig {
   /** Cluster secrets of 32 bytes or more. This node signs with the first, and accepts signatures of any. */
   readonly secrets: readonly Uint8Array[];
   readonly cacheBytes: number;
+  /** STALE_CACHE_BYTES_DEFAULT unless given. */
+  readonly staleCacheBytes?: number;
   readonly durability: "power" | "process";
   readonly corsOrigins: readonly string[];
   readonly requestTimeoutMs: number;

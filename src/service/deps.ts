@@ -5,6 +5,7 @@ import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
 import type { Sealer, TokenKeys } from "./sealer.ts";
+import type { StaleCache } from "./stale-cache.ts";
 
 export interface ServiceDeps {
   readonly env: Env;
@@ -13,6 +14,7 @@ export interface ServiceDeps {
   readonly settings: Pick<NamespaceSettingsStore, "get">;
   readonly keyring: TokenKeys;
   readonly requestTimeoutMs: number;
+  readonly staleCacheBytes: number;
   /** This node's wall clock; null until it is known to be close to the clocks of its peers. */
   readonly confirmedWallMs: () => number | null;
   /** The clock that decides expiry, in ms since 1970. `seen` is the newest stamp that the client has seen. */
@@ -25,4 +27,5 @@ export interface ServiceDeps {
 
 export interface ServiceParts extends ServiceDeps {
   readonly sealer: Sealer;
+  readonly staleCache: Pick<StaleCache, "get" | "evict">;
 }

@@ -15,6 +15,8 @@ export interface Options {
   readonly consistency?: ConsistencyLevel | number | null;
   readonly sloppy?: boolean | null;
   readonly conflict?: ConflictPolicy | null;
+  /** For a single get: it may be served from a read that began less than this long ago. */
+  readonly staleSeconds?: number | null;
 }
 
 export interface NamespaceInput {
@@ -62,6 +64,8 @@ export interface ListInput extends NamespaceInput {
   readonly end?: string | null;
   readonly reverse?: boolean | null;
   readonly limit?: number | null;
+  /** Defaults to `quorum`, whatever the namespace's level is. */
+  readonly consistency?: ConsistencyLevel | null;
   readonly conflict?: ConflictPolicy | null;
   readonly cursor?: string | null;
 }

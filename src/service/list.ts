@@ -40,6 +40,7 @@ export async function listPage(
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
   const limit = input.limit ?? LIST_LIMIT_MAX;
   checkCount("limit", limit, LIST_LIMIT_MAX);
+  const level = input.consistency ?? "quorum";
   const conflict = input.conflict ?? settings.conflict;
   // An empty cursor means the first page, so that client loops need no special case.
   const cursor = input.cursor ?? "";
@@ -54,6 +55,7 @@ export async function listPage(
     end: rest.end,
     reverse: range.reverse,
     limit,
+    level,
     conflict,
     timeoutMs: parts.requestTimeoutMs,
     session,

@@ -18,6 +18,8 @@ export interface Read {
   /** `found.chosen` is empty when the key has no value. */
   readonly found: GetFound;
   readonly session: Session | null;
+  /** Only for a get that allowed a stale result: what it allowed, and the age as in AgedOutcome. */
+  readonly stale?: { readonly seconds: number; readonly ageMs: number | null };
 }
 
 export interface Written {
@@ -55,13 +57,16 @@ export function readOutcome(
   return { kind: "read", target, found, session };
 }
 
+/** Every write must end here before its client gets a response, because this evicts its key from the stale cache. */
 export function writeOutcome(
-  { sealer }: ServiceParts,
+  { sealer, staleCache }: ServiceParts,
   target: KeyTarget,
   before: Session | null,
   { content, ifMatch, ifNoneMatch }: PutRequest,
   done: PutOutcome,
 ): WriteOutcome {
+  // Also after a failure: the write may be stored all the same, or its condition has shown that the key has changed.
+  staleCache.evict(target.key);
   if (done.status === "precondition-failed") {
     return { kind: "condition-failed", etag: done.etag, ifMatch, ifNoneMatch };
   }

@@ -6,7 +6,12 @@ import type { Permit } from "../core/access/permit.ts";
 import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import { bytesOfValue, largeValueOf } from "../core/records/large-value.ts";
 import type { Sibling } from "../core/records/version.ts";
-import type { Explanation, PutContent, ValueReader } from "../replication/replica/requests.ts";
+import type {
+  Explanation,
+  GetRequest,
+  PutContent,
+  ValueReader,
+} from "../replication/replica/requests.ts";
 import { type BatchDone, type BatchInput, runBatch } from "./batch.ts";
 import type { ServiceDeps, ServiceParts } from "./deps.ts";
 import type { DeleteInput, KeyInput, ListInput, PutInput } from "./inputs.ts";
@@ -21,12 +26,14 @@ import {
 } from "./outcomes.ts";
 import { notFormed, type Refusal, refusalOf } from "./refusal.ts";
 import { Sealer } from "./sealer.ts";
+import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
 import {
   findNamespace,
   type KeyTarget,
   keyRequest,
   locateKey,
   type NamespaceView,
+  staleSecondsOf,
   termsOf,
 } from "./targets.ts";
 import { ValueIntake } from "./value-intake.ts";
@@ -41,10 +48,15 @@ export class Service {
   /** Seals the contexts and sessions of outcomes, for interfaces that pass them to clients. */
   readonly sealer: Pick<Sealer, "ofRecord" | "ofContext" | "ofSession">;
   readonly metrics: OperationMetrics;
+  /** An interface that writes keys without the service, as a restore does, must clear it. */
+  readonly staleCache: Pick<StaleCache, "clear" | "collect">;
 
   constructor(deps: ServiceDeps) {
-    this.#parts = { ...deps, sealer: new Sealer(deps.env, deps.keyring, deps.confirmedWallMs) };
-    this.sealer = this.#parts.sealer;
+    const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
+    const staleCache = new StaleCache(deps);
+    this.#parts = { ...deps, sealer, staleCache };
+    this.sealer = sealer;
+    this.staleCache = staleCache;
     this.metrics = new OperationMetrics(deps.env.clock);
   }
 
@@ -62,10 +74,30 @@ export class Service {
 
   #read(target: KeyTarget, input: KeyInput): ReadOutcome | Promise<ReadOutcome> {
     const parts = this.#parts;
-    const terms = termsOf(input.options, target.settings, "r");
-    const found = parts.store.get(keyRequest(target, terms, parts.requestTimeoutMs));
+    const { options } = input;
+    const terms = termsOf(options, target.settings, "r");
+    const request = keyRequest(target, terms, parts.requestTimeoutMs);
+    const staleSeconds = staleSecondsOf(options);
+    // A session may have seen more than the cache, through another node.
+    if (staleSeconds !== null && target.session === null) {
+      return this.#readStale(target, request, staleSeconds);
+    }
+    const found = parts.store.get(request);
     if (!(found instanceof Promise)) return readOutcome(parts, target, target.session, found);
     return found.then((late) => readOutcome(parts, target, target.session, late), refused);
+  }
+
+  #readStale(
+    target: KeyTarget,
+    request: GetRequest,
+    seconds: number,
+  ): ReadOutcome | Promise<ReadOutcome> {
+    const outcomeOf = ({ found, ageMs }: AgedOutcome): ReadOutcome => {
+      const outcome = readOutcome(this.#parts, target, null, found);
+      return outcome.kind === "read" ? { ...outcome, stale: { seconds, ageMs } } : outcome;
+    };
+    const aged = this.#parts.staleCache.get(request, seconds * 1000);
+    return aged instanceof Promise ? aged.then(outcomeOf, refused) : outcomeOf(aged);
   }
 
   /** Everything that can be refused without the value is refused before `input.receive` is called. */

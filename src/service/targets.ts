@@ -3,7 +3,7 @@ import type { NamespaceSettings } from "../cluster/settings/namespace-settings.t
 import type { KeyRight, Permit } from "../core/access/permit.ts";
 import { type Key, makeKey } from "../core/base/key.ts";
 import { parseNamespaceName } from "../core/base/key-rules.ts";
-import { COPIES_MAX } from "../core/base/limits.ts";
+import { COPIES_MAX, STALE_SECONDS_MAX } from "../core/base/limits.ts";
 import type { Consistency, ConsistencyLevel } from "../core/layout/consistency.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { demandOf, NEW_SESSION, type Session } from "../core/records/session.ts";
@@ -115,6 +115,13 @@ export function termsOf(
 export function checkCount(name: string, count: number, max: number): void {
   if (Number.isInteger(count) && count >= 1 && count <= max) return;
   throw invalid(`Cannot take ${name}=${count}: want a whole number from 1 to ${max}`);
+}
+
+/** Null if the get must not be stale. @throws Refusal */
+export function staleSecondsOf(options: Options | null | undefined): number | null {
+  const seconds = options?.staleSeconds ?? null;
+  if (seconds === null || (seconds >= 0 && seconds <= STALE_SECONDS_MAX)) return seconds;
+  throw invalid(`Cannot take stale=${seconds}: want seconds from 0 to ${STALE_SECONDS_MAX}`);
 }
 
 /** The request for a get, and the common part of a write. */

@@ -77,3 +77,14 @@ test("Next.js is told not to keep a value, and its way to end a prerender passes
   expect(await reasonOf(client.get("k"))).toBe(bailOut);
   expect(inits).toMatchObject([{ next: { revalidate: 0 } }]);
 });
+
+test("stale is sent by gets, but never by a fresh one or an update", async () => {
+  const { client, sent } = scene;
+  const options = { stale: 5, ttl: 0 };
+  await client.getJson("k", options);
+  await client.get("k", { ...options, fresh: true });
+  await client.update("k", () => "1", options);
+  await client.updateJson("k", () => 2, options);
+  const isStale = sent.map(({ target }) => target.includes("stale=5"));
+  expect(isStale).toEqual([true, false, false, false, false, false]);
+});

@@ -17,6 +17,8 @@ export interface KeyResponse {
   readonly acks: number;
   readonly fallbacks: number;
   readonly session: string | null;
+  /** Null unless an earlier read was reused. */
+  readonly ageSeconds: number | null;
   readonly code: string;
   readonly indeterminate: boolean;
 }
@@ -131,6 +133,7 @@ export function keyResponseOf(
     acks: Number(/primary=(\d+)/.exec(headers.get("gyre-acks") ?? "")?.[1] ?? "0"),
     fallbacks: Number(/fallback=(\d+)/.exec(headers.get("gyre-acks") ?? "")?.[1] ?? "0"),
     session: headers.get("gyre-session"),
+    ageSeconds: headers.has("age") ? Number(headers.get("age")) : null,
     code: json.code ?? "",
     indeterminate: json.indeterminate !== false,
   };
@@ -161,6 +164,7 @@ export function batchResponsesOf(
         acks: item.acks?.primary ?? 0,
         fallbacks: item.acks?.fallback ?? 0,
         session: null,
+        ageSeconds: null,
         code: item.error?.code ?? "",
         indeterminate: item.error?.indeterminate !== false,
       };

@@ -69,6 +69,8 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "write acknowledged by fallbacks": "acknowledged with fallbacks",
       "write acknowledged by fallbacks alone": "acknowledged by fallbacks alone",
       "read of a session": "read in a session",
+      "read from the cache": "get served from the stale cache",
+      "list at one": "list at consistency=one",
       "new epoch on a row that existed": "new epoch on a row that existed",
       "unreadable row written anew": "unreadable row written anew",
       "row deleted": "row deleted from a disk",

@@ -39,4 +39,29 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     find: 'if (!("any" in ifMatch) && found.liveSiblings > 1 && context === null) return false;',
     replace: "",
   },
+  {
+    name: "regional reads: the cache serves a result of any age within a second",
+    file: "src/service/stale-cache.ts",
+    find: "nowMs - entry.beganMs < staleMs &&",
+    replace: "Math.floor((nowMs - entry.beganMs) / 1000) * 1000 < staleMs &&",
+  },
+  {
+    name: "regional reads: a write leaves its key in the cache",
+    file: "src/service/outcomes.ts",
+    find: "staleCache.evict(target.key);",
+    replace: "",
+  },
+  {
+    name: "regional reads: a list at `one` shows deleted and expired keys",
+    file: "src/replication/get/list.ts",
+    find: "pushListed(keys, key.text, chosen);",
+    replace:
+      'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen);',
+  },
+  {
+    name: "regional reads: a list at `one` asks one node, not one for each shard",
+    file: "src/replication/get/gather-scans.ts",
+    find: "for (const level of levels) {",
+    replace: 'for (const level of levels) {\n      if (level === "one" && p > 0) continue;',
+  },
 ];

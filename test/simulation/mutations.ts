@@ -180,7 +180,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: "a list asks one owner of each shard",
     file: "src/replication/get/gather-scans.ts",
-    find: "missing += Math.max(0, majorityOf(reads.length) - answering);",
+    find: "missing += Math.max(0, needed - answering);",
     replace: "missing += Math.max(0, 1 - answering);",
   },
   ...REPAIR_MUTATIONS,

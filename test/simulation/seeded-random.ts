@@ -22,6 +22,8 @@ const SALTS = {
   "cuts at steps": 0x1b56c4e9,
   "closed ports": 0x2c1b3c6d,
   backups: 0x297a2d39,
+  "stale reads": 0x4cf5ad43,
+  "levels of lists": 0x52dce729,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

@@ -106,6 +106,7 @@ export interface CallInit {
 export interface WorldOptions {
   readonly url?: string;
   readonly corsOrigins?: readonly string[];
+  readonly staleCacheBytes?: number;
   readonly durability?: "power" | "process";
   readonly backup?: () => Promise<{ readonly path: string; readonly manifest: object }>;
 }
@@ -189,7 +190,8 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     },
   };
   const clocks = { confirmedWallMs: () => env.clock.wallMs(), isClockUnsure: () => false };
-  const service = new Service({ ...shared, store, requestTimeoutMs: 5000, ...clocks });
+  const limits = { requestTimeoutMs: 5000, staleCacheBytes: options.staleCacheBytes ?? 2 ** 24 };
+  const service = new Service({ ...shared, store, ...limits, ...clocks });
   const app = createApp({
     ...shared,
     service,

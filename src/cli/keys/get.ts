@@ -2,6 +2,7 @@ import type { GyreClient } from "../../client/client.ts";
 import { readGetResponse } from "../../client/responses.ts";
 import type { GetResult, GyreValue } from "../../client/types.ts";
 import { toBase64 } from "../../client/wire.ts";
+import { STALE_SECONDS_MAX } from "../../core/base/limits.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
@@ -11,7 +12,7 @@ import {
   namespaceOf,
   parseCount,
 } from "../kit/connection.ts";
-import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { humanBytes, printJson, terminalText, textOrUndefined } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { SESSION_ARG, withSession } from "../kit/session.ts";
@@ -30,6 +31,11 @@ export function getCommand(platform: Platform): Command {
         valueHint: "N",
         description: "Replicas that must respond, instead of --consistency",
       },
+      stale: {
+        type: "string",
+        valueHint: "SECONDS",
+        description: "Accept a result from the node's cache, up to this old",
+      },
       ...CONFLICT_ARG,
       ...SESSION_ARG,
       json: { type: "boolean", description: "Write value, metadata, context and siblings as JSON" },
@@ -38,7 +44,7 @@ export function getCommand(platform: Platform): Command {
     run: async (args) => {
       const r = parseCount("--r", args.r, 1, 1000);
       const { key, consistency, conflict } = args;
-      const terms = { consistency, conflict, r };
+      const terms = { consistency, conflict, r, stale: parseStale(args.stale) };
       return await withSession(
         platform,
         await connect(platform, args),
@@ -55,6 +61,14 @@ export function getCommand(platform: Platform): Command {
       );
     },
   });
+}
+
+function parseStale(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^\d+(?:\.\d{1,6})?$/.test(text) && Number(text) <= STALE_SECONDS_MAX) return Number(text);
+  throw usageError(
+    `Cannot use --stale ${JSON.stringify(text)}: want seconds from 0 to ${STALE_SECONDS_MAX}, such as 5 or 0.5`,
+  );
 }
 
 /** Streams the value to a file or pipe in parts, with backpressure. */

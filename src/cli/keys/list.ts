@@ -3,6 +3,7 @@ import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
   CONNECTION_ARGS,
+  CONSISTENCY_ARG,
   connect,
   namespaceOf,
   parseCount,
@@ -28,6 +29,10 @@ export function listCommand(platform: Platform): Command {
         description: "Maximum number of keys (default: all)",
       },
       ...CONNECTION_ARGS,
+      consistency: {
+        ...CONSISTENCY_ARG.consistency,
+        description: "How many replicas of each key must respond (default: quorum)",
+      },
       ...CONFLICT_ARG,
       json: {
         type: "boolean",
@@ -45,6 +50,7 @@ export function listCommand(platform: Platform): Command {
         end: args.end,
         reverse: args.reverse === true ? true : undefined,
         limit: Math.min(PAGE_KEYS, limit),
+        consistency: args.consistency,
         conflict: args.conflict,
       });
       const nameOf = ({ name }: ListedKey): string =>

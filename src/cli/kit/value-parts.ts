@@ -15,6 +15,7 @@ export interface PartsRequest {
   readonly conflict?: ConflictName | undefined;
   readonly consistency?: ConsistencyName | undefined;
   readonly r?: number | undefined;
+  readonly stale?: number | undefined;
 }
 
 /**
@@ -23,13 +24,14 @@ export interface PartsRequest {
  */
 export async function* getInParts(
   client: GyreClient,
-  { key, namespace, conflict, consistency, r }: PartsRequest,
+  { key, namespace, conflict, consistency, r, stale }: PartsRequest,
 ): AsyncGenerator<HttpResponse, void, void> {
   const target = withQuery(keyPath(namespace, key), { consistency, r, conflict });
   const get = (at: number, more: Readonly<Record<string, string>>, accept: readonly number[]) =>
     client.send({
       method: "GET",
-      target,
+      // Another server may have an older value in its cache than the one that has begun.
+      target: at === 0 ? withQuery(target, { stale }) : target,
       headers: { ...more, range: `bytes=${at}-${at + PART_BYTES - 1}` },
       repeatable: true,
       accept,

@@ -361,6 +361,10 @@ export const COMMIT_BATCH_RECORDS_MAX = 256;
 export const COMMIT_BATCH_BYTES_MAX = MIB;
 /** Bytes of cached records, decoded or not. The least recently used are evicted. */
 export const CACHE_BYTES_DEFAULT = 64 * MIB;
+/** Bytes of cached results for gets with `stale=`, some 15,000 small ones. The least recently used are evicted. */
+export const STALE_CACHE_BYTES_DEFAULT = 32 * MIB;
+/** The highest `stale=`. More is probably a number of milliseconds: 400. */
+export const STALE_SECONDS_MAX = 86_400;
 /** Gets, puts and lists that one node coordinates concurrently. More: an immediate 503 overloaded. */
 export const COORDINATED_MAX = 16_384;
 /** Ids of forwarded requests that are kept so that a duplicate is not executed again. More: the oldest is evicted. */

@@ -8,7 +8,7 @@ import { type Json, json, operation, ref, response } from "./operation.ts";
 import { HEADERS, PARAMETERS } from "./parameters.ts";
 import { jsonSchemas } from "./schemas.ts";
 
-const READ_TERMS = ["keyOption", "consistency", "r", "sloppy", "conflict", "session"];
+const READ_TERMS = ["keyOption", "consistency", "r", "sloppy", "conflict", "stale", "session"];
 const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "session"];
 const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
 const RANGE = ["range", "ifRange"];
@@ -26,6 +26,7 @@ const VALUE_HEADERS = [
   "Gyre-Expires",
   "Gyre-Default-TTL",
   "Last-Modified",
+  "Age",
 ];
 const WRITE_HEADERS = [
   "ETag",
@@ -55,7 +56,7 @@ function getOperation(id: string, summary: string, body: Json | null): Json {
         body === null
           ? null
           : { "multipart/mixed": { schema: { type: "string" } }, ...json("Siblings") },
-        VALUE_HEADERS.slice(0, 6),
+        [...VALUE_HEADERS.slice(0, 6), "Age"],
       ),
       304: response("It still has one of the ETags in If-None-Match.", null, VALUE_HEADERS),
     },
@@ -106,8 +107,16 @@ function keyPaths(): Json {
         tag: "Keys",
         summary: "List keys in byte order",
         description:
-          "Reads a majority of the owners of each partition, so a page is never partial.",
-        parameters: ["ns", ...LIST_RANGE, "limit", "cursor", "conflict", "session"],
+          "Reads the owners of each partition that the consistency level needs, so a page is never partial.",
+        parameters: [
+          "ns",
+          ...LIST_RANGE,
+          "limit",
+          "cursor",
+          "listConsistency",
+          "conflict",
+          "session",
+        ],
         responses: {
           200: response("A page. A short or empty one need not be the last.", json("KeyPage")),
         },

@@ -1,5 +1,5 @@
 /** Parameters and headers of /openapi.json. */
-import { LIST_LIMIT_MAX } from "../../core/base/limits.ts";
+import { LIST_LIMIT_MAX, STALE_SECONDS_MAX } from "../../core/base/limits.ts";
 import { CONFLICTS, LEVELS } from "./admin-bodies.ts";
 import type { Json } from "./operation.ts";
 
@@ -30,6 +30,15 @@ export const PARAMETERS: Json = {
   tokenId: path("id", "The token id, between gyre_ and the next _.", matching("^[0-9a-f]{16}$")),
   keyOption: query("key", "The key, form-encoded, instead of in the path."),
   consistency: query("consistency", "Which replicas must respond. Not with r or w.", oneOf(LEVELS)),
+  listConsistency: query("consistency", "Which owners of each partition must respond.", {
+    ...oneOf(LEVELS),
+    default: "quorum",
+  }),
+  stale: query(
+    "stale",
+    "Allows a result from the node's cache that is less than this many seconds old. A session bypasses the cache.",
+    { type: "number", minimum: 0, maximum: STALE_SECONDS_MAX },
+  ),
   r: query("r", "How many replicas must respond to a read.", COUNT),
   w: query("w", "How many replicas must acknowledge a write.", COUNT),
   sloppy: query("sloppy", "Whether fallbacks count for replicas that are down.", BOOLEAN),
@@ -72,6 +81,7 @@ export const PARAMETERS: Json = {
 
 export const HEADERS: Json = {
   "Accept-Ranges": text("`bytes`: Range can request any part of the value."),
+  Age: text("With stale=, if an earlier read was reused: whole seconds since that read began."),
   "Content-Range": text("The returned range and the total length, such as bytes 0-99/1000."),
   ETag: text("A strong ETag of the bytes, content type and expiry of this representation."),
   "Gyre-Context": text("The causal context. Send it with the next write of this key."),

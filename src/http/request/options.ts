@@ -27,13 +27,10 @@ export class QueryOptions implements Options {
   get consistency(): ConsistencyLevel | number | null {
     const name = this.#countName;
     const count = this.#query.get(name);
-    const level = this.#query.get("consistency") ?? null;
-    if (count === undefined) {
-      if (level === null || isConsistencyLevel(level)) return level;
-      const names = Object.keys(CONSISTENCIES).join(", ");
-      throw invalid(`Cannot read consistency=${level}: want one of ${names}`);
+    if (count === undefined) return parseLevel(this.#query);
+    if (this.#query.has("consistency")) {
+      throw invalid(`consistency= and ${name}= are both given: want one of them`);
     }
-    if (level !== null) throw invalid(`consistency= and ${name}= are both given: want one of them`);
     if (/^[1-9]\d?$/.test(count)) return Number(count);
     throw invalid(`Cannot read ${name}=${count}: want a whole number from 1 to ${COPIES_MAX}`);
   }
@@ -45,6 +42,20 @@ export class QueryOptions implements Options {
   get conflict(): ConflictPolicy | null {
     return parseConflict(this.#query);
   }
+
+  get staleSeconds(): number | null {
+    const text = this.#query.get("stale");
+    if (text === undefined) return null;
+    if (SECONDS.test(text)) return Number(text);
+    throw invalid(`Cannot read stale=${text}: want seconds, such as 5 or 0.5`);
+  }
+}
+
+export function parseLevel(query: Query): ConsistencyLevel | null {
+  const level = query.get("consistency") ?? null;
+  if (level === null || isConsistencyLevel(level)) return level;
+  const names = Object.keys(CONSISTENCIES).join(", ");
+  throw invalid(`Cannot read consistency=${level}: want one of ${names}`);
 }
 
 export function parseBoolean(query: Query, name: string): boolean | null {

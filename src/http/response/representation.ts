@@ -1,5 +1,4 @@
 /** Renders one value as its bytes, several as multipart or JSON (api.md, "Siblings", "ETag", "Caching"). */
-import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { byteString, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { parseJson } from "../../core/base/json-numbers.ts";
@@ -153,7 +152,7 @@ function servedContentType(stored: string): string {
 
 /** Caps max-age, so that no cache serves a value after it has expired on this node. */
 export function cacheControl(
-  { maxAgeSeconds }: NamespaceSettings,
+  maxAgeSeconds: number | null,
   expiresAtMs: number,
   nowForExpiryMs: () => number,
 ): string {

@@ -115,6 +115,7 @@ async function loadRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> 
   } catch (error) {
     throw error instanceof FormatError ? badRequest(error.message) : error;
   } finally {
+    deps.service.staleCache.clear();
     body.end();
   }
 }

@@ -66,7 +66,7 @@ export class GetResponses {
       "gyre-acks": acksText(found.acks),
       "last-modified": head.lastModified,
       "cache-control": cacheControl(
-        target.settings,
+        maxAgeSecondsOf(read),
         sibling.expiresAtMs,
         this.#deps.nowForExpiryMs,
       ),
@@ -78,6 +78,7 @@ export class GetResponses {
       "x-request-id": req.requestId,
     };
     if (found.deletedSiblings > 0) headers["gyre-deleted-siblings"] = String(found.deletedSiblings);
+    addAge(headers, read);
     if (head.metadata !== null) headers["gyre-metadata"] = head.metadata;
     if (head.expires !== null) {
       headers["gyre-expires"] = head.expires;
@@ -137,6 +138,7 @@ export class GetResponses {
     };
     if (found.deletedSiblings > 0) headers["gyre-deleted-siblings"] = String(found.deletedSiblings);
     if (found.record !== null) headers["gyre-context"] = this.#context(read);
+    addAge(headers, read);
     return headers;
   }
 
@@ -156,6 +158,19 @@ export class GetResponses {
     );
     return `gyre-${bytesToHex(mac.subarray(0, 16))}`;
   }
+}
+
+/** HTTP caches count `Age` against `max-age`, so with this cap they do not add to the staleness that was allowed. */
+function maxAgeSecondsOf({ target, stale }: Read): number | null {
+  const { maxAgeSeconds } = target.settings;
+  if (stale === undefined || maxAgeSeconds === null) return maxAgeSeconds;
+  return Math.min(maxAgeSeconds, Math.floor(stale.seconds));
+}
+
+/** RFC 9111, section 5.1: whole seconds, and only if the replicas were not read for this very request. */
+function addAge(headers: HeaderRecord, { stale }: Read): void {
+  const ageMs = stale?.ageMs ?? null;
+  if (ageMs !== null) headers["age"] = String(Math.floor(ageMs / 1000));
 }
 
 /** RFC 9110, section 15.4.5: the headers that a 200 would have, without those that describe a body. */

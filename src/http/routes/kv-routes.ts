@@ -27,7 +27,7 @@ import type { HttpParts } from "./http-parts.ts";
 import type { Route } from "./route.ts";
 
 const ALLOW = "GET, HEAD, PUT, DELETE";
-export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict"] as const;
+export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict", "stale"] as const;
 export const DELETE_OPTIONS = ["key", "consistency", "w", "sloppy", "conflict"] as const;
 export const PUT_OPTIONS = [...DELETE_OPTIONS, "ttl", "expires"] as const;
 

@@ -6,7 +6,7 @@ import { invalid } from "../../service/refusal.ts";
 import { type HttpRequest, jsonResponse, problemResponse } from "../message/http-request.ts";
 import { KEYS_PREFIX } from "../message/paths.ts";
 import { pathTail } from "../request/key-path.ts";
-import { parseBoolean, parseConflict } from "../request/options.ts";
+import { parseBoolean, parseConflict, parseLevel } from "../request/options.ts";
 import { SESSION_HEADER } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { metadataJson } from "../response/representation.ts";
@@ -20,6 +20,7 @@ export const LIST_OPTIONS = [
   "reverse",
   "limit",
   "cursor",
+  "consistency",
   "conflict",
 ] as const;
 
@@ -52,6 +53,9 @@ function listInput(req: HttpRequest): ListInput {
       if (text === undefined) return null;
       if (/^\d{1,4}$/.test(text)) return Number(text);
       throw invalid(`Cannot read limit=${text}: want a whole number from 1 to ${LIST_LIMIT_MAX}`);
+    },
+    get consistency() {
+      return parseLevel(query);
     },
     get conflict() {
       return parseConflict(query);

@@ -31,7 +31,12 @@ export class OpsRoutes {
     // Built lazily: most nodes are never asked, and the simulator starts thousands of nodes.
     const document = once(() => openApiDocument(deps.nodeInfo().version));
     const openApi = once(() => `${JSON.stringify(document(), null, 2)}\n`);
-    const sources = [...deps.counters, () => deps.service.metrics.collect()];
+    const { service } = deps;
+    const sources = [
+      ...deps.counters,
+      () => service.metrics.collect(),
+      () => service.staleCache.collect(),
+    ];
     const get = (path: string, access: "none" | "metrics", handler: OpenRoute["handler"]) =>
       ({ method: "GET", path, access, handler }) as const;
     const alive = text(TEXT, () => "ok\n");

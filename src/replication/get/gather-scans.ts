@@ -1,10 +1,10 @@
-/** Scans enough nodes to cover a majority of the owners of every shard. */
+/** Scans enough nodes to meet the consistency level in every shard, the nearest first. */
 
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { majorityOf } from "../../core/layout/consistency.ts";
+import type { ConsistencyLevel, QuorumGroup } from "../../core/layout/consistency.ts";
 import { SqliteError } from "../../env/sqlite.ts";
 import {
   decodeScanResponse,
@@ -15,13 +15,14 @@ import {
 } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
+import { requirementFor } from "../routing/plan.ts";
 import { nearestFirst } from "../routing/route.ts";
 import { scanLocal } from "./scan-local.ts";
 
 type Deps = Needs<
   "adoptRefusal" | "channel" | "env" | "may" | "membership" | "patienceMs" | "rebuild"
 > &
-  Needs<"region" | "self" | "store">;
+  Needs<"isSilent" | "region" | "self" | "store">;
 
 export interface NodeScan extends ScanResponse {
   readonly node: NodeId;
@@ -31,6 +32,8 @@ export type Gathered = { readonly status: "ok"; readonly scans: readonly NodeSca
 
 export interface GatherRequest extends ScanMessage {
   readonly policy: string;
+  /** All of them must be met. */
+  readonly levels: readonly ConsistencyLevel[];
   readonly deadlineMs: number;
 }
 
@@ -73,7 +76,7 @@ class Gathering {
     this.#request = request;
     this.#resolve = resolve;
     this.#reject = reject;
-    this.#cover = new Cover(layout, request.policy);
+    this.#cover = new Cover(quorumsOf(r, layout, request));
     const storage = layout.document.members.filter((member) => member.role === "storage");
     this.#candidates = nearestFirst(
       r,
@@ -164,14 +167,30 @@ async function scanSelf(r: Deps, request: GatherRequest): Promise<ScanResponse |
   }
 }
 
-/** Which shards still lack a majority of their owners. */
-class Cover {
-  readonly #layout: ActiveLayout;
-  readonly #policy: string;
+/** The quorums that strict gets at these levels would need, in all shards. */
+function quorumsOf(
+  r: Deps,
+  layout: ActiveLayout,
+  { policy, levels }: GatherRequest,
+): readonly QuorumGroup[] {
+  const quorums: QuorumGroup[] = [];
+  for (let p = 0; p < layout.partitions; p++) {
+    const { reads } = layout.owners(policy, p as PartitionId);
+    for (const level of levels) {
+      const required = requirementFor(r, { layout, policy }, reads, { level });
+      // Only a shard without owners has no requirement, and no response can cover it.
+      quorums.push(...(required.ok ? required.requirement.groups : [{ owners: [], needed: 1 }]));
+    }
+  }
+  return quorums;
+}
 
-  constructor(layout: ActiveLayout, policy: string) {
-    this.#layout = layout;
-    this.#policy = policy;
+/** Which quorums still lack responses. */
+class Cover {
+  readonly #quorums: readonly QuorumGroup[];
+
+  constructor(quorums: readonly QuorumGroup[]) {
+    this.#quorums = quorums;
   }
 
   /** The fewest further nodes to ask, nearest first. Null when no choice covers all shards. */
@@ -200,11 +219,10 @@ class Cover {
   /** The number of missing responses, summed over all shards. */
   missing(nodes: ReadonlySet<NodeId>): number {
     let missing = 0;
-    for (let p = 0; p < this.#layout.partitions; p++) {
-      const { reads } = this.#layout.owners(this.#policy, p as PartitionId);
+    for (const { owners, needed } of this.#quorums) {
       let answering = 0;
-      for (const owner of reads) if (nodes.has(owner)) answering++;
-      missing += Math.max(0, majorityOf(reads.length) - answering);
+      for (const owner of owners) if (nodes.has(owner)) answering++;
+      missing += Math.max(0, needed - answering);
     }
     return missing;
   }

@@ -1,12 +1,14 @@
 /**
- * Lists keys. A majority of each shard's owners return their next rows in byte order, tombstones included. The rows are
- * merged by key and resolved by the conflict policy. Too few owners is an error, never a short page.
+ * Lists keys. Enough of each shard's owners for the consistency level return their next rows in byte order, tombstones
+ * included. The rows are merged by key and resolved by the conflict policy. Too few owners is an error, never a short
+ * page.
  */
 
 import { compareBytes, keyAfter } from "../../core/base/bytes.ts";
 import { makeKey, partitionOf } from "../../core/base/key.ts";
 import { LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import type { ConsistencyLevel } from "../../core/layout/consistency.ts";
 import { resolve } from "../../core/records/conflict.ts";
 import { mergeRecords } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
@@ -27,7 +29,7 @@ import { type Gathered, gatherScans, type NodeScan } from "./gather-scans.ts";
 type Deps = Needs<
   "adoptRefusal" | "channel" | "clock" | "env" | "may" | "membership" | "patienceMs"
 > &
-  Needs<"rebuild" | "region" | "self" | "store">;
+  Needs<"isSilent" | "rebuild" | "region" | "self" | "store">;
 
 /** Attempts under newer layouts before the list fails. */
 const LAYOUT_ROUNDS_MAX = 3;
@@ -70,6 +72,7 @@ async function listUnder(
       layoutVersion: layout.version,
       namespace: request.namespace.id,
       policy: request.namespace.policy,
+      levels: levelsOf(request),
       start,
       end,
       reverse: request.reverse,
@@ -95,6 +98,15 @@ async function listUnder(
     limit = nextLimit(gathered.scans, request.limit - keys.length);
   }
   return { status: "ok", keys, complete: true, lastKey: null };
+}
+
+/**
+ * A session knows its keys only by hash, so a list cannot ask for one that no scan shows. It therefore also reads a
+ * majority, which has every key that the session wrote with a quorum.
+ */
+function levelsOf({ level = "quorum", session }: ListRequest): readonly ConsistencyLevel[] {
+  const isWeak = level === "one" || level === "local-quorum";
+  return isWeak && session !== null && session.entries.length > 0 ? [level, "quorum"] : [level];
 }
 
 /**
@@ -245,7 +257,7 @@ class Page {
   }
 
   /**
-   * Decides by a quorum read of its own when a row is unreadable or older than the session. The read is strict, because
+   * Decides by a read of its own when a row is unreadable or older than the session. The read is strict, because
    * a fallback's hint may be older than what a majority has acknowledged.
    */
   async #askAlone(
@@ -254,11 +266,11 @@ class Page {
     keys: ListedKey[],
   ): Promise<Exclude<ListOutcome, { status: "ok" }> | null> {
     this.#hasAskedAlone = true;
-    const { namespace, conflict } = this.#request;
+    const { namespace, conflict, level = "quorum" } = this.#request;
     const outcome = await this.#get({
       key: makeKey(this.#r.env.hasher, namespace.id, text),
       namespace,
-      consistency: { level: "quorum" },
+      consistency: { level },
       sloppy: false,
       conflict,
       timeoutMs: Math.max(1, this.#deadlineMs - this.#r.env.clock.monotonicMs()),

@@ -1,7 +1,7 @@
 /** The typed requests that the service layer passes to replication, and their outcomes. */
 
 import type { Key } from "../../core/base/key.ts";
-import type { Consistency } from "../../core/layout/consistency.ts";
+import type { Consistency, ConsistencyLevel } from "../../core/layout/consistency.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
@@ -115,6 +115,8 @@ export interface ListRequest {
   readonly end: Uint8Array | null;
   readonly reverse: boolean;
   readonly limit: number;
+  /** The owners of each shard that must respond; by default a majority. Fallbacks never count. */
+  readonly level?: ConsistencyLevel;
   readonly conflict: ConflictPolicy;
   readonly timeoutMs: number;
   /** Keys are listed as the session has seen them, or newer. */

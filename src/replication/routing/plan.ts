@@ -81,9 +81,9 @@ function routeNow(r: Deps, key: Key): Route | Failure {
   return routeOf(layout, key) ?? { status: "namespace-not-found" };
 }
 
-function requirementFor(
+export function requirementFor(
   r: Deps,
-  { layout, policy }: Route,
+  { layout, policy }: Pick<Route, "layout" | "policy">,
   owners: readonly NodeId[],
   consistency: Consistency,
 ): RequirementOutcome {

@@ -1,6 +1,12 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
-import { createHttpWorld, type HttpWorld, problemOf, START_MS } from "../../support/http-world.ts";
+import {
+  createHttpWorld,
+  type HttpWorld,
+  problemOf,
+  START_MS,
+  settingsWith,
+} from "../../support/http-world.ts";
 
 interface Page {
   readonly keys: { name: string; expiration?: number; metadata?: unknown; size: number }[];
@@ -115,7 +121,7 @@ describe("a refused list", () => {
   });
 
   test("options it does not know, or knows in another form, are 400", async () => {
-    const bad = ["consistency=one", "reverse=1", "conflict=x", `prefix=${"p".repeat(513)}`];
+    const bad = ["stale=5", "r=1", "reverse=1", "conflict=x", `prefix=${"p".repeat(513)}`];
     for (const query of bad) {
       expect((await world.call("GET", `/v1/keys/default?${query}`)).status).toBe(400);
     }
@@ -145,4 +151,14 @@ describe("a refused list", () => {
     expect((await world.call("GET", "/v1/keys/nope")).status).toBe(404);
     expect((await world.call("GET", "/v1/keys/Nope")).status).toBe(400);
   });
+});
+
+test("a list reads a quorum in any namespace, unless it names another level", async () => {
+  world.settings.set(1, settingsWith({ consistency: "one" }));
+  await page({});
+  await page({ consistency: "all" });
+  expect(world.store.lists.map(({ level }) => level)).toEqual(["quorum", "all"]);
+  const refused = await world.call("GET", "/v1/keys/default?consistency=two");
+  expect(refused.status).toBe(400);
+  expect(await refused.text()).toContain("consistency=two: want one of one, local-quorum");
 });

@@ -1,7 +1,8 @@
 /**
  * Checks a page of a list. Its keys must be in byte order, unique, written by some client, and within the page's range.
  * A list reads a majority of each key's owners, so it is checked like a strict read. It must include what a majority
- * had acknowledged before it began, and nothing that those writes replaced.
+ * had acknowledged before it began, and nothing that those writes replaced. At `one` and `local-quorum` that holds only
+ * for writes that all owners had acknowledged.
  */
 import type { Op } from "../history.ts";
 import { isDoubled, type KeyState, metWeakOwner } from "../key-state.ts";
@@ -55,7 +56,7 @@ function isClaimed({ reverse, after, upTo }: Claim, name: string): boolean {
 
 function judgeListed(world: World, op: Op, key: KeyState, metadata: unknown): void {
   const shown = typeof metadata === "number" ? world.ledger.ops[metadata] : undefined;
-  if (shown?.kind !== "put" || shown.key !== key.name) {
+  if (shown?.kind !== "put" || shown.key !== key.name || shown.status === "fail") {
     world.violate("lists", `list ${op.id} shows ${key.name} with the metadata ${metadata}`);
     return;
   }
@@ -81,5 +82,8 @@ function judgeComplete(world: World, op: Op, claim: Claim, names: ReadonlySet<st
 }
 
 function acknowledgedBefore(key: KeyState, op: Op): Op[] {
-  return key.strong.filter((write) => write.endMs < op.startMs);
+  const before = key.strong.filter((write) => write.endMs < op.startMs);
+  if (!/consistency=(one|local-quorum)/.test(op.terms)) return before;
+  // After a rebalance only a majority of the new owners is sure to have a write.
+  return key.moves.length > 0 ? [] : before.filter(({ acks }) => acks === key.owners.length);
 }

@@ -49,7 +49,7 @@ export function judgeRead(
     );
   }
   if (op.strict && asksMajority(key, op) && !metWeakOwner(key, op)) {
-    judgeStrict(ledger, report, op, key, response);
+    judgeReflected(ledger, report, op, key, response, key.strong.slice(0, op.mark));
   }
 }
 
@@ -128,14 +128,16 @@ function judgeContext(
   }
 }
 
-function judgeStrict(
+/** The response must reflect these writes, and show nothing that they replaced. */
+export function judgeReflected(
   ledger: Ledger,
   report: Report,
   op: Op,
   key: KeyState,
   response: ReadResponse,
+  writes: readonly Op[],
 ): void {
-  for (const write of key.strong.slice(0, op.mark)) {
+  for (const write of writes) {
     // If the write was executed twice, its first attempt may have reached no other node.
     const mints = key.mintsOf.get(write.id) ?? [];
     const { context } = response;

@@ -29,6 +29,8 @@ export class Desk {
   readonly pages: SeededRandom;
   /** For large values. */
   readonly files: SeededRandom;
+  readonly staleReads: SeededRandom;
+  readonly listLevels: SeededRandom;
   readonly calls: Calls;
   readonly clients: Client[] = [];
   stopped = false;
@@ -40,6 +42,8 @@ export class Desk {
     this.random = world.fork();
     this.pages = streamOf(world.options.seed, "pages of lists");
     this.files = streamOf(world.options.seed, "values in files");
+    this.staleReads = streamOf(world.options.seed, "stale reads");
+    this.listLevels = streamOf(world.options.seed, "levels of lists");
     this.calls = new Calls(world);
     const env = { crypto: simCrypto, clock: world.clock } as Partial<Env> as Env;
     this.#sealer = new Sealer(env, new Keyring(simCrypto, [SECRET]), () => null);

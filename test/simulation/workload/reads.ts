@@ -4,6 +4,7 @@ import { judgeExpiry } from "../checkers/expiry.ts";
 import { judgeList, type Page, pageOf } from "../checkers/lists.ts";
 import { judgeAcks, judgeRead, judgeStatus } from "../checkers/responses.ts";
 import { judgeSession } from "../checkers/sessions.ts";
+import { judgeStale } from "../checkers/stale-reads.ts";
 import { type KeyResponse, keyResponseOf, readRequest, urlOf } from "../client-call.ts";
 import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
@@ -60,8 +61,13 @@ export function readDone(
   }
   if (response.status === 300) desk.world.count("response with siblings");
   if (response.status === 404 && response.token !== null) desk.world.count("tombstone won");
-  judgeAcks(desk.report, op, key, response);
-  judgeRead(ledger, desk.report, op, key, response);
+  if (response.ageSeconds === null || session !== null) {
+    judgeAcks(desk.report, op, key, response);
+    judgeRead(ledger, desk.report, op, key, response);
+  } else {
+    desk.world.count("read from the cache");
+    judgeStale(desk.world, op, key, response);
+  }
   judgeExpiry(desk.world, op, key, response);
   if (session !== null) {
     desk.world.count("read of a session");
@@ -77,11 +83,14 @@ export function readDone(
 const PAGE_GAP_MS = 50;
 const LIST_PAGES_MAX = 8;
 const ABOVE_ALL_KEYS = "~";
+const LIST_LEVELS = ["quorum", "one", "one", "one", "local-quorum", "each-quorum", "all"];
 
 interface Listing {
   readonly key: KeyState;
   readonly reverse: boolean;
   readonly limit: number;
+  /** Null for the default. */
+  readonly level: string | null;
 }
 
 /** The previous page's cursor and last scanned key. */
@@ -95,21 +104,23 @@ export function list(desk: Desk, node: number): void {
   const { random } = desk;
   const key = desk.pickKey();
   const reverse = random.chance(0.3);
-  page(desk, { key, reverse, limit: random.integer(1, 8) }, node, null);
+  const level = desk.listLevels.chance(0.5) ? desk.listLevels.pick(LIST_LEVELS) : null;
+  page(desk, { key, reverse, limit: random.integer(1, 8), level }, node, null);
 }
 
 function page(desk: Desk, listing: Listing, node: number, before: PreviousPage | null): void {
   const { world, calls } = desk;
-  const { key, reverse, limit } = listing;
-  const terms = { query: "", needed: 0, strict: false };
+  const { key, reverse, limit, level } = listing;
+  const terms = { query: level === null ? "" : `consistency=${level}`, needed: 0, strict: false };
   const op = calls.begin({ kind: "list", key, node, terms });
   const cursor = before === null ? "" : `&cursor=${encodeURIComponent(before.cursor)}`;
-  const query = `limit=${limit}${reverse ? "&reverse=true" : ""}${cursor}`;
+  const query = `limit=${limit}${reverse ? "&reverse=true" : ""}${cursor}&${terms.query}`;
   const request = new Request(urlOf(node, `/v1/keys/${key.space}`, query));
   calls.call([op], request, (response, body) => () => {
     calls.close(op, response.status === 200 ? "ok" : "fail", response.status, body.length);
     judgeStatus(desk.report, "list", response.status, `list ${op.id}`);
     if (response.status !== 200) return;
+    if (level === "one") world.count("list at one");
     const shown = pageOf(body);
     const after = before?.lastKey ?? null;
     const upTo = lastScanned(desk, listing, after, shown);

@@ -9,6 +9,7 @@ import type { Client } from "./client.ts";
 import { Desk } from "./desk.ts";
 import { scheduleRaces } from "./races.ts";
 import { list, type ReadCall, read } from "./reads.ts";
+import { maybePoll } from "./stale-reads.ts";
 import { type WriteCall, write, writeConditionally } from "./writes.ts";
 
 /** Reaping worlds divide the workload into this many periods. */
@@ -113,6 +114,7 @@ export class Workload {
     if (desk.stopped) return;
     const node = desk.pickNode();
     if (node === null) return;
+    maybePoll(desk);
     const key = hot ?? desk.pickKey();
     const client = desk.random.pick(desk.clients);
     switch (desk.random.weighted(this.#world.options.workload.mix)) {
