@@ -2,6 +2,7 @@
 import { createHash, randomUUID } from "node:crypto";
 import { openAsBlob, read } from "node:fs";
 import { mkdir, open, readFile, rename, rm, stat } from "node:fs/promises";
+import { dirname } from "node:path";
 import { promisify } from "node:util";
 import type { CliFiles, FileWriter, Sha256 } from "../../src/cli/kit/platform.ts";
 
@@ -33,6 +34,8 @@ export const cliFiles: CliFiles = {
         await rm(temporary, { force: true });
         throw error;
       }
+      // Windows and some network file systems cannot sync a directory.
+      await syncDirectory(dirname(path)).catch(() => undefined);
     }),
   openRead: (path) => named("read", path, () => openRead(path)),
   openBlob: (path) => named("read", path, () => openAsBlob(path)),
@@ -53,6 +56,16 @@ export const cliFiles: CliFiles = {
     }),
   remove: (path) => named("remove", path, () => rm(path, { force: true })),
 };
+
+/** Makes a rename durable. */
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, "r");
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
+}
 
 export function createSha256(): Sha256 {
   const hash = createHash("sha256");

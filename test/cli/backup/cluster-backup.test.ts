@@ -10,8 +10,9 @@ import { LIVE_SECRET, LiveCluster } from "../../support/live-cluster.ts";
 
 setDefaultTimeout(120_000);
 
-const KEYS = 1_100;
-const LARGE = new Uint8Array(300_000).map((_, i) => i % 251);
+const KEYS = 100;
+/** Fills one request of a restore, so that there are several. */
+const LARGE = new Uint8Array(2_200_000).map((_, i) => i % 251);
 const RECORDS = "/v1/cluster/backup/records";
 const ODD_KEY = 'line\nbreak "é" \u0000';
 const clusters: LiveCluster[] = [];
@@ -217,7 +218,7 @@ describe("a cluster backup", () => {
     const target = await start("home");
     for (const name of ["records", "cluster.json", "tokens.json", "SHA256SUMS"]) {
       const whole = backup.get(`b/${name}`) as Uint8Array;
-      const flipped = (at: number) => whole.map((byte, i) => (i === at ? byte ^ 1 : byte));
+      const flipped = (at: number) => whole.with(at, (whole[at] ?? 0) ^ 1);
       for (const bytes of [
         flipped(0),
         flipped(whole.length >> 1),
