@@ -87,6 +87,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     nodes: ["kit", "rebalance"],
     operate: ["kit"],
     backup: ["kit", "bulk", "operate"],
+    bench: ["kit", "operate"],
     help: ["kit"],
   },
 };

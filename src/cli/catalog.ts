@@ -141,6 +141,7 @@ const CATALOG: readonly (CommandEntry | GroupEntry)[] = [
   },
   { name: "import", load: async (to) => (await import("./bulk/import.ts")).importCommand(to) },
   { name: "export", load: async (to) => (await import("./bulk/export.ts")).exportCommand(to) },
+  { name: "bench", load: async (to) => (await import("./bench/bench.ts")).benchCommand(to) },
   { name: "verify", load: async (to) => (await import("./backup/verify.ts")).verifyCommand(to) },
   { name: "backup", load: async (to) => (await import("./backup/backup.ts")).backupCommand(to) },
   {
@@ -165,6 +166,7 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   decommission: "cluster leave",
   replace: "cluster replace",
   ping: "status",
+  benchmark: "bench",
   cat: "get",
   read: "get",
   write: "put",

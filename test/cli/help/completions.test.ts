@@ -40,6 +40,7 @@ const CASES = [
   ["gyre get k --consistency lo", "local-quorum"],
   ["gyre verify data-", "data-directory"],
   ["gyre put k --file data-", "data-directory"],
+  ["gyre bench --work", "--workload"],
   ["gyre completions f", "fish"],
 ] as const;
 

@@ -1,0 +1,81 @@
+/** Writes a workload's records before it runs. This is not measured, so it uses batches and retries. */
+import type { GyreClient } from "../../client/client.ts";
+import { GyreConnectionError, GyreError } from "../../client/errors.ts";
+import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
+import { createBackoff, isTransient } from "../kit/backoff.ts";
+import { CliError, EXIT } from "../kit/errors.ts";
+import { startProgress } from "../kit/progress.ts";
+import type { Run } from "./measure.ts";
+import { keyOf } from "./workloads.ts";
+
+/** Few enough that released versions finish a batch across regions within their timeout. */
+const BATCH_ITEMS = 250;
+const BATCHES_IN_FLIGHT = 4;
+const RETRY_MS = 30_000;
+
+/** Returns early if the run is stopped. No request is in flight afterwards. @throws CliError or the client's error */
+export async function loadRecords(run: Run, client: GyreClient): Promise<void> {
+  const { records, valueBytes } = run.workload.options;
+  const items = Math.min(BATCH_ITEMS, Math.ceil(LARGE_VALUE_BYTES / valueBytes));
+  const progress = startProgress(run.platform, "loading", records, run.isQuiet);
+  const errors: unknown[] = [];
+  const isOver = (): boolean => run.stop.aborted || errors.length > 0;
+  let next = 0;
+  let done = 0;
+  const send = async (): Promise<void> => {
+    while (next < records && !isOver()) {
+      const first = next;
+      next = Math.min(records, next + items);
+      const keys = Array.from({ length: next - first }, (_, i) => keyOf(first + i));
+      if (await putAll(run, client, keys, isOver)) done += keys.length;
+      progress.update(done, `${done} of ${records} records`);
+    }
+  };
+  await Promise.all(
+    Array.from({ length: BATCHES_IN_FLIGHT }, () => send().catch((error) => errors.push(error))),
+  );
+  await progress.end(`${done} of ${records} records`);
+  if (errors.length > 0) throw errors[0];
+}
+
+/** False if it gave up because the load is over. */
+async function putAll(
+  run: Run,
+  client: GyreClient,
+  keys: readonly string[],
+  isOver: () => boolean,
+): Promise<boolean> {
+  const backoff = createBackoff(run.platform, RETRY_MS);
+  for (let left = keys; !isOver(); ) {
+    const failed = await putOnce(run, client, left);
+    if (failed === null) return true;
+    if (!(await backoff.pause())) throw failed.error;
+    left = failed.keys;
+  }
+  return false;
+}
+
+/** Null if all were stored, or else those that are worth a retry. @throws if a retry cannot help. */
+async function putOnce(
+  { workload }: Run,
+  client: GyreClient,
+  keys: readonly string[],
+): Promise<{ readonly keys: readonly string[]; readonly error: Error } | null> {
+  const puts = keys.map((key) => ({ op: "put", key, value: workload.value() }) as const);
+  try {
+    const results = await client.batch(puts, { consistency: workload.options.consistency });
+    const failures = results.filter(({ status }) => status !== 204);
+    const worst = failures.find(({ status }) => !isTransient(status)) ?? failures[0];
+    if (worst === undefined) return null;
+    const message = `Cannot load the records: ${worst.error?.["detail"]} (${worst.error?.["code"]})`;
+    if (!isTransient(worst.status)) throw new CliError(message);
+    return {
+      keys: keys.filter((_, i) => results[i]?.status !== 204),
+      error: new CliError(message, { exitCode: EXIT.notReached }),
+    };
+  } catch (error) {
+    if (error instanceof GyreConnectionError) return { keys, error };
+    if (error instanceof GyreError && isTransient(error.status)) return { keys, error };
+    throw error;
+  }
+}
