@@ -10,12 +10,14 @@ import { Workspace } from "../servers.ts";
 import { row } from "../usual.ts";
 import { batchesToSingles } from "./batch-rate.ts";
 import { besideImport } from "./beside-import.ts";
+import { coalescingToPlain } from "./coalescing.ts";
 import type { Bench, Comparison } from "./comparison.ts";
 import { copyToBatches } from "./copy-rate.ts";
 
 const ROWS = {
   puts: (bench) => batchesToSingles(bench, "put"),
   gets: (bench) => batchesToSingles(bench, "get"),
+  coalescing: coalescingToPlain,
   import: besideImport,
   copy: copyToBatches,
 } satisfies Record<string, (bench: Bench) => Promise<Comparison>>;

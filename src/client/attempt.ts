@@ -99,7 +99,7 @@ function guarded(
  * How long to wait for response headers. Each remaining server gets an equal share, so that one that hangs cannot use
  * up the timeout, but no less than a healthy server may need. A request that cannot go elsewhere gets all the time.
  */
-function headerTimeoutMs(request: Outgoing, leftMs: number, othersLeft: number): number {
+export function headerTimeoutMs(request: Outgoing, leftMs: number, othersLeft: number): number {
   const { body } = request;
   if (!request.repeatable || body instanceof Upload) return leftMs;
   const uploadMs = sizeOf(body) / UPLINK_BYTES_PER_MS;

@@ -23,7 +23,10 @@ export function createClient(options: ClientOptions): GyreClient {
   checkTimeout(options.timeoutMs);
   if (Number.isNaN(Number(options.retries ?? 0)))
     throw wrongType("retries", options.retries, "a number");
-  const requester = createRequester({
+  const create = (options.coalesce || createRequester) as typeof createRequester;
+  if (typeof create !== "function")
+    throw wrongType("coalesce", create, "the export of gyre/client/coalesce");
+  const requester = create({
     endpoints: [options.endpoints].flat(),
     timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
     retries: options.retries ?? DEFAULT_RETRIES,

@@ -115,7 +115,12 @@ export class Client implements GyreClient {
     {
       ifNoneMatch,
       streamed,
-    }: { readonly ifNoneMatch?: string | undefined; readonly streamed?: true } = {},
+      forUpdate,
+    }: {
+      readonly ifNoneMatch?: string | undefined;
+      readonly streamed?: true;
+      readonly forUpdate?: true;
+    } = {},
   ): Promise<HttpResponse> {
     const { consistency, r, sloppy, resolve, timeoutMs, signal } = options;
     if (resolve) checkFunction("resolve", resolve);
@@ -134,6 +139,7 @@ export class Client implements GyreClient {
       accept: ifNoneMatch ? [200, 300, 304, 404] : [200, 300, 404],
       fresh: options.fresh || this.#defaults.written.has(this.#namespace(options), key),
       streamed,
+      subject: { namespace: this.#namespace(options), keys: [key], forUpdate },
       timeoutMs,
       signal,
     });
@@ -198,6 +204,7 @@ export class Client implements GyreClient {
       // Not for a key that the client made: a record forgets it, so a late retry could apply an update twice.
       repeatable: options.idempotencyKey !== undefined,
       accept: [204],
+      subject: { namespace: this.#namespace(options), keys: [key] },
       timeoutMs:
         options.timeoutMs ?? (isLong ? DEFAULT_TIMEOUT_MS + bytes / BODY_BYTES_PER_MS : undefined),
       signal: options.signal,
@@ -258,6 +265,7 @@ export class Client implements GyreClient {
       headers: { "content-type": "application/json", accept: "application/json" },
       body: JSON.stringify({ ops }),
       repeatable: writes.length === 0,
+      subject: { namespace, keys: operations.map(({ key }) => key) },
       accept: [200],
       timeoutMs: options.timeoutMs,
       signal: options.signal,
@@ -287,7 +295,7 @@ export class Client implements GyreClient {
       pacer: this.#defaults.pacer,
       namespace: this.#defaults.namespace,
       read: async (key, options) => {
-        const response = await this.#get(key, options);
+        const response = await this.#get(key, options, { forUpdate: true });
         return [this.#parse(response, options), response];
       },
     };

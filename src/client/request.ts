@@ -42,15 +42,19 @@ const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([408, 429, 502, 503, 504
 /** The server or its proxy is unhealthy, so other requests should avoid it too. */
 const UNHEALTHY_STATUSES: ReadonlySet<number> = new Set([502, 503, 504]);
 
-export function createRequester(options: RequesterOptions): Requester & Pacer {
+/** Coalescing substitutes its own `send`, which makes one attempt, and its own `budget`. */
+export function createRequester(
+  options: RequesterOptions,
+  send: typeof exchange = exchange,
+  budget: RetryBudget = createRetryBudget(),
+): Requester & Pacer {
   const { world } = options;
   const endpoints = createEndpoints(options.endpoints, world.nowMs);
-  const budget = createRetryBudget();
   const countdown = (timeoutMs: number | undefined): (() => number) => {
     const endMs = world.nowMs() + (timeoutMs ?? options.timeoutMs);
     return () => endMs - world.nowMs();
   };
-  const context = { ...options, endpoints, budget };
+  const context = { ...options, endpoints, budget, send };
   return {
     send: async (request) => {
       checkCall(request);
@@ -64,6 +68,7 @@ export function createRequester(options: RequesterOptions): Requester & Pacer {
 interface SendContext extends Omit<RequesterOptions, "endpoints"> {
   readonly endpoints: Endpoints;
   readonly budget: RetryBudget;
+  readonly send: typeof exchange;
 }
 
 async function sendWithRetries(
@@ -86,7 +91,7 @@ async function sendWithRetries(
     try {
       refuseKeyAddress(endpoint);
       endpoints.attempted(endpoint);
-      const response = await exchange(world, request, {
+      const response = await context.send(world, request, {
         endpoint,
         headers,
         leftMs: leftMs(),
@@ -103,7 +108,7 @@ async function sendWithRetries(
       const final = uncertain ?? error;
       if (attempt >= context.retries || !mayRetry(request, error)) throw final;
       // Failover costs neither backoff nor budget. Both only protect servers that were already tried.
-      if (othersLeft === 0 && !budget.withdraw()) throw final;
+      if (othersLeft === 0 && !budget.withdraw(request)) throw final;
       tried.delete(endpoint);
       const afterSeconds = error instanceof GyreError ? error.retryAfterSeconds : null;
       tried.set(endpoint, (afterSeconds ?? 0) * 1000);

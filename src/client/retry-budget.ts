@@ -8,8 +8,8 @@ const TOKENS_PER_REQUEST = 0.1;
 export interface RetryBudget {
   /** Call once per request, not per attempt. */
   deposit(): void;
-  /** Spends one retry. False if the budget is empty. */
-  withdraw(): boolean;
+  /** Spends one retry of the request. False if the budget is empty. */
+  withdraw(request: object): boolean;
 }
 
 export function createRetryBudget(): RetryBudget {

@@ -31,8 +31,13 @@ export interface ClientOptions {
    * digits. `notation`, for programs that copy data, also preserves numbers that JavaScript would reformat, like 1.0.
    */
   readonly numbers?: KeptNumbers;
+  /** Pass `coalesce` of `gyre/client/coalesce` to send the gets, puts and deletes of one tick as one batch. */
+  readonly coalesce?: Coalescer | false | undefined;
   readonly world?: Partial<ClientWorld>;
 }
+
+/** Opaque: only `createClient` calls it. */
+export type Coalescer = (options: never) => unknown;
 
 export interface GyreClient {
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */

@@ -11,6 +11,13 @@ const IS_BROWSER = "XMLHttpRequest" in globalThis || "importScripts" in globalTh
 
 export interface Outgoing extends Omit<HttpRequest, "body"> {
   readonly body?: NonNullable<HttpRequest["body"]> | Upload;
+  /** What the request reads or writes, for coalescing. Lists and raw requests have none. */
+  readonly subject?: {
+    readonly namespace: string;
+    readonly keys: readonly string[];
+    /** The read of an update, which needs the header Gyre-Default-Ttl if the value expires. */
+    readonly forUpdate?: true | undefined;
+  };
 }
 
 export function isStream(value: unknown): value is ByteStream {

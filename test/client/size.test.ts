@@ -5,10 +5,11 @@ import { buildSync } from "esbuild";
 
 const ROOT = resolve(import.meta.dirname, "../..");
 
-test("a bundler ships less than 10 KiB of the client, and nothing of a runtime", () => {
+/** The gzipped size of these exports. */
+function shippedBytes(contents: string): number {
   // For no platform in particular: an import of a runtime's module or of a package would fail here.
   const { outputFiles } = buildSync({
-    entryPoints: [`${ROOT}/src/client/client.ts`],
+    stdin: { contents, resolveDir: `${ROOT}/src/client` },
     bundle: true,
     format: "esm",
     minify: true,
@@ -17,5 +18,16 @@ test("a bundler ships less than 10 KiB of the client, and nothing of a runtime",
   });
   const code = outputFiles[0]?.contents ?? new Uint8Array();
   expect(code.length).toBeGreaterThan(10_000);
-  expect(gzipSync(code, { level: 9 }).length).toBeLessThan(10 * 1024);
+  return gzipSync(code, { level: 9 }).length;
+}
+
+const CLIENT = 'export * from "./client.ts";';
+
+test("a bundler ships less than 10 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThan(10 * 1024);
+});
+
+test("coalescing adds less than 4 KiB", () => {
+  const both = shippedBytes(`${CLIENT} export * from "./coalesce/coalesce.ts";`);
+  expect(both - shippedBytes(CLIENT)).toBeLessThan(4 * 1024);
 });

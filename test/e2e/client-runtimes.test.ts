@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { build } from "esbuild";
+import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
 import { ControlServer } from "./client-suite/control.ts";
 import { NAMESPACES } from "./client-suite/protocol.ts";
 import { RUNTIMES, type Runner } from "./client-suite/runtimes.ts";
@@ -56,20 +57,20 @@ for (const { name: runtime, traits, start } of RUNTIMES) {
     let runner: Promise<Runner> | undefined;
     afterAll(async () => (await runner?.catch(() => undefined))?.close());
 
-    for (const name of Object.keys(CASES)) {
-      test(name, async () => {
-        runner ??= start(bundlePath, control.url);
-        const { failure, figures } = await (await runner).run({
-          name,
-          traits,
-          seed: SEED,
-          prefix: `${++jobs}:`,
-          controlUrl: control.url,
-          nodeUrl: cluster.node(0).url,
-        });
-        if (figures !== undefined) console.log(figures);
-        expect(failure).toBeUndefined();
-      });
-    }
+    const run = async (name: string, prefix: string): Promise<void> => {
+      runner ??= start(bundlePath, control.url);
+      const urls = { controlUrl: control.url, nodeUrl: cluster.node(0).url };
+      const job = { name, traits, seed: SEED, prefix, ...urls };
+      const { failure, figures } = await (await runner).run(job);
+      if (figures !== undefined) console.log(figures);
+      expect(failure).toBeUndefined();
+    };
+
+    for (const name of Object.keys(CASES)) test(name, () => run(name, `${++jobs}:`));
+
+    test("coalesces for concurrent requests that use the same keys", async () => {
+      const prefix = `${++jobs}:`;
+      await Promise.all(Array.from({ length: 8 }, () => run(SHARING_CASE, prefix)));
+    });
   });
 }

@@ -17,6 +17,7 @@ setDefaultTimeout(120_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const CLIENT = join(ROOT, "src/client/client.ts");
+const COALESCE = join(ROOT, "src/client/coalesce/coalesce.ts");
 const NODE = join(ROOT, "runtimes/embedded.ts");
 const PINNED = join(ROOT, "node_modules/.bin");
 
@@ -72,8 +73,8 @@ function build(name: string, text: string): string {
     stdin: { contents, loader: "ts", resolveDir: ROOT },
     bundle: true,
     format: "esm",
-    // Order matters: "gyre" is a prefix of the other name.
-    alias: { "gyre/client": CLIENT, gyre: NODE },
+    // Order matters: each name is a prefix of the one before.
+    alias: { "gyre/client/coalesce": COALESCE, "gyre/client": CLIENT, gyre: NODE },
     platform: "node",
     external: ["better-sqlite3"],
     outfile,
@@ -245,7 +246,7 @@ test("all programs type-check", () => {
     module: "preserve",
     lib: ["ES2024", "DOM", "DOM.Iterable"],
     types: ["bun", "node"],
-    paths: { "gyre/client": [CLIENT], gyre: [NODE] },
+    paths: { "gyre/client/coalesce": [COALESCE], "gyre/client": [CLIENT], gyre: [NODE] },
   };
   writeFileSync(join(directory, "tsconfig.json"), JSON.stringify({ compilerOptions, files }));
   const compiler = join(ROOT, "node_modules/typescript/bin/tsc");

@@ -37,7 +37,8 @@ const app = join(folder, "app");
 
 /** The declarations must keep the buffer type of a value's bytes, or `new Blob` does not compile. */
 const TYPED = `import { createClient, type GetResult, type GyreClient, GyreError } from "gyre/client";
-const client: GyreClient = createClient({ endpoints: "http://127.0.0.1:7101" });
+import { coalesce } from "gyre/client/coalesce";
+const client: GyreClient = createClient({ endpoints: "http://127.0.0.1:7101", coalesce });
 export const found = async (): Promise<GetResult> => await client.get("k", { consistency: "one" });
 export async function blobOf(key: string): Promise<Blob | undefined> {
   const got = await client.get(key);
@@ -88,6 +89,9 @@ test("reads, writes and reports errors", async () => {
   await client.put("bytes", new TextEncoder().encode("text"));
   expect(await client.getText("bytes")).toBe("text");
   await expect(client.put("bytes", "", { ifMatch: '"other"' })).rejects.toBeInstanceOf(GyreError);
+  const coalescing = createClient({ endpoints, coalesce: require("gyre/client/coalesce").coalesce });
+  const calls = [coalescing.getText("bytes"), coalescing.put("json", "", { ifNoneMatch: "*" }).catch((error) => error)];
+  expect(await Promise.all(calls)).toEqual(["text", expect.any(GyreError)]);
   const error = await createClient({ endpoints: closed }).put("k", "v").catch((error) => error);
   expect([error instanceof GyreConnectionError, error.maybeSent]).toEqual([true, false]);
 });
@@ -146,7 +150,8 @@ beforeAll(() => {
   writeFileSync(
     join(app, "app.mjs"),
     `import { createClient } from "gyre/client";
-const client = createClient({ endpoints: process.argv[2] });
+import { coalesce } from "gyre/client/coalesce";
+const client = createClient({ endpoints: process.argv[2], coalesce });
 await client.put("from/the client", "read back");
 const got = await client.get("from/the client");
 console.log(new TextDecoder().decode(got.value.bytes));

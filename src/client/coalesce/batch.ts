@@ -1,0 +1,137 @@
+/** One request that carries the attempts of several calls. Each call keeps its own signal and timeout. */
+import { type Attempt, exchange } from "../attempt.ts";
+import { GyreConnectionError } from "../errors.ts";
+import type { ClientWorld, HttpResponse } from "../http.ts";
+import type { Outgoing } from "../upload.ts";
+import type { Operation } from "./operation.ts";
+import { itemsOf, responseOf, sharesFailure } from "./results.ts";
+
+/** A node of version 0.2.0 runs 32 operations at a time within one timeout, which a larger batch could use up. */
+const OPERATIONS_MAX = 256;
+/** A node may delay or refuse a body above 256 KiB for lack of memory. This leaves room for keys beyond ASCII. */
+const BODY_CHARACTERS_MAX = 192 * 1024;
+
+/** One attempt of one call. */
+export interface Member {
+  readonly request: Outgoing;
+  readonly operation: Operation;
+  readonly attempt: Attempt;
+  /** Set when the member is sent. */
+  batch?: Batch;
+  /** Null sends the request alone. Only the first `resolve` or `reject` counts. */
+  resolve(response: HttpResponse | null): void;
+  reject(error: unknown): void;
+}
+
+/** Splits members into as few batches as their endpoints, options and sizes allow. */
+export function batchesOf(members: Iterable<Member>): readonly Batch[] {
+  const all: Batch[] = [];
+  const open = new Map<string, Batch>();
+  for (const member of members) {
+    const url = member.attempt.endpoint + member.operation.target;
+    if (open.get(url)?.add(member)) continue;
+    const batch = new Batch(member);
+    open.set(url, batch);
+    all.push(batch);
+  }
+  return all;
+}
+
+export class Batch {
+  /** True once the response headers have arrived. */
+  hasResponded = false;
+  /** True if the request failed, as opposed to some of its operations. */
+  hasFailed = false;
+  /** Resolves when the request is over. */
+  ended: Promise<void> | undefined;
+  readonly #first: Member;
+  /** The operations, by key. Gets of one key share an operation. */
+  readonly #operations = new Map<string, { readonly json: string; readonly index: number }>();
+  /** The members that still wait, and the index of each one's result. */
+  readonly #waiting = new Map<Member, number>();
+  #characters = 0;
+  #controller: AbortController | undefined;
+
+  constructor(first: Member) {
+    this.#first = first;
+    this.add(first);
+  }
+
+  /** False if the batch is full, or has another operation on the key. */
+  add(member: Member): boolean {
+    const { key, json } = member.operation;
+    const { size } = this.#operations;
+    let operation = this.#operations.get(key);
+    if (operation === undefined) {
+      const isFull =
+        size === OPERATIONS_MAX || this.#characters + json.length > BODY_CHARACTERS_MAX;
+      if (isFull && size > 0) return false;
+      operation = { json, index: size };
+      this.#operations.set(key, operation);
+      this.#characters += json.length;
+    } else if (member.request.method !== "GET" || operation.json !== json) return false;
+    this.#waiting.set(member, operation.index);
+    member.batch = this;
+    return true;
+  }
+
+  /** Call when a member gives up. The request is aborted when the last one does. */
+  leave(member: Member): void {
+    this.#waiting.delete(member);
+    if (this.#waiting.size === 0) this.#controller?.abort();
+  }
+
+  /** Settles every member. */
+  send(world: ClientWorld): void {
+    this.ended = this.#send(world);
+  }
+
+  async #send(world: ClientWorld): Promise<void> {
+    if (this.#waiting.size === 1) return this.#first.resolve(null);
+    let response: HttpResponse;
+    try {
+      response = await this.#exchange(world);
+    } catch (error) {
+      this.hasFailed = true;
+      // Other errors come before anything is sent. Alone, each call gets its own, as Next.js needs to stop a prerender.
+      for (const member of this.#waiting.keys()) {
+        if (error instanceof GyreConnectionError) member.reject(error);
+        else member.resolve(null);
+      }
+      return;
+    }
+    const items = itemsOf(response, this.#operations.size);
+    this.hasFailed = items === null;
+    for (const [{ request, resolve, reject }, index] of this.#waiting) {
+      const item = items?.[index];
+      try {
+        if (item !== undefined) resolve(responseOf(request, item, response));
+        else resolve(sharesFailure(request, response) ? response : null);
+      } catch (cause) {
+        reject(new GyreConnectionError(response.endpoint, { cause }));
+      }
+    }
+  }
+
+  #exchange(world: ClientWorld): Promise<HttpResponse> {
+    const { attempt, operation } = this.#first;
+    let leftMs = 0;
+    for (const member of this.#waiting.keys()) leftMs = Math.max(leftMs, member.attempt.leftMs);
+    this.#controller = new AbortController();
+    const request: Outgoing = {
+      method: "POST",
+      target: operation.target,
+      headers: { "content-type": "application/json", accept: "application/json" },
+      body: `{"ops":[${Array.from(this.#operations.values(), ({ json }) => json).join()}]}`,
+      repeatable: false,
+      accept: [200],
+      signal: this.#controller.signal,
+    };
+    const fetch: ClientWorld["fetch"] = async (url, init) => {
+      const response = await world.fetch(url, init);
+      this.hasResponded = true;
+      return response;
+    };
+    return exchange({ ...world, fetch }, request, { ...attempt, leftMs });
+  }
+}

@@ -1,0 +1,9 @@
+/** The entry point of gyre/client/coalesce. It is separate, so that programs without it do not ship it. */
+import type { RequesterOptions } from "../request.ts";
+import type { Coalescer } from "../types.ts";
+import { CoalescingRequester } from "./requester.ts";
+import { tickEndOf } from "./tick.ts";
+
+/** With `createClient({ endpoints, coalesce })`, the gets, puts and deletes of one tick travel as one batch. */
+export const coalesce: Coalescer = (options: RequesterOptions) =>
+  new CoalescingRequester(options, tickEndOf(globalThis));

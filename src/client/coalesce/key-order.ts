@@ -1,0 +1,45 @@
+/** Orders the calls of one tick for each key. Only reads that follow one another run concurrently. */
+
+interface Lane {
+  /** Settles when the last write, and all that came before it, has ended. */
+  write: Promise<unknown> | undefined;
+  /** The reads since then. */
+  reads: Promise<unknown>[];
+}
+
+export class KeyOrder {
+  readonly #lanes = new Map<string, Lane>();
+
+  /**
+   * Calls `start` at once, which must wait for `turn`. That is undefined if nothing is ahead, and never rejects.
+   * `inFlight` returns the request that may still execute a write after it has failed.
+   */
+  add<T>(
+    keys: readonly string[],
+    isRead: boolean,
+    start: (turn: Promise<unknown> | undefined) => Promise<T>,
+    inFlight: () => Promise<void> | undefined,
+  ): Promise<T> {
+    const lanes = keys.map((key) => this.#laneOf(key));
+    const ahead: Promise<unknown>[] = [];
+    for (const { write, reads } of lanes) {
+      if (write !== undefined) ahead.push(write);
+      if (!isRead) for (const read of reads) ahead.push(read);
+    }
+    const turn = ahead.length === 0 ? undefined : Promise.allSettled(ahead);
+    const result = start(turn);
+    // A write that gives up must not let the next call overtake its own request, or the calls ahead of it.
+    const ended = isRead ? result : result.catch(() => Promise.all([turn, inFlight()]));
+    for (const lane of lanes) {
+      if (isRead) lane.reads.push(ended);
+      else Object.assign(lane, { write: ended, reads: [] });
+    }
+    return result;
+  }
+
+  #laneOf(key: string): Lane {
+    const lane = this.#lanes.get(key) ?? { write: undefined, reads: [] };
+    this.#lanes.set(key, lane);
+    return lane;
+  }
+}

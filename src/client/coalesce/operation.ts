@@ -1,0 +1,69 @@
+/** Translates a single request into an operation of a batch, if that means exactly the same. */
+import type { Outgoing } from "../upload.ts";
+import { namespacePath, toBase64 } from "../wire.ts";
+
+export interface Operation {
+  /** Path and query of the batch. Only operations with the same target can share one. */
+  readonly target: string;
+  readonly key: string;
+  readonly json: string;
+}
+
+/** Above this, base64 costs more than a request of its own. */
+const VALUE_BYTES_MAX = 16 * 1024;
+
+const OPS: Readonly<Record<string, string>> = { GET: "get", PUT: "put", DELETE: "delete" };
+/** Query options that a batch applies to all its operations. */
+const SHARED_OPTIONS = new Set(["consistency", "r", "w", "sloppy", "conflict"]);
+const WRITE_FIELDS = new Map([
+  ["gyre-context", "context"],
+  ["if-match", "ifMatch"],
+  ["if-none-match", "ifNoneMatch"],
+  ["idempotency-key", "idempotencyKey"],
+  ["content-type", "contentType"],
+  ["gyre-metadata", "metadataText"],
+]);
+
+/** Whether a header carries this value unchanged. Others are trimmed, recoded or refused on the way. */
+export function isPlainHeader(value: unknown): boolean {
+  return typeof value === "string" && /^[!-~](?:[ -~]{0,4096}[!-~])?$/.test(value);
+}
+
+/** Whether a header of the client's own can change what a single request or a batch does. */
+export function altersRequests(name: string): boolean {
+  return /^(?:gyre-|if-|content-|range$|idempotency-key$)/i.test(name);
+}
+
+function isJsonNumber(text: string): boolean {
+  return /^\d/.test(text) && String(Number(text)) === text;
+}
+
+/** Null if the request must travel alone, as it does with any option or header that is not listed here. */
+export function operationOf(request: Outgoing): Operation | null {
+  const { method, subject, body } = request;
+  const op = OPS[method];
+  const key = subject?.keys[0];
+  if (op === undefined || subject === undefined || key === undefined || request.streamed)
+    return null;
+  const fields: Record<string, string | number> = { op, key };
+  if (body !== undefined) {
+    if (!(body instanceof Uint8Array) || body.length > VALUE_BYTES_MAX) return null;
+    fields["value"] = toBase64(body);
+  }
+  for (const [name, value] of Object.entries(request.headers ?? {})) {
+    if (name === "accept") continue;
+    const field = op === "get" ? undefined : WRITE_FIELDS.get(name);
+    if (field === undefined || !isPlainHeader(value)) return null;
+    fields[field] = field === "metadataText" ? decodeURIComponent(value) : value;
+  }
+  let query = "";
+  for (const option of request.target.split("?")[1]?.split("&") ?? []) {
+    const [name = "", value = ""] = option.split("=");
+    const isExpiry = name === "ttl" || name === "expires";
+    if (SHARED_OPTIONS.has(name)) query += (query === "" ? "?" : "&") + option;
+    else if (isExpiry && isJsonNumber(value)) fields[name] = Number(value);
+    else if (name !== "key") return null;
+  }
+  const target = namespacePath("batch", subject.namespace) + query;
+  return { target, key, json: JSON.stringify(fields) };
+}

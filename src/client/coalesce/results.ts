@@ -1,0 +1,102 @@
+/** Translates the response to a batch into the responses that its requests would have had alone. */
+import { parseJson } from "../../core/base/json-numbers.ts";
+import type { HttpResponse } from "../http.ts";
+import type { Outgoing } from "../upload.ts";
+import { type Bytes, encodeMetadata, fromBase64, fromUtf8, toBytes } from "../wire.ts";
+import { isPlainHeader } from "./operation.ts";
+
+export interface Item {
+  readonly status: number;
+  readonly value?: string;
+  readonly contentType?: string;
+  readonly metadata?: unknown;
+  readonly expires?: number;
+  readonly etag?: string;
+  readonly context?: string;
+  readonly siblingCount?: number;
+  readonly error?: { readonly code: string; readonly detail: string };
+}
+
+/** The titles of problem documents, which items lack. */
+const TITLES: Readonly<Record<string, string>> = {
+  precondition_failed: "The precondition does not hold",
+  internal: "The node hit a bug",
+  quorum_not_reached: "Too few replicas answered",
+  not_formed: "The cluster does not take data yet",
+  not_ready: "The node is not ready",
+  overloaded: "The node has more work than it can finish",
+  disk_full: "The disk is full and nothing was stored",
+};
+/** Alone, these come with `Retry-After: 1`. */
+const TRANSIENT = new Set(["not_formed", "not_ready", "overloaded"]);
+const NOTHING = new Uint8Array(0);
+
+/** Null unless the response has one result for each operation. */
+export function itemsOf({ status, body }: HttpResponse, count: number): readonly Item[] | null {
+  if (status !== 200) return null;
+  try {
+    const text = fromUtf8(body);
+    // Preserving numbers makes parsing several times slower, and only metadata needs it.
+    const parsed = text.includes('"metadata"') ? parseJson(text, "notation") : JSON.parse(text);
+    const { results } = parsed as { readonly results: readonly Item[] };
+    return results.length === count && results.every(({ status }) => status > 0) ? results : null;
+  } catch {
+    return null;
+  }
+}
+
+/** For a batch that failed as a whole: whether a request should take that response as its own, or travel alone. */
+export function sharesFailure({ method }: Outgoing, { status }: HttpResponse): boolean {
+  // Something other than Gyre accepted the batch, so a write may have been executed.
+  if (status < 300) return method !== "GET";
+  // Other refusals may concern only the batch: its size, its route or its method.
+  return status >= 500 || status === 408 || status === 429;
+}
+
+/** Null if the request must be sent again alone. That is only so for a read, or a write that was not executed. */
+export function responseOf(
+  request: Outgoing,
+  item: Item,
+  batch: HttpResponse,
+): HttpResponse | null {
+  if (!isConclusive(request, item)) return null;
+  const { status, error, etag, context, siblingCount, contentType, metadata, expires } = item;
+  const headers = new Headers();
+  if (etag !== undefined) headers.set("etag", etag);
+  if (context !== undefined) headers.set("gyre-context", context);
+  if (siblingCount !== undefined) headers.set("gyre-siblings", String(siblingCount));
+  if (contentType !== undefined) headers.set("content-type", contentType);
+  if (metadata !== undefined) headers.set("gyre-metadata", encodeMetadata(metadata));
+  if (expires !== undefined) headers.set("gyre-expires", String(expires));
+  let body: Bytes = item.value === undefined ? NOTHING : fromBase64(item.value);
+  if (error !== undefined) {
+    const { code } = error;
+    const requestId = batch.headers.get("x-request-id");
+    if (requestId !== null) headers.set("x-request-id", requestId);
+    if (TRANSIENT.has(code)) headers.set("retry-after", "1");
+    const problem = { type: `/docs#${code}`, title: TITLES[code], status, requestId, ...error };
+    body = toBytes(JSON.stringify(problem));
+  }
+  return { status, headers, body, endpoint: batch.endpoint, hidesHeaders: batch.hidesHeaders };
+}
+
+function isConclusive({ subject }: Outgoing, item: Item): boolean {
+  const { status, error } = item;
+  if (status === 200) {
+    if (subject?.forUpdate && item.expires !== undefined) return false;
+    return isPlainHeader(item.contentType) && isExact(item.metadata);
+  }
+  // The batch ran out of time or memory before this operation started.
+  if (error?.code === "overloaded") return !error.detail.includes("batch");
+  // An item with siblings lacks their ETag. Other refusals are rare, and may be worded for a batch or caused by it.
+  return status === 204 || status === 412 || status >= 500 || error?.code === "not_found";
+}
+
+/**
+ * False for a plain number that may have been altered. Version 0.1.0 rounds long ids in a batch, and a runtime that
+ * cannot preserve numbers would turn 1e400 and -0 into null and 0.
+ */
+function isExact(value: unknown): boolean {
+  if (typeof value === "number") return Math.abs(value) < 2 ** 53 && !Object.is(value, -0);
+  return typeof value !== "object" || value === null || Object.values(value).every(isExact);
+}
