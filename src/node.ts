@@ -171,6 +171,7 @@ export function createNode(options: NodeOptions): GyreNode {
       await Promise.all(background.map((worker) => worker.stop()));
       await cluster.stop();
       await plane.coordinator.idle();
+      plane.replication.underWay.close();
       client.close();
       store.close();
       data.close();

@@ -95,6 +95,11 @@ const FIGURES: Readonly<Record<string, string>> = {
   "memory for uploads of values above 256 KiB, 2 MiB each, and for large batches": bytes(
     core.UPLOADS_BYTES_MAX,
   ),
+  "memory for pieces of large values that are sent or requested ahead": bytes(
+    core.PIECES_AHEAD_MAX * core.PIECE_BYTES,
+  ),
+  "large values that a node receives during their uploads": count(core.PUSHED_VALUES_MAX),
+  "wait for the next piece of such a value, or its record": time(core.PUSHED_VALUE_KEPT_MS),
   "client connections, on Node and Deno": count(constantIn(listener, "CONNECTIONS_MAX")),
   "record cache": bytes(core.CACHE_BYTES_DEFAULT),
   "cache for gets with `stale=`": bytes(core.STALE_CACHE_BYTES_DEFAULT),

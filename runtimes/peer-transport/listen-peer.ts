@@ -231,7 +231,7 @@ class Connection {
       this.destroy();
       return;
     }
-    const whole = this.#whole();
+    const whole = this.#body();
     const refusal = this.#refusal;
     this.#chunks = [];
     this.#bytes = 0;
@@ -290,6 +290,13 @@ class Connection {
     this.#chunks = [];
     this.#arrived();
     this.#finish({ status, auth: "", body: NO_BYTES }, false);
+  }
+
+  /** Frees the chunks that it has copied: large values would otherwise keep the garbage collector busy. */
+  #body(): Buffer {
+    const whole = this.#whole();
+    if (this.#chunks.length > 1) for (const chunk of this.#chunks) freeBytes(chunk);
+    return whole;
   }
 
   #whole(): Buffer {

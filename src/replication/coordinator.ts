@@ -31,6 +31,7 @@ import type {
 } from "./replica/requests.ts";
 import type { PutPlan } from "./routing/plan.ts";
 import { OwnersReader } from "./values/owners-reader.ts";
+import { beginUpload } from "./values/pushing-writer.ts";
 
 export class Coordinator implements ReplicatedStore {
   readonly #r: Replication;
@@ -185,7 +186,7 @@ export class Coordinator implements ReplicatedStore {
   }
 
   beginValue(key: Key): ValueWriter {
-    return this.#r.store.values.begin(key);
+    return beginUpload(this.#r, key);
   }
 
   openValue(

@@ -61,9 +61,12 @@ import type { LocalRead, Needs, RecordMerge } from "./replica/context.ts";
 import type { PutOutcome } from "./replica/requests.ts";
 import { hasForeignValue, isForeignGiven, takeGiven, withOwnValues } from "./values/own-values.ts";
 import { pieceHandlers } from "./values/piece-messages.ts";
+import { pushHandlers } from "./values/push-handlers.ts";
 import { handleRead } from "./values/read-responses.ts";
 
-type Deps = RecordMerge & LocalRead & Needs<"actors" | "gaps" | "hints" | "refreshLayout">;
+type Deps = RecordMerge &
+  LocalRead &
+  Needs<"actors" | "gaps" | "hints" | "isSilent" | "refreshLayout" | "region">;
 
 /** The coordinator of a forwarded put gets this share of the time, so that the sender still waits for its response. */
 const HOP_SHARE = 0.9;
@@ -93,6 +96,7 @@ export class PeerService {
       [WRITE, (fields, context) => this.#write(fields, context)],
       [READ, (fields, context) => this.#read(fields, context)],
       ...pieceHandlers(this.#r),
+      ...pushHandlers(this.#r),
       [FORWARD, (fields, context) => this.#forward(fields, context)],
       [SCAN, (fields, context) => this.#scan(fields, context.from)],
       [INTRODUCE, (fields, context) => this.#introduce(fields, context.from)],

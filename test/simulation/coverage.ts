@@ -83,6 +83,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "node custodiesEnded": "custody ended",
       "node fallbackReads": "read served by a fallback",
       "node fallbackCoordinations": "put coordinated by a fallback",
+      "node piecesPushed": "piece of a large value pushed",
       "node readRepairs": "read repair",
       "node hedgedReads": "hedged read",
       "node unknownReads": "response `unknown`",

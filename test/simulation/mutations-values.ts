@@ -26,4 +26,23 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
     find: "for (const name of names) this.sweeper.suspect(name, key);",
     replace: "if (names.length > 100) this.sweeper.suspectAll();",
   },
+  {
+    name: "a pushed large value that no record claims is kept",
+    file: "src/replication/values/incoming-value.ts",
+    find: "({ release }) => release(),",
+    replace: "() => undefined,",
+  },
+  {
+    name: "the pushed pieces of a large value are written as they arrive, and not checked",
+    file: "src/replication/values/incoming-value.ts",
+    find: "const isKnown = number <",
+    replace: "number = Math.min(number, this.#next + this.#slots.size); const isKnown = number <",
+    also: [
+      {
+        file: "src/replication/values/own-values.ts",
+        find: "if (taken.valueBytes === valueBytes && hi === valueHash.hi && lo === valueHash.lo) return taken;",
+        replace: "if (hi !== undefined) return taken;",
+      },
+    ],
+  },
 ];

@@ -379,6 +379,18 @@ test("the oldest of concurrent values is written first", async () => {
   expect(begunWhenEnded[0]).toBeLessThan(3);
 });
 
+test("a replica, whose put has a deadline, is written before the uploads that began earlier", async () => {
+  const ended: string[] = [];
+  const uploads = Array.from({ length: 5 }, (_, i) =>
+    take(`k${i}`).then(() => ended.push("upload")),
+  );
+  const writer = bench.store.values.begin(bench.key("replica"), "replica");
+  await writer.write(VALUE);
+  await writer.end();
+  expect(ended).toEqual([]);
+  await Promise.all(uploads);
+});
+
 describe("an inline large value", () => {
   /** As a released program has written it. */
   function writeWhole(key: string): void {

@@ -1,8 +1,13 @@
 /** A cluster whose nodes delete a large value's file as soon as no row refers to it and no reader holds it. */
-import { PIECE_BYTES } from "../../src/core/base/limits.ts";
+import { PeerError, type WireFields } from "../../src/cluster/peers/peer-channel.ts";
+import { estimateWireBytes } from "../../src/cluster/peers/peer-codec.ts";
+import type { NodeId } from "../../src/core/base/ids.ts";
+import { PIECE_BYTES, VALUE_BYTES_MAX } from "../../src/core/base/limits.ts";
 import { largeValueOf } from "../../src/core/records/large-value.ts";
 import type { CausalRecord, Sibling } from "../../src/core/records/version.ts";
+import { sleep } from "../../src/env/worker.ts";
 import type { PutOutcome, ValueReader } from "../../src/replication/replica/requests.ts";
+import type { TakenValue } from "../../src/storage/contract/large-values.ts";
 import { HintCluster } from "./hint-cluster.ts";
 import type { FakeNode, PutOptions } from "./replication-cluster.ts";
 
@@ -10,8 +15,8 @@ import type { FakeNode, PutOptions } from "./replication-cluster.ts";
 const LARGE_BYTES = 5 * PIECE_BYTES + 17;
 const PIECE_TIMEOUT_MS = 5_000;
 
-export function largeBytes(seed: number): Uint8Array {
-  return new Uint8Array(LARGE_BYTES).map((_, i) => (i * 31 + (i >> 8) + seed) % 251);
+export function largeBytes(seed: number, bytes = LARGE_BYTES): Uint8Array {
+  return new Uint8Array(bytes).map((_, i) => (i * 31 + (i >> 8) + seed) % 251);
 }
 
 export class LargeCluster extends HintCluster {
@@ -29,18 +34,74 @@ export class LargeCluster extends HintCluster {
   }
 
   /** Like the HTTP layer, stores the value before the put and releases it afterwards. */
-  async beginPut(
+  beginPut(
     node: FakeNode,
     text: string,
     value: Uint8Array,
     options: PutOptions = {},
   ): Promise<PutOutcome> {
-    const taken = node.store.values.put(value);
+    return this.#put(node, text, node.store.values.put(value), options);
+  }
+
+  /** As `beginPut`, but through a writer, which pushes the value. `writer`: one that has the start of the value. */
+  async upload(
+    node: FakeNode,
+    text: string,
+    value: Uint8Array,
+    options: PutOptions = {},
+    writer = node.coordinator.beginValue(this.key(text)),
+  ): Promise<PutOutcome> {
+    for (let at = 0; at < value.length; at += PIECE_BYTES) {
+      await writer.write(value.subarray(at, at + PIECE_BYTES));
+    }
+    return this.#put(node, text, await writer.end(), options);
+  }
+
+  async #put(
+    node: FakeNode,
+    text: string,
+    taken: TakenValue,
+    options: PutOptions,
+  ): Promise<PutOutcome> {
     const { content, ...terms } = this.putRequest(text, "", options);
-    const request = { ...terms, content: { ...content, value: taken } };
-    const outcome = await node.coordinator.put(request);
+    const outcome = await node.coordinator.put({ ...terms, content: { ...content, value: taken } });
     taken.release();
     return outcome;
+  }
+
+  /** Puts the regions this far apart. Each node sends its pieces one after the other, each in `pieceMs`. */
+  separateRegions(roundTripMs: number, pieceMs = 0): void {
+    const busyUntilMs = new Map<NodeId, number>();
+    const transmit = (from: NodeId, fields: WireFields): Promise<void> => {
+      const nowMs = this.clock.monotonicMs();
+      const bytes = estimateWireBytes(fields);
+      if (bytes < PIECE_BYTES) return sleep(this.clock, roundTripMs / 2);
+      const sentMs = Math.max(nowMs, busyUntilMs.get(from) ?? 0) + pieceMs;
+      busyUntilMs.set(from, sentMs);
+      return sleep(this.clock, sentMs - nowMs + roundTripMs / 2);
+    };
+    for (const { id, replication } of this.nodes) {
+      const { channel, membership, region } = replication;
+      const isFar = (to: NodeId): boolean => this.byId(to).replication.region !== region;
+      const near = channel.send;
+      const far: typeof near = async (to, kind, fields, options) => {
+        await transmit(id, fields);
+        const response = await near(to, kind, fields, options);
+        await transmit(to, response);
+        return response;
+      };
+      channel.send = (to, kind, fields, options) => {
+        if (!isFar(to)) return near(to, kind, fields, options);
+        return new Promise((resolve, reject) => {
+          this.clock.after(options.timeoutMs, () =>
+            reject(new PeerError("timeout", "timeout", "")),
+          );
+          far(to, kind, fields, options).then(resolve, reject);
+        });
+      };
+      membership.roundTripMs = (to) => (isFar(to) ? roundTripMs : 1);
+      Object.assign(replication, { patienceMs: () => 2 * roundTripMs });
+    }
   }
 
   /** Like the HTTP layer, opens the value in the same turn as the response and reads it piece by piece. */
@@ -71,7 +132,7 @@ export class LargeCluster extends HintCluster {
 export async function readAll(reader: ValueReader): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   for (let at = 0; ; at += PIECE_BYTES) {
-    const piece = await reader.read(at, PIECE_BYTES);
+    const piece = await reader.read(at, PIECE_BYTES, VALUE_BYTES_MAX);
     if (piece.length === 0) return new Uint8Array(Buffer.concat(pieces));
     pieces.push(piece);
   }

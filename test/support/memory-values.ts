@@ -1,11 +1,12 @@
 /** LargeValues in memory, for tests above storage. */
+import { concatBytes } from "../../src/core/base/bytes.ts";
 import type { Hasher } from "../../src/core/base/hasher.ts";
 import type { LargeValue } from "../../src/core/records/version.ts";
 import {
   DamagedValueError,
   type LargeValues,
+  type NamedWriter,
   type TakenValue,
-  type ValueWriter,
 } from "../../src/storage/contract/large-values.ts";
 
 export class MemoryValues implements LargeValues {
@@ -20,21 +21,33 @@ export class MemoryValues implements LargeValues {
     this.#hasher = hasher;
   }
 
-  begin(): ValueWriter {
-    const parts: Uint8Array[] = [];
+  begin(): NamedWriter {
+    const value = this.#name();
+    const release = this.hold(value);
+    const written = (): Uint8Array => this.files.get(value.name) ?? new Uint8Array(0);
     return {
-      write: async (bytes) => void parts.push(bytes.slice()),
-      end: async () => this.put(new Uint8Array(Buffer.concat(parts))),
-      abandon: () => void parts.splice(0),
+      value,
+      write: async (bytes) => void this.files.set(value.name, concatBytes(written(), bytes)),
+      end: async () => this.#taken(value, written(), release),
+      abandon: () => {
+        this.files.delete(value.name);
+        release();
+      },
     };
   }
 
   put(bytes: Uint8Array): TakenValue {
-    const name = (++this.#made).toString(16).padStart(24, "0");
-    this.files.set(name, bytes);
-    const value: LargeValue = { name, node: null };
-    const valueHash = this.#hasher.hash64(bytes);
-    return { value, valueBytes: bytes.length, valueHash, release: this.hold(value) };
+    const value = this.#name();
+    this.files.set(value.name, bytes);
+    return this.#taken(value, bytes, this.hold(value));
+  }
+
+  #name(): LargeValue {
+    return { name: (++this.#made).toString(16).padStart(24, "0"), node: null };
+  }
+
+  #taken(value: LargeValue, bytes: Uint8Array, release: () => void): TakenValue {
+    return { value, valueBytes: bytes.length, valueHash: this.#hasher.hash64(bytes), release };
   }
 
   async read({ name }: LargeValue, at: number, length: number): Promise<Uint8Array> {

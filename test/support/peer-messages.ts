@@ -33,6 +33,7 @@ import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
 import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messages.ts";
 import { INTRODUCE } from "../../src/replication/recovery/introduction.ts";
 import { PIECE } from "../../src/replication/values/piece-messages.ts";
+import { PUSH, PUSH_ABORT } from "../../src/replication/values/push-messages.ts";
 
 export const MESSAGES = {
   write: WRITE,
@@ -72,6 +73,8 @@ export const MESSAGES = {
   acceptGaps: ACCEPT_GAPS,
   window: WINDOW,
   singles: SINGLES,
+  push: PUSH,
+  pushAbort: PUSH_ABORT,
 } as const;
 
 export type MessageName = keyof typeof MESSAGES;

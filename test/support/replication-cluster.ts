@@ -396,7 +396,11 @@ export class ReplicationCluster {
     const handler = this.nodes.find((node) => node.id === to)?.handlers[kind];
     if (handler === undefined) throw new PeerError("refused", "unknown_kind", kind);
     try {
-      const response = await handler(fields, { from, timeoutMs, diesMs: Number.POSITIVE_INFINITY });
+      const response = await handler(kind === "push" ? structuredClone(fields) : fields, {
+        from,
+        timeoutMs,
+        diesMs: Number.POSITIVE_INFINITY,
+      });
       if (fate === "lose-answer") return late();
       // The receiver owns the bytes, and may free them.
       return response.map((field) => (field instanceof Uint8Array ? field.slice() : field));

@@ -17,8 +17,18 @@ export const VALUE_BYTES_MAX = 25 * MIB;
 export const LARGE_VALUE_BYTES = 256 * KIB;
 /** Bytes of one piece: hashing, sending or writing it blocks for a few milliseconds at most. */
 export const PIECE_BYTES = 256 * KIB;
-/** Pieces of one value in flight to a node: it writes one while the next is in transit. */
-export const PIECES_AT_ONCE = 2;
+/** Pieces of one value in flight to a nearby node: it writes one while the next is in transit. */
+export const PIECE_WINDOW_MIN = 2;
+/** The same for a distant node: 4 MiB, or 20 MiB/s at a round trip of 200 ms. */
+export const PIECE_WINDOW_MAX = 16;
+/** Time that a piece may take beyond the round trip, well below its timeout. Longer: the window is halved. */
+export const PIECE_QUEUED_MAX_MS = 1_000;
+/** Pieces that a node pushes, buffers or requests ahead, over all values: 16 MiB. More: windows stay at the minimum. */
+export const PIECES_AHEAD_MAX = 64;
+/** Values that a node receives at once, each with an open file. More: pushes are refused, and fetched later. */
+export const PUSHED_VALUES_MAX = 128;
+/** Time that a pushed value waits for its next piece or its record. Then: its file is removed. */
+export const PUSHED_VALUE_KEPT_MS = 30_000;
 /** Time for a node to write a large value after the last piece (ten pauses of a busy node). Then: use a fallback. */
 export const VALUE_WRITE_WAIT_MS = 2_000;
 /** Concurrent piece fetches from one peer, over all values: 4 MiB, or 4 s on a slow link. More are queued. */

@@ -1,4 +1,4 @@
-/** Response bodies that are streamed at the client's pace, with at most two pieces in memory. */
+/** Response bodies that are streamed at the client's pace, a few pieces at a time. */
 import { base64Digits, concatBytes } from "../../core/base/bytes.ts";
 import { PIECE_BYTES, READER_SILENCE_MAX_MS } from "../../core/base/limits.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
@@ -177,7 +177,7 @@ async function* piecesOfValue({
     if (at >= end) return null;
     // Align reads with the pieces of the value's file.
     const length = Math.min(end - at, PIECE_BYTES - (at % PIECE_BYTES));
-    const reading = readAt(source, at, length);
+    const reading = readAt(source, at, length, end);
     // It may reject before it is awaited.
     reading.catch(() => undefined);
     at += length;
@@ -195,9 +195,10 @@ async function readAt(
   source: Uint8Array | ValueReader,
   at: number,
   length: number,
+  end: number,
 ): Promise<Uint8Array> {
   if (source instanceof Uint8Array) return source.subarray(at, at + length);
-  const piece = await source.read(at, length);
+  const piece = await source.read(at, length, end);
   if (piece.length === length) return piece;
   throw new ValueLostError(
     `The value ends after ${at + piece.length} bytes, want ${length} from offset ${at}`,

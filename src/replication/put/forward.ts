@@ -75,7 +75,7 @@ function sendPut(
     return r.channel.send(node, FORWARD, encode(request), { timeoutMs, lane: "direct", group });
   }
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
-  return r.underWay.semaphoresOf(node).wholes.take(async () => {
+  return r.underWay.linkTo(node).wholes.take(async () => {
     expectTime(r, endMs);
     const value = await wholeValue(r, given.value, given.valueBytes);
     const leftMs = Math.max(1, endMs - r.env.clock.monotonicMs());

@@ -17,6 +17,7 @@ export const COUNTED = {
     "large_values_not_fetched",
     "Failed fetches, whose records were not merged.",
   ],
+  piecesPushed: ["large_pieces_pushed", "Pieces of large values sent ahead of their records."],
   readRepairs: ["read_repairs", "Records sent to replicas that a read found behind."],
   readRepairsDropped: ["read_repairs_dropped", "Read repairs left to a later read."],
   hintsSent: ["hints_sent", "Records sent to fallbacks because an owner was unreachable."],

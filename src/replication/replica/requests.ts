@@ -166,8 +166,11 @@ export interface Explanation {
 
 /** Reads a value that a get has returned, in pieces, from any node that has it. */
 export interface ValueReader {
-  /** Up to `length` bytes from `at` on. @throws ValueLostError when no node sends them in time. */
-  read(at: number, length: number): Promise<Uint8Array>;
+  /**
+   * Up to `length` bytes from `at` on. `end`: the caller will read on to this offset, piece by piece, so those may be
+   * requested ahead. @throws ValueLostError when no node sends them in time.
+   */
+  read(at: number, length: number, end?: number): Promise<Uint8Array>;
   /** To be called once, at the end or before. */
   close(): void;
 }
@@ -199,7 +202,7 @@ export interface ReplicatedStore {
   inSlices(work: BulkWork): Promise<void>;
   /** A client has sent a single get, put or delete. Slices stay small for a while, so that the next ones pass. */
   noteSingleRequest(): void;
-  /** Stores a large value ahead of its put. */
+  /** Stores a large value ahead of its put, and starts to send it to the owners. */
   beginValue(key: Key): ValueWriter;
   /** REQUIRES: a get has returned the sibling in this event-loop turn. `pieceTimeoutMs` applies to each read. */
   openValue(

@@ -3,13 +3,15 @@
  * sent a record pins its values here until its deadline.
  */
 import type { NodeId } from "../../core/base/ids.ts";
-import { PIECES_FROM_PEER_MAX } from "../../core/base/limits.ts";
+import { PIECES_FROM_PEER_MAX, PUSHED_VALUES_MAX } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
 import { Semaphore } from "../../core/base/semaphore.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, Dot, LargeValue } from "../../core/records/version.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
+import { PieceBudget, PieceWindow } from "./piece-window.ts";
+import { RecentPieces } from "./recent-pieces.ts";
 import type { Sweeper, Waiting } from "./sweeper.ts";
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -31,8 +33,33 @@ interface Arriving {
   untilMs: number;
 }
 
+/** The pieces of a local value that were pushed to one peer. */
+export interface Pushed {
+  /** By number: whether the peer has accepted it. None rejects. */
+  readonly pieces: Promise<boolean>[];
+  /** When it last accepted one, monotonic. */
+  acceptedMs: number;
+}
+
+/** A peer's value that is being copied here. It expires unless a record claims it. */
+export interface Receiving extends Waiting {
+  readonly isClaimable: boolean;
+  /**
+   * Takes over the bytes. True once they are written, which lets the sender push more. False if that takes longer than
+   * `waitMs`. @throws PeerError if the piece is not accepted.
+   */
+  push(number: number, bytes: Uint8Array, waitMs: number): boolean | Promise<boolean>;
+  /** Fetches the missing pieces until `endMs` (monotonic). REQUIRES: isClaimable. @throws PeerError, DiskFullError */
+  claim(valueBytes: number, endMs: number): Promise<TakenValue>;
+  /** Removes the file, unless the value was claimed. */
+  discard(): void;
+}
+
 /** Bounds the concurrent transfers with one peer. */
-interface PeerSemaphores {
+interface PeerLink {
+  readonly window: PieceWindow;
+  /** Nothing is pushed to it before this time, monotonic. */
+  pushFromMs: number;
   readonly pieces: Semaphore;
   /** Whole values in memory, for a peer that cannot fetch pieces. */
   readonly wholes: Semaphore;
@@ -42,15 +69,24 @@ interface PeerSemaphores {
 
 export class ValuesUnderWay implements Waiting {
   position = NO_POSITION;
+  readonly budget = new PieceBudget();
+  readonly recent: RecentPieces;
   readonly #store: Pick<RecordStore, "values">;
   readonly #sweeper: Sweeper;
   /** By the name of the file. */
   readonly #kept = new Map<string, Kept>();
-  readonly #peers = new Map<NodeId, PeerSemaphores>();
+  readonly #peers = new Map<NodeId, PeerLink>();
+  /** By the name of the file, for as long as it is uploaded or kept. */
+  readonly #pushed = new Map<string, Map<NodeId, Pushed>>();
+  /** By the sender and the name of its file. */
+  readonly #receiving = new Map<string, Receiving>();
+  /** The same names for the latest aborted values, oldest first: an abort may overtake a piece. */
+  readonly #aborted = new Set<string>();
   /** By dot, from the first piece until a row refers to the value or its record can no longer be resent. */
   readonly #arriving = new Map<string, Arriving>();
 
   constructor(store: Pick<RecordStore, "values">, sweeper: Sweeper) {
+    this.recent = new RecentPieces(store);
     this.#store = store;
     this.#sweeper = sweeper;
   }
@@ -86,6 +122,7 @@ export class ValuesUnderWay implements Waiting {
     for (const [name, { untilMs, release }] of this.#kept) {
       if (untilMs > nowMs) continue;
       this.#kept.delete(name);
+      this.#pushed.delete(name);
       release();
     }
     for (const [dot, { untilMs, taken }] of this.#arriving) {
@@ -100,7 +137,7 @@ export class ValuesUnderWay implements Waiting {
   noteFetch(peer: NodeId, value: LargeValue, nowMs: number, keepMs: number): void {
     this.keepValue(value, nowMs + keepMs);
     this.#kept.get(value.name)?.fetchedMs.set(peer, nowMs);
-    this.semaphoresOf(peer).fetchedMs = nowMs;
+    this.linkTo(peer).fetchedMs = nowMs;
   }
 
   /** When the peer last asked this node for any piece, monotonic; -Infinity for never. */
@@ -108,28 +145,85 @@ export class ValuesUnderWay implements Waiting {
     return this.#peers.get(peer)?.fetchedMs ?? NEVER;
   }
 
-  /** The same for the values of the record. REQUIRES: they are kept. */
+  /** The same for the values of the record, including pushed pieces. REQUIRES: they are kept. */
   fetchedMs(peer: NodeId, record: CausalRecord): number {
     let lastMs = NEVER;
     for (const sibling of record.siblings) {
       const value = largeValueOf(sibling);
-      const atMs = value === null ? undefined : this.#kept.get(value.name)?.fetchedMs.get(peer);
-      lastMs = Math.max(lastMs, atMs ?? NEVER);
+      if (value === null) continue;
+      const atMs = this.#kept.get(value.name)?.fetchedMs.get(peer) ?? NEVER;
+      lastMs = Math.max(lastMs, atMs, this.pushedTo(peer, value)?.acceptedMs ?? NEVER);
     }
     return lastMs;
   }
 
-  semaphoresOf(peer: NodeId): PeerSemaphores {
-    let semaphores = this.#peers.get(peer);
-    if (semaphores === undefined) {
-      semaphores = {
+  linkTo(peer: NodeId): PeerLink {
+    let link = this.#peers.get(peer);
+    if (link === undefined) {
+      link = {
+        window: new PieceWindow(),
+        pushFromMs: NEVER,
         pieces: new Semaphore(PIECES_FROM_PEER_MAX),
         wholes: new Semaphore(1),
         fetchedMs: NEVER,
       };
-      this.#peers.set(peer, semaphores);
+      this.#peers.set(peer, link);
     }
-    return semaphores;
+    return link;
+  }
+
+  /** Call `endPush` when the upload's put has ended. */
+  beginPush({ name }: LargeValue, peer: NodeId): Pushed {
+    const pushed: Pushed = { pieces: [], acceptedMs: NEVER };
+    this.#pushed.set(name, (this.#pushed.get(name) ?? new Map()).set(peer, pushed));
+    return pushed;
+  }
+
+  pushedTo(peer: NodeId, { name }: LargeValue): Pushed | undefined {
+    return this.#pushed.get(name)?.get(peer);
+  }
+
+  /** Whether peers still want the value, because its record was sent or one of them fetches it. */
+  endPush({ name }: LargeValue): boolean {
+    if (this.#kept.has(name)) return true;
+    this.#pushed.delete(name);
+    return false;
+  }
+
+  receiving(from: NodeId, name: string): Receiving | undefined {
+    return this.#receiving.get(sentName(from, name));
+  }
+
+  /** Whether a push may begin this value. */
+  acceptsPush(from: NodeId, name: string): boolean {
+    return this.#receiving.size < PUSHED_VALUES_MAX && !this.#aborted.has(sentName(from, name));
+  }
+
+  beginReceiving(from: NodeId, name: string, value: Receiving): void {
+    this.#receiving.set(sentName(from, name), value);
+    this.#sweeper.add(value);
+  }
+
+  endReceiving(from: NodeId, name: string, value: Receiving): void {
+    this.#sweeper.delete(value);
+    if (this.receiving(from, name) === value) this.#receiving.delete(sentName(from, name));
+  }
+
+  abortReceiving(from: NodeId, name: string): void {
+    this.#aborted.add(sentName(from, name));
+    for (const oldest of this.#aborted) {
+      if (this.#aborted.size <= PUSHED_VALUES_MAX) break;
+      this.#aborted.delete(oldest);
+    }
+    const value = this.receiving(from, name);
+    if (value === undefined) return;
+    value.discard();
+    this.endReceiving(from, name, value);
+  }
+
+  /** Discards the values that no record has claimed, so that a stopped node has no file open. */
+  close(): void {
+    for (const value of this.#receiving.values()) value.discard();
   }
 
   /**
@@ -169,6 +263,10 @@ export class ValuesUnderWay implements Waiting {
     arriving.untilMs = untilMs;
     this.#sweeper.add(this);
   }
+}
+
+function sentName(from: NodeId, name: string): string {
+  return `${from} ${name}`;
 }
 
 function nothing(): void {

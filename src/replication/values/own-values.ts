@@ -5,24 +5,21 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { LARGE_VALUE_BYTES, PIECE_BYTES, PIECES_AT_ONCE } from "../../core/base/limits.ts";
+import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
 import { equalDots } from "../../core/records/context.ts";
 import type { CausalRecord, LargeValue, Sibling } from "../../core/records/version.ts";
 import { OpenFilesError } from "../../env/files.ts";
-import { freeBytes } from "../../env/free-bytes.ts";
 import type { TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";
 import { badMessage } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import type { PutContent } from "../replica/requests.ts";
-import { askPiece, FETCHED_VALUE_KEPT_MS } from "./piece-messages.ts";
+import { IncomingValue } from "./incoming-value.ts";
+import { beginRelay, type PushDeps } from "./pushing-writer.ts";
 
-type Deps = Needs<"channel" | "counters" | "env" | "lifeMs" | "store" | "underWay">;
+type Deps = Needs<"channel" | "counters" | "env" | "lifeMs" | "membership" | "store" | "underWay">;
 
 /** Nothing was stored. Another node may be able to fetch it. */
 export const VALUE_NOT_FETCHED = "value_not_fetched";
-
-/** Attempts for one piece. */
-const PIECE_TRIES = 3;
 
 /** A record as it came from another node. */
 export interface Incoming {
@@ -100,7 +97,7 @@ async function ownValueOf(r: Deps, key: Key, sibling: Sibling, diesMs: number): 
   const take =
     value instanceof Uint8Array
       ? takeWhole(r.store.values.begin(key), value)
-      : fetchValue(r, key, sibling, value, diesMs);
+      : fetchValue(r, () => r.store.values.begin(key), sibling, value, diesMs);
   const taken = await r.underWay.takeIn(dot, take);
   return {
     value: taken.value,
@@ -143,13 +140,13 @@ export function isForeignGiven(given: PutContent["value"]): boolean {
 
 /** Stores the value of a forwarded put locally. REQUIRES: isForeignGiven. @throws PeerError, DiskFullError */
 export function takeGiven(
-  r: Deps,
+  r: Deps & PushDeps,
   key: Key,
   given: PutContent["value"],
   endMs: number,
 ): Promise<TakenValue> {
   if (given instanceof Uint8Array) return takeWhole(r.store.values.begin(key), given);
-  return fetchValue(r, key, given, given.value, endMs);
+  return fetchValue(r, () => beginRelay(r, key), given, given.value, endMs);
 }
 
 async function takeWhole(writer: ValueWriter, value: Uint8Array): Promise<TakenValue> {
@@ -164,41 +161,28 @@ async function takeWhole(writer: ValueWriter, value: Uint8Array): Promise<TakenV
   }
 }
 
-/** Fetches the value from the node that holds it. @throws PeerError, DiskFullError */
+/** Fetches the part of the value that its holder has not pushed. @throws PeerError, DiskFullError */
 async function fetchValue(
   r: Deps,
-  key: Key,
+  begin: () => ValueWriter,
   { valueBytes, valueHash }: Pick<Sibling, "valueBytes" | "valueHash">,
-  value: LargeValue,
+  { node, name }: LargeValue,
   endMs: number,
 ): Promise<TakenValue> {
-  const { node } = value;
   if (node === null) throw new Error("Cannot fetch a value that is already local");
-  const writer = r.store.values.begin(key);
-  const coming: Promise<Uint8Array>[] = [];
-  let askedTo = 0;
-  const askNext = (): void => {
-    const length = Math.min(PIECE_BYTES, valueBytes - askedTo);
-    const piece = askAgain(r, node, value, askedTo, length, endMs);
-    // The rejection is handled when this piece is awaited, unless an earlier piece fails first.
-    piece.catch(() => undefined);
-    coming.push(piece);
-    askedTo += length;
-  };
+  let incoming = r.underWay.receiving(node, name);
+  if (incoming?.isClaimable !== true) {
+    incoming = new IncomingValue(r, node, name, begin());
+    r.underWay.beginReceiving(node, name, incoming);
+  }
   let taken: TakenValue;
   try {
-    while (askedTo < valueBytes && coming.length < PIECES_AT_ONCE) askNext();
-    for (let next = coming.shift(); next !== undefined; next = coming.shift()) {
-      const piece = await next;
-      if (askedTo < valueBytes) askNext();
-      await writer.write(piece);
-      freeBytes(piece);
-    }
-    taken = await writer.end();
+    taken = await incoming.claim(valueBytes, endMs);
   } catch (error) {
-    writer.abandon();
     r.counters.largeFetchesFailed++;
     throw error instanceof PeerError ? notFetched(node, error) : notStored(error);
+  } finally {
+    r.underWay.endReceiving(node, name, incoming);
   }
   r.counters.largeFetches++;
   const { hi, lo } = taken.valueHash;
@@ -218,25 +202,4 @@ function notStored(cause: unknown): unknown {
 function notFetched(node: NodeId, cause: PeerError): PeerError {
   const message = `Cannot fetch a large value from node ${node}: ${cause.message}`;
   return new PeerError("refused", VALUE_NOT_FETCHED, message, { cause });
-}
-
-/** Retries a piece, so that one lost or late response does not waste all that has arrived. */
-async function askAgain(
-  r: Deps,
-  node: NodeId,
-  value: LargeValue,
-  at: number,
-  length: number,
-  endMs: number,
-): Promise<Uint8Array> {
-  const piece = { node, value, at, length, keepMs: FETCHED_VALUE_KEPT_MS };
-  for (let tries = 1; ; tries++) {
-    try {
-      return await askPiece(r, piece, endMs);
-    } catch (error) {
-      const mayPass =
-        error instanceof PeerError && (error.outcome !== "refused" || error.code === "overloaded");
-      if (!mayPass || tries === PIECE_TRIES) throw error;
-    }
-  }
 }

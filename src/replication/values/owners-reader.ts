@@ -16,7 +16,8 @@ import type { Needs, RecordSend } from "../replica/context.ts";
 import { ValueLostError, type ValueReader } from "../replica/requests.ts";
 import { nearestFirst, routeOf } from "../routing/route.ts";
 import { valueHere } from "./own-values.ts";
-import { askPiece } from "./piece-messages.ts";
+import { askPiece, windowOf } from "./piece-messages.ts";
+import { ReadAhead } from "./read-ahead.ts";
 
 type Deps = RecordSend & Needs<"region" | "self">;
 
@@ -35,6 +36,11 @@ export class OwnersReader implements ValueReader {
   readonly #key: Key;
   readonly #sibling: Sibling;
   readonly #pieceTimeoutMs: number;
+  readonly #ahead: ReadAhead;
+  /** When the last read was finished, or else when the value was opened. */
+  #readMs: number;
+  /** A read that is under way may outlast `close`, and must not hold anything then. */
+  #isClosed = false;
   #source: Source | null;
   /** When another node was last asked for a piece. */
   #askedMs: number;
@@ -52,17 +58,19 @@ export class OwnersReader implements ValueReader {
     this.#key = key;
     this.#sibling = sibling;
     this.#pieceTimeoutMs = pieceTimeoutMs;
+    this.#ahead = new ReadAhead(r.underWay.budget.lease());
     this.#askedMs = r.env.clock.monotonicMs();
+    this.#readMs = this.#askedMs;
     const { value } = sibling;
     const isHere = value !== null && (value instanceof Uint8Array || value.node === null);
     this.#source = isHere ? value : (valueHere(r, key, sibling) ?? value);
     this.#hold();
   }
 
-  async read(at: number, length: number): Promise<Uint8Array> {
+  async read(at: number, length: number, end = 0): Promise<Uint8Array> {
     const endMs = this.#r.env.clock.monotonicMs() + this.#pieceTimeoutMs;
     const wanted = Math.max(0, Math.min(length, this.#sibling.valueBytes - at));
-    if (wanted <= PIECE_BYTES) return this.#piece(at, wanted, endMs);
+    if (wanted <= PIECE_BYTES) return this.#nextPiece(at, wanted, end, endMs);
     const bytes = new Uint8Array(wanted);
     for (let done = 0; done < wanted; done += PIECE_BYTES) {
       const piece = await this.#piece(at + done, Math.min(PIECE_BYTES, wanted - done), endMs);
@@ -72,8 +80,41 @@ export class OwnersReader implements ValueReader {
   }
 
   close(): void {
+    this.#isClosed = true;
+    this.#letGo();
+  }
+
+  #letGo(): void {
+    this.#ahead.clear();
     this.#release?.();
     this.#release = null;
+  }
+
+  async #nextPiece(at: number, length: number, end: number, endMs: number): Promise<Uint8Array> {
+    const ahead = this.#ahead.take(at, length);
+    const source = this.#source;
+    const piece = ahead === null ? this.#piece(at, length, endMs) : null;
+    if (source !== null) this.#readAhead(source, at + length, end, endMs);
+    // A piece that failed to arrive is read again, which finds another owner if necessary.
+    const bytes = (await (ahead ?? piece)) ?? (await this.#piece(at, length, endMs));
+    this.#readMs = this.#r.env.clock.monotonicMs();
+    return bytes;
+  }
+
+  /** A client that is slower than the link gains nothing from a window, and would only hold its memory. */
+  #readAhead(source: Source, from: number, end: number, endMs: number): void {
+    if (this.#isClosed || source instanceof Uint8Array || source.node === null) return;
+    const { env, membership } = this.#r;
+    if (env.clock.monotonicMs() - this.#readMs > membership.roundTripMs(source.node)) return;
+    const count = windowOf(this.#r, source.node) - 1;
+    this.#ahead.fill(from, Math.min(end, this.#sibling.valueBytes), count, async (at, length) => {
+      try {
+        return await this.#readFrom(source, at, length, endMs);
+      } catch (error) {
+        this.#gaveUp(source, error);
+        throw error;
+      }
+    });
   }
 
   async #piece(at: number, length: number, endMs: number): Promise<Uint8Array> {
@@ -113,7 +154,9 @@ export class OwnersReader implements ValueReader {
     const nowMs = this.#r.env.clock.monotonicMs();
     const pauseMs = Math.ceil(nowMs - this.#askedMs);
     this.#askedMs = nowMs;
-    return Math.min(READ_VALUE_KEPT_MAX_MS, Math.max(READ_VALUE_KEPT_MIN_MS, 4 * pauseMs));
+    // The holder hears nothing while the client reads the pieces that were requested ahead.
+    const wantedMs = Math.max(READ_VALUE_KEPT_MIN_MS, 4 * pauseMs) * (1 + this.#ahead.size);
+    return Math.min(READ_VALUE_KEPT_MAX_MS, wantedMs);
   }
 
   /** Half of the time is left for another owner. */
@@ -136,11 +179,12 @@ export class OwnersReader implements ValueReader {
       });
     }
     this.#failed.add(node ?? this.#r.self);
-    this.close();
+    this.#letGo();
     this.#source = null;
   }
 
   #hold(): void {
+    if (this.#isClosed) return;
     const source = this.#source;
     if (source === null || source instanceof Uint8Array || source.node !== null) return;
     this.#release = this.#r.store.values.hold(source);

@@ -2,6 +2,7 @@
 import {
   type MessageContext,
   type MessageHandlers,
+  type MessageKind,
   messageKind,
   PeerError,
   type WireFields,
@@ -22,17 +23,14 @@ import { DamagedValueError } from "../../storage/contract/large-values.ts";
 import { badMessage } from "../messages/data-messages.ts";
 import { travelMs } from "../messages/travel-time.ts";
 import type { Needs } from "../replica/context.ts";
-import { RecentPieces } from "./recent-pieces.ts";
 
-type Deps = Needs<"channel" | "env" | "store" | "underWay">;
+type Deps = Needs<"channel" | "env" | "membership" | "store" | "underWay">;
 
 export const PIECE = messageKind(9, "piece", "nothing-stored");
 /** The file is gone or damaged. Another node may have the value. */
 const VALUE_GONE = "value_gone";
-/** The timeout of one piece, enough for a slow link. A whole value has none as long as pieces arrive. */
-const PIECE_TIMEOUT_MS = REQUEST_TIMEOUT_DEFAULT_MS + Math.ceil(travelMs(PIECE_BYTES));
-/** The holder keeps a value this long after each piece, which covers the retries of the next one. */
-export const FETCHED_VALUE_KEPT_MS = 4 * PIECE_TIMEOUT_MS;
+/** The transfers that usually share a link: those to the other two owners. */
+const TRANSFERS_PER_LINK = 2;
 
 export interface Piece {
   /** The node that holds the value. */
@@ -47,40 +45,93 @@ export interface Piece {
 
 /** The caller owns the bytes and may free them. @throws PeerError, refused VALUE_GONE when the file is gone. */
 export async function askPiece(r: Deps, piece: Piece, endMs: number): Promise<Uint8Array> {
+  return bytesOf(await ask(r, piece, endMs, false), piece);
+}
+
+/** As askPiece, but null if the holder has pushed the piece to this node. */
+export async function askUnlessPushed(
+  r: Deps,
+  piece: Piece,
+  endMs: number,
+): Promise<Uint8Array | null> {
+  const response = await ask(r, piece, endMs, true);
+  return response[0] === null ? null : bytesOf(response, piece);
+}
+
+function ask(r: Deps, piece: Piece, endMs: number, unlessPushed: boolean): Promise<WireFields> {
   const { node, value, at, length, keepMs } = piece;
-  return r.underWay.semaphoresOf(node).pieces.take(async () => {
-    const timeoutMs = Math.min(PIECE_TIMEOUT_MS, endMs - r.env.clock.monotonicMs());
+  return r.underWay.linkTo(node).pieces.take(async () => {
+    const timeoutMs = Math.min(pieceTimeoutMs(r, node), endMs - r.env.clock.monotonicMs());
     if (timeoutMs <= 0)
       throw new PeerError("unreachable", "expired", "No time is left to fetch it");
-    const fields = [hexToBytes(value.name), at, length, keepMs];
-    const response = await r.channel.send(node, PIECE, fields, { timeoutMs, lane: "direct" });
-    const bytes = readBytes(response, 0, "piece", length);
-    if (bytes.length !== length) throw badMessage("a piece that is too short");
-    return bytes;
+    const fields = [hexToBytes(value.name), at, length, keepMs, unlessPushed];
+    return await sendInWindow(r, node, PIECE, fields, timeoutMs);
   });
 }
 
-/** No layout check is needed: a peer knows a file's name only from a record that this node has sent. */
+function bytesOf(response: WireFields, { length }: Piece): Uint8Array {
+  const bytes = readBytes(response, 0, "piece", length);
+  if (bytes.length !== length) throw badMessage("a piece that is too short");
+  return bytes;
+}
+
+/** How many pieces of one value may now be in transit to or from the node. */
+export function windowOf(r: Needs<"membership" | "underWay">, node: NodeId): number {
+  return r.underWay.linkTo(node).window.size(r.membership.roundTripMs(node));
+}
+
+/** Enough for a piece behind a full window on a slow link. A whole value has no timeout while its pieces arrive. */
+export function pieceTimeoutMs(r: Needs<"membership" | "underWay">, node: NodeId): number {
+  const queuedBytes = TRANSFERS_PER_LINK * windowOf(r, node) * PIECE_BYTES;
+  return REQUEST_TIMEOUT_DEFAULT_MS + Math.ceil(travelMs(queuedBytes));
+}
+
+/** Sends a message that moves one piece, and adjusts the node's window to the time that it took. @throws PeerError */
+export async function sendInWindow(
+  r: Deps,
+  node: NodeId,
+  kind: MessageKind,
+  fields: WireFields,
+  timeoutMs = pieceTimeoutMs(r, node),
+): Promise<WireFields> {
+  const { clock } = r.env;
+  const sentMs = clock.monotonicMs();
+  try {
+    return await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+  } finally {
+    const { window } = r.underWay.linkTo(node);
+    window.observe(sentMs, clock.monotonicMs(), r.membership.roundTripMs(node));
+  }
+}
+
+/** The name of a value's file, in the first field. @throws PeerError refused `bad_message` */
+export function readValueName(fields: WireFields): string {
+  const name = readBytes(fields, 0, "name", LARGE_NAME_BYTES);
+  if (name.length !== LARGE_NAME_BYTES) throw badField("name", `${LARGE_NAME_BYTES} bytes`);
+  return bytesToHex(name);
+}
+
+/** No layout check is needed: a peer knows a file's name only from a record or a piece that this node has sent. */
 export function pieceHandlers(r: Deps): MessageHandlers {
-  const recent = new RecentPieces(r.store);
-  return [[PIECE, (fields, context) => givePiece(r, recent, fields, context)]];
+  return [[PIECE, (fields, context) => givePiece(r, fields, context)]];
 }
 
 async function givePiece(
   r: Deps,
-  recent: RecentPieces,
   fields: WireFields,
   { from, whenEncoded }: MessageContext,
 ): Promise<WireFields> {
-  const name = readBytes(fields, 0, "name", LARGE_NAME_BYTES);
-  if (name.length !== LARGE_NAME_BYTES) throw badField("name", `${LARGE_NAME_BYTES} bytes`);
+  const value: LargeValue = { name: readValueName(fields), node: null };
   const at = readInt(fields, 1, "at", 0, VALUE_BYTES_MAX);
   const length = readInt(fields, 2, "length", 1, PIECE_BYTES);
   const keepMs = readInt(fields, 3, "keepMs", 0, READ_VALUE_KEPT_MAX_MS);
-  const value: LargeValue = { name: bytesToHex(name), node: null };
   r.underWay.noteFetch(from, value, r.env.clock.monotonicMs(), keepMs);
+  // A record is small, and overtakes the pieces that were pushed before it. They must not cross the link twice.
+  const pushed = fields[4] === true ? r.underWay.pushedTo(from, value) : undefined;
+  const accepted = pushed?.pieces[at / PIECE_BYTES];
+  if (accepted !== undefined && (await accepted)) return [null];
   try {
-    const piece = recent.take(value, at, length);
+    const piece = r.underWay.recent.take(value, at, length);
     whenEncoded?.(piece.release);
     return [await piece.bytes];
   } catch (error) {

@@ -25,7 +25,7 @@ export function withWholeValues<T>(
   endMs: number,
   send: (wholes: readonly (CausalRecord | null)[]) => T | Promise<T>,
 ): Promise<T> {
-  return r.underWay.semaphoresOf(node).wholes.take(async () => {
+  return r.underWay.linkTo(node).wholes.take(async () => {
     expectTime(r, endMs);
     const wholes: (CausalRecord | null)[] = [];
     for (const record of records) {

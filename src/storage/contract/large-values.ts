@@ -7,8 +7,8 @@ import type { Key } from "../../core/base/key.ts";
 import type { LargeValue } from "../../core/records/version.ts";
 
 export interface LargeValues {
-  /** Starts a value for a record of this key. */
-  begin(key: Key): ValueWriter;
+  /** Starts a value for a record of this key. `replica`: the copy of another node's upload, whose put waits for it. */
+  begin(key: Key, priority?: "replica"): NamedWriter;
   /**
    * Reads up to `length` bytes from offset `at`. The caller owns the result and may free it. REQUIRES: the value is
    * local, and is either held or belongs to a row that was read in this event-loop turn. @throws DamagedValueError if
@@ -26,6 +26,11 @@ export interface ValueWriter {
   end(): Promise<TakenValue>;
   /** Call instead of `end`, or after any error. Never throws. */
   abandon(): void;
+}
+
+export interface NamedWriter extends ValueWriter {
+  /** Each full piece can be read once its `write` has resolved. */
+  readonly value: LargeValue;
 }
 
 export interface TakenValue {

@@ -3,8 +3,9 @@ import { hexToBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
 import type { Semaphore } from "../../core/base/semaphore.ts";
+import type { LargeValue } from "../../core/records/version.ts";
 import type { ValueFile, ValueFiles } from "../../env/value-files.ts";
-import type { TakenValue, ValueWriter } from "../contract/large-values.ts";
+import type { NamedWriter, TakenValue } from "../contract/large-values.ts";
 import type { RowName } from "../contract/record-store.ts";
 import { encodeFileHeader, PIECE_HEAD_BYTES, sealPiece } from "./piece-format.ts";
 
@@ -22,7 +23,8 @@ interface WriterParts {
 }
 
 /** Writes one value, buffering one piece at a time. */
-export class PieceWriter implements ValueWriter {
+export class PieceWriter implements NamedWriter {
+  readonly value: LargeValue;
   readonly #parts: WriterParts;
   readonly #name: Uint8Array;
   readonly #hash: ReturnType<Hasher["hash64InParts"]>;
@@ -37,6 +39,7 @@ export class PieceWriter implements ValueWriter {
   #isAbandoned = false;
 
   constructor(parts: WriterParts) {
+    this.value = { name: parts.name, node: null };
     this.#parts = parts;
     this.#name = hexToBytes(parts.name);
     this.#hash = parts.hasher.hash64InParts();
@@ -59,11 +62,11 @@ export class PieceWriter implements ValueWriter {
     const file = this.#file;
     assert(file !== null, "a value has a file once a piece was written");
     assert(this.#valueBytes > LARGE_VALUE_BYTES, "a value that fits into its row has no file");
-    const { semaphore, rank, name, release } = this.#parts;
+    const { semaphore, rank, release } = this.#parts;
     await this.#alone(() => semaphore.take(() => file.end(), rank));
     this.#buffer = null;
     const valueHash = this.#hash.end();
-    return { value: { name, node: null }, valueBytes: this.#valueBytes, valueHash, release };
+    return { value: this.value, valueBytes: this.#valueBytes, valueHash, release };
   }
 
   abandon(): void {

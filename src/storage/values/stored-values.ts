@@ -1,7 +1,7 @@
 import { bytesToHex, concatBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
-import { PIECE_BYTES } from "../../core/base/limits.ts";
+import { PIECE_BYTES, UPLOAD_BYTES, UPLOADS_BYTES_MAX } from "../../core/base/limits.ts";
 import { Semaphore } from "../../core/base/semaphore.ts";
 import { LARGE_NAME_BYTES, largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, LargeValue } from "../../core/records/version.ts";
@@ -9,7 +9,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
-import { DamagedValueError, type LargeValues, type ValueWriter } from "../contract/large-values.ts";
+import { DamagedValueError, type LargeValues, type NamedWriter } from "../contract/large-values.ts";
 import { adaptivePause } from "./adaptive-pause.ts";
 import { fileBytesOf } from "./piece-format.ts";
 import { PieceWriter } from "./piece-writer.ts";
@@ -19,6 +19,11 @@ import { readPiece } from "./read-piece.ts";
 const PIECES_WRITTEN_MAX = 1;
 /** The same for reads, by clients and by peers. */
 const PIECES_READ_MAX = 1;
+/**
+ * A replica is written before the uploads that are under way here: they have no deadline yet, and its put soon will. It
+ * passes only this many values, so that none starves.
+ */
+const REPLICA_HEAD_START = UPLOADS_BYTES_MAX / UPLOAD_BYTES;
 
 /** The large values of one node. References from rows are tracked by the row writers and the sweeper. */
 export class StoredValues implements LargeValues {
@@ -56,7 +61,7 @@ export class StoredValues implements LargeValues {
     this.#onDamaged = parts.onDamaged;
   }
 
-  begin(key: Key): ValueWriter {
+  begin(key: Key, priority?: "replica"): NamedWriter {
     const name = bytesToHex(this.#random.bytes(LARGE_NAME_BYTES));
     const end = this.hold({ name, node: null });
     let isHeld = true;
@@ -70,7 +75,7 @@ export class StoredValues implements LargeValues {
       files: this.#files,
       hasher: this.#hasher,
       semaphore: this.#writing,
-      rank: this.#begun++,
+      rank: this.#begun++ - (priority === "replica" ? REPLICA_HEAD_START : 0),
       name,
       row: key,
       release,

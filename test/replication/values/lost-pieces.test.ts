@@ -70,7 +70,8 @@ test("an owner whose own file is damaged reads the value from another one", asyn
 function runOutOfFiles({ store: { values } }: FakeNode): void {
   const fail = () => Promise.reject(new OpenFilesError("No file descriptor is left"));
   values.read = fail;
-  values.begin = () => ({ write: fail, end: fail, abandon: () => undefined });
+  const begin = values.begin.bind(values);
+  values.begin = () => ({ ...begin(), write: fail, end: fail });
 }
 
 test("an owner without file descriptors reads the value from another one", async () => {

@@ -54,12 +54,25 @@ describe("the pause between pieces of large values", () => {
     const clock = new LateClock();
     clock.lateMs = 5;
     const late = begin(new Semaphore(1, adaptivePause(clock)));
-    await clock.pass(30);
-    expect(late.done).toBeLessThan(3);
+    // The first piece, and four after the shortest pauses.
+    await clock.pass(100);
+    expect(late.done).toBe(5);
     clock.lateMs = 1000;
-    const later = begin(new Semaphore(1, adaptivePause(clock)));
+    await clock.pass(100);
+    expect(late.done).toBe(6);
     await clock.pass(2500);
-    expect(later.done).toBe(2);
+    expect(late.done).toBe(7);
+  });
+
+  test("lets a few pieces through after each rest, although the event loop is behind", async () => {
+    const clock = new LateClock();
+    clock.lateMs = 5;
+    const turns = new Semaphore(1, adaptivePause(clock));
+    begin(turns);
+    await clock.pass(2_000);
+    const rested = begin(turns);
+    await clock.pass(40);
+    expect(rested.done).toBe(5);
   });
 
   test("releases its slot after a failure, and never more slots than there are", async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { PIECES_REMEMBERED_MAX } from "../../../src/core/base/limits.ts";
-import { RecentPieces } from "../../../src/replication/values/recent-pieces.ts";
+import { RecentPieces } from "../../../src/replication/replica/recent-pieces.ts";
 import type { LargeValues } from "../../../src/storage/contract/large-values.ts";
 
 const LENGTH = 100_000;

@@ -1,0 +1,53 @@
+/** Receives the pieces that a peer pushes ahead of a put's record. No row is written until the record arrives. */
+import type {
+  MessageContext,
+  MessageHandlers,
+  WireFields,
+} from "../../cluster/peers/peer-channel.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import { PIECE_WINDOW_MAX } from "../../core/base/limits.ts";
+import type { Receiving } from "../replica/values-under-way.ts";
+import { routeOf } from "../routing/route.ts";
+import { IncomingValue } from "./incoming-value.ts";
+import { readValueName } from "./piece-messages.ts";
+import { decodePush, PUSH, PUSH_ABORT, type Push, pushRefused } from "./push-messages.ts";
+import { beginRelay, type PushDeps } from "./pushing-writer.ts";
+
+export function pushHandlers(r: PushDeps): MessageHandlers {
+  return [
+    [PUSH, (fields, context) => takePush(r, fields, context)],
+    [PUSH_ABORT, (fields, { from }) => takeAbort(r, fields, from)],
+  ];
+}
+
+async function takePush(
+  r: PushDeps,
+  fields: WireFields,
+  { from, timeoutMs }: MessageContext,
+): Promise<WireFields> {
+  const push = decodePush(r.env.hasher, fields);
+  const incoming = r.underWay.receiving(from, push.name) ?? begin(r, from, push);
+  // A push is the only message in its request, so the piece may keep the request's bytes, and free them.
+  return [await incoming.push(push.number, push.bytes, timeoutMs / 2)];
+}
+
+/** Any piece of the first window may arrive first. */
+function begin(r: PushDeps, from: NodeId, { name, key, relays, number }: Push): Receiving {
+  const { membership, underWay, store } = r;
+  const layout = membership.layout();
+  const owners = layout === undefined ? [] : (routeOf(layout, key)?.owners.all ?? []);
+  if (!owners.includes(r.self) || membership.refusesWrites()) {
+    throw pushRefused("this node does not store the key");
+  }
+  if (number >= PIECE_WINDOW_MAX) throw pushRefused("the start of its value is missing");
+  if (!underWay.acceptsPush(from, name)) throw pushRefused("its value is not expected");
+  const writer = relays ? beginRelay(r, key) : store.values.begin(key, "replica");
+  const incoming = new IncomingValue(r, from, name, writer);
+  underWay.beginReceiving(from, name, incoming);
+  return incoming;
+}
+
+function takeAbort(r: PushDeps, fields: WireFields, from: NodeId): WireFields {
+  r.underWay.abortReceiving(from, readValueName(fields));
+  return [];
+}

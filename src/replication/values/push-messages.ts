@@ -1,0 +1,48 @@
+/** The peer messages that send a large value ahead of its record (docs/internals/protocol/data-messages.md). */
+import { messageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import { badField, readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import { hexToBytes } from "../../core/base/bytes.ts";
+import type { Hasher } from "../../core/base/hasher.ts";
+import type { Key } from "../../core/base/key.ts";
+import { PIECE_BYTES, VALUE_BYTES_MAX } from "../../core/base/limits.ts";
+import { decodeKey } from "../messages/data-messages.ts";
+import { readValueName } from "./piece-messages.ts";
+
+export const PUSH = messageKind(64, "push", "nothing-stored");
+export const PUSH_ABORT = messageKind(65, "pushAbort", "nothing-stored");
+
+export interface Push {
+  /** Of the sender's file. */
+  readonly name: string;
+  readonly key: Key;
+  /** The receiver is expected to coordinate the put, and pushes the value on to the other owners. */
+  readonly relays: boolean;
+  readonly number: number;
+  /** Fewer than PIECE_BYTES end the value. */
+  readonly bytes: Uint8Array;
+}
+
+export function encodePush({ name, key, relays, number, bytes }: Push): WireFields {
+  return [hexToBytes(name), key.namespace, key.text, relays, number, bytes];
+}
+
+/** The bytes are a view of the request. @throws PeerError refused `bad_message` */
+export function decodePush(hasher: Hasher, fields: WireFields): Push {
+  const number = readInt(fields, 4, "number", 0, VALUE_BYTES_MAX / PIECE_BYTES - 1);
+  const bytes = readBytes(fields, 5, "bytes", PIECE_BYTES);
+  if (bytes.length < (number === 0 ? PIECE_BYTES : 1)) {
+    throw badField("bytes", "a piece of a large value");
+  }
+  return {
+    name: readValueName(fields),
+    key: decodeKey(hasher, fields, 1),
+    relays: readBoolean(fields, 3, "relays"),
+    number,
+    bytes,
+  };
+}
+
+/** The sender stops pushing, and the receiver fetches the rest when the record comes. */
+export function pushRefused(reason: string): PeerError {
+  return new PeerError("refused", "push_refused", `Cannot accept a pushed piece: ${reason}`);
+}
