@@ -1,4 +1,4 @@
-/** Clients that put, get, delete and list while nodes restart, and record every failure that a restart does not explain. */
+/** Clients that put, get, delete, batch and list while nodes restart, and record each failure that no restart explains. */
 import { createHash } from "node:crypto";
 import { type Asked, ask, jsonOf, parallel, until } from "./requests.ts";
 
@@ -11,10 +11,20 @@ const LARGE_BYTES = 700_000;
 const LARGE_KEYS = ["large-0", "large-1", "large-2"];
 /** Written once, so every listing must show all of them. */
 const LISTED = Array.from({ length: 50 }, (_, index) => `listed-${String(index).padStart(2, "0")}`);
+/** More than a node starts at once, so that it runs the batch in slices. */
+const BATCH_KEYS = 60;
+/** One in so many steps of the clients also sends batches. */
+const BATCH_ONE_IN = 101;
 /** A prime, to spread a client's reads over all older keys. */
 const OLDER_STRIDE = 7_919;
 /** Without a pause, clients of a stopped node would take the CPU that its restart needs. */
 const REFUSED_PAUSE_MS = 20;
+
+interface BatchResult {
+  readonly status: number;
+  readonly value?: string;
+  readonly acks?: { readonly fallback: number };
+}
 
 export class UpgradeLoad {
   readonly #urls: string[] = [];
@@ -33,8 +43,11 @@ export class UpgradeLoad {
   excused = 0;
   /** Puts whose quorum included a fallback. Gets may miss them until the hint is delivered, so only `verify` reads them. */
   fallbackPuts = 0;
+  /** Items of batches that succeeded. */
+  batched = 0;
   #headers: Readonly<Record<string, string>> = {};
   #keys = 0;
+  #steps = 0;
   #running = false;
   #clients: Promise<void>[] = [];
 
@@ -103,7 +116,57 @@ export class UpgradeLoad {
       const older = this.#lasting[(step * OLDER_STRIDE) % this.#lasting.length];
       if (older !== undefined) await this.#get(node, older);
       if (step % 17 === 1) await this.#list(node);
+      if (this.#steps++ % BATCH_ONE_IN === 0) await this.#batches(node);
     }
+  }
+
+  /** Puts new keys at one node, reads them at the next, and deletes some of them. */
+  async #batches(node: number): Promise<void> {
+    const keys = Array.from({ length: BATCH_KEYS }, () => `key-${this.#keys++}`);
+    const puts = await this.#batch(node, "put", keys);
+    for (const key of puts.keys()) this.#kept.add(key);
+    const readable = keys.filter((key) => puts.get(key)?.acks?.fallback === 0);
+    this.fallbackPuts += puts.size - readable.length;
+    const reader = (node + 1) % this.#urls.length;
+    for (const [key, { value }] of await this.#batch(reader, "get", readable)) {
+      if (value !== bytesOf(key).toString("base64"))
+        this.faults.push(`batched get ${key} at ${reader}: wrong value`);
+    }
+    const doomed = readable.filter((_, at) => at % 3 !== 0);
+    this.#lasting.push(...readable.filter((_, at) => at % 3 === 0));
+    for (const key of doomed) this.#kept.delete(key);
+    for (const key of (await this.#batch(node, "delete", doomed)).keys()) this.#deleted.add(key);
+  }
+
+  /** Returns the results of the items that succeeded. Any other is a fault unless the node was being restarted. */
+  async #batch(
+    node: number,
+    op: "put" | "get" | "delete",
+    keys: readonly string[],
+  ): Promise<Map<string, BatchResult>> {
+    const succeeded = new Map<string, BatchResult>();
+    if (keys.length === 0) return succeeded;
+    const ops = keys.map((key) => ({
+      op,
+      key,
+      ...(op === "put" && { value: bytesOf(key).toString("base64") }),
+    }));
+    const headers = { "content-type": "application/json" };
+    const request = { method: "POST", headers, body: JSON.stringify({ ops }) };
+    const wasRestarting = this.#restarting.has(node);
+    const response = await this.#ask(node, "/v1/batch/default", request, [200]);
+    if (response === null) return succeeded;
+    const { results } = jsonOf<{ results: BatchResult[] }>(response);
+    for (const [at, key] of keys.entries()) {
+      const result = results[at];
+      // A 404 is a wrong response, which no restart excuses.
+      const isExcused = result?.status !== 404 && (wasRestarting || this.#restarting.has(node));
+      if (result?.status === (op === "get" ? 200 : 204)) succeeded.set(key, result);
+      else if (isExcused) this.excused++;
+      else this.faults.push(`batched ${op} ${key} at ${node}: ${JSON.stringify(result)}`);
+    }
+    this.batched += succeeded.size;
+    return succeeded;
   }
 
   /** Returns true if the put was acknowledged without a fallback. */
@@ -147,7 +210,7 @@ export class UpgradeLoad {
     try {
       const response = await ask(`${this.#urls[node]}${path}`, {
         ...asked,
-        headers: this.#headers,
+        headers: { ...asked.headers, ...this.#headers },
       });
       if (wanted.includes(response.status)) {
         this.answered++;

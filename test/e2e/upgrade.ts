@@ -1,5 +1,5 @@
 /**
- * Upgrades a cluster of a released program to today's, node by node, while clients put, get, delete and list. No acknowledged
+ * Upgrades a cluster of a released program to today's, node by node, while clients put, get, delete, batch and list. No acknowledged
  * write may be lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped.
  * If the release has access tokens, the clients use one, and more are created and revoked along the way. At the end a fourth node
  * joins and takes its share of the data. Downgrades are not tested.
@@ -91,7 +91,7 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
       await tokens?.check();
       await load.untilAnswered(RESPONSES_BETWEEN);
       say?.(
-        `node ${node} runs today's program after ${by}: ${load.answered} responses and ${load.excused} failures at nodes ` +
+        `node ${node} runs today's program after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
           `being restarted so far, ${load.faults.length - faultsBefore} faults`,
       );
     }
@@ -112,6 +112,7 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
     await tokens?.check();
     const faults = [
       ...load.faults,
+      ...(load.batched === 0 ? ["no item of a batch succeeded"] : []),
       ...(tokens?.faults ?? []),
       ...(options.grows === true ? await faultsInFiles(cluster) : []),
     ];
