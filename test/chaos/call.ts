@@ -1,4 +1,5 @@
 /** Sends one HTTP request and classifies its outcome. Uses only the public API. */
+import { request } from "node:http";
 import type { Outcome } from "./history.ts";
 
 /** Longer than the server's own 5 s deadline, because its error response says more than a timeout. */
@@ -17,7 +18,7 @@ const NO_HEADERS = new Headers();
 
 export async function call(
   url: string,
-  method: "GET" | "PUT" | "DELETE",
+  method: "GET" | "PUT" | "DELETE" | "POST",
   headers: Readonly<Record<string, string>>,
   body?: string,
 ): Promise<Called> {
@@ -30,16 +31,37 @@ export async function call(
       ...(body === undefined ? {} : { body }),
     });
     ({ status } = response);
-    const text = await response.text();
-    const outcome = outcomeOf(status, text);
-    const reply = status < 400 ? String(status) : `${status} ${codeOf(text)}`;
-    return { outcome, response: reply, status, headers: response.headers, body: text };
+    return calledOf(status, response.headers, await response.text());
   } catch (error) {
     const reason = reasonOf(error);
     // A refused connection sent nothing. After any other error the request may have arrived.
     const outcome = reason === "ECONNREFUSED" ? "fail" : "info";
     return { outcome, response: reason, status, headers: NO_HEADERS, body: "" };
   }
+}
+
+/** Also for an item of a batch, whose `error` is its body. */
+export function calledOf(status: number, headers: Headers, body: string): Called {
+  const response = status < 400 ? String(status) : `${status} ${codeOf(body)}`;
+  return { outcome: outcomeOf(status, body), response, status, headers, body };
+}
+
+/** Announces the whole body, sends all but its last byte, and hangs up after `holdMs`. Nothing may be stored. */
+export async function breakOffPut(
+  url: string,
+  headers: Readonly<Record<string, string>>,
+  body: string,
+  holdMs: number,
+): Promise<Called> {
+  const sent = request(url, {
+    ...{ method: "PUT", agent: false },
+    headers: { ...headers, "content-length": body.length },
+  });
+  sent.on("error", () => undefined);
+  sent.write(body.slice(0, -1));
+  await new Promise((wake) => setTimeout(wake, holdMs));
+  sent.destroy();
+  return { outcome: "fail", response: "broken off", status: 0, headers: NO_HEADERS, body: "" };
 }
 
 /** A problem document says whether the write was definitely not stored. The checkers hold the server to that. */

@@ -79,6 +79,19 @@ export class ChaosCluster {
     await this.untilAllUp(60_000);
   }
 
+  /** Restarts those of the nodes that run a release with today's program. */
+  async upgrade(nodes: readonly ChaosNode[]): Promise<void> {
+    const upgrade = async (node: ChaosNode): Promise<void> => {
+      if (!(await node.stop()))
+        throw new Error(`node ${node.number} had to be killed: see ${node.log}`);
+      node.release = null;
+      node.start();
+      await node.ready();
+    };
+    await Promise.all(nodes.filter(({ release }) => release !== null).map(upgrade));
+    await this.untilAllUp(60_000);
+  }
+
   /** Undoes all faults of processes, links, clocks and disk space. Resolves when all nodes accept requests again. */
   async heal(): Promise<void> {
     this.network.heal();

@@ -18,6 +18,7 @@ import {
 import { join } from "node:path";
 import process from "node:process";
 import { gyreCommand, type Runtime } from "../e2e/dev-cluster.ts";
+import type { ReleasedProgram } from "../e2e/released-program.ts";
 
 const INJECT = new URL("inject.mjs", import.meta.url).pathname;
 const POLL_MS = 50;
@@ -61,6 +62,8 @@ export class ChaosNode {
   readonly url: string;
   readonly data: string;
   readonly log: string;
+  /** What it runs from its next start on. Null for today's program. */
+  release: ReleasedProgram | null = null;
   readonly #place: NodePlace;
   readonly #runtime: Runtime;
   readonly #control: string;
@@ -99,7 +102,7 @@ export class ChaosNode {
 
   start(): void {
     if (this.isRunning) return;
-    const [command, ...prefix] = gyreCommand(this.#runtime);
+    const [command, ...prefix] = this.release?.command(this.#runtime) ?? gyreCommand(this.#runtime);
     const inject = this.#runtime === "bun" ? ["--preload", INJECT] : ["--import", INJECT];
     const program = [
       command,

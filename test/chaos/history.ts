@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { createWriteStream, type WriteStream } from "node:fs";
 
 /** How the clients use a key; see workload.ts. */
-export type Group = "strict" | "sloppy" | "session" | "set";
+export type Group = "strict" | "sloppy" | "session" | "set" | "large" | "listed";
 
 /**
  * `ok`: acknowledged. `fail`: nothing was sent, or the server says that nothing was stored. `info`: anything else. Such
@@ -39,6 +39,23 @@ export interface Operation {
   readonly past: Writes;
   /** For a successful get: the writes whose values it returned. */
   readonly shown: readonly number[];
+  /** Absent for an ordinary single request. A `stale` get is `cached` if the response had an Age header. */
+  readonly via?: "batch" | "stale" | "cached" | "broken-upload";
+}
+
+/** How old the result of a get with `stale=` may be. */
+export const STALE_MS = 1_000;
+
+export function mayBeStale({ via }: Operation): boolean {
+  return via === "stale" || via === "cached";
+}
+
+/** All pages of a successful list of the keys of the group `listed`. */
+export interface Listing {
+  readonly node: number;
+  readonly invokedMs: number;
+  readonly completedMs: number;
+  readonly names: readonly string[];
 }
 
 export const NONE: Writes = 0n;
@@ -53,6 +70,7 @@ export function withWrite(writes: Writes, write: number): Writes {
 
 export class History {
   readonly operations: Operation[] = [];
+  readonly listings: Listing[] = [];
   readonly #file: WriteStream;
 
   constructor(path: string) {
@@ -63,6 +81,11 @@ export class History {
     this.operations.push(operation);
     const line = { ...operation, past: operation.past.toString(16) };
     this.#file.write(`${JSON.stringify(line)}\n`);
+  }
+
+  addListing(listing: Listing): void {
+    this.listings.push(listing);
+    this.note("list", { ...listing });
   }
 
   /** Records an event other than an operation, such as a fault or a verdict. */

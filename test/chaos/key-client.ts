@@ -1,6 +1,15 @@
-/** A campaign client's gets, puts and deletes of one key. Each write carries a context and is recorded. */
-import { type Called, call } from "./call.ts";
-import { type Group, type History, NONE, type Writes, withWrite } from "./history.ts";
+/** A campaign client's gets, puts and deletes, alone or in batches. Each write carries a context and is recorded. */
+import { breakOffPut, type Called, call, calledOf } from "./call.ts";
+import {
+  type Group,
+  type History,
+  NONE,
+  type Operation,
+  type Outcome,
+  STALE_MS,
+  type Writes,
+  withWrite,
+} from "./history.ts";
 import { readValue, textOf } from "./values.ts";
 
 export interface KeyState {
@@ -33,6 +42,15 @@ export interface Asked {
   readonly query: string;
 }
 
+export interface BatchWrite {
+  readonly state: KeyState;
+  readonly known: Known;
+  readonly isDelete: boolean;
+}
+
+const READ = { kind: "get", past: NONE, write: null } as const;
+const DELETE = { kind: "delete", shown: [], write: null } as const;
+
 export class KeyClient {
   readonly #history: History;
   /** Called for values that no client wrote. */
@@ -44,11 +62,99 @@ export class KeyClient {
   }
 
   /** Returns null if the get failed. */
-  async get(state: KeyState, asked: Asked): Promise<Known | null> {
+  async get(state: KeyState, asked: Asked, allowsStale = false): Promise<Known | null> {
     const invokedMs = performance.now();
     const accept = { accept: "application/json, */*;q=0.5" };
-    const called = await call(this.#urlOf(state, asked), "GET", { ...accept, ...sessionOf(asked) });
+    const url = this.#urlOf(state, asked) + (allowsStale ? `&stale=${STALE_MS / 1000}` : "");
+    const called = await call(url, "GET", { ...accept, ...sessionOf(asked) });
     const texts = called.outcome === "ok" ? shownTexts(called) : [];
+    const { shown, ...known } = this.#read(state, asked, texts);
+    const via = called.headers.has("age") ? "cached" : "stale";
+    const fields = { ...READ, invokedMs, shown };
+    this.#record(state, asked, called, allowsStale ? { ...fields, via } : fields);
+    if (called.outcome !== "ok") return null;
+    return { ...known, context: called.headers.get("gyre-context") };
+  }
+
+  /** Returns null unless the response had a context, with which the next write can follow without a get. */
+  async put(
+    state: KeyState,
+    asked: Asked,
+    known: Known,
+  ): Promise<{ called: Called; next: Known | null }> {
+    const { fields, elements, body } = nextPut(state, known);
+    const invokedMs = performance.now();
+    const headers = { "content-type": "text/plain", ...conditionOf(known), ...sessionOf(asked) };
+    const called = await call(this.#urlOf(state, asked), "PUT", headers, body);
+    this.#record(state, asked, called, { ...fields, invokedMs });
+    const context = called.headers.get("gyre-context");
+    if (called.outcome !== "ok" || context === null) return { called, next: null };
+    return { called, next: { context, seen: withWrite(known.seen, fields.write), elements } };
+  }
+
+  /** A put whose last byte never arrives. It is recorded as failed, so the checkers report it if it shows up. */
+  async breakOffPut(state: KeyState, asked: Asked, known: Known, holdMs: number): Promise<void> {
+    const { fields, body } = nextPut(state, known);
+    const invokedMs = performance.now();
+    const called = await breakOffPut(this.#urlOf(state, asked), conditionOf(known), body, holdMs);
+    this.#record(state, asked, called, { ...fields, invokedMs, via: "broken-upload" });
+  }
+
+  /** Returns what is known of each key whose get succeeded. */
+  async getBatch(states: readonly KeyState[], asked: Asked): Promise<Map<KeyState, Known>> {
+    const invokedMs = performance.now();
+    const items = await sendBatch(
+      asked,
+      states.map(({ name }) => ({ op: "get", key: name })),
+    );
+    const found = new Map<KeyState, Known>();
+    for (const [at, { called, item }] of items.entries()) {
+      const state = states[at] as KeyState;
+      const values = item.siblings ?? (item.value === undefined ? [] : [{ value: item.value }]);
+      const { shown, ...known } = this.#read(state, asked, values.map(decoded));
+      this.#record(state, asked, called, { ...READ, invokedMs, shown, via: "batch" });
+      if (called.outcome === "ok") found.set(state, { ...known, context: item.context ?? null });
+    }
+    return found;
+  }
+
+  /** Returns the outcome of each write. REQUIRES: a context for each delete. */
+  async writeBatch(writes: readonly BatchWrite[], asked: Asked): Promise<Outcome[]> {
+    const planned = writes.map(({ state, known, isDelete }) => {
+      const { context, seen } = known;
+      const op = { key: state.name, ...(context === null ? { ifNoneMatch: "*" } : { context }) };
+      if (isDelete)
+        return { state, fields: { ...DELETE, past: seen }, op: { ...op, op: "delete" } };
+      const { fields, body } = nextPut(state, known);
+      return {
+        state,
+        fields,
+        op: { ...op, op: "put", value: btoa(body), contentType: "text/plain" },
+      };
+    });
+    const invokedMs = performance.now();
+    const items = await sendBatch(
+      asked,
+      planned.map(({ op }) => op),
+    );
+    return planned.map(({ state, fields }, at) => {
+      const { called } = items[at] as BatchItem;
+      this.#record(state, asked, called, { ...fields, invokedMs, via: "batch" });
+      return called.outcome;
+    });
+  }
+
+  /** REQUIRES: a context. */
+  async delete(state: KeyState, asked: Asked, known: Known): Promise<Called> {
+    const invokedMs = performance.now();
+    const headers = { ...conditionOf(known), ...sessionOf(asked) };
+    const called = await call(this.#urlOf(state, asked), "DELETE", headers);
+    this.#record(state, asked, called, { ...DELETE, invokedMs, past: known.seen });
+    return called;
+  }
+
+  /** Identifies the values that a get returned. */
+  #read(state: KeyState, asked: Asked, texts: readonly string[]) {
     const shown: number[] = [];
     let seen = NONE;
     let elements: readonly number[] = [];
@@ -62,45 +168,7 @@ export class KeyClient {
       seen = withWrite(seen | (state.pasts.get(value.write) ?? NONE), value.write);
       elements = [...new Set([...elements, ...value.elements])];
     }
-    this.#record(state, asked, called, { kind: "get", invokedMs, past: NONE, shown, write: null });
-    if (called.outcome !== "ok") return null;
-    return { context: called.headers.get("gyre-context"), seen, elements };
-  }
-
-  /** Returns null unless the response had a context, with which the next write can follow without a get. */
-  async put(
-    state: KeyState,
-    asked: Asked,
-    known: Known,
-  ): Promise<{ called: Called; next: Known | null }> {
-    const write = state.writes++;
-    state.pasts.set(write, known.seen);
-    const isSet = state.group === "set";
-    const elements = isSet ? [...known.elements, write].sort((a, b) => a - b) : [];
-    const invokedMs = performance.now();
-    const headers = { "content-type": "text/plain", ...conditionOf(known), ...sessionOf(asked) };
-    const body = textOf(state.name, write, elements);
-    const called = await call(this.#urlOf(state, asked), "PUT", headers, body);
-    this.#record(state, asked, called, {
-      kind: "put",
-      invokedMs,
-      past: known.seen,
-      shown: [],
-      write,
-    });
-    const context = called.headers.get("gyre-context");
-    if (called.outcome !== "ok" || context === null) return { called, next: null };
-    return { called, next: { context, seen: withWrite(known.seen, write), elements } };
-  }
-
-  /** REQUIRES: a context. */
-  async delete(state: KeyState, asked: Asked, known: Known): Promise<Called> {
-    const invokedMs = performance.now();
-    const headers = { ...conditionOf(known), ...sessionOf(asked) };
-    const called = await call(this.#urlOf(state, asked), "DELETE", headers);
-    const fields = { kind: "delete", invokedMs, past: known.seen, shown: [], write: null } as const;
-    this.#record(state, asked, called, fields);
-    return called;
+    return { shown, seen, elements };
   }
 
   #urlOf(state: KeyState, asked: Asked): string {
@@ -111,13 +179,7 @@ export class KeyClient {
     state: KeyState,
     { client, node }: Asked,
     called: Called,
-    fields: {
-      readonly kind: "get" | "put" | "delete";
-      readonly invokedMs: number;
-      readonly past: Writes;
-      readonly shown: readonly number[];
-      readonly write: number | null;
-    },
+    fields: Pick<Operation, "kind" | "invokedMs" | "past" | "shown" | "write" | "via">,
   ): void {
     if (client.session !== null) {
       client.session.token = called.headers.get("gyre-session") ?? client.session.token;
@@ -134,6 +196,47 @@ export class KeyClient {
       ...fields,
     });
   }
+}
+
+/** Takes the key's next write number. */
+function nextPut(state: KeyState, known: Known) {
+  const write = state.writes++;
+  state.pasts.set(write, known.seen);
+  const elements = state.group === "set" ? [...known.elements, write].sort((a, b) => a - b) : [];
+  const fields = { kind: "put", past: known.seen, shown: [], write } as const;
+  return { fields, elements, body: textOf(state.name, write, elements) };
+}
+
+interface BatchItem {
+  readonly called: Called;
+  readonly item: {
+    readonly value?: string;
+    readonly siblings?: readonly { readonly value: string }[];
+    readonly context?: string;
+  };
+}
+
+/** One result for each operation. If the batch fails as a whole, each has that outcome. */
+async function sendBatch(asked: Asked, ops: readonly object[]): Promise<BatchItem[]> {
+  const url = `${asked.url}/v1/batch/default?conflict=siblings${asked.query}`;
+  const headers = { "content-type": "application/json", ...sessionOf(asked) };
+  const called = await call(url, "POST", headers, JSON.stringify({ ops }));
+  if (called.outcome !== "ok") return ops.map(() => ({ called, item: {} }));
+  const { results } = JSON.parse(called.body) as {
+    results: (BatchItem["item"] & { status: number; error?: object })[];
+  };
+  if (results.length !== ops.length)
+    throw new Error(
+      `node ${asked.node} sent ${results.length} results for ${ops.length} operations`,
+    );
+  return results.map((item) => ({
+    called: calledOf(item.status, called.headers, JSON.stringify(item.error ?? {})),
+    item,
+  }));
+}
+
+function decoded({ value }: { readonly value: string }): string {
+  return Buffer.from(value, "base64").toString("utf8");
 }
 
 /**
@@ -153,5 +256,5 @@ function shownTexts(called: Called): string[] {
   if (called.status === 404) return [];
   if (called.status === 200) return [called.body];
   const { siblings } = JSON.parse(called.body) as { siblings: { value: string }[] };
-  return siblings.map(({ value }) => Buffer.from(value, "base64").toString("utf8"));
+  return siblings.map(decoded);
 }

@@ -3,7 +3,7 @@
  * and one nemesis. Needs root on Linux.
  *
  *     npm run chaos -- [--nemesis NAME,...|all] [--runs 1] [--seconds 60] [--runtime node|bun] [--seed N]
- *                      [--keep DIR] [--results FILE] [--docs docs/development/chaos.md]
+ *                      [--released none,07863ab,4469833] [--keep DIR] [--results FILE] [--docs docs/development/chaos.md]
  *     npm run chaos -- --nemesis stall [--seconds 600]     no healthy node is ever believed down (stall.ts)
  *
  * `--results` adds each run to a file, one line of JSON for each; the table is then of all runs in it, so that a long
@@ -16,11 +16,12 @@ import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../e2e/released-program.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { type KeptRun, keepRun, keptRuns } from "./kept-runs.ts";
 import { NEMESES, type Nemesis } from "./nemeses.ts";
 import { chaosPage, lineOf } from "./report.ts";
-import { run } from "./run.ts";
+import { type Release, run } from "./run.ts";
 import { runStall } from "./stall.ts";
 
 const values = await readCommandLine({
@@ -33,6 +34,12 @@ const values = await readCommandLine({
       of: ["all", "stall", ...NEMESES.map(({ name }) => name)],
       default: "all",
       description: "Which faults, one run for each",
+    },
+    released: {
+      type: "choices",
+      of: ["none", RELEASE_0_1, RELEASE_0_2],
+      default: "none",
+      description: "The release that one node in each region still runs, one run for each",
     },
     runs: { type: "count", default: 1, description: "Runs of each" },
     seconds: {
@@ -66,9 +73,32 @@ function say(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-function chosen(): readonly Nemesis[] {
-  if (values.nemesis.includes("all")) return NEMESES;
-  return NEMESES.filter(({ name }) => values.nemesis.includes(name));
+/** Exits without git's history. */
+function releaseOf(commit: string): Release | null {
+  if (commit === "none") return null;
+  const program = takeReleased(commit);
+  if (program === null) {
+    console.error(
+      `Cannot run ${commit}: git or this commit is missing. Run it in a clone with history.`,
+    );
+    process.exit(1);
+  }
+  process.once("exit", () => program.remove());
+  return { commit, program, rebalances: commit !== RELEASE_0_1 };
+}
+
+function chosen(): readonly { readonly nemesis: Nemesis; readonly release: Release | null }[] {
+  const nemeses = NEMESES.filter(
+    ({ name }) => values.nemesis.includes("all") || values.nemesis.includes(name),
+  );
+  return values.released.map(releaseOf).flatMap((release) =>
+    nemeses.flatMap((nemesis) => {
+      if (nemesis.rebalances !== true || release?.rebalances !== false)
+        return [{ nemesis, release }];
+      say(`${nemesis.name}: left out with ${release.commit}, which cannot rebalance`);
+      return [];
+    }),
+  );
 }
 
 function commit(): string {
@@ -85,12 +115,12 @@ async function campaign(): Promise<boolean> {
   const results: KeptRun[] = file === undefined ? [] : [...keptRuns(file, runtime)];
   const before = results.length;
   let seed = values.seed;
-  for (const nemesis of chosen()) {
+  for (const { nemesis, release } of chosen()) {
     for (let index = 0; index < values.runs; index++, seed++) {
       say(`${nemesis.name}: ${nemesis.what} (seed ${seed})`);
       const directory = join(values.keep, `${nemesis.name}-${seed}`);
       rmSync(directory, { recursive: true, force: true });
-      const result = await run({ nemesis, seconds, runtime, seed, directory, say });
+      const result = await run({ nemesis, release, seconds, runtime, seed, directory, say });
       const { directory: _, ...shown } = result;
       const kept = { ...shown, commit: commit(), runtime, seconds };
       results.push(kept);
@@ -104,7 +134,17 @@ async function campaign(): Promise<boolean> {
   const page = chaosPage(results, runtime);
   say(`\n${page}`);
   if (values.docs !== undefined) writeFileSync(values.docs, page);
-  return results.slice(before).every((result) => result.violations.length === 0 && !result.isIdle);
+  const added = results.slice(before);
+  return (
+    added.length > 0 && added.every((result) => result.violations.length === 0 && !result.isIdle)
+  );
+}
+
+if (values.nemesis.includes("stall") && values.released.join() !== "none") {
+  console.error(
+    "npm run chaos: --nemesis stall runs only today's program, so leave out --released",
+  );
+  process.exit(2);
 }
 
 process.exitCode = (

@@ -9,6 +9,8 @@ export interface Nemesis {
   readonly what: string;
   /** It loses or damages a disk, so writes that only one replica acknowledged may be lost. */
   readonly losesDisk?: boolean;
+  /** Version 0.1.0 cannot take part in that. */
+  readonly rebalances?: boolean;
   /** Injects one fault. The cluster may stay broken afterwards, but must be healed before the next strike. */
   readonly strike: (strike: Strike) => Promise<void>;
 }
@@ -274,6 +276,7 @@ export const NEMESES: readonly Nemesis[] = [
   {
     name: "resize",
     what: "a node leaves the ring, and comes back empty as a new one",
+    rebalances: true,
     strike: resized,
   },
   {

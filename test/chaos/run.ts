@@ -3,14 +3,18 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { gyreCommand, type Runtime } from "../e2e/dev-cluster.ts";
+import type { ReleasedProgram } from "../e2e/released-program.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import { checkRows } from "./checkers/convergence.ts";
 import { checkFinalState } from "./checkers/final-state.ts";
+import { checkLists } from "./checkers/lists.ts";
 import { checkSessions } from "./checkers/sessions.ts";
 import { checkSet } from "./checkers/sets.ts";
+import { checkStaleReads } from "./checkers/stale-reads.ts";
 import { checkStrictReads } from "./checkers/strict-reads.ts";
 import type { Violation } from "./checkers/violation.ts";
-import { History } from "./history.ts";
+import { type Coverage, coverageOf, uncovered } from "./coverage.ts";
+import { History, mayBeStale } from "./history.ts";
 import type { Nemesis } from "./nemeses.ts";
 import { finalValues, ringOf, untilAgreed, untilHandedOver } from "./settle.ts";
 import { Workload } from "./workload.ts";
@@ -23,7 +27,16 @@ export const WRITES_PER_SECOND_MIN = 10;
 /** Clients go on for a while on the healed cluster. */
 const AFTER_HEALING_MS = 2_000;
 
+/** What some nodes run instead of today's program. */
+export interface Release {
+  readonly commit: string;
+  readonly program: ReleasedProgram;
+  /** Whether it can take part in a rebalance. Such a release also has today's storage format. */
+  readonly rebalances: boolean;
+}
+
 export interface RunOptions {
+  readonly release: Release | null;
   readonly nemesis: Nemesis;
   readonly seconds: number;
   readonly runtime: Runtime;
@@ -37,16 +50,20 @@ export interface RunResult {
   readonly nemesis: string;
   readonly seed: number;
   readonly directory: string;
+  /** The commit that half of the nodes ran, if any. */
+  readonly released?: string;
   readonly strikes: number;
+  /** Of single requests without `stale=`, like `writes`. */
   readonly reads: number;
   readonly writes: number;
   readonly indeterminate: number;
   readonly refused: number;
   readonly keys: number;
+  readonly coverage: Coverage;
   /** From healing until all owners agreed; null when they did not. */
   readonly convergedMs: number | null;
   readonly violations: readonly Violation[];
-  /** Too few operations succeeded. */
+  /** Too few operations succeeded, or none of some kind. */
   readonly isIdle: boolean;
 }
 
@@ -56,7 +73,18 @@ export async function run(options: RunOptions): Promise<RunResult> {
   const history = new History(join(directory, "history.jsonl"));
   const cluster = new ChaosCluster(directory, options.runtime);
   try {
+    for (const node of cluster.nodes) node.release = options.release?.program ?? null;
     await cluster.start();
+    // As in a rolling upgrade, the release has created the cluster. The seed picks the node of each region that is ahead.
+    const ahead = cluster.nodes.filter(
+      ({ number }) => number % 2 === (options.seed >> (number >> 1)) % 2,
+    );
+    await cluster.upgrade(ahead);
+    if (options.release !== null) {
+      options.say(
+        `  nodes ${ahead.map(({ number }) => number).join()} are upgraded, the others run ${options.release.commit}`,
+      );
+    }
     return await new Run(options, cluster, history).whole();
   } finally {
     await cluster.close();
@@ -95,7 +123,12 @@ class Run {
     await this.#workload.stop();
     const { keys } = this.#workload;
     const { tookMs, apart } = await untilAgreed(this.#cluster, keys, healedMs, CONVERGED_WITHIN_MS);
-    for (const node of await untilHandedOver(this.#cluster, healedMs, CONVERGED_WITHIN_MS)) {
+    // An older release does not report orphaned rows, and its files cannot be compared with today's.
+    const upgradeStartMs = performance.now();
+    if (this.#options.release?.rebalances === false)
+      await this.#cluster.upgrade(this.#cluster.nodes);
+    const sinceMs = healedMs + performance.now() - upgradeStartMs;
+    for (const node of await untilHandedOver(this.#cluster, sinceMs, CONVERGED_WITHIN_MS)) {
       this.#report("convergence", node, "keeps writes for others after a minute");
     }
     for (const key of apart)
@@ -139,6 +172,8 @@ class Run {
   }
 
   #check(values: Awaited<ReturnType<typeof finalValues>>["values"]): void {
+    this.#violations.push(...checkLists(this.#history.listings, this.#history.operations));
+    for (const text of this.#workload.failedLists) this.#report("bug", "list", text);
     for (const [key, operations] of this.#history.byKey()) {
       const group = operations[0]?.group;
       const final = values.get(key);
@@ -146,7 +181,15 @@ class Run {
         this.#violations.push(...checkFinalState(key, operations, final.visible));
         if (group === "set") this.#violations.push(...checkSet(key, operations, final.elements));
       }
-      if (group === "strict") this.#violations.push(...checkStrictReads(key, operations));
+      if (group === "strict" || group === "large") {
+        this.#violations.push(
+          ...checkStrictReads(
+            key,
+            operations.filter((each) => !mayBeStale(each)),
+          ),
+        );
+        this.#violations.push(...checkStaleReads(key, operations));
+      }
       if (group === "session") this.#violations.push(...checkSessions(key, operations));
       for (const { response, node } of operations) {
         if (response.startsWith("500"))
@@ -160,26 +203,33 @@ class Run {
   }
 
   #result(convergedMs: number | null): RunResult {
-    const { operations } = this.#history;
+    // Batches would let a run count in which single requests starve.
+    const operations = this.#history.operations.filter(({ via }) => via === undefined);
+    const coverage = coverageOf(this.#history);
     const count = (wanted: (operation: (typeof operations)[number]) => boolean): number =>
       operations.filter(wanted).length;
     const reads = count(({ kind, outcome }) => kind === "get" && outcome === "ok");
     const writes = count(({ kind, outcome }) => kind !== "get" && outcome === "ok");
-    const { seconds, nemesis, seed, directory } = this.#options;
+    const { seconds, nemesis, seed, directory, release } = this.#options;
     for (const violation of this.#violations) this.#history.note("violation", { ...violation });
     return {
       nemesis: nemesis.name,
       seed,
       directory,
+      ...(release && { released: release.commit }),
       strikes: this.#strikes,
       reads,
       writes,
       indeterminate: count(({ kind, outcome }) => kind !== "get" && outcome === "info"),
       refused: count(({ outcome }) => outcome === "fail"),
       keys: this.#workload.keys.length,
+      coverage,
       convergedMs,
       violations: this.#violations,
-      isIdle: reads < seconds * READS_PER_SECOND_MIN || writes < seconds * WRITES_PER_SECOND_MIN,
+      isIdle:
+        reads < seconds * READS_PER_SECOND_MIN ||
+        writes < seconds * WRITES_PER_SECOND_MIN ||
+        uncovered(coverage).length > 0,
     };
   }
 }

@@ -6,6 +6,10 @@
 const FILL_CHARS = [0, 0, 10, 100, 100, 1_000, 3_000];
 const LARGE_CHARS = [300_000, 300_000, 1_500_000];
 const ONE_LARGE_IN = 200;
+/** Of the keys `large-N`: from two pieces to more than a window of them. */
+const ALWAYS_LARGE_CHARS = [300_000, 700_000, 1_500_000, 3_000_000];
+/** A large fill repeats this many characters, because generating all would stall the clients. A prime, so no two pieces are alike. */
+const PERIOD_CHARS = 10_007;
 
 /** `key#write|elements|fill`. Elements are the members of a set key. */
 export function textOf(key: string, write: number, elements: readonly number[]): string {
@@ -15,10 +19,12 @@ export function textOf(key: string, write: number, elements: readonly number[]):
     return state;
   };
   const sizes = next() % ONE_LARGE_IN === 0 ? LARGE_CHARS : FILL_CHARS;
-  const chars = sizes[next() % sizes.length] ?? 0;
+  const chars = key.startsWith("large-")
+    ? (ALWAYS_LARGE_CHARS[(next() >>> 16) % ALWAYS_LARGE_CHARS.length] ?? 0)
+    : (sizes[next() % sizes.length] ?? 0);
   let fill = "";
-  while (fill.length < chars) fill += next().toString(36);
-  return `${key}#${write}|${elements.join()}|${fill.slice(0, chars)}`;
+  while (fill.length < Math.min(chars, PERIOD_CHARS)) fill += next().toString(36);
+  return `${key}#${write}|${elements.join()}|${"".padEnd(chars, fill.slice(0, PERIOD_CHARS))}`;
 }
 
 export interface ReadValue {

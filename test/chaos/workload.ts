@@ -1,14 +1,19 @@
 /**
  * Clients that continuously read, merge, write and delete. They were written from the store's promises, independently
- * of the simulator's clients. Each of four groups of keys is used in only one way, so that it can be checked exactly:
+ * of the simulator's clients. Each group of keys is used in only one way, so that it can be checked exactly:
  *
  *     strict    majorities of owners on both sides: reads reflect all that was acknowledged before
  *     sloppy    the defaults: nothing acknowledged is lost in the end
  *     session   consistency=one with a session that wanders from node to node: own writes, and never back
  *     set       as sloppy; clients merge siblings by uniting them, and never delete
+ *     large     as strict; every value is sent in pieces, and some uploads break off
+ *     listed    put once and perhaps deleted, at all owners: a list at consistency=one must show exactly these
+ *
+ * The first four groups are also read and written in batches, and the strict keys are also read with `stale=`.
  */
+import { call } from "./call.ts";
 import type { ChaosNode } from "./chaos-node.ts";
-import type { Group, History } from "./history.ts";
+import { type Group, type History, NONE } from "./history.ts";
 import { type Asked, type Client, KeyClient, type KeyState, type Known } from "./key-client.ts";
 
 interface Rules {
@@ -16,15 +21,25 @@ interface Rules {
   readonly clients: number;
   readonly reads: string;
   readonly writes: string;
+  /** Between two turns of a client. */
+  readonly pauseMsMax?: number;
 }
 
 const STRICT = "&consistency=quorum&sloppy=false";
+const ALL_OWNERS = "&consistency=all&sloppy=false";
 
 /** After this many writes a new key replaces the old one, so keys are created and deleted all the time. */
 const WRITES_PER_KEY = 250;
 const PAUSE_MS_MAX = 40;
 /** The backoff after a refused request. */
 const REFUSED_PAUSE_MS = 100;
+/** Of the clients that move much data in each turn. They must leave processor time for the others. */
+const SLOW_PAUSE_MS_MAX = 1_000;
+const BATCH_GROUPS = ["strict", "sloppy", "session", "set"] as const;
+const BATCH_CLIENTS = 2;
+/** Further keys of each group that only batches use, so that most batches are large enough to run in slices. */
+const BATCH_KEYS = 80;
+const LIST_PAGE_KEYS = 40;
 
 export interface WorkloadOptions {
   readonly nodes: readonly ChaosNode[];
@@ -37,10 +52,13 @@ export interface WorkloadOptions {
 export class Workload {
   readonly keys: KeyState[] = [];
   readonly wrongBytes: { key: string; text: string }[] = [];
+  /** Those with status 500. */
+  readonly failedLists: string[] = [];
   readonly #options: WorkloadOptions;
   readonly #client: KeyClient;
   readonly #rules: Readonly<Record<Group, Rules>>;
   readonly #active = new Map<Group, KeyState[]>();
+  readonly #batchKeys = new Map<Group, KeyState[]>();
   #running: Promise<void>[] = [];
   #stopped = false;
   #processes = 0;
@@ -56,6 +74,14 @@ export class Workload {
       sloppy: { keys: 8, clients: 8, reads: "", writes: "" },
       session: { keys: 6, clients: 6, reads: "&consistency=one", writes: sessionWrites },
       set: { keys: 4, clients: 4, reads: "", writes: "" },
+      large: {
+        keys: 2,
+        clients: 2,
+        reads: STRICT,
+        writes: STRICT,
+        pauseMsMax: 3 * SLOW_PAUSE_MS_MAX,
+      },
+      listed: { keys: 0, clients: 0, reads: ALL_OWNERS, writes: ALL_OWNERS },
     };
   }
 
@@ -67,6 +93,14 @@ export class Workload {
       );
       for (let i = 0; i < rules.clients; i++) this.#running.push(this.#run(group, rules, i));
     }
+    for (const group of BATCH_GROUPS) {
+      this.#batchKeys.set(
+        group,
+        Array.from({ length: BATCH_KEYS }, () => this.#newKey(group)),
+      );
+    }
+    for (let i = 0; i < BATCH_CLIENTS; i++) this.#running.push(this.#runBatches(i));
+    this.#running.push(this.#runStaleGets(), this.#runListedWrites(), this.#runLists());
   }
 
   async stop(): Promise<void> {
@@ -99,7 +133,7 @@ export class Workload {
         const answered = await this.#turn(group, rules, client, owner);
         if (answered === "info") break;
         if (answered === "fail") await pause(REFUSED_PAUSE_MS * (1 + this.#options.random()));
-        await pause(PAUSE_MS_MAX * this.#options.random());
+        await pause((rules.pauseMsMax ?? PAUSE_MS_MAX) * this.#options.random());
       }
       owner = this.#below(this.#options.nodes.length);
     }
@@ -123,6 +157,10 @@ export class Workload {
     if (group !== "set" && known.context !== null && this.#options.random() < 0.12) {
       return (await this.#client.delete(state, writing, known)).outcome;
     }
+    if (group === "large" && this.#options.random() < 0.25) {
+      await this.#client.breakOffPut(state, writing, known, 100 + this.#below(500));
+      return "ok";
+    }
     for (let chained = 0; chained < 3; chained++) {
       const { called, next }: { called: { outcome: "ok" | "fail" | "info" }; next: Known | null } =
         await this.#client.put(state, writing, known);
@@ -131,6 +169,104 @@ export class Workload {
       if (this.#options.random() < 0.7) break;
     }
     return "ok";
+  }
+
+  /** Takes the groups in turn: a batch of gets, then a batch of writes with their contexts, at any two nodes. */
+  async #runBatches(index: number): Promise<void> {
+    const { nodes, random } = this.#options;
+    let process = this.#processes++;
+    let session = { id: process, token: "new" };
+    for (let turn = index; !this.#stopped; turn++) {
+      const group = BATCH_GROUPS[turn % BATCH_GROUPS.length] as Group;
+      const { reads, writes } = this.#rules[group];
+      const client = { process, session: group === "session" ? session : null };
+      const share = random();
+      const keys = [
+        this.#pickKey(group),
+        ...(this.#batchKeys.get(group) ?? []).filter(() => random() < share),
+      ];
+      const found = await this.#client.getBatch(keys, this.#askOneOf(nodes, reads, client));
+      const planned = [...found].map(([state, known]) => {
+        const isDelete = group !== "set" && known.context !== null && random() < 0.12;
+        return { state, known, isDelete };
+      });
+      const writing = this.#askOneOf(nodes, writes, client);
+      const outcomes = planned.length === 0 ? [] : await this.#client.writeBatch(planned, writing);
+      if (outcomes.includes("info")) {
+        process = this.#processes++;
+        session = { id: process, token: "new" };
+      }
+      await pause(SLOW_PAUSE_MS_MAX * random());
+    }
+  }
+
+  /** Reads a key several times at one node, so that its cache is hit while others write the key. */
+  async #runStaleGets(): Promise<void> {
+    while (!this.#stopped) {
+      const state = this.#pickKey("strict");
+      const asked = this.#askOneOf(this.#upgradedNodes, STRICT);
+      for (let left = 1 + this.#below(40); left > 0 && !this.#stopped; left--) {
+        const known = await this.#client.get(state, asked, true);
+        await pause(2 * PAUSE_MS_MAX * this.#options.random());
+        if (known === null) break;
+      }
+    }
+  }
+
+  async #runListedWrites(): Promise<void> {
+    const { nodes, random } = this.#options;
+    const { writes } = this.#rules.listed;
+    while (!this.#stopped) {
+      const state = this.#newKey("listed");
+      const nothing = { context: null, seen: NONE, elements: [] };
+      const { next } = await this.#client.put(state, this.#askOneOf(nodes, writes), nothing);
+      await pause(0.4 * SLOW_PAUSE_MS_MAX * random());
+      if (next !== null && random() < 0.3)
+        await this.#client.delete(state, this.#askOneOf(nodes, writes), next);
+    }
+  }
+
+  async #runLists(): Promise<void> {
+    while (!this.#stopped) {
+      await this.#list(this.#askOneOf(this.#upgradedNodes, "&consistency=one"));
+      await pause(0.5 * SLOW_PAUSE_MS_MAX * this.#options.random());
+    }
+  }
+
+  /** Records the list if all its pages succeed. */
+  async #list({ node, url, query }: Asked): Promise<void> {
+    const invokedMs = performance.now();
+    const names: string[] = [];
+    const first = `${url}/v1/keys/default?prefix=listed-&limit=${LIST_PAGE_KEYS}${query}`;
+    for (let target = first; ; ) {
+      const { status, outcome, response, body } = await call(target, "GET", {});
+      if (status === 500) this.failedLists.push(`node ${node} answered ${response}`);
+      if (outcome !== "ok") return;
+      const page = JSON.parse(body) as {
+        keys: { name: string }[];
+        complete: boolean;
+        cursor: string;
+      };
+      names.push(...page.keys.map(({ name }) => name));
+      if (page.complete) break;
+      target = `${first}&cursor=${encodeURIComponent(page.cursor)}`;
+    }
+    this.#options.history.addListing({ node, invokedMs, completedMs: performance.now(), names });
+  }
+
+  /** Released nodes refuse `stale=`, and `consistency=` in a list. They still serve as replicas for those. */
+  get #upgradedNodes(): readonly ChaosNode[] {
+    return this.#options.nodes.filter(({ release }) => release === null);
+  }
+
+  #askOneOf(nodes: readonly ChaosNode[], query: string, client?: Client): Asked {
+    const { number, url } = nodes[this.#below(nodes.length)] as ChaosNode;
+    return {
+      client: client ?? { process: this.#processes++, session: null },
+      node: number,
+      url,
+      query,
+    };
   }
 
   #pickKey(group: Group): KeyState {

@@ -1,9 +1,11 @@
 /** Shows that the checkers can fail, with a hand-written history for each violation. */
 import { describe, expect, test } from "bun:test";
-import { NONE, type Operation, type Writes } from "../history.ts";
+import { NONE, type Operation, STALE_MS, type Writes } from "../history.ts";
 import { checkFinalState } from "./final-state.ts";
+import { checkLists } from "./lists.ts";
 import { checkSessions } from "./sessions.ts";
 import { checkSet } from "./sets.ts";
+import { checkStaleReads } from "./stale-reads.ts";
 import { checkStrictReads } from "./strict-reads.ts";
 import type { Violation } from "./violation.ts";
 
@@ -155,5 +157,51 @@ describe("a set", () => {
   test("that lacks an element has lost it, and none comes from nowhere", () => {
     expect(words(checkSet("k", story.operations, new Set([0])))).toEqual(["lost"]);
     expect(words(checkSet("k", story.operations, new Set([0, 1, 7])))).toEqual(["phantom"]);
+  });
+});
+
+describe("stale reads", () => {
+  /** Write 1 replaces write 0 through node 0, and is acknowledged at 25 ms. */
+  const findings = (shown: readonly number[], node: number, invokedMs: number): string[] => {
+    const read = { via: "cached", node, invokedMs, completedMs: invokedMs + 1 } as const;
+    return words(checkStaleReads("k", new Story().put(0).put(1, 1n).get(shown, read).operations));
+  };
+
+  test("another node may show the old value, but only for as long as the get allows", () => {
+    expect(findings([0], 1, 24 + STALE_MS)).toEqual([]);
+    expect(findings([0], 1, 26 + STALE_MS)).toEqual(["stale", "zombie"]);
+    expect(findings([1], 1, 26 + STALE_MS)).toEqual([]);
+  });
+
+  test("the node that took the write may not", () => {
+    expect(findings([0], 0, 30)).toEqual(["stale", "zombie"]);
+    expect(findings([1], 0, 30)).toEqual([]);
+  });
+});
+
+describe("lists", () => {
+  const of = (key: string, outcome: Operation["outcome"] = "ok") =>
+    ({ group: "listed", key, outcome }) as const;
+  const { operations } = new Story()
+    .put(0, NONE, of("kept"))
+    .put(0, NONE, of("deleted"))
+    .delete(1n, of("deleted"))
+    .put(0, NONE, of("maybe", "info"))
+    .put(0, NONE, of("refused", "fail"));
+
+  test.each([
+    ["kept", 100, []],
+    ["kept,maybe", 100, []],
+    ["deleted,kept", 32, []],
+    ["kept", 32, []],
+    ["maybe", 100, ["missing"]],
+    ["deleted,kept", 100, ["zombie"]],
+    ["kept,refused", 100, ["phantom"]],
+    ["kept,maybe", 36, ["phantom"]],
+    ["kept,kept", 100, ["disorder"]],
+    ["maybe,kept", 100, ["disorder"]],
+  ])("%s at %d ms: %j", (names, invokedMs, found) => {
+    const listing = { node: 0, invokedMs, completedMs: invokedMs + 1, names: names.split(",") };
+    expect(words(checkLists([listing], operations))).toEqual(found);
   });
 });

@@ -3,10 +3,11 @@
  * is left anywhere else.
  */
 
-import { existsSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { largeValueOf } from "../../../src/core/records/large-value.ts";
+import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import { decodeRecord } from "../../../src/core/records/record-codec.ts";
 import { VALUES_DIRECTORY } from "../../../src/storage/directory/values-directory.ts";
 import { bodyIn } from "../../../src/storage/tables/large-bodies.ts";
@@ -15,6 +16,9 @@ import type { Violation } from "./violation.ts";
 const CHECKER = "convergence";
 /** A record's head follows its checksum and this database's local fields (docs/internals/storage-format.md). */
 const LOCAL_BYTES = 34;
+/** Of a large value's file, and of each piece in it (the same page). */
+const FILE_HEADER_BYTES = 1024;
+const PIECE_HEADER_BYTES = 24;
 const RING_PLACES = 2 ** 52;
 
 export interface Ring {
@@ -42,13 +46,9 @@ export function checkRows(ring: Ring, directories: readonly string[]): Violation
         const partition = Math.floor((Number(row["place"]) / RING_PLACES) * ring.partitions);
         const known = rows.get(name) ?? { partition, held: new Map<number, string>() };
         rows.set(name, known);
-        const { text, files } = contentOf(row);
+        const { text, missing } = contentOf(row, directory);
         known.held.set(node, text);
-        for (const file of files) {
-          if (!existsSync(join(directory, VALUES_DIRECTORY, file))) {
-            report(name, `node ${node} has no file ${file} with its value`);
-          }
-        }
+        for (const file of missing) report(name, `node ${node} has no file ${file} with its value`);
       }
       for (const row of database.prepare("SELECT namespace, key, shelf FROM aside").all()) {
         report(
@@ -80,13 +80,35 @@ function nameOf(row: Row): string {
 }
 
 /**
- * The part of a row that must match at all owners, and its large-value files. File names differ between owners, but the
- * head holds the hashes.
+ * The part of a row that must match at all owners, and the files that it lacks. Values count by their bytes, because file
+ * names differ between owners, and one that was just upgraded may still have a large value in its database.
  */
-function contentOf(row: Row): { readonly text: string; readonly files: readonly string[] } {
+function contentOf(
+  row: Row,
+  directory: string,
+): { readonly text: string; readonly missing: readonly string[] } {
   const head = Buffer.from(row["head"] as Uint8Array).subarray(LOCAL_BYTES);
-  const body = Buffer.from(row["body"] as Uint8Array);
-  const files = decodeRecord(head, body).siblings.flatMap((one) => largeValueOf(one)?.name ?? []);
-  const values = files.length > 0 ? "in files" : body.toString("base64");
-  return { text: `${head.toString("base64")}|${values}`, files };
+  const hash = createHash("sha256");
+  const missing: string[] = [];
+  for (const { value } of decodeRecord(head, Buffer.from(row["body"] as Uint8Array)).siblings) {
+    if (value === null) continue;
+    if (value instanceof Uint8Array) {
+      hash.update(value);
+      continue;
+    }
+    const path = join(directory, VALUES_DIRECTORY, value.name);
+    if (existsSync(path)) for (const piece of piecesOf(readFileSync(path))) hash.update(piece);
+    else missing.push(value.name);
+  }
+  return { text: `${head.toString("base64")}|${hash.digest("hex")}`, missing };
+}
+
+function* piecesOf(file: Buffer): Generator<Buffer> {
+  for (
+    let at = FILE_HEADER_BYTES + PIECE_HEADER_BYTES;
+    at < file.length;
+    at += PIECE_BYTES + PIECE_HEADER_BYTES
+  ) {
+    yield file.subarray(at, at + PIECE_BYTES);
+  }
 }
