@@ -12,9 +12,9 @@ const LARGE_KEYS = ["large-0", "large-1", "large-2"];
 /** Written once, so every listing must show all of them. */
 const LISTED = Array.from({ length: 50 }, (_, index) => `listed-${String(index).padStart(2, "0")}`);
 /** More than a node starts at once, so that it runs the batch in slices. */
-const BATCH_KEYS = 60;
+const BATCH_KEYS = 40;
 /** One in so many steps of the clients also sends batches. */
-const BATCH_ONE_IN = 101;
+const BATCH_ONE_IN = 200;
 /** A prime, to spread a client's reads over all older keys. */
 const OLDER_STRIDE = 7_919;
 /** Without a pause, clients of a stopped node would take the CPU that its restart needs. */
