@@ -107,7 +107,10 @@ const FIGURES: Readonly<Record<string, string>> = {
   "stored hints": bytes(core.HINT_BYTES_MAX),
   "age of a hint": time(core.HINT_AGE_MAX_MS),
   "data copied per second in a rebalance": `${bytes(core.COPY_BYTES_PER_SECOND)}, with each row counted as at least ${bytes(core.COPY_ROW_BYTES)}`,
-  "share of the node's time for copying small rows, at that rate": `${core.COPY_THREAD_PERCENT} %`,
+  "share of the node's time for rebalancing and repair, while it has clients": `${core.BUSY_THREAD_PERCENT_MIN} % to ${core.BUSY_THREAD_PERCENT_MAX} %`,
+  "large values transferred per second for them, while it has clients": bytes(
+    core.BUSY_VALUE_BYTES_PER_SECOND,
+  ),
   "anti-entropy traffic per second": bytes(core.ANTI_ENTROPY_BYTES_PER_SECOND),
   "clock offset from peers": time(CLOCK_OFFSET_ALARM_MS),
   "step of the clock": time(core.CLOCK_JUMP_MIN_MS),

@@ -180,14 +180,14 @@ export const SERVE_OPTIONS = {
     want: "64KiB or more, such as 32MiB",
     hint: "SIZE",
     help: "Bytes per second that background repair (anti-entropy) may send and receive",
-    fallback: "32MiB",
+    fallback: "256MiB",
   }),
   copyBytesPerSecond: option({
     schema: byteCount(64 * 1024, 1024 * 1024 * MIB),
     want: "64KiB or more, such as 16MiB",
     hint: "SIZE",
     help: "Bytes per second that this node copies during a rebalance",
-    fallback: "16MiB",
+    fallback: "256MiB",
   }),
   durability: option({
     schema: oneOf("power", "process"),

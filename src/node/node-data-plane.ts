@@ -14,6 +14,7 @@ import { Coordinator } from "../replication/coordinator.ts";
 import { handoffWorker } from "../replication/handoff/handoff.ts";
 import { PeerService } from "../replication/peer-service.ts";
 import { createReaping, type ReapingParts } from "../replication/reaping/reaping.ts";
+import { shardPuller } from "../replication/rebalance/pull-shards.ts";
 import { createShardTransfer } from "../replication/rebalance/shard-transfer.ts";
 import { introductions } from "../replication/recovery/actors-in-use.ts";
 import { ActorsSeen } from "../replication/recovery/actors-seen.ts";
@@ -66,6 +67,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     r,
     trees,
     keyId,
+    pullShards: shardPuller(r),
     intervalMs: config.antiEntropyIntervalMs,
     bytesPerSecond: config.antiEntropyBytesPerSecond,
   });
@@ -93,7 +95,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const repairWorkers = [treeWorker(r.env, trees), antiEntropy.worker(), scrub];
   const workers = (): Worker[] => [
     introductions(r),
-    recoveryWorker(r, isStopping, syncHorizons),
+    recoveryWorker(r, isStopping, syncHorizons, (peer) => antiEntropy.pullAll(peer)),
     handoffWorker(r, isStopping),
     ...reaping.workers,
     copyCheck,

@@ -28,7 +28,7 @@ import {
 } from "./data-guard.ts";
 import { fallbackRead, localRead } from "./get/local-read.ts";
 import { scanLocal } from "./get/scan-local.ts";
-import { decodeHeldRequest, encodeHeldResponse, HELD, holdsDurably } from "./handoff/held.ts";
+import { decodeHeldRequest, encodeHeldResponse, HELD } from "./handoff/held.ts";
 import {
   decodeRead,
   decodeScan,
@@ -59,6 +59,7 @@ import { diskFull } from "./put/put-outcomes.ts";
 import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";
 import type { LocalRead, Needs, RecordMerge } from "./replica/context.ts";
 import type { PutOutcome } from "./replica/requests.ts";
+import { holdsDurably } from "./replica/rows.ts";
 import { hasForeignValue, isForeignGiven, takeGiven, withOwnValues } from "./values/own-values.ts";
 import { pieceHandlers } from "./values/piece-messages.ts";
 import { pushHandlers } from "./values/push-handlers.ts";

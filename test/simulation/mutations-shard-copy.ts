@@ -84,6 +84,13 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
     ],
   },
   {
+    name: "ring: a row that arrives with its body is not stored",
+    schedule: "empty-newcomer",
+    file: "src/replication/rebalance/take-rows.ts",
+    find: "const merged = r.replica.merge(key, record, head);",
+    replace: "const merged = { sequence: 0, changed: true };",
+  },
+  {
     name: "ring: a rebuilding owner is a source",
     schedule: "poor-sources",
     file: "src/replication/rebalance/shard-source.ts",
@@ -126,6 +133,13 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/rebalance/orphaned-rows.ts",
     find: "r.store.remove(going)",
     replace: "r.store.remove(rows)",
+  },
+  {
+    name: "ring: an owner confirms orphaned rows that it lacks",
+    schedule: "only-copy",
+    file: "src/replication/rebalance/held-rows.ts",
+    find: "lacking.push(index);",
+    replace: "continue;",
   },
   {
     name: "ring: a row is deleted although its shard has returned",

@@ -459,12 +459,14 @@ export class World {
 }
 
 /** Shortens the production waits: half a minute for further joiners, and a minute for a silent member. */
-function ringConfig({ ring }: SimOptions): Partial<NodeConfig> {
+function ringConfig({ ring, seed }: SimOptions): Partial<NodeConfig> {
   if (ring === null) return {};
   return {
     joinPauseMs: 300,
     rebalanceAwayMs: ring.awayMs,
     roundShardsMax: ring.roundShardsMax,
+    // At the lowest rate each row is a page of its own, so that the few keys of a world take several pages.
+    ...(seed % 2 === 0 ? { copyBytesPerSecond: 64 * 1024 } : {}),
   } as object;
 }
 

@@ -27,7 +27,7 @@ import { FORWARD } from "../../src/replication/messages/forward-message.ts";
 import { HINT, HINTS } from "../../src/replication/messages/hint-messages.ts";
 import { HORIZONS, REAP_ASK, REAP_DO } from "../../src/replication/reaping/reap-messages.ts";
 import { RESTORED } from "../../src/replication/reaping/restored-messages.ts";
-import { HELD_ROWS } from "../../src/replication/rebalance/held-rows.ts";
+import { HELD_ROWS, MANY_HELD_ROWS } from "../../src/replication/rebalance/held-rows.ts";
 import { SHARD_ROWS } from "../../src/replication/rebalance/shard-rows.ts";
 import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
 import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messages.ts";
@@ -75,6 +75,7 @@ export const MESSAGES = {
   singles: SINGLES,
   push: PUSH,
   pushAbort: PUSH_ABORT,
+  manyHeldRows: MANY_HELD_ROWS,
 } as const;
 
 export type MessageName = keyof typeof MESSAGES;

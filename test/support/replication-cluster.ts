@@ -34,6 +34,7 @@ import { treeWorld } from "../../src/replication/anti-entropy/tree-world.ts";
 import { windowHandlers } from "../../src/replication/backup/read-window.ts";
 import { Coordinator } from "../../src/replication/coordinator.ts";
 import { PeerService } from "../../src/replication/peer-service.ts";
+import { shardPuller } from "../../src/replication/rebalance/pull-shards.ts";
 import {
   createShardTransfer,
   type ShardTransfer,
@@ -56,6 +57,7 @@ import type {
 import { RestoreGaps } from "../../src/replication/replica/restore-gaps.ts";
 import { noteUnreadable } from "../../src/replication/replica/rows.ts";
 import { Sweeper } from "../../src/replication/replica/sweeper.ts";
+import { ThreadShare } from "../../src/replication/replica/thread-share.ts";
 import { ValuesUnderWay } from "../../src/replication/replica/values-under-way.ts";
 import { RESTORED_SIDE_TABLE } from "../../src/storage/contract/side-tables.ts";
 import { Trees } from "../../src/storage/trees/trees.ts";
@@ -270,6 +272,7 @@ export class ReplicationCluster {
       sweeper,
       underWay: new ValuesUnderWay(store, sweeper),
       counters,
+      threadShare: new ThreadShare(this.clock, counters),
       rebuild,
       newShards,
       gaps,
@@ -314,7 +317,12 @@ export class ReplicationCluster {
       },
       onUnreadable: (row) => noteUnreadable(replication, row),
     });
-    const antiEntropy = new AntiEntropy({ r: replication, trees, keyId: this.digestKeyId });
+    const antiEntropy = new AntiEntropy({
+      r: replication,
+      trees,
+      keyId: this.digestKeyId,
+      pullShards: shardPuller(replication),
+    });
     const shardTransfer = createShardTransfer({
       ...{ r: replication, trees, keyId: this.digestKeyId },
       isStopping: () => false,

@@ -124,5 +124,7 @@ export const REBALANCE_OBSTACLES_MAX = 8;
 export const REBALANCE_DETAIL_CHARACTERS_MAX = 300;
 /** A rebalance round is sized to copy for about this long. */
 export const REBALANCE_ROUND_MS = 120_000;
+/** Rounds are sized for at most this copy rate. A node with clients rarely reaches a higher limit. */
+export const REBALANCE_ROUND_BYTES_PER_SECOND_MAX = 32 * 1024 * 1024;
 /** The most shards that one rebalance round moves. */
 export const REBALANCE_ROUND_SHARDS_MAX = 4_096;

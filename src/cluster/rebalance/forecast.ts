@@ -11,7 +11,10 @@ import {
 import { shardsWrittenOff } from "../../core/rebalance/lost-shards.ts";
 import { forecast, type RebalanceForecast } from "../../core/rebalance/plan.ts";
 import { changedPolicies } from "../../core/rebalance/target-layout.ts";
-import { REBALANCE_ROUND_MS } from "../members/cluster-limits.ts";
+import {
+  REBALANCE_ROUND_BYTES_PER_SECOND_MAX,
+  REBALANCE_ROUND_MS,
+} from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { PlannedMember, PlannedPolicy, RebalancePlan } from "./control.ts";
 
@@ -62,7 +65,8 @@ export function roundShards(
   const receivers = new Set(moves.flatMap(({ to }) => to ?? [])).size;
   // Shards that only lose an owner cost no copying.
   if (receivers === 0) return roundShardsMax;
-  const shards = Math.floor((receivers * copyRate * REBALANCE_ROUND_MS) / 1_000 / size);
+  const rate = Math.min(copyRate, REBALANCE_ROUND_BYTES_PER_SECOND_MAX);
+  const shards = Math.floor((receivers * rate * REBALANCE_ROUND_MS) / 1_000 / size);
   return Math.min(roundShardsMax, Math.max(1, shards));
 }
 

@@ -250,7 +250,7 @@ export const HINT_DISK_PERCENT = 10;
  * only once as many owners as the put required have the hint's data.
  */
 export const HINT_AGE_MAX_MS = 3 * 3_600_000;
-/** Hinted handoff rate of one node: a returning owner also has clients to serve. */
+/** Hinted handoff rate of a node that has clients: the returning owner then has some to serve too. */
 export const HANDOFF_ROWS_PER_SECOND = 5000;
 /** The same limit in bytes. */
 export const HANDOFF_BYTES_PER_SECOND = 32 * MIB;
@@ -265,9 +265,9 @@ export const HANDOFF_REMEMBERED_MAX = 65_536;
  * round: 18 KB for 1,000 shards.
  */
 export const ANTI_ENTROPY_INTERVAL_MS = 10_000;
-/** Throughput limit, sent plus received, for the anti-entropy rounds that a node starts. Clients come first. */
-export const ANTI_ENTROPY_BYTES_PER_SECOND = 32 * MIB;
-/** Rows that those rounds compare or exchange per second, for the same reason. Each takes about 20 us. */
+/** Throughput limit, sent plus received, for a rebuild and the anti-entropy rounds that a node starts. */
+export const ANTI_ENTROPY_BYTES_PER_SECOND = 256 * MIB;
+/** Rows that they compare or exchange per second while the node has clients. Each takes about 20 us. */
 export const ANTI_ENTROPY_ROWS_PER_SECOND = 20_000;
 /** Anti-entropy requests that a node serves concurrently; one round sends four. More: refused as overloaded. */
 export const ANTI_ENTROPY_RESPONSES_MAX = 16;
@@ -281,31 +281,38 @@ export const ANTI_ENTROPY_WHOLE_ROWS_MAX = 256;
 export const ANTI_ENTROPY_ROWS_PER_MESSAGE = 256;
 /** Bytes of records in one anti-entropy message. A single record always fits. */
 export const ANTI_ENTROPY_MESSAGE_BYTES = MIB;
-/** Rate at which a node copies shards in a rebalance. More would slow clients. Operators may change it meanwhile. */
-export const COPY_BYTES_PER_SECOND = 16 * MIB;
+/** Rate limit for copying shards in a rebalance: about what a disk writes. Operators may change it meanwhile. */
+export const COPY_BYTES_PER_SECOND = 256 * MIB;
 /** Minimum charge per copied row against that rate, because even a tiny row costs work. */
 export const COPY_ROW_BYTES = 4096;
-/** Share of the event loop for copying and handover at that rate. Finding missing rows gets the same share again. */
-export const COPY_THREAD_PERCENT = 10;
-/** Rows read per turn of the event loop while finding missing rows: 1 ms of work. */
-export const SHARD_SLICE_ROWS = 32;
-/**
- * Rows copied per message and commit, or dropped per commit. Each row dirties its own page, and requests wait while a
- * checkpoint writes the pages of 16 commits.
- */
-export const MOVED_ROWS_PER_COMMIT = 12;
+/** One message carries what a rate limit allows in this time, so that a low limit is not exceeded in bursts. */
+export const TRANSFER_BURST_MS = 100;
+/** A node that has served no client for this long transfers rows at full speed. */
+export const IDLE_AFTER_MS = 1_000;
+/** Rows that a transfer then reads, writes or drops in one turn of the event loop: a full commit batch. */
+export const IDLE_SLICE_ROWS = 256;
+/** The same while the node has clients, whose requests wait for the slice: a few ms of work. */
+export const BUSY_SLICE_ROWS = 32;
+/** Share of the event loop for all transfers of a node that has clients, as long as their requests do not queue. */
+export const BUSY_THREAD_PERCENT_MAX = 50;
+/** The share that remains however much they queue, so that a transfer ends. */
+export const BUSY_THREAD_PERCENT_MIN = 10;
+/** Rate at which such a node transfers large values in the background. More would slow its clients. */
+export const BUSY_VALUE_BYTES_PER_SECOND = 32 * MIB;
 /** Time budget for reading one shard response, pauses included. The requester then asks for the rest. */
 export const SHARD_RESPONSE_MS = 500;
 /** Shards requested from an owner at once. Otherwise message overhead would dominate for small shards. */
 export const SHARDS_PER_MESSAGE = 32;
-/** Rows listed in one shard response: a few ms of work. */
+/** Rows in one shard response. Released versions accept no more. */
 export const SHARD_ROWS_PER_MESSAGE = 1024;
 /** Rows of other policies that one shard response may skip over. The requester then asks for the rest. */
 export const SHARD_ROWS_SCANNED_MAX = 8192;
 /** Shard requests that a node serves concurrently. More: refused as overloaded, and retried. */
 export const SHARD_RESPONSES_MAX = 32;
+/** Batches of shards in flight per source, to hide round trips and keep both nodes working. */
+export const SHARD_LANES = 4;
 /** Orphaned rows that are checked with their owners at once. */
-export const ORPHANED_ROWS_AT_ONCE = 32;
+export const ORPHANED_ROWS_AT_ONCE = 1024;
 /** Rows read for a Merkle tree before yielding to the event loop: a few ms of work. */
 export const TREE_SLICE_ROWS = 256;
 /** How often a scrub reads every row and rebuilds the trees for comparison: weekly, as is usual for ZFS. */

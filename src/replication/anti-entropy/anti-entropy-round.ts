@@ -30,7 +30,7 @@ import {
 } from "./exchange-messages.ts";
 import { hasNoSpace } from "./exchange-records.ts";
 import { repairRanges } from "./repair-ranges.ts";
-import { areCompared, RoundAborted, type RoundParts } from "./round-parts.ts";
+import { areCompared, RoundAborted, type RoundParts, type Shard } from "./round-parts.ts";
 import { bitsOf, childSums, rowsOfRange } from "./tree-ranges.ts";
 
 /** A difference must outlast this delay and a few round trips. Otherwise it may be a write in flight. */
@@ -107,7 +107,7 @@ export class Round {
   }
 
   async #repairShards(policy: string, shards: readonly number[]): Promise<void> {
-    const { r, figures, busy } = this.#parts;
+    const { figures } = this.#parts;
     const differing = await this.#differingGroups(policy, shards);
     const { whole, cut } = await this.#wholeOrCut(policy, differing);
     const first = await this.#differingLeaves(policy, cut);
@@ -116,10 +116,12 @@ export class Round {
     const groups = new Map<number, number[]>();
     for (const [partition, leaves] of first) groups.set(partition, [...leaves.keys()]);
     const second = await this.#differingLeaves(policy, groups);
-    const ranges: PositionRange[] = [];
-    for (const partition of (await this.#differingGroups(policy, whole)).keys()) {
-      ranges.push(this.#rangeOf(partition, 0, this.#shape.partitionBits));
-    }
+    const small = [...(await this.#differingGroups(policy, whole)).keys()];
+    const large = [...second].filter(([, leaves]) => this.#mostlyDiffers(leaves));
+    const done = await this.#catchUp(policy, [...small, ...large.map(([partition]) => partition)]);
+    const ranges: PositionRange[] = small
+      .filter((partition) => !done.has(partition))
+      .map((partition) => this.#rangeOf(partition, 0, this.#shape.partitionBits));
     for (const [partition, leaves] of second) {
       const both: ShardLeaves = new Map();
       for (const [group, mask] of leaves) {
@@ -127,18 +129,52 @@ export class Round {
         if (twice !== 0) both.set(group, twice);
         figures.leavesDiffering += bitsOf(twice).length;
       }
-      ranges.push(...(await this.#rangesOf(policy, partition, both)));
+      if (!done.has(partition)) ranges.push(...(await this.#rangesOf(policy, partition, both)));
     }
     if (ranges.length === 0) return;
+    const isFull = () => this.#noSpace !== null;
+    const peer = { node: this.#peer, ask: this.#ask, head: this.#head };
+    const repair = { parts: this.#parts, peer, policy, isFull };
+    await this.#exchange(() => repairRanges(repair, ranges));
+  }
+
+  /** `transfer` returns the number of records. @throws RoundAborted if another exchange is in progress. */
+  async #exchange(transfer: () => Promise<number>): Promise<number> {
+    const { r, busy } = this.#parts;
     if (!busy.begin(r.self, this.#peer)) throw new RoundAborted("another exchange goes on", true);
     try {
-      const isFull = () => this.#noSpace !== null;
-      const peer = { node: this.#peer, ask: this.#ask, head: this.#head };
-      const repair = { parts: this.#parts, peer, policy, isFull };
-      this.rows += await repairRanges(repair, ranges);
+      const rows = await transfer();
+      this.rows += rows;
+      return rows;
     } finally {
       busy.end();
     }
+  }
+
+  #mostlyDiffers(leaves: ShardLeaves): boolean {
+    const count = [...leaves.values()].reduce((sum, mask) => sum + bitsOf(mask).length, 0);
+    return count * 2 >= this.#shape.leaves;
+  }
+
+  /**
+   * Fetches shards that mostly differ as a whole, as after an absence. The first one shows whether this node is the one
+   * that is behind. Returns the shards that need no more work in this round.
+   */
+  async #catchUp(policy: string, partitions: readonly number[]): Promise<ReadonlySet<number>> {
+    const shards = partitions.map((partition) => ({ policy, partition: partition as PartitionId }));
+    const pull = async (some: readonly Shard[]): Promise<number> =>
+      (await this.#parts.pullShards(this.#parts, this.#layout, some, this.#peer)).rows;
+    if (shards.length === 0) return new Set();
+    const rows = await this.#exchange(async () => {
+      const first = await pull(shards.slice(0, 1));
+      return first === 0 ? 0 : first + (await pull(shards.slice(1)));
+    });
+    if (rows === 0) return new Set();
+    // What is left of the others was written meanwhile, or is little. The next round finds it by its leaves.
+    const groups = await this.#differingGroups(policy, partitions);
+    return new Set(
+      partitions.filter((one) => (groups.get(one)?.length ?? 0) * 2 < this.#shape.fanOut),
+    );
   }
 
   /**

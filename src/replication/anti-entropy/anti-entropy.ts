@@ -17,6 +17,8 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs } from "../replica/context.ts";
+import { Pace } from "../replica/pace.ts";
+import { shardsOf } from "../replica/shard-set.ts";
 import {
   type AntiEntropyFigures,
   type AntiEntropyView,
@@ -27,17 +29,16 @@ import { Round } from "./anti-entropy-round.ts";
 import { Busy } from "./busy.ts";
 import { EXCHANGE_MESSAGES } from "./exchange-messages.ts";
 import { type ExchangeKind, ExchangeResponder } from "./exchange-responder.ts";
-import { Pace } from "./pace.ts";
-import { RoundAborted, type RoundParts } from "./round-parts.ts";
+import { type PullShards, RoundAborted, type RoundParts, type Shard } from "./round-parts.ts";
 
 export interface AntiEntropyOptions {
   readonly r: RoundParts["r"] & Needs<"adoptRefusal" | "may">;
   readonly trees: Trees;
   /** Identifies the secret that keys the row digests. */
   readonly keyId: string;
+  readonly pullShards: PullShards;
   readonly intervalMs?: number | undefined;
   readonly bytesPerSecond?: number | undefined;
-  readonly rowsPerSecond?: number;
 }
 
 /** Resolves once this node holds the sender's layout. @throws PeerError refused */
@@ -70,9 +71,10 @@ export class AntiEntropy {
       keyId,
       figures: this.figures,
       bytesPace: new Pace(clock, options.bytesPerSecond ?? ANTI_ENTROPY_BYTES_PER_SECOND),
-      rowsPace: new Pace(clock, options.rowsPerSecond ?? ANTI_ENTROPY_ROWS_PER_SECOND),
+      rowsPace: new Pace(clock, ANTI_ENTROPY_ROWS_PER_SECOND, () => r.threadShare.isIdle),
       busy: new Busy(clock),
       isStopping: () => this.#stopping,
+      pullShards: options.pullShards,
     };
     this.#responses = new ExchangeResponder(this.#parts);
   }
@@ -143,6 +145,33 @@ export class AntiEntropy {
     return rows;
   }
 
+  /**
+   * Fetches all shards that this node shares with the peer, for a rebuild. After a failure it starts over as long as
+   * rows arrive: a change of the layout must not end a transfer that takes hours. @throws DiskFullError
+   */
+  async pullAll(peer: NodeId): Promise<void> {
+    const { r, busy, figures, pullShards } = this.#parts;
+    busy.isPullingAll = true;
+    try {
+      for (
+        let layout = r.membership.layout();
+        layout !== undefined;
+        layout = r.membership.layout()
+      ) {
+        const before = figures.rowsReceived;
+        const { isCutShort } = await pullShards(
+          this.#parts,
+          layout,
+          ownShards(layout, r.self),
+          peer,
+        );
+        if (!isCutShort || figures.rowsReceived === before) return;
+      }
+    } finally {
+      busy.isPullingAll = false;
+    }
+  }
+
   #gaveUp(peer: NodeId, error: unknown): void {
     const { r } = this.#options;
     if (error instanceof PeerError) {
@@ -194,6 +223,12 @@ export class AntiEntropy {
     }
     return found;
   }
+}
+
+function ownShards(layout: ActiveLayout, self: NodeId): readonly Shard[] {
+  return [...shardsOf(layout)]
+    .map(([policy, partition]) => ({ policy, partition }))
+    .filter(({ policy, partition }) => layout.owners(policy, partition).all.includes(self));
 }
 
 /** This node or the peer is exchanging rows with a third node. That is normal and brief. */

@@ -15,6 +15,8 @@ export class Busy {
   /** The peer whose round is exchanging rows with this node, and when that belief expires. */
   #other: NodeId | null = null;
   #otherUntilMs = 0;
+  /** This node is fetching all its shards, which no round needs to help with. */
+  isPullingAll = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -32,12 +34,14 @@ export class Busy {
 
   /** True when this node must refuse the peer's request to compare. */
   refuses(peer: NodeId): boolean {
+    if (this.isPullingAll) return true;
     const { other } = this;
     return (this.#own !== null && this.#own !== peer) || (other !== null && other !== peer);
   }
 
   /** Claims the exchange for this node's round. False if it must yield. In a tie, the lower node id wins. */
   begin(self: NodeId, peer: NodeId): boolean {
+    if (this.isPullingAll) return false;
     const { other } = this;
     if (other !== null && (other !== peer || self > peer)) return false;
     this.#own = peer;

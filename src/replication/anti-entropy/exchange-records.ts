@@ -25,7 +25,6 @@ import {
   TREE_PUSH,
 } from "./exchange-messages.ts";
 import type { RoundParts } from "./round-parts.ts";
-import type { ThreadShare } from "./thread-share.ts";
 
 /** Messages in flight per lane of a round, to hide the round trip between regions. */
 export const MESSAGES_AT_ONCE = 2;
@@ -39,11 +38,7 @@ export interface Peer {
 
 /** The subset of a round's parts that is needed to exchange records. */
 export interface ExchangeParts extends Pick<RoundParts, "figures" | "bytesPace" | "rowsPace"> {
-  readonly r: RecordMerge;
-  /** Rows per message. Default: ANTI_ENTROPY_ROWS_PER_MESSAGE. */
-  readonly rowsAtOnce?: number;
-  /** Is charged with the time spent merging pulled records. */
-  readonly threadShare?: ThreadShare;
+  readonly r: RecordMerge & Needs<"threadShare">;
 }
 
 /** The peer refused a push because its disk is full. */
@@ -65,7 +60,7 @@ export async function exchangeRecords(
   const settled = new Set<string>();
   // Under the same layout the peer lists only keys that this node owns, but input from a peer is checked anyway.
   const wanted = pull.filter((key) => stillOwns(parts.r, key));
-  const { rowsAtOnce = ANTI_ENTROPY_ROWS_PER_MESSAGE } = parts;
+  const rowsAtOnce = parts.rowsPace.burst(ANTI_ENTROPY_ROWS_PER_MESSAGE);
   let rows = await inBatches(chunksOf(wanted, rowsAtOnce), (keys) =>
     pullSome(parts, peer, keys, settled),
   );
@@ -98,7 +93,7 @@ async function pullSome(
   keys: readonly Key[],
   settled: Set<string>,
 ): Promise<number> {
-  const { r, figures, rowsPace, threadShare } = parts;
+  const { r, figures, rowsPace } = parts;
   let pulled = 0;
   let left = keys;
   const merge = (key: Key, theirs: CausalRecord): number => {
@@ -114,17 +109,16 @@ async function pullSome(
     const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
     const records = await pullFirst(r, peer, left);
     rowsPace.used(records.length);
-    const beganMs = r.env.clock.monotonicMs();
-    const sequences: number[] = [];
-    const foreign: Incoming[] = [];
-    records.forEach((theirs, i) => {
-      if (theirs === null) return;
-      const key = left[i] as Key;
-      if (hasForeignValue(theirs)) foreign.push({ key, record: theirs, diesMs });
-      else sequences.push(merge(key, theirs));
+    const found = records.flatMap((record, i): Incoming[] =>
+      record === null ? [] : [{ key: left[i] as Key, record, diesMs }],
+    );
+    const foreign = found.filter(({ record }) => hasForeignValue(record));
+    const complete = found.filter(({ record }) => !hasForeignValue(record));
+    await r.threadShare.inSlices(complete, async (slice) => {
+      // The keys of records that waited too long may have been reaped since. The next round fetches them again.
+      if (r.env.clock.monotonicMs() > diesMs) return;
+      await r.store.whenAllDurable(slice.map(({ key, record }) => merge(key, record)));
     });
-    await r.store.whenAllDurable(sequences);
-    threadShare?.spentSince(beganMs);
     for (const incoming of foreign) await pullLarge(parts, incoming, merge);
     left = left.slice(records.length);
   }
@@ -141,6 +135,8 @@ async function pullLarge(
   const { key, record } = incoming;
   const bytes = largeBytesOf(record);
   await bytesPace.wait();
+  await r.threadShare.largeValues.wait();
+  r.threadShare.largeValues.used(bytes);
   try {
     await withOwnValues(r, incoming, (own) =>
       stillOwns(r, key) ? r.store.whenDurable(merge(key, own)) : undefined,
@@ -185,22 +181,26 @@ async function pushSome(
     // Throttle before reading the rows: during a long wait, a record held in memory may be reaped everywhere else.
     await bytesPace.wait();
     await rowsPace.wait();
+    await r.threadShare.largeValues.wait();
     const records: PushedRecord[] = [];
     let bytes = 0;
-    let newest = 0;
-    for (; at < keys.length; at++) {
-      const key = keys[at] as Key;
-      const found = r.store.peek(key);
-      if (found.state !== "record") continue;
-      bytes += recordBytes(found.record);
-      if (records.length > 0 && bytes > ANTI_ENTROPY_MESSAGE_BYTES) break;
-      r.underWay.keep(found.record, r.env.clock.monotonicMs() + r.lifeMs);
-      newest = Math.max(newest, found.sequence);
-      records.push({ key, record: found.record });
-    }
+    const sequences: number[] = [];
+    await r.threadShare.run((rows) => {
+      for (; at < keys.length && records.length < rows; at++) {
+        const key = keys[at] as Key;
+        const found = r.store.peek(key);
+        if (found.state !== "record") continue;
+        bytes += recordBytes(found.record);
+        if (records.length > 0 && bytes > ANTI_ENTROPY_MESSAGE_BYTES) break;
+        r.underWay.keep(found.record, r.env.clock.monotonicMs() + r.lifeMs);
+        r.threadShare.largeValues.used(largeBytesOf(found.record));
+        sequences.push(found.sequence);
+        records.push({ key, record: found.record });
+      }
+    });
     if (records.length === 0) break;
     // Never send a record before it is durable.
-    await r.store.whenDurable(newest);
+    await r.store.whenAllDurable(sequences);
     try {
       await sendPush(r, peer, records);
     } catch (error) {

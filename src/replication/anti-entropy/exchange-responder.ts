@@ -5,6 +5,7 @@ import {
   type WireFields,
 } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import type { Key } from "../../core/base/key.ts";
 import {
   ANTI_ENTROPY_MESSAGE_BYTES,
   ANTI_ENTROPY_RANGE_ROWS_MAX,
@@ -75,7 +76,7 @@ export class ExchangeResponder {
     fields: WireFields,
     { from, diesMs }: Pick<MessageContext, "from" | "diesMs">,
   ): Promise<WireFields> {
-    const { keyId, busy, isStopping } = this.#parts;
+    const { keyId, busy } = this.#parts;
     const layout = this.#r.membership.layout();
     if (layout === undefined) throw new PeerError("refused", "not_ready", "No layout yet");
     // Records carry no digests, so a rebalance can transfer them while the secret is being rotated.
@@ -83,7 +84,7 @@ export class ExchangeResponder {
     if (decodeExchangeHead(fields).keyId !== keyId && !isTransfer) {
       throw new PeerError("refused", "other_key", "This node keys its digests with another secret");
     }
-    if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
+    this.#refuseIfStopping();
     if (this.#inFlight >= ANTI_ENTROPY_RESPONSES_MAX) {
       throw new PeerError("refused", "overloaded", "Too many concurrent anti-entropy requests");
     }
@@ -185,29 +186,53 @@ export class ExchangeResponder {
   }
 
   async #pull(fields: WireFields, from: NodeId): Promise<WireFields> {
-    const { env, underWay, lifeMs } = this.#r;
+    const { env } = this.#r;
     const keys = decodePull(env.hasher, fields, ANTI_ENTROPY_ROWS_PER_MESSAGE);
     if (keys.length === 0) throw badMessage("keys: none");
-    const records = await committed(this.#r, () => {
-      const found: (CausalRecord | null)[] = [];
-      let bytes = 0;
-      for (const key of keys) {
-        const stored = this.#r.store.peek(key);
-        const record = stored.state === "record" ? stored.record : null;
-        // Large values count in full, because the requester fetches them before it merges any of these records.
-        if (record !== null) bytes += recordBytes(record);
-        if (found.length > 0 && bytes > ANTI_ENTROPY_MESSAGE_BYTES) break;
-        if (record !== null) underWay.keep(record, env.clock.monotonicMs() + lifeMs);
-        found.push(record);
-      }
-      return found;
-    });
+    const records: (CausalRecord | null)[] = [];
+    let bytes = 0;
+    while (records.length < keys.length && bytes <= ANTI_ENTROPY_MESSAGE_BYTES) {
+      const slice = await this.#r.threadShare.run((rows) => {
+        this.#refuseIfStopping();
+        const some = keys.slice(records.length, records.length + rows);
+        return committed(this.#r, () => this.#read(some, bytes, records.length === 0));
+      });
+      records.push(...slice.records);
+      bytes = slice.bytes;
+    }
     this.#parts.figures.rowsSent += records.length;
     if (!records.some((record) => record !== null && isSentWhole(this.#r, from, record))) {
       return encodePullResponse(records);
     }
     const endMs = env.clock.monotonicMs() + REQUEST_TIMEOUT_MAX_MS;
     return withWholeValues(this.#r, from, records, endMs, encodePullResponse);
+  }
+
+  /** Stops before the record that takes a response of `bytesBefore` over its limit, unless that is its first. */
+  #read(
+    keys: readonly Key[],
+    bytesBefore: number,
+    isFirstSlice: boolean,
+  ): { readonly records: readonly (CausalRecord | null)[]; readonly bytes: number } {
+    const { env, store, underWay, lifeMs } = this.#r;
+    const records: (CausalRecord | null)[] = [];
+    let bytes = bytesBefore;
+    for (const key of keys) {
+      const stored = store.peek(key);
+      const record = stored.state === "record" ? stored.record : null;
+      // Large values count in full, because the requester fetches them before it merges any of these records.
+      if (record !== null) bytes += recordBytes(record);
+      const isFirst = isFirstSlice && records.length === 0;
+      if (!isFirst && bytes > ANTI_ENTROPY_MESSAGE_BYTES) break;
+      if (record !== null) underWay.keep(record, env.clock.monotonicMs() + lifeMs);
+      records.push(record);
+    }
+    return { records, bytes };
+  }
+
+  #refuseIfStopping(): void {
+    if (this.#parts.isStopping())
+      throw new PeerError("refused", "overloaded", "This node is stopping");
   }
 
   async #push(
@@ -222,7 +247,16 @@ export class ExchangeResponder {
     const others = foreign.length === 0 ? records : records.filter((one) => !foreign.includes(one));
     let stored = 0;
     try {
-      stored += await this.#merge(others);
+      await this.#r.threadShare.inSlices(others, async (slice, before) => {
+        if (stored < before) return;
+        this.#refuseIfStopping();
+        // While the slice waited, its keys may have been reaped, or have moved to other owners.
+        if (this.#r.env.clock.monotonicMs() > diesMs) {
+          throw new PeerError("refused", "expired", "The message is too old");
+        }
+        this.#mayMerge(slice, this.#r.membership.layout() ?? layout);
+        stored += await this.#merge(slice);
+      });
       for (const { key, record } of foreign) {
         if (stored < others.length) break;
         stored += await withOwnValues(this.#r, { key, record, diesMs }, (own) => {

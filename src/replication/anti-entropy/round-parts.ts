@@ -1,14 +1,15 @@
-import type { NodeId } from "../../core/base/ids.ts";
+import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ShardOwners } from "../../core/layout/shard-owners.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
+import type { Pace } from "../replica/pace.ts";
 import type { AntiEntropyFigures } from "./anti-entropy-figures.ts";
 import type { Busy } from "./busy.ts";
-import type { Pace } from "./pace.ts";
 
 /** What all rounds of one node share. */
 export interface RoundParts {
-  readonly r: RecordMerge & Needs<"rebuild">;
+  readonly r: RecordMerge & Needs<"rebuild" | "threadShare">;
   readonly trees: Trees;
   /** Identifies the secret that keys the row digests. Nodes with different secrets cannot compare trees. */
   readonly keyId: string;
@@ -17,7 +18,24 @@ export interface RoundParts {
   readonly rowsPace: Pace;
   readonly busy: Busy;
   readonly isStopping: () => boolean;
+  readonly pullShards: PullShards;
 }
+
+export interface Shard {
+  readonly policy: string;
+  readonly partition: PartitionId;
+}
+
+/**
+ * Fetches the rows of these shards that `source` has and this node lacks, in the way of a rebalance. Returns how many
+ * arrived, and whether a request failed. It proves nothing: the caller compares afterwards. @throws DiskFullError
+ */
+export type PullShards = (
+  parts: RoundParts,
+  layout: ActiveLayout,
+  shards: readonly Shard[],
+  source: NodeId,
+) => Promise<{ readonly rows: number; readonly isCutShort: boolean }>;
 
 /**
  * Whether the two nodes compare their copies of a shard. Only owners that serve reads do. A future owner copies the

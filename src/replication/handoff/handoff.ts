@@ -19,7 +19,9 @@ import { hintTarget, isCorruptName } from "../replica/hint-rows.ts";
 import { paceMs, rowsAtOnce } from "./handoff-pace.ts";
 import { type Delivery, deliverHint } from "./handoff-row.ts";
 
-type Deps = RecordMerge & RowJudge & Needs<"actors" | "adoptRefusal" | "hints" | "region">;
+type Deps = RecordMerge &
+  RowJudge &
+  Needs<"actors" | "adoptRefusal" | "hints" | "region" | "threadShare">;
 
 /** The poll interval while no hint is due. */
 const IDLE_MS = 250;
@@ -120,6 +122,7 @@ class Handoff {
     this.#drop(layout, name, sideTable, verdicts);
     const nowMs = this.#r.env.clock.monotonicMs();
     this.#schedule(sideTable, verdicts, nowMs);
+    if (this.#r.threadShare.isIdle) return 1;
     return Math.max(1, paceMs(hints) - (nowMs - beganMs));
   }
 

@@ -5,20 +5,11 @@
 import { messageKind, type WireFields } from "../../cluster/peers/peer-channel.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
-import { recordDescends } from "../../core/records/record.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { decodeAck, decodeAddress, encodeAck, readHead } from "../messages/data-messages.ts";
-import type { Needs } from "../replica/context.ts";
 
 export const HELD = messageKind(8, "held", "nothing-stored");
-
-/** True if this node's own row covers the record and is durable. */
-export function holdsDurably(r: Needs<"store">, key: Key, record: CausalRecord): boolean {
-  const stored = r.store.peek(key);
-  if (stored.state !== "record" || !r.store.isDurable(stored.sequence)) return false;
-  return recordDescends(stored.record, record);
-}
 
 /** Sends only the head: an owner that covers the dots has had their values. */
 export function encodeHeldRequest(

@@ -10,15 +10,15 @@ import {
   type RebalanceWork,
 } from "../../cluster/rebalance/work.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { SHARDS_PER_MESSAGE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { blockOf } from "../../core/layout/consistency.ts";
 import type { RebalanceRound } from "../../core/layout/layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import { allEnded } from "../anti-entropy/all-ended.ts";
+import type { Shard } from "../anti-entropy/round-parts.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
-import { type CopyParts, copyShards, keepsLastCopy, type Shard } from "./shard-copy.ts";
+import { type CopyParts, copyShards, inLanes, keepsLastCopy } from "./shard-copy.ts";
 
 type Deps = Needs<"env" | "may" | "membership" | "newShards" | "rebuild" | "region" | "self">;
 
@@ -26,8 +26,6 @@ type Deps = Needs<"env" | "may" | "membership" | "newShards" | "rebuild" | "regi
 const IDLE_MS = 200;
 const AFTER_FAILURE_MS = 500;
 const FULL_PAUSE_MS = 10_000;
-/** Batches of shards in flight per source, to hide round trips. */
-const LANES = 2;
 
 /** The shortest interval over which throughput is measured. */
 const RATE_MS = 1_000;
@@ -189,7 +187,6 @@ export class Copier implements Worker {
     if (layout !== null) this.#noteWaits(layout, progress);
   }
 
-  /** Copies several batches concurrently, because each one waits for round trips and commits. */
   async #copyFrom(progress: Progress, source: NodeId, shards: ShardToCopy[]): Promise<void> {
     const first = this.#layoutIn(progress.round);
     // Without the source's horizons, this node would report a restored row as never reaped. Nothing is reaped in a
@@ -203,24 +200,19 @@ export class Copier implements Worker {
       shard.done = done;
       progress.obstacles = [];
     };
-    const lane = async (): Promise<void> => {
-      while (shards.length > 0) {
-        const layout = this.#layoutIn(progress.round);
-        if (layout === null) return;
-        const batch = shards.splice(0, SHARDS_PER_MESSAGE);
-        const copied = await copyShards(this.#parts, layout, batch, source, onProgress);
-        const { whole, isSilent } = copied;
-        if (copied.obstacle !== null) progress.failures.set(source, copied.obstacle);
-        // A copy that began in one round proves nothing in another.
-        if (this.#layoutIn(progress.round) === null) return;
-        if (isSilent) shards.length = 0;
-        for (const shard of whole) {
-          shard.copiedFrom.add(source);
-          if (this.#isWhole(layout, shard)) progress.left.delete(shard);
-        }
+    await inLanes(shards, async (batch) => {
+      const layout = this.#layoutIn(progress.round);
+      if (layout === null) return false;
+      const copied = await copyShards(this.#parts, layout, batch, source, onProgress);
+      if (copied.obstacle !== null) progress.failures.set(source, copied.obstacle);
+      // A copy that began in one round proves nothing in another.
+      if (this.#layoutIn(progress.round) === null) return false;
+      for (const shard of copied.whole) {
+        shard.copiedFrom.add(source);
+        if (this.#isWhole(layout, shard)) progress.left.delete(shard);
       }
-    };
-    await allEnded(Array.from({ length: LANES }, lane));
+      return !copied.isSilent;
+    });
   }
 
   /** The layout, or null if this round is over. */

@@ -1,19 +1,29 @@
 /**
  * `heldRows` asks an owner which of these rows it lacks. It is the batch form of `held` (handoff/held.ts).
  *
- *     heldRows   [version, [ns, key, head, ns, key, head, ..]]   -> [lacking ..]     indexes, ascending
+ *     heldRows       [version, [ns, key, head, ns, key, head, ..]]   -> [lacking ..]     indexes, ascending
+ *     manyHeldRows   the same, for more rows than released versions accept
  */
-import { messageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import {
+  type MessageKind,
+  messageKind,
+  PeerError,
+  type WireFields,
+} from "../../cluster/peers/peer-channel.ts";
 import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { holdsDurably } from "../handoff/held.ts";
+import type { Peer } from "../anti-entropy/exchange-records.ts";
 import { decodeKey, readHead } from "../messages/data-messages.ts";
-import type { Needs } from "../replica/context.ts";
+import { holdsDurably } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
+import type { CopyParts } from "./shard-copy.ts";
 
 export const HELD_ROWS = messageKind(38, "heldRows", "nothing-stored");
+export const MANY_HELD_ROWS = messageKind(68, "manyHeldRows", "nothing-stored");
+/** The most rows of a `heldRows` message. */
+export const HELD_ROWS_MAX = 32;
 
 export interface RowHead {
   readonly key: Key;
@@ -21,29 +31,60 @@ export interface RowHead {
   readonly head: Uint8Array;
 }
 
-export function encodeHeldRows(layoutVersion: number, rows: readonly RowHead[]): WireFields {
-  return [layoutVersion, rows.flatMap(({ key, head }) => [key.namespace, key.text, head])];
-}
-
-/** REQUIRES: this node holds the requester's layout. @throws PeerError, BadMessageError */
-export function handleHeldRows(
-  r: Needs<"env" | "self" | "store">,
-  fields: WireFields,
-  layout: ActiveLayout,
-): WireFields {
-  const flat = readArray(fields, 1, "rows", 3 * ORPHANED_ROWS_AT_ONCE);
-  const lacking: number[] = [];
-  for (let at = 0; at < flat.length; at += 3) {
-    const key = decodeKey(r.env.hasher, flat, at);
-    if (routeOf(layout, key)?.owners.all.includes(r.self) !== true) {
-      throw new PeerError("refused", "not_home", "This node does not own a requested row");
-    }
-    if (!holdsDurably(r, key, readHead(flat, at + 2))) lacking.push(at / 3);
+/** The rows that the owner lacks. It holds all others durably. @throws PeerError */
+export async function askLacking<Row extends RowHead>(
+  owner: Peer,
+  rows: readonly Row[],
+): Promise<readonly Row[]> {
+  try {
+    return await ask(owner, MANY_HELD_ROWS, rows);
+  } catch (error) {
+    if (!isReleasedOwner(error)) throw error;
+  }
+  const lacking: Row[] = [];
+  for (let at = 0; at < rows.length; at += HELD_ROWS_MAX) {
+    lacking.push(...(await ask(owner, HELD_ROWS, rows.slice(at, at + HELD_ROWS_MAX))));
   }
   return lacking;
 }
 
-/** The indexes of the rows that the owner lacks. @throws BadMessageError */
-export function decodeLacking(fields: WireFields, rows: number): ReadonlySet<number> {
-  return new Set(fields.map((_, at) => readInt(fields, at, "lacking", 0, rows - 1)));
+/** The owner runs a version without `manyHeldRows`. It is asked again in smaller messages. */
+export function isReleasedOwner(error: unknown): boolean {
+  return error instanceof PeerError && error.code === "unknown_kind";
+}
+
+async function ask<Row extends RowHead>(
+  owner: Peer,
+  kind: MessageKind,
+  rows: readonly Row[],
+): Promise<readonly Row[]> {
+  const flat = rows.flatMap(({ key, head }) => [key.namespace, key.text, head]);
+  const response = await owner.ask(kind, [owner.head.layoutVersion, flat]);
+  return response.map((_, at) => rows[readInt(response, at, "lacking", 0, rows.length - 1)] as Row);
+}
+
+/** REQUIRES: this node holds the requester's layout. @throws PeerError, BadMessageError */
+export async function handleHeldRows(
+  { r, isStopping }: CopyParts,
+  fields: WireFields,
+  layout: ActiveLayout,
+): Promise<WireFields> {
+  const flat = readArray(fields, 1, "rows", 3 * ORPHANED_ROWS_AT_ONCE);
+  const indexes = Array.from({ length: Math.ceil(flat.length / 3) }, (_, index) => index);
+  const lacking: number[] = [];
+  await r.threadShare.inSlices(indexes, (slice) => {
+    if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
+    // If shards have moved while the slice waited, this node may be about to drop the rows itself.
+    if (r.membership.layout()?.moved !== layout.moved) {
+      throw new PeerError("refused", "not_ready", "The owners of the rows may have changed");
+    }
+    for (const index of slice) {
+      const key = decodeKey(r.env.hasher, flat, 3 * index);
+      if (routeOf(layout, key)?.owners.all.includes(r.self) !== true) {
+        throw new PeerError("refused", "not_home", "This node does not own a requested row");
+      }
+      if (!holdsDurably(r, key, readHead(flat, 3 * index + 2))) lacking.push(index);
+    }
+  });
+  return lacking;
 }

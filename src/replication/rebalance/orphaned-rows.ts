@@ -7,7 +7,7 @@ import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
-  MOVED_ROWS_PER_COMMIT,
+  ANTI_ENTROPY_MESSAGE_BYTES,
   ORPHANED_ROWS_AT_ONCE,
   REQUEST_TIMEOUT_DEFAULT_MS,
   REQUEST_TIMEOUT_MAX_MS,
@@ -19,13 +19,22 @@ import { DiskFullError, type PositionCursor } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
+import { allEnded } from "../anti-entropy/all-ended.ts";
 import { exchangeRecords, type Peer } from "../anti-entropy/exchange-records.ts";
+import type { Shard } from "../anti-entropy/round-parts.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
-import { decodeLacking, encodeHeldRows, HELD_ROWS, type RowHead } from "./held-rows.ts";
+import {
+  askLacking,
+  HELD_ROWS,
+  HELD_ROWS_MAX,
+  isReleasedOwner,
+  MANY_HELD_ROWS,
+  type RowHead,
+} from "./held-rows.ts";
 import { peerObstacle } from "./peer-obstacle.ts";
-import type { CopyParts, Shard } from "./shard-copy.ts";
+import type { CopyParts } from "./shard-copy.ts";
 
 /** The pause while there are no orphaned rows. */
 const REST_MS = 1_000;
@@ -34,6 +43,8 @@ const RECHECK_MS = 10_000;
 /** The pause after a pass that had to keep rows because owners are down. */
 const RETRY_MS = 2_000;
 const FULL_PAUSE_MS = 10_000;
+/** Batches in flight: one is read or dropped while the owners check the other. */
+const LANES = 2;
 
 interface OrphanedRow extends RowHead {
   readonly sequence: number;
@@ -43,6 +54,12 @@ interface OrphanedRow extends RowHead {
   readonly sets: readonly (readonly NodeId[])[];
   /** Owners whose durable record covers this row. */
   readonly holders: Set<NodeId>;
+}
+
+/** Rows that are handed over together. Small shards share a batch. */
+interface Batch {
+  readonly rows: OrphanedRow[];
+  headBytes: number;
 }
 
 export class OrphanedRows implements Worker {
@@ -83,7 +100,7 @@ export class OrphanedRows implements Worker {
 
   /** Makes one pass over all orphaned rows. */
   async step(): Promise<number> {
-    const { r, isStopping } = this.#parts;
+    const { r } = this.#parts;
     const layout = r.membership.layout();
     // Only a rebalance leaves orphaned rows.
     if (layout === undefined || layout.moved === 0) return REST_MS;
@@ -96,12 +113,9 @@ export class OrphanedRows implements Worker {
     if (this.#shards.length === 0 || r.rebuild.any || !r.may.showRows) return REST_MS;
     this.#kept = 0;
     try {
-      const batch: OrphanedRow[] = [];
-      for (const shard of this.#shards) {
-        await this.#handOver(layout, shard, batch);
-        if (isStopping() || r.membership.layout()?.moved !== layout.moved) return 1;
-      }
-      await this.#handOverSome(layout, batch);
+      const left = [...this.#shards].reverse();
+      await allEnded(Array.from({ length: LANES }, () => this.#handOverAll(layout, left)));
+      if (this.#isOver(layout)) return 1;
       this.#failures.delete(null);
     } catch (error) {
       const isFull = error instanceof DiskFullError;
@@ -174,19 +188,34 @@ export class OrphanedRows implements Worker {
     return shards;
   }
 
-  /** Adds the shard's rows to the batch and hands it over whenever it is full. Small shards share a batch. */
-  async #handOver(layout: ActiveLayout, shard: Shard, batch: OrphanedRow[]): Promise<void> {
-    const { r, trees, scanShare, isStopping } = this.#parts;
+  /** This node may own the shards again, and an owner must not discard rows on its own. */
+  #isOver(layout: ActiveLayout): boolean {
+    const { r, isStopping } = this.#parts;
+    return isStopping() || r.membership.layout()?.moved !== layout.moved;
+  }
+
+  /** Takes shards from `left` until it is empty. */
+  async #handOverAll(layout: ActiveLayout, left: Shard[]): Promise<void> {
+    const batch: Batch = { rows: [], headBytes: 0 };
+    for (let shard = left.pop(); shard !== undefined; shard = left.pop()) {
+      await this.#handOver(layout, shard, batch);
+      if (this.#isOver(layout)) return;
+    }
+    await this.#handOverSome(layout, batch.rows);
+  }
+
+  /** Adds the shard's rows to the batch and hands it over whenever it is full. */
+  async #handOver(layout: ActiveLayout, shard: Shard, batch: Batch): Promise<void> {
+    const { r, trees, rowsPace } = this.#parts;
     const range = trees.shape?.partitionRange(shard.partition);
     const sets = layout.owners(shard.policy, shard.partition).writes;
     let after: PositionCursor | null = null;
-    while (range !== undefined && !isStopping()) {
-      const scan = { ...range, after, limit: ORPHANED_ROWS_AT_ONCE - batch.length };
-      const slice: PositionScanResponse = await scanShare.run(() =>
-        committed(r, () => r.store.scanPositions(scan)),
+    while (range !== undefined) {
+      const slice: PositionScanResponse = await r.threadShare.run((limit) =>
+        committed(r, () => r.store.scanPositions({ ...range, after, limit })),
       );
-      // This node may own the shard again, and an owner must not discard rows on its own.
-      if (r.membership.layout()?.moved !== layout.moved) return;
+      if (this.#isOver(layout)) return;
+      const rowsMax = Math.max(HELD_ROWS_MAX, rowsPace.burst(ORPHANED_ROWS_AT_ONCE));
       for (const row of slice.rows) {
         const key = keyOf(r, row.namespace, row.keyBytes);
         if (key === null || layout.namespaceById(key.namespace)?.policy !== shard.policy) continue;
@@ -197,13 +226,14 @@ export class OrphanedRows implements Worker {
         const { siblings } = decodeHead(row.head);
         const needed = siblings.reduce((most, { writeQuorum }) => Math.max(most, writeQuorum), 1);
         const { head, sequence } = row;
-        batch.push({ key, head, sequence, needed, sets, holders: new Set() });
+        batch.rows.push({ key, head, sequence, needed, sets, holders: new Set() });
+        batch.headBytes += head.length;
+        if (batch.rows.length < rowsMax && batch.headBytes < ANTI_ENTROPY_MESSAGE_BYTES) continue;
+        batch.headBytes = 0;
+        await this.#handOverSome(layout, batch.rows.splice(0));
+        if (this.#isOver(layout)) return;
       }
       after = slice.next;
-      if (batch.length === ORPHANED_ROWS_AT_ONCE) {
-        await this.#handOverSome(layout, batch.splice(0));
-        if (r.membership.layout()?.moved !== layout.moved) return;
-      }
       if (after === null) return;
     }
   }
@@ -228,7 +258,7 @@ export class OrphanedRows implements Worker {
   }
 
   async #handOverSome(layout: ActiveLayout, rows: readonly OrphanedRow[]): Promise<void> {
-    const { r, rowsPace, threadShare } = this.#parts;
+    const { r, rowsPace } = this.#parts;
     if (rows.length === 0) return;
     await rowsPace.wait();
     rowsPace.used(rows.length);
@@ -246,15 +276,12 @@ export class OrphanedRows implements Worker {
     }
     await Promise.all([...byOwner].map(([owner, owned]) => this.#give(layout, owner, owned)));
     this.#kept += rows.length;
-    for (let at = 0; at < rows.length; at += MOVED_ROWS_PER_COMMIT) {
-      await threadShare.acquire();
-      this.#drop(layout, rows.slice(at, at + MOVED_ROWS_PER_COMMIT));
-    }
+    await r.threadShare.inSlices(rows, (slice) => this.#drop(layout, slice));
   }
 
   /** Removes the rows that enough owners hold. */
   #drop(layout: ActiveLayout, rows: readonly OrphanedRow[]): void {
-    const { r, threadShare } = this.#parts;
+    const { r } = this.#parts;
     // If shards have moved again, the owners that responded may no longer be the right ones.
     if (r.membership.layout()?.moved !== layout.moved) return;
     const going = rows.filter(({ sets, needed, holders }) =>
@@ -264,14 +291,12 @@ export class OrphanedRows implements Worker {
       }),
     );
     // `remove` skips a row that has changed since it was read, because the responses do not cover the change.
-    const beganMs = r.env.clock.monotonicMs();
     const areGone = r.store.remove(going);
     this.#noteUnreadable(going.filter((_, at) => areGone[at] !== true));
     const gone = areGone.filter((isGone) => isGone).length;
     r.counters.orphanedRowsDropped += gone;
     this.#kept -= gone;
     this.#rows -= gone;
-    threadShare.spentSince(beganMs);
   }
 
   /** A scan reads only heads. A damaged value shows up when its row can be neither sent nor removed. */
@@ -303,25 +328,22 @@ export class OrphanedRows implements Worker {
     }
   }
 
-  async #ask(
-    { node, ask, head }: Peer,
-    rows: readonly OrphanedRow[],
-  ): Promise<readonly OrphanedRow[]> {
-    const response = await ask(HELD_ROWS, encodeHeldRows(head.layoutVersion, rows));
-    const lacking = decodeLacking(response, rows.length);
-    for (const [i, { holders }] of rows.entries()) if (!lacking.has(i)) holders.add(node);
-    return rows.filter((_, i) => lacking.has(i));
+  async #ask(owner: Peer, rows: readonly OrphanedRow[]): Promise<readonly OrphanedRow[]> {
+    const lacking = new Set(await askLacking(owner, rows));
+    for (const row of rows) if (!lacking.has(row)) row.holders.add(owner.node);
+    return [...lacking];
   }
 
   #peerOf(layout: ActiveLayout, node: NodeId, onFailure: (error: PeerError) => void): Peer {
     const { r, keyId } = this.#parts;
     const ask: Ask = async (kind, fields) => {
       // Only a transfer of values gets the long timeout, because a lost request delays all other rows.
-      const timeoutMs = kind === HELD_ROWS ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
+      const isCheck = kind === HELD_ROWS || kind === MANY_HELD_ROWS;
+      const timeoutMs = isCheck ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
       try {
         return await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
       } catch (error) {
-        if (error instanceof PeerError) onFailure(error);
+        if (error instanceof PeerError && !isReleasedOwner(error)) onFailure(error);
         throw error;
       }
     };

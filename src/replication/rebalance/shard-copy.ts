@@ -2,28 +2,26 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
-import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
 import {
-  REQUEST_TIMEOUT_DEFAULT_MS,
+  ANTI_ENTROPY_MESSAGE_BYTES,
   REQUEST_TIMEOUT_MAX_MS,
-  SHARD_SLICE_ROWS,
+  SHARD_LANES,
+  SHARD_ROWS_PER_MESSAGE,
   SHARDS_PER_MESSAGE,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
-import { decodeHead } from "../../core/records/record-codec.ts";
+import { largeBytesOf } from "../../core/records/large-value.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
-import {
-  type ExchangeParts,
-  exchangeRecords,
-  MESSAGES_AT_ONCE,
-  type Peer,
-} from "../anti-entropy/exchange-records.ts";
+import { allEnded } from "../anti-entropy/all-ended.ts";
+import type { ExchangeParts, Peer } from "../anti-entropy/exchange-records.ts";
+import type { Shard } from "../anti-entropy/round-parts.ts";
 import { scrubValues } from "../anti-entropy/scrub-values.ts";
-import type { ThreadShare } from "../anti-entropy/thread-share.ts";
+
 import type { Ask } from "../messages/read-whole.ts";
+import { timeoutForBytes } from "../messages/travel-time.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { peerObstacle } from "./peer-obstacle.ts";
@@ -32,22 +30,18 @@ import {
   encodeShardsRequest,
   SHARD_ROWS,
   type ShardPage,
+  type ShardRequest,
   type ShardRow,
 } from "./shard-rows.ts";
+import { takeRows } from "./take-rows.ts";
 
 /** Shared by the copier and the worker for orphaned rows. */
-export interface CopyParts extends Required<ExchangeParts> {
-  readonly r: RecordMerge & Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region">;
+export interface CopyParts extends ExchangeParts {
+  readonly r: RecordMerge &
+    Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region" | "threadShare">;
   readonly trees: Trees;
   readonly keyId: string;
-  /** For scans that find missing rows, here or for a peer. Their slices are shorter than those that write. */
-  readonly scanShare: ThreadShare;
   readonly isStopping: () => boolean;
-}
-
-export interface Shard {
-  readonly policy: string;
-  readonly partition: PartitionId;
 }
 
 /**
@@ -76,6 +70,21 @@ interface Copied<U extends Shard> {
   readonly obstacle: Obstacle | null;
   /** The source refused or did not respond, so stop asking it. */
   readonly isSilent: boolean;
+  /** The records that have changed rows here. */
+  readonly rows: number;
+}
+
+/** Passes the shards to `copy` in batches, several at once. No further batch begins once `copy` has returned false. */
+export async function inLanes<U>(
+  shards: readonly U[],
+  copy: (batch: readonly U[]) => Promise<boolean>,
+): Promise<void> {
+  const left = [...shards];
+  const size = Math.min(SHARDS_PER_MESSAGE, Math.ceil(left.length / SHARD_LANES));
+  const lane = async (): Promise<void> => {
+    while (left.length > 0) if (!(await copy(left.splice(0, size)))) left.length = 0;
+  };
+  await allEnded(Array.from({ length: SHARD_LANES }, lane));
 }
 
 /** Calls `onProgress` with the share of a shard, from 0 to 1, that has arrived. @throws DiskFullError */
@@ -84,21 +93,25 @@ export async function copyShards<U extends Shard>(
   layout: ActiveLayout,
   shards: readonly U[],
   source: NodeId,
-  onProgress: (shard: U, share: number) => void,
+  onProgress: (shard: U, share: number) => void = () => undefined,
 ): Promise<Copied<U>> {
   const peer = peerOf(parts, layout, source);
   const whole: U[] = [];
   let failure: Obstacle | null = null;
+  let rows = 0;
+  let width = SHARDS_PER_MESSAGE;
   let left: readonly Asked<U>[] = shards.map((shard) => ({ shard, after: null }));
   try {
     while (left.length > 0 && !parts.isStopping()) {
-      const pages = await askPages(parts, layout, peer, left.slice(0, SHARDS_PER_MESSAGE));
+      const { pages, diesMs } = await askPages(parts, layout, peer, left.slice(0, width));
+      // Large shards fill a response alone. The sums of the others would be sent in vain.
+      width = Math.min(SHARDS_PER_MESSAGE, 2 * pages.length);
       const last = pages.filter((_, i) =>
         keepsLastCopy(parts.r, layout, (left[i] as Asked<U>).shard),
       );
-      for (const { rows } of last) await checkRows(parts, rows);
-      const listed = pages.flatMap(({ rows }) => rows);
-      const missing = await takeRows(parts, peer, listed, (taken) => {
+      for (const page of last) await checkRows(parts, page.rows);
+      const listed = pages.flatMap((page) => page.rows);
+      const { missing, changed } = await takeRows(parts, peer, listed, diesMs, (taken) => {
         for (const [i, { counts, next }] of pages.entries()) {
           const { shard, after } = left[i] as Asked<U>;
           const from = shareBefore(layout, shard, after) ?? 0;
@@ -106,6 +119,7 @@ export async function copyShards<U extends Shard>(
           if (counts) onProgress(shard, from + (to - from) * taken);
         }
       });
+      rows += changed;
       const unfinished: Asked<U>[] = [];
       for (const [i, page] of pages.entries()) {
         const { shard } = left[i] as Asked<U>;
@@ -120,9 +134,9 @@ export async function copyShards<U extends Shard>(
     if (!(error instanceof PeerError)) throw error;
     if (error.code === "stale_layout") parts.r.adoptRefusal(error.detail);
     parts.r.env.logger.debug("unit-copy-failed", { node: source, code: error.code });
-    return { whole, obstacle: peerObstacle(source, error), isSilent: true };
+    return { whole, obstacle: peerObstacle(source, error), isSilent: true, rows };
   }
-  return { whole, obstacle: failure, isSilent: false };
+  return { whole, obstacle: failure, isSilent: false, rows };
 }
 
 /** The share of the shard that lies before the cursor. Keys are spread evenly over the ring positions. */
@@ -151,12 +165,15 @@ function isComplete(
 
 /** Every request of a copy first waits for the rate limits. */
 function peerOf(parts: CopyParts, layout: ActiveLayout, node: NodeId): Peer {
-  const { r, keyId, figures, bytesPace, rowsPace, threadShare } = parts;
+  const { r, keyId, figures, bytesPace, rowsPace } = parts;
   const ask: Ask = async (kind, fields) => {
-    await bytesPace.wait();
-    await rowsPace.wait();
-    await threadShare.acquire();
-    const timeoutMs = kind === SHARD_ROWS ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
+    // `askPages` has already waited, so that the wait does not count against the lifetime of the records.
+    if (kind !== SHARD_ROWS) {
+      await bytesPace.wait();
+      await rowsPace.wait();
+    }
+    const timeoutMs =
+      kind === SHARD_ROWS ? timeoutForBytes(ANTI_ENTROPY_MESSAGE_BYTES) : REQUEST_TIMEOUT_MAX_MS;
     const response = await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
     const bytes = estimateWireBytes(response);
     figures.bytesReceived += bytes;
@@ -166,26 +183,38 @@ function peerOf(parts: CopyParts, layout: ActiveLayout, node: NodeId): Peer {
   return { node, ask, head: { layoutVersion: layout.version, keyId } };
 }
 
+/** The bodies in the pages may be merged until `diesMs`. */
 async function askPages(
-  { r, trees, keyId }: CopyParts,
+  { r, trees, keyId, bytesPace, rowsPace }: CopyParts,
   layout: ActiveLayout,
   { ask, head }: Peer,
   asked: readonly Asked<Shard>[],
-): Promise<readonly ShardPage[]> {
+): Promise<{ readonly pages: readonly ShardPage[]; readonly diesMs: number }> {
+  await bytesPace.wait();
+  await rowsPace.wait();
   const shards = await committed(r, () =>
-    asked.map(({ shard, after }) => {
-      const sums = keepsLastCopy(r, layout, shard) ? NO_SUMS : sumsOf(r, trees, shard);
-      return { policy: shard.policy, partition: shard.partition, after, sums };
+    asked.map(({ shard, after }): ShardRequest => {
+      const { policy, partition } = shard;
+      const trustsTree = trees.isBuilt(partition) && !keepsLastCopy(r, layout, shard);
+      const sums = trustsTree ? sumsOf(r, trees, shard) : NO_SUMS;
+      return { policy, partition, after, sums, wantsBodies: trustsTree };
     }),
   );
-  const request = { layoutVersion: head.layoutVersion, keyId, shards };
-  return decodeShardPages(await ask(SHARD_ROWS, encodeShardsRequest(request)), asked.length);
+  const request = encodeShardsRequest({
+    ...{ layoutVersion: head.layoutVersion, keyId, shards },
+    bodiesMax: rowsPace.burst(SHARD_ROWS_PER_MESSAGE),
+    bytesMax: bytesPace.burst(ANTI_ENTROPY_MESSAGE_BYTES),
+  });
+  const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
+  const pages = decodeShardPages(await ask(SHARD_ROWS, request), asked.length);
+  for (const { rows } of pages) rowsPace.used(rows.filter(({ body }) => body !== null).length);
+  return { pages, diesMs };
 }
 
 /** A large shard uses finer sums, because the source lists every row of a part that differs. */
 function sumsOf(r: Needs<"store">, trees: Trees, { policy, partition }: Shard): Uint8Array {
   const { shape } = trees;
-  if (shape === null || !trees.isBuilt(partition)) return NO_SUMS;
+  if (shape === null) return NO_SUMS;
   const isLarge = r.store.usage().rows / shape.partitions > ROWS_OF_LARGE_SHARD;
   const parts = isLarge ? shape.leaves : shape.fanOut;
   const sums = trees.lowSums(policy, partition, 0, parts, shape.leaves / parts);
@@ -196,60 +225,14 @@ const NO_SUMS = new Uint8Array(0);
 const ROWS_OF_LARGE_SHARD = 2_048;
 
 /** Verifies the local rows of these keys on disk. A damaged row is rewritten from the cache or counts as missing. */
-async function checkRows({ r, scanShare }: CopyParts, rows: readonly ShardRow[]): Promise<void> {
+async function checkRows({ r }: CopyParts, rows: readonly ShardRow[]): Promise<void> {
   const keys = rows.flatMap(({ namespace, keyBytes }) => keyOf(r, namespace, keyBytes) ?? []);
-  for (let at = 0; at < keys.length; at += SHARD_SLICE_ROWS) {
-    await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
-    await scanShare.run(async () => {
-      for (const key of keys.slice(at, at + SHARD_SLICE_ROWS)) {
-        if (r.store.checkRow(key) === "sound") await scrubValues(r.store, key);
-      }
-    });
-  }
-}
-
-/** Pulls the rows that this node lacks, and reports the share that is done. Returns those that are still missing. */
-async function takeRows(
-  parts: CopyParts,
-  peer: Peer,
-  rows: readonly ShardRow[],
-  onProgress: (share: number) => void,
-): Promise<ReadonlyMap<ShardRow, Key>> {
-  const lacking = await lackingOf(parts, rows);
-  const keys = [...lacking.values()];
-  const step = parts.rowsAtOnce * MESSAGES_AT_ONCE;
-  for (let at = 0; at < keys.length; at += step) {
-    onProgress(at / keys.length);
-    await exchangeRecords(parts, peer, keys.slice(at, at + step), []);
-  }
-  onProgress(1);
-  if (lacking.size === 0) return lacking;
-  return await lackingOf(parts, [...lacking.keys()]);
-}
-
-/**
- * Returns the rows that the local records do not cover, with their keys. All other rows are durable when it resolves.
- * It yields to the event loop between slices, because many lookups take long.
- */
-async function lackingOf(
-  { r, scanShare }: CopyParts,
-  rows: readonly ShardRow[],
-): Promise<ReadonlyMap<ShardRow, Key>> {
-  const lacking = new Map<ShardRow, Key>();
-  const sequences: number[] = [];
-  const check = (row: ShardRow): void => {
-    const { namespace, keyBytes, head } = row;
-    const key = head === null ? null : keyOf(r, namespace, keyBytes);
-    if (key === null || head === null) return;
-    const stored = r.store.peek(key);
-    const mine = stored.state === "record" ? stored.record : EMPTY_RECORD;
-    if (mergeRecords(mine, decodeHead(head)) !== mine) lacking.set(row, key);
-    else sequences.push(stored.sequence);
-  };
-  for (let at = 0; at < rows.length; at += SHARD_SLICE_ROWS) {
-    if (at > 0) await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
-    await scanShare.run(() => rows.slice(at, at + SHARD_SLICE_ROWS).forEach(check));
-  }
-  await r.store.whenAllDurable(sequences);
-  return lacking;
+  const large: Key[] = [];
+  await r.threadShare.inSlices(keys, (slice) => {
+    for (const key of slice) {
+      const found = r.store.checkRow(key) === "sound" ? r.store.peek(key) : null;
+      if (found?.state === "record" && largeBytesOf(found.record) > 0) large.push(key);
+    }
+  });
+  for (const key of large) await scrubValues(r.store, key);
 }

@@ -1,9 +1,10 @@
 /**
  * `unitRows` lists an owner's rows of some shards for a future owner during a rebalance. It returns record heads in
- * ring order and skips the parts of a shard whose Merkle sums match on both sides.
+ * ring order and skips the parts of a shard whose Merkle sums match on both sides. Where the requester has no rows yet,
+ * it adds the bodies. Released versions neither ask for bodies nor send them, and records are then pulled by key.
  *
- *     unitRows   [version, keyId, [[policy, partition, after, sums] ..]]
- *                -> [[counts, next, [ns, key, head, ns, key, head, ..]] ..]         for the first shards, one or more
+ *     unitRows   [version, keyId, [[policy, partition, after, sums] ..], [rowsMax, bytesMax, [wantsBodies ..]]]
+ *                -> [[counts, next, [ns, key, head, ns, key, head, ..], [body ..]] ..]    for the first shards
  */
 import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
 import {
@@ -19,6 +20,7 @@ import {
 import type { PartitionId } from "../../core/base/ids.ts";
 import { RING_POSITIONS } from "../../core/base/key.ts";
 import {
+  ANTI_ENTROPY_MESSAGE_BYTES,
   KEY_BYTES_MAX,
   PARTITIONS_MAX,
   SHARD_ROWS_PER_MESSAGE,
@@ -32,12 +34,17 @@ const NAME_CHARS_MAX = 64;
 export const NAMESPACE_MAX = 0xffff_ffff;
 /** Sums of all leaves of a shard: 1,024 of 8 bytes. */
 const SUMS_BYTES_MAX = 8192;
+/** What the request of a released version means. */
+const NO_BODIES: WireFields = [SHARD_ROWS_PER_MESSAGE, ANTI_ENTROPY_MESSAGE_BYTES, []];
 
 export interface ShardsRequest {
   readonly layoutVersion: number;
   /** Identifies the secret that keys the sums. */
   readonly keyId: string;
   readonly shards: readonly ShardRequest[];
+  /** The response ends when it has this many bodies, or bytes of rows. */
+  readonly bodiesMax: number;
+  readonly bytesMax: number;
 }
 
 export interface ShardRequest {
@@ -47,6 +54,8 @@ export interface ShardRequest {
   readonly after: PositionCursor | null;
   /** The requester's sums of equal parts of the shard, one per leaf or per group. Empty to request all rows. */
   readonly sums: Uint8Array;
+  /** Asks for the bodies of the rows in parts whose sum is zero, or of all rows if there are no sums. */
+  readonly wantsBodies: boolean;
 }
 
 export interface ShardRow {
@@ -54,6 +63,8 @@ export interface ShardRow {
   readonly keyBytes: Uint8Array;
   /** Null if the row is unreadable or may lack acknowledged writes. The requester must ask another owner. */
   readonly head: Uint8Array | null;
+  /** Null unless it was asked for, is readable, and has no large value. */
+  readonly body: Uint8Array | null;
 }
 
 export interface ShardPage {
@@ -64,25 +75,31 @@ export interface ShardPage {
   readonly rows: readonly ShardRow[];
 }
 
-export function encodeShardsRequest({ layoutVersion, keyId, shards }: ShardsRequest): WireFields {
+export function encodeShardsRequest(request: ShardsRequest): WireFields {
+  const { layoutVersion, keyId, shards, bodiesMax, bytesMax } = request;
   const items = shards.map(
     (s): WireValue => [s.policy, s.partition, encodeCursor(s.after), s.sums],
   );
-  return [layoutVersion, keyId, items];
+  return [layoutVersion, keyId, items, [bodiesMax, bytesMax, shards.map((s) => s.wantsBodies)]];
 }
 
 /** @throws BadMessageError */
 export function decodeShardsRequest(fields: WireFields): ShardsRequest {
+  const bodies = fields[3] === undefined ? NO_BODIES : asFields(fields[3], "bodies");
+  const wanted = readArray(bodies, 2, "bodies.wanted", SHARDS_PER_MESSAGE);
   return {
+    bodiesMax: readInt(bodies, 0, "bodies.rowsMax", 1, SHARD_ROWS_PER_MESSAGE),
+    bytesMax: readInt(bodies, 1, "bodies.bytesMax", 1, ANTI_ENTROPY_MESSAGE_BYTES),
     layoutVersion: readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER),
     keyId: readString(fields, 1, "keyId", NAME_CHARS_MAX),
-    shards: readArray(fields, 2, "units", SHARDS_PER_MESSAGE).map((item): ShardRequest => {
+    shards: readArray(fields, 2, "units", SHARDS_PER_MESSAGE).map((item, i): ShardRequest => {
       const each = asFields(item, "unit", 4);
       return {
         policy: readString(each, 0, "unit.policy", NAME_CHARS_MAX),
         partition: readInt(each, 1, "unit.partition", 0, PARTITIONS_MAX - 1) as PartitionId,
         after: decodeCursor(each, 2),
         sums: readBytes(each, 3, "unit.sums", SUMS_BYTES_MAX),
+        wantsBodies: wanted[i] === true,
       };
     }),
   };
@@ -91,22 +108,25 @@ export function decodeShardsRequest(fields: WireFields): ShardsRequest {
 export function encodeShardPages(pages: readonly ShardPage[]): WireFields {
   return pages.map(({ counts, next, rows }): WireValue => {
     const flat = rows.flatMap(({ namespace, keyBytes, head }) => [namespace, keyBytes, head]);
-    return [counts, encodeCursor(next), flat];
+    const page = [counts, encodeCursor(next), flat];
+    // Released versions refuse a fourth field.
+    return rows.some(({ body }) => body !== null) ? [...page, rows.map(({ body }) => body)] : page;
   });
 }
 
 /** `asked` is the number of shards requested. @throws BadMessageError */
 export function decodeShardPages(fields: WireFields, asked: number): readonly ShardPage[] {
   const pages = asFields(fields, "units", asked).map((item): ShardPage => {
-    const each = asFields(item, "unit", 3);
-    const rows = decodeShardRows(readArray(each, 2, "rows", 3 * SHARD_ROWS_PER_MESSAGE));
+    const each = asFields(item, "unit", 4);
+    const bodies = each[3] === undefined ? null : asFields(each[3], "bodies");
+    const rows = decodeShardRows(readArray(each, 2, "rows", 3 * SHARD_ROWS_PER_MESSAGE), bodies);
     return { counts: readBoolean(each, 0, "counts"), next: decodeCursor(each, 1), rows };
   });
   if (pages.length === 0) throw badField("units", "at least one");
   return pages;
 }
 
-function decodeShardRows(flat: WireFields): readonly ShardRow[] {
+function decodeShardRows(flat: WireFields, bodies: WireFields | null): readonly ShardRow[] {
   const rows: ShardRow[] = [];
   for (let at = 0; at < flat.length; at += 3) {
     const head = readBytesOrNull(flat, at + 2, "row.head", Number.MAX_SAFE_INTEGER);
@@ -114,6 +134,7 @@ function decodeShardRows(flat: WireFields): readonly ShardRow[] {
       namespace: readInt(flat, at, "row.namespace", 1, NAMESPACE_MAX),
       keyBytes: readBytes(flat, at + 1, "row.key", KEY_BYTES_MAX),
       head,
+      body: bodies && readBytesOrNull(bodies, at / 3, "row.body", Number.MAX_SAFE_INTEGER),
     });
   }
   return rows;

@@ -1,17 +1,19 @@
 /** The source side of a rebalance: lists a shard's rows for its future owner (shard-rows.ts). */
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { PartitionId } from "../../core/base/ids.ts";
-import { partitionOf } from "../../core/base/key.ts";
+import { type Key, partitionOf } from "../../core/base/key.ts";
 import {
-  ANTI_ENTROPY_MESSAGE_BYTES,
+  LARGE_VALUE_BYTES,
   SHARD_RESPONSE_MS,
   SHARD_ROWS_PER_MESSAGE,
   SHARD_ROWS_SCANNED_MAX,
-  SHARD_SLICE_ROWS,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { largeBytesOf } from "../../core/records/large-value.ts";
+import { recordBytes } from "../../core/records/record.ts";
+import { encodeBody } from "../../core/records/record-codec.ts";
 import type { PositionCursor } from "../../env/disk.ts";
-import type { PlacedRow, PositionScanResponse } from "../../storage/contract/record-store.ts";
+import type { PlacedRow, PositionScanRequest } from "../../storage/contract/record-store.ts";
 import { LOW_BYTES } from "../../storage/trees/shard-tree.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs } from "../replica/context.ts";
@@ -26,7 +28,7 @@ import {
   type ShardsRequest,
 } from "./shard-rows.ts";
 
-type Deps = Needs<"env" | "may" | "membership" | "rebuild" | "self">;
+type Deps = Needs<"env" | "may" | "membership" | "rebuild" | "self" | "store">;
 
 /** Ring positions: from <= position < to. */
 interface Span {
@@ -46,7 +48,14 @@ export async function shardPages(
   const { r, keyId } = parts;
   const pages: ShardPage[] = [];
   const endMs = r.env.clock.monotonicMs() + SHARD_RESPONSE_MS;
-  const budget: Budget = { rows: 0, scanned: 0, bytes: 0, endMs, isLate: false };
+  const budget: Budget = {
+    rows: SHARD_ROWS_PER_MESSAGE,
+    bodies: request.bodiesMax,
+    scanned: SHARD_ROWS_SCANNED_MAX,
+    bytes: request.bytesMax,
+    endMs,
+    isLate: false,
+  };
   for (const asked of request.shards) {
     const { policy, partition } = asked;
     if (!ownsNow(r, layout, policy, partition)) {
@@ -54,8 +63,7 @@ export async function shardPages(
     }
     const counts = () => r.may.showAsAll && r.may.countForShard({ layout, policy, partition });
     const isSure = counts();
-    const sums = request.keyId === keyId ? asked.sums : NO_SUMS;
-    const page = isSure ? await readPage(parts, { ...asked, sums }, budget) : UNSURE;
+    const page = isSure ? await readPage(parts, asked, request.keyId === keyId, budget) : UNSURE;
     // Check again, because this node may have lost rows during the scan.
     pages.push(isSure && counts() ? page : UNSURE);
     if (isSpent(budget)) break;
@@ -64,6 +72,7 @@ export async function shardPages(
 }
 
 const NO_SUMS = new Uint8Array(0);
+const ZERO_SUM = new Uint8Array(LOW_BYTES);
 const UNSURE: ShardPage = { counts: false, next: null, rows: [] };
 
 function ownsNow({ self }: Deps, layout: ActiveLayout, policy: string, partition: number): boolean {
@@ -74,51 +83,44 @@ function ownsNow({ self }: Deps, layout: ActiveLayout, policy: string, partition
   return layout.owners(policy, partition as PartitionId).writes[0].includes(self);
 }
 
-/** How much of one response's limits has been used. */
+/** What is left of one response's limits. */
 interface Budget {
   rows: number;
+  bodies: number;
   scanned: number;
   bytes: number;
   readonly endMs: number;
   isLate: boolean;
 }
 
-function isSpent({ rows, scanned, bytes, isLate }: Budget): boolean {
-  return (
-    isLate ||
-    rows > SHARD_ROWS_PER_MESSAGE - SHARD_SLICE_ROWS ||
-    scanned >= SHARD_ROWS_SCANNED_MAX ||
-    bytes >= ANTI_ENTROPY_MESSAGE_BYTES
-  );
+function isSpent({ rows, bodies, scanned, bytes, isLate }: Budget): boolean {
+  return isLate || Math.min(rows, bodies, scanned, bytes) <= 0;
 }
 
-/** Reads in slices and yields to the event loop between them. */
+/** `areSumsComparable`: both sides key their digests with the same secret. */
 async function readPage(
-  { r, trees, scanShare }: CopyParts,
+  { r, trees, isStopping }: CopyParts,
   request: ShardRequest,
+  areSumsComparable: boolean,
   budget: Budget,
 ): Promise<ShardPage> {
   const { policy, after } = request;
   const rows: ShardRow[] = [];
-  const spans = await committed(r, () => differingSpans(r, trees, request));
+  const sums = areSumsComparable ? request.sums : NO_SUMS;
+  const spans = await committed(r, () => differingSpans(r, trees, { ...request, sums }));
+  const wantsBody = bodyRule(trees, request);
   for (const { from, to } of spans) {
     if (after !== null && after.position >= to) continue;
     let at: PositionCursor | null = after !== null && after.position >= from ? after : null;
     do {
-      await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
-      const scan = { from, to, after: at, limit: SHARD_SLICE_ROWS };
-      const slice: PositionScanResponse = await scanShare.run(() =>
-        committed(r, () => r.store.scanPositions(scan)),
-      );
-      for (const found of slice.rows) {
-        const row = rowOf(r, policy, found);
-        budget.scanned++;
-        if (row === null) continue;
-        rows.push(row);
-        budget.rows++;
-        budget.bytes += row.keyBytes.length + (row.head?.length ?? 0);
-      }
+      const slice: Slice = await r.threadShare.run((limit) => {
+        if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
+        const scan = { from, to, after: at, limit };
+        return committed(r, () => readSlice(r, policy, scan, wantsBody, budget));
+      });
+      rows.push(...slice.rows);
       at = slice.next;
+      Object.assign(budget, slice.left);
       budget.isLate = r.env.clock.monotonicMs() >= budget.endMs;
       if (isSpent(budget)) return { counts: true, next: at ?? endOf({ from, to }), rows };
     } while (at !== null);
@@ -126,8 +128,55 @@ async function readPage(
   return { counts: true, next: null, rows };
 }
 
+interface Slice {
+  readonly rows: readonly ShardRow[];
+  /** Null at the end of the span. */
+  readonly next: PositionCursor | null;
+  readonly left: Budget;
+}
+
+/** Reads at least one row, if there is any. Leaves `budget` unchanged, since a rollback makes it read again. */
+function readSlice(
+  r: Deps,
+  policy: string,
+  scan: PositionScanRequest,
+  wantsBody: (position: number) => boolean,
+  budget: Budget,
+): Slice {
+  const left = { ...budget };
+  const rows: ShardRow[] = [];
+  const scanned = r.store.scanPositions(scan);
+  for (const found of scanned.rows) {
+    const { position, namespace, keyBytes } = found;
+    const row = rowOf(r, policy, found, wantsBody(position));
+    left.scanned--;
+    if (row === null) continue;
+    rows.push(row);
+    left.rows--;
+    if (row.body !== null) left.bodies--;
+    left.bytes -= keyBytes.length + (row.head?.length ?? 0) + (row.body?.length ?? 0);
+    if (isSpent(left)) return { rows, next: { position, namespace, keyBytes }, left };
+  }
+  return { rows, next: scanned.next, left };
+}
+
+/** A body is sent only where the requester has no rows at all, so it is never sent in vain. */
+function bodyRule(
+  { shape }: Trees,
+  { partition, sums, wantsBodies }: ShardRequest,
+): (position: number) => boolean {
+  if (!wantsBodies || shape === null) return () => false;
+  if (sums.length === 0) return () => true;
+  const { from, to } = shape.partitionRange(partition);
+  const width = (to - from) / (sums.length / LOW_BYTES);
+  return (position) => {
+    const at = Math.floor((position - from) / width) * LOW_BYTES;
+    return isSamePart(sums.subarray(at), ZERO_SUM, 0);
+  };
+}
+
 /** Null for a row of another policy. */
-function rowOf(r: Deps, policy: string, row: PlacedRow): ShardRow | null {
+function rowOf(r: Deps, policy: string, row: PlacedRow, wantsBody: boolean): ShardRow | null {
   const { namespace, keyBytes } = row;
   if (row.state === "unknown") noteUnreadable(r, row);
   const key = keyOf(r, namespace, keyBytes);
@@ -138,7 +187,17 @@ function rowOf(r: Deps, policy: string, row: PlacedRow): ShardRow | null {
   // A sole owner's rewritten row is the only copy, so there is no point in waiting for it to be rebuilt.
   const counts = r.may.countForRow(key) || routeOf(layout, key)?.owners.writes[0].length === 1;
   const head = row.state === "record" && counts ? row.head : null;
-  return { namespace, keyBytes, head };
+  const body = head !== null && wantsBody ? bodyOf(r, key, row.sequence) : null;
+  return { namespace, keyBytes, head, body };
+}
+
+/** Null if a value is damaged or large. The requester then pulls the record. */
+function bodyOf(r: Deps, key: Key, sequence: number): Uint8Array | null {
+  const found = r.store.peek(key);
+  if (found.state !== "record" || found.sequence !== sequence) return null;
+  const { record } = found;
+  const isSmall = largeBytesOf(record) === 0 && recordBytes(record) <= LARGE_VALUE_BYTES;
+  return isSmall ? encodeBody(record) : null;
 }
 
 /** A cursor after all rows of the span and before those of the next one. */

@@ -15,8 +15,6 @@ import {
 import {
   COPY_BYTES_PER_SECOND,
   COPY_ROW_BYTES,
-  COPY_THREAD_PERCENT,
-  MOVED_ROWS_PER_COMMIT,
   SHARD_RESPONSES_MAX,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -25,12 +23,11 @@ import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { LayoutCheck } from "../anti-entropy/anti-entropy.ts";
 import { newAntiEntropyFigures } from "../anti-entropy/anti-entropy-figures.ts";
-import { Pace } from "../anti-entropy/pace.ts";
-import { ThreadShare } from "../anti-entropy/thread-share.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { hintUsage } from "../replica/hint-rows.ts";
+import { Pace } from "../replica/pace.ts";
 import { Copier } from "./copier.ts";
-import { HELD_ROWS, handleHeldRows } from "./held-rows.ts";
+import { HELD_ROWS, handleHeldRows, MANY_HELD_ROWS } from "./held-rows.ts";
 import { OrphanedRows } from "./orphaned-rows.ts";
 import type { CopyParts } from "./shard-copy.ts";
 import { decodeShardsRequest, encodeShardPages, SHARD_ROWS } from "./shard-rows.ts";
@@ -67,9 +64,6 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
     bytesPace: new Pace(r.env.clock, rate),
     // Even a tiny row has a fixed cost.
     rowsPace: new Pace(r.env.clock, rate / COPY_ROW_BYTES),
-    rowsAtOnce: MOVED_ROWS_PER_COMMIT,
-    scanShare: new ThreadShare(r.env.clock, threadShareAt(rate)),
-    threadShare: new ThreadShare(r.env.clock, threadShareAt(rate)),
   };
   const copier = new Copier(parts, syncHorizons);
   const orphanedRows = new OrphanedRows(parts);
@@ -91,25 +85,23 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
     rate = bytesPerSecond;
     parts.bytesPace.setRate(bytesPerSecond);
     parts.rowsPace.setRate(bytesPerSecond / COPY_ROW_BYTES);
-    parts.scanShare.setShare(threadShareAt(bytesPerSecond));
-    parts.threadShare.setShare(threadShareAt(bytesPerSecond));
+    // An operator who asks for more than the default accepts slower requests.
+    r.threadShare.setUrgency(bytesPerSecond / COPY_BYTES_PER_SECOND);
   };
+  setCopyRate(rate);
   const sendPages: Handler = async (fields, layout) =>
     encodeShardPages(await shardPages(parts, decodeShardsRequest(fields), layout));
+  const checkRows: Handler = (fields, layout) => handleHeldRows(parts, fields, layout);
   return {
     worker: { work, copyRate: () => rate, setCopyRate },
     workers: [copier, orphanedRows],
     mayHaveOrphans: () => trees.state !== "built" || orphanedRows.rows > 0,
     handlers: (admit) => [
       [SHARD_ROWS, handler(r, admit, sendPages)],
-      [HELD_ROWS, handler(r, admit, (fields, layout) => handleHeldRows(r, fields, layout))],
+      [HELD_ROWS, handler(r, admit, checkRows)],
+      [MANY_HELD_ROWS, handler(r, admit, checkRows)],
     ],
   };
-}
-
-/** A rate above the default raises the thread share in proportion. */
-function threadShareAt(bytesPerSecond: number): number {
-  return (COPY_THREAD_PERCENT / 100) * Math.max(1, bytesPerSecond / COPY_BYTES_PER_SECOND);
 }
 
 /** True if there are no rows, hints or restored rows, including quarantined ones. */
@@ -147,7 +139,7 @@ function sideTableObstacles({ store }: Needs<"store">): readonly Obstacle[] {
   ];
 }
 
-type Handler = (fields: WireFields, layout: ActiveLayout) => WireFields | Promise<WireFields>;
+type Handler = (fields: WireFields, layout: ActiveLayout) => Promise<WireFields>;
 
 /** REQUIRES: `admit` refuses a requester with another layout. A response proves nothing under a different one. */
 function handler(r: Needs<"membership">, admit: LayoutCheck, respond: Handler) {

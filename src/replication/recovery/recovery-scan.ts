@@ -22,12 +22,13 @@ import {
 import { type Ask, readWhole } from "../messages/read-whole.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
-import { keyOf } from "../replica/rows.ts";
+import { holdsDurably, keyOf } from "../replica/rows.ts";
 import type { ShardSet } from "../replica/shard-set.ts";
 import { routeOf } from "../routing/route.ts";
+import { stillOwns } from "../routing/still-owns.ts";
 import { mergeShown } from "../values/merge-shown.ts";
 
-type Deps = RecordMerge & Needs<"refreshLayout">;
+type Deps = RecordMerge & Needs<"refreshLayout" | "threadShare">;
 
 const FETCHES_AT_ONCE = 16;
 /** The most rows to retry one by one. Beyond that, a full rescan of the peer takes fewer messages. */
@@ -113,9 +114,11 @@ export async function mergeRanges(
       if (page === null || (page.rebuilding && rebuilding.isEmpty)) return left;
       // The peer is holding back restored rows. The scan is incomplete until it has settled them.
       if (page.holdsApart) return left;
-      for (let i = 0; i < page.rows.length; i += FETCHES_AT_ONCE) {
+      const wanted = await notHeld(r, namespace, page.rows);
+      if (isStopping()) return left;
+      for (let i = 0; i < wanted.length; i += FETCHES_AT_ONCE) {
         if (isStopping()) return left;
-        const rows = page.rows.slice(i, i + FETCHES_AT_ONCE);
+        const rows = wanted.slice(i, i + FETCHES_AT_ONCE);
         const merged = await Promise.all(
           rows.map((row) => mergeRow(r, r.membership.layout() ?? layout, peer, namespace, row)),
         );
@@ -142,6 +145,24 @@ function scanPage(r: Deps, peer: NodeId, range: KeyRange): Promise<ScanResponse 
     });
     return decodeScanResponse(response, LIST_LIMIT_MAX);
   });
+}
+
+/** Leaves out the rows that this node does not own, and those that a durable local record covers. */
+async function notHeld(
+  r: Deps,
+  namespace: NamespaceId,
+  rows: readonly ScanRow[],
+): Promise<readonly ScanRow[]> {
+  const isWanted = ({ key: keyBytes, head }: ScanRow): boolean => {
+    const key = keyOf(r, namespace, keyBytes);
+    if (key === null || !stillOwns(r, key)) return false;
+    return head === null || !holdsDurably(r, key, decodeHead(head));
+  };
+  const wanted: ScanRow[] = [];
+  await r.threadShare.inSlices(rows, (slice) => {
+    wanted.push(...slice.filter(isWanted));
+  });
+  return wanted;
 }
 
 /** `lacking`: this node needs the row, but the peer lacks it too. `failed`: the peer did not deliver it. */

@@ -14,7 +14,7 @@ import { mergeShown } from "../values/merge-shown.ts";
 import { introduce } from "./introduction.ts";
 import { allOf, type KeyRange, mergeRanges, readFrom } from "./recovery-scan.ts";
 
-type Deps = RecordMerge & Needs<"actors" | "rebuild" | "refreshLayout">;
+type Deps = RecordMerge & Needs<"actors" | "rebuild" | "refreshLayout" | "threadShare">;
 
 const IDLE_MS = 1_000;
 const AFTER_FAILURE_MS = 500;
@@ -35,13 +35,18 @@ interface ScanParts {
   readonly unfinished: Map<NodeId, Unfinished>;
   readonly isStopping: () => boolean;
   readonly syncHorizons: SyncHorizons;
+  readonly pullAll: PullAll;
 }
+
+/** Fetches the shards that this node shares with the peer in bulk, as far as it can. @throws DiskFullError */
+type PullAll = (peer: NodeId) => Promise<void>;
 
 /** A step may last as long as full scans of all peers. Once `isStopping` is true, it ends at the next response. */
 export function recoveryWorker(
   r: Deps,
   isStopping: () => boolean = () => false,
   syncHorizons: SyncHorizons = async () => true,
+  pullAll: PullAll = async () => undefined,
 ): Worker {
   let firstRow = 0;
   /** The losses that the current generation accounts for. -1 at first, since rows may have been lost before startup. */
@@ -69,7 +74,7 @@ export function recoveryWorker(
       if (!r.rebuild.any) return IDLE_MS;
       r.rebuild.endIfPossible(layout);
       for (const peer of r.rebuild.any ? r.rebuild.unheard(layout) : []) {
-        await scanPeer({ r, unfinished, isStopping, syncHorizons }, layout, peer);
+        await scanPeer({ r, unfinished, isStopping, syncHorizons, pullAll }, layout, peer);
         if (isStopping() || !r.rebuild.any) break;
       }
       if (r.rebuild.any) return AFTER_FAILURE_MS;
@@ -80,7 +85,7 @@ export function recoveryWorker(
 }
 
 async function scanPeer(
-  { r, unfinished, isStopping, syncHorizons }: ScanParts,
+  { r, unfinished, isStopping, syncHorizons, pullAll }: ScanParts,
   layout: ActiveLayout,
   peer: NodeId,
 ): Promise<void> {
@@ -93,6 +98,8 @@ async function scanPeer(
     before.rebuilding.equals(rebuilding) &&
     hasOwnersOf(layout, before.layout);
   const ranges = resumes ? before.left : allOf(layout);
+  // The bulk transfer brings nearly all rows. The scan is the proof, and fetches what is still missing row by row.
+  if (!resumes) await pullAll(peer);
   const left = await mergeRanges(r, layout, peer, ranges, rebuilding, isStopping);
   unfinished.set(peer, { left, rebuilding, generation, layout });
   if (left.length > 0) return;

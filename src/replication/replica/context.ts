@@ -16,6 +16,7 @@ import type { RebuildState } from "./rebuild-state.ts";
 import type { Replica } from "./replica.ts";
 import type { RestoreGaps } from "./restore-gaps.ts";
 import type { Sweeper } from "./sweeper.ts";
+import type { ThreadShare } from "./thread-share.ts";
 import type { ValuesUnderWay } from "./values-under-way.ts";
 
 export interface Replication {
@@ -29,6 +30,8 @@ export interface Replication {
   readonly clock: HybridClock;
   readonly sweeper: Sweeper;
   readonly counters: Counters;
+  /** Schedules rebalancing and repair around client requests. */
+  readonly threadShare: ThreadShare;
   /** What this node has lost and is rebuilding. `may` gives the consequences. */
   readonly rebuild: RebuildState;
   /** The shards that this node has yet to copy. `may` gives the consequences. */

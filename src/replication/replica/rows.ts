@@ -1,8 +1,10 @@
-/** Helpers for scans of the local rows. */
+/** Helpers for scans and checks of the local rows. */
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
+import { recordDescends } from "../../core/records/record.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs } from "./context.ts";
 
@@ -21,6 +23,13 @@ export async function committed<T>(r: Needs<"store">, read: () => T): Promise<T>
       if (r.store.lastSequence() === sequence) return read();
     }
   }
+}
+
+/** True if this node's own row covers the record and is durable. */
+export function holdsDurably(r: Needs<"store">, key: Key, record: CausalRecord): boolean {
+  const stored = r.store.peek(key);
+  if (stored.state !== "record" || !r.store.isDurable(stored.sequence)) return false;
+  return recordDescends(stored.record, record);
 }
 
 /** Schedules the recovery of the row from the other owners. */

@@ -18,6 +18,7 @@ import {
 import { exchangeRecords } from "../../../src/replication/anti-entropy/exchange-records.ts";
 import type { RoundParts } from "../../../src/replication/anti-entropy/round-parts.ts";
 import { rowsOfRange } from "../../../src/replication/anti-entropy/tree-ranges.ts";
+import { shardPuller } from "../../../src/replication/rebalance/pull-shards.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import { type FakeNode, fillDisk, ReplicationCluster } from "../../support/replication-cluster.ts";
@@ -388,7 +389,12 @@ describe("a round of anti-entropy", () => {
     commit(cluster);
     buildTrees(cluster);
     const { replication, trees } = cluster.node(0);
-    const stranger = new AntiEntropy({ r: replication, trees, keyId: "key-2" });
+    const stranger = new AntiEntropy({
+      r: replication,
+      trees,
+      keyId: "key-2",
+      pullShards: shardPuller(replication),
+    });
     const layout = replication.membership.layout();
     if (layout === undefined) throw new Error("no layout");
     expect(await cluster.settle(stranger.roundWith(cluster.node(1).id, layout))).toBe("failed");
@@ -523,7 +529,7 @@ test("a push reads its rows after throttling, so it cannot send a reaped record"
     store.rows.delete(key.id);
     return Promise.resolve();
   };
-  const pace = { wait, used: () => undefined };
+  const pace = { wait, used: () => undefined, burst: (most: number) => most };
   const parts = { r, bytesPace: pace, rowsPace: pace, figures: { rowsSent: 0, rowsReceived: 0 } };
   const sent: string[] = [];
   const ask = ({ name }: { name: string }): Promise<never[]> => {
@@ -531,6 +537,6 @@ test("a push reads its rows after throttling, so it cannot send a reaped record"
     return Promise.resolve([]);
   };
   const peer = { node: cluster.node(1).id, ask, head: { layoutVersion: 1, keyId: "key-1" } };
-  await exchangeRecords(parts as unknown as RoundParts, peer, [], [key]);
+  await cluster.settle(exchangeRecords(parts as unknown as RoundParts, peer, [], [key]));
   expect(sent).toEqual([]);
 });

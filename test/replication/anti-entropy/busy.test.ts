@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
 import { Busy } from "../../../src/replication/anti-entropy/busy.ts";
-import { Pace } from "../../../src/replication/anti-entropy/pace.ts";
+import { Pace } from "../../../src/replication/replica/pace.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 
 const [a, b, c] = ["a", "b", "c"].map((digit) => parseNodeId(digit.repeat(32))) as [

@@ -455,7 +455,14 @@ describe("when the ring has changed", () => {
 });
 
 describe("the worker", () => {
-  test("hands over at a bounded rate", async () => {
+  test("hands over at a bounded rate only while it has clients", async () => {
+    const boundMs = (200 / HANDOFF_ROWS_PER_SECOND) * 1000;
+    expect(await handOverMs(true)).toBeGreaterThanOrEqual(boundMs);
+    expect(await handOverMs(false)).toBeLessThan(boundMs);
+  });
+
+  /** The virtual time for 200 hints. */
+  async function handOverMs(hasClients: boolean): Promise<number> {
     const { world, c, f } = await withHint();
     const { record } = world.hint(f, "k", c) ?? { record: { context: [], siblings: [] } };
     const names = Array.from({ length: 800 }, (_, i) => `k${i}`);
@@ -463,12 +470,13 @@ describe("the worker", () => {
     expect(ours).toHaveLength(200);
     for (const name of ours) f.replication.hints.keep(world.key(name), c.id, record, 1);
     world.comeBack(c);
+    if (hasClients) f.replication.counters.gets++;
     const beganMs = world.clock.monotonicMs();
     const pauseMs = await world.handOff(f);
     const tookMs = world.clock.monotonicMs() - beganMs + pauseMs;
-    expect(tookMs).toBeGreaterThanOrEqual((200 / HANDOFF_ROWS_PER_SECOND) * 1000);
     expect(f.replication.hints.usage().count).toBe(0);
-  });
+    return tookMs;
+  }
 
   test("drops and logs a row that a second pass also finds damaged", async () => {
     const { world, c, f } = await withHint();

@@ -250,21 +250,6 @@ describe("a node that cannot copy", () => {
   });
 });
 
-test("progress advances while the rows of one page arrive", async () => {
-  ring.give([0]);
-  for (let i = 0; i < 96; i++) await c.put(0, `k${i}`, "v");
-  beginRound([3]);
-  const percent = () => Math.round(c.node(3).shardTransfer.worker.work().shareCopied * 100);
-  const seen = new Set<number>();
-  c.drop = () => {
-    seen.add(percent());
-    return "deliver";
-  };
-  await copy(c.node(3));
-  expect([...seen].map((each) => Math.floor(each / 10))).toEqual([0, 2, 4, 6]);
-  expect(percent()).toBe(100);
-});
-
 test("an owner that stays proves by one other that it lacks nothing", async () => {
   isolate(1);
   await c.put(0, "k", "v", { sloppy: false });

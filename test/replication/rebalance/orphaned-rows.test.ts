@@ -53,20 +53,6 @@ describe("orphaned rows", () => {
     expect([1, 2, 3].every((i) => c.node(i).store.rows.size === 10)).toBe(true);
   });
 
-  test("are dropped in small commits", async () => {
-    for (let i = 0; i < 40; i++) await c.put(0, `k${i}`, "v", { consistency: { level: "all" } });
-    await move();
-    const { store } = c.node(0);
-    const remove = store.remove.bind(store);
-    const commits: number[] = [];
-    store.remove = (rows) => {
-      commits.push(rows.length);
-      return remove(rows);
-    };
-    await run(c.node(0), "left-overs");
-    expect(commits).toEqual([12, 12, 8, 8]);
-  });
-
   test("are first sent to owners that lack them: a single owner may have acknowledged a write", async () => {
     await move();
     // It was merged here after the copy, as from a hint.
@@ -133,10 +119,10 @@ describe("orphaned rows", () => {
   test("stay if the ring has moved since their owners were asked", async () => {
     await c.put(0, "k", "v");
     await move();
-    const { heldRows } = c.node(3).handlers;
+    const { manyHeldRows } = c.node(3).handlers;
     Object.assign(c.node(3).handlers, {
-      heldRows: async (...args: Parameters<NonNullable<typeof heldRows>>) => {
-        const response = await heldRows?.(...args);
+      manyHeldRows: async (...args: Parameters<NonNullable<typeof manyHeldRows>>) => {
+        const response = await manyHeldRows?.(...args);
         // The others have responded in the same turn of the event loop.
         ring.begin([0, 1, 2]);
         ring.adopt();

@@ -29,6 +29,18 @@ export const COPYING_SCHEDULES = [
     },
   },
   {
+    // D has no rows, so the record arrives with the list of the shard. Nothing else may bring it.
+    name: "empty-newcomer",
+    owners: [A],
+    async play(stage) {
+      await stage.write([A]);
+      stage.traffic.lose(({ kind }) => kind === "treePull" || kind === "manyHeldRows");
+      await stage.beginRound([D]);
+      await stage.expect("reads switch to D", () => stage.phase !== "copying");
+      await stage.read([D]);
+    },
+  },
+  {
     // D reaches C, which has missed a write, and B, which has lost it with its database.
     name: "poor-sources",
     owners: [A, B, C],
@@ -101,7 +113,7 @@ export const COPYING_SCHEDULES = [
       await stage.reach("switched");
       const switched = stage.stopSteps();
       await stage.allow();
-      stage.traffic.lose(({ kind }) => kind === "heldRows" || kind === "unitRows");
+      stage.traffic.lose(({ kind }) => kind === "manyHeldRows" || kind === "unitRows");
       const allowScans = await markRebuilding(stage, B);
       switched.lift();
       await stage.allow();

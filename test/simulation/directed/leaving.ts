@@ -23,7 +23,7 @@ export const LEAVING_SCHEDULES = [
     async play(stage) {
       await stage.write([A], ALONE);
       stage.traffic.lose(
-        ({ kind, to }) => kind === "heldRows" || (kind === "unitRows" && to === A),
+        ({ kind, to }) => kind === "manyHeldRows" || (kind === "unitRows" && to === A),
       );
       await stage.order({ ...ownedBy([B, C, D]), leave: [stage.world.node(A).id] });
       await stage.reach("copying");
@@ -41,7 +41,7 @@ export const LEAVING_SCHEDULES = [
       const copying = stage.stopSteps();
       await stage.until("D has copied", () => stage.hasRow(D));
       const late = stage.traffic.hold(
-        ({ kind, response }) => kind === "heldRows" && response !== null,
+        ({ kind, response }) => kind === "manyHeldRows" && response !== null,
       );
       await stage.call(Z, (control) => control.abort());
       await stage.until("A says that it holds the row", () => late.met() > 0);
@@ -90,7 +90,7 @@ export const LEAVING_SCHEDULES = [
     world: { nodes: 3, reaping: REAPING },
     async play(stage) {
       await stage.write([A]);
-      const kept = stage.traffic.lose(({ kind }) => kind === "heldRows");
+      const kept = stage.traffic.lose(({ kind }) => kind === "manyHeldRows");
       await stage.move([Z, B]);
       await stage.write([B, Z], "w=2&sloppy=false", "delete");
       await stage.allow(undefined, REAPING.graceMs + 8 * REAPING.messageLifeMs);

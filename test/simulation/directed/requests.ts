@@ -24,7 +24,7 @@ export const REQUEST_SCHEDULES = [
     world: { requestTimeoutMs: 18_000 },
     async play(stage) {
       const { traffic, world } = stage;
-      traffic.lose(({ kind }) => kind === "heldRows");
+      traffic.lose(({ kind }) => kind === "manyHeldRows");
       const behind = stage.keepStale(B);
       await stage.move([A, C, D]);
       await stage.write([A, D]);

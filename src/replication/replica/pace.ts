@@ -1,3 +1,4 @@
+import { TRANSFER_BURST_MS } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/worker.ts";
 
@@ -7,13 +8,21 @@ const WAIT_STEP_MS = 5_000;
 /** Rate limiter for a background worker. The worker reports its usage afterwards and waits before it does more. */
 export class Pace {
   readonly #clock: Clock;
+  readonly #isLifted: () => boolean;
   #perSecond: number;
   /** When the usage so far is paid off, on the monotonic clock. */
   #paidMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Clock, perSecond: number) {
+  /** Usage is free while `isLifted`. */
+  constructor(clock: Clock, perSecond: number, isLifted: () => boolean = () => false) {
     this.#clock = clock;
     this.#perSecond = perSecond;
+    this.#isLifted = isLifted;
+  }
+
+  /** How much one message should use, from 1 to `most`. */
+  burst(most: number): number {
+    return Math.max(1, Math.min(most, Math.floor((this.#perSecond * TRANSFER_BURST_MS) / 1000)));
   }
 
   get isThrottled(): boolean {
@@ -29,6 +38,7 @@ export class Pace {
   }
 
   used(amount: number): void {
+    if (this.#isLifted()) return;
     const start = Math.max(this.#paidMs, this.#clock.monotonicMs());
     this.#paidMs = start + (amount * 1000) / this.#perSecond;
   }

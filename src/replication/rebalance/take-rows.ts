@@ -1,0 +1,88 @@
+/** Stores the rows that a source has listed: merges those that came with their bodies, and pulls the others. */
+import type { Key } from "../../core/base/key.ts";
+import { ANTI_ENTROPY_ROWS_PER_MESSAGE } from "../../core/base/limits.ts";
+import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
+import { decodeHead } from "../../core/records/record-codec.ts";
+import {
+  type ExchangeParts,
+  exchangeRecords,
+  MESSAGES_AT_ONCE,
+  type Peer,
+} from "../anti-entropy/exchange-records.ts";
+import { decodeWireRecord } from "../messages/data-messages.ts";
+import { keyOf } from "../replica/rows.ts";
+import { stillOwns } from "../routing/still-owns.ts";
+import { hasForeignValue } from "../values/own-values.ts";
+import type { ShardRow } from "./shard-rows.ts";
+
+interface Taken {
+  /** The rows that no durable local record covers, with their keys. */
+  readonly missing: ReadonlyMap<ShardRow, Key>;
+  /** The records that have changed rows here. */
+  readonly changed: number;
+}
+
+/** Bodies are merged until `diesMs`. Reports the share of the rows that is done. @throws PeerError, DiskFullError */
+export async function takeRows(
+  parts: ExchangeParts,
+  peer: Peer,
+  rows: readonly ShardRow[],
+  diesMs: number,
+  onProgress: (share: number) => void,
+): Promise<Taken> {
+  const { r, figures, rowsPace } = parts;
+  const lacking = new Map<ShardRow, Key>();
+  let changed = 0;
+  await r.threadShare.inSlices(rows, async (slice, before) => {
+    const merged = await takeSlice(parts, peer, slice, diesMs, lacking);
+    changed += merged;
+    figures.rowsReceived += merged;
+    onProgress((before + slice.length - lacking.size) / rows.length);
+  });
+  const keys = [...lacking.values()];
+  for (let at = 0; at < keys.length; ) {
+    const step = rowsPace.burst(ANTI_ENTROPY_ROWS_PER_MESSAGE) * MESSAGES_AT_ONCE;
+    onProgress(1 - (keys.length - at) / rows.length);
+    changed += await exchangeRecords(parts, peer, keys.slice(at, at + step), []);
+    at += step;
+  }
+  onProgress(1);
+  const missing = new Map<ShardRow, Key>();
+  await r.threadShare.inSlices([...lacking.keys()], async (slice) => {
+    await takeSlice(parts, peer, slice, Number.NEGATIVE_INFINITY, missing);
+  });
+  return { missing, changed };
+}
+
+/** When it resolves, each row is either durable here or in `lacking`. Returns how many it has changed. */
+async function takeSlice(
+  { r }: ExchangeParts,
+  { node }: Peer,
+  rows: readonly ShardRow[],
+  diesMs: number,
+  lacking: Map<ShardRow, Key>,
+): Promise<number> {
+  // The key of a record that waited too long may have been reaped everywhere since.
+  const isFresh = r.env.clock.monotonicMs() <= diesMs;
+  const sequences: number[] = [];
+  let changed = 0;
+  for (const row of rows) {
+    const { namespace, keyBytes, head, body } = row;
+    const key = head === null ? null : keyOf(r, namespace, keyBytes);
+    if (key === null || head === null) continue;
+    const mayMerge = body !== null && isFresh && stillOwns(r, key);
+    const record = mayMerge ? decodeWireRecord(r.env.hasher, head, body, node) : null;
+    if (record !== null && !hasForeignValue(record)) {
+      const merged = r.replica.merge(key, record, head);
+      sequences.push(merged.sequence);
+      if (merged.changed) changed++;
+      continue;
+    }
+    const stored = r.store.peek(key);
+    const mine = stored.state === "record" ? stored.record : EMPTY_RECORD;
+    if (mergeRecords(mine, decodeHead(head)) !== mine) lacking.set(row, key);
+    else sequences.push(stored.sequence);
+  }
+  await r.store.whenAllDurable(sequences);
+  return changed;
+}

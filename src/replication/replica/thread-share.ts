@@ -1,0 +1,123 @@
+import {
+  BUSY_SLICE_ROWS,
+  BUSY_THREAD_PERCENT_MAX,
+  BUSY_THREAD_PERCENT_MIN,
+  BUSY_VALUE_BYTES_PER_SECOND,
+  IDLE_AFTER_MS,
+  IDLE_SLICE_ROWS,
+} from "../../core/base/limits.ts";
+import type { Clock } from "../../env/clock.ts";
+import { sleep } from "../../env/worker.ts";
+import type { Counters } from "./counters.ts";
+import { Pace } from "./pace.ts";
+
+/** The most that one slice is charged. On an overloaded machine the work must slow down, yet finish. */
+const SLICE_MS_MAX = 10;
+/** A wake-up later than this was queued for the thread or for a processor, as client requests then are too. */
+const LATE_MS = 4;
+/** Factors on the share after a late and a punctual wake-up. They cancel out when one in forty is late. */
+const SLOWER = 0.82;
+const FASTER = 1.005;
+const SHARE_MAX = BUSY_THREAD_PERCENT_MAX / 100;
+const SHARE_MIN = BUSY_THREAD_PERCENT_MIN / 100;
+/** Requests that are first seen after a long time may be old. This long shows whether more follow. */
+const PROBE_MS = 100;
+
+/**
+ * Schedules all bulk transfers of a node on the thread that also serves clients, one slice at a time. Without clients,
+ * large slices follow each other at once. With clients, slices are small, because a request waits for the one that is
+ * running, and a pause follows each. The pauses grow while timers fire late, which shows that requests queue too.
+ */
+export class ThreadShare {
+  /** Large values are transferred outside of slices, so a rate limit protects clients instead. */
+  readonly largeValues: Pace;
+  readonly #clock: Clock;
+  readonly #counters: Counters;
+  #queue: Promise<unknown> = Promise.resolve();
+  #share = SHARE_MAX;
+  #shareMin = SHARE_MIN;
+  /** The pause that earlier slices have earned. */
+  #owedMs = 0;
+  #endedMs = 0;
+  #requests = 0;
+  #countedMs = Number.NEGATIVE_INFINITY;
+  #idleFromMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, counters: Counters) {
+    this.#clock = clock;
+    this.#counters = counters;
+    this.largeValues = new Pace(clock, BUSY_VALUE_BYTES_PER_SECOND, () => this.isIdle);
+  }
+
+  /** True if this node has lately served no client, as a coordinator or as a replica. */
+  get isIdle(): boolean {
+    const { gets, puts, lists, replicaReads, replicaWrites } = this.#counters;
+    const requests = gets + puts + lists + replicaReads + replicaWrites;
+    const nowMs = this.#clock.monotonicMs();
+    if (requests !== this.#requests) {
+      const areRecent = nowMs - this.#countedMs < IDLE_AFTER_MS;
+      this.#idleFromMs = nowMs + (areRecent ? IDLE_AFTER_MS : PROBE_MS);
+    }
+    this.#requests = requests;
+    this.#countedMs = nowMs;
+    return nowMs >= this.#idleFromMs;
+  }
+
+  /** Multiplies the share that remains however much requests queue. A factor below 1 counts as 1. */
+  setUrgency(factor: number): void {
+    this.#shareMin = SHARE_MIN * Math.max(1, factor);
+  }
+
+  /**
+   * Runs one slice, which handles up to `rows` rows, when its turn has come. The slice may wait for its commit.
+   * REQUIRES: it waits neither for a peer nor for another slice, since all other transfers queue behind it.
+   */
+  run<Result>(slice: (rows: number) => Result | Promise<Result>): Promise<Result> {
+    const result = this.#queue.then(() => this.#runNext(slice));
+    this.#queue = result.catch(() => undefined);
+    return result;
+  }
+
+  /** Passes all items to `act`, one slice at a time. `from` is the index of the slice's first item. */
+  async inSlices<Item>(
+    items: readonly Item[],
+    act: (slice: readonly Item[], from: number) => void | Promise<void>,
+  ): Promise<void> {
+    let at = 0;
+    while (at < items.length) {
+      await this.run((rows) => {
+        const from = at;
+        at += rows;
+        return act(items.slice(from, at), from);
+      });
+    }
+  }
+
+  async #runNext<Result>(slice: (rows: number) => Result | Promise<Result>): Promise<Result> {
+    const { isIdle } = this;
+    if (isIdle) this.#owedMs = 0;
+    else await this.#pause();
+    const beganMs = this.#clock.monotonicMs();
+    try {
+      return await slice(isIdle ? IDLE_SLICE_ROWS : BUSY_SLICE_ROWS);
+    } finally {
+      this.#endedMs = this.#clock.monotonicMs();
+      this.#owedMs += Math.min(SLICE_MS_MAX, this.#endedMs - beganMs) * (1 / this.#share - 1);
+      // Lets requests in, however short the pause is.
+      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+    }
+  }
+
+  async #pause(): Promise<void> {
+    const nowMs = this.#clock.monotonicMs();
+    this.#owedMs = Math.max(0, this.#owedMs - (nowMs - this.#endedMs));
+    // A timer takes at least 1 ms, so a shorter pause carries over.
+    if (this.#owedMs < 1) return;
+    const pauseMs = this.#owedMs;
+    this.#owedMs = 0;
+    await sleep(this.#clock, pauseMs);
+    const isLate = this.#clock.monotonicMs() - nowMs - pauseMs > LATE_MS;
+    const share = this.#share * (isLate ? SLOWER : FASTER);
+    this.#share = Math.min(SHARE_MAX, Math.max(this.#shareMin, share));
+  }
+}

@@ -1,0 +1,272 @@
+/** Thousands of rows, counted in messages, commits and virtual time. */
+import { beforeEach, describe, expect, test } from "bun:test";
+import { PeerError, type WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import {
+  BUSY_SLICE_ROWS,
+  COPY_ROW_BYTES,
+  IDLE_SLICE_ROWS,
+  MESSAGE_LIFE_MS,
+} from "../../../src/core/base/limits.ts";
+import { encodeHead } from "../../../src/core/records/record-codec.ts";
+import { sleep } from "../../../src/env/worker.ts";
+import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
+import { createTestHasher } from "../../support/hasher.ts";
+import type { MessageName } from "../../support/peer-messages.ts";
+import { RebalancingRing } from "../../support/rebalancing-ring.ts";
+import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
+import { recordOf } from "../../support/store-bench.ts";
+
+const hasher = await createTestHasher();
+const ROWS = 2_000;
+let c: ReplicationCluster;
+let ring: RebalancingRing;
+
+/** Four nodes. The first three own everything. */
+beforeEach(() => {
+  c = new ReplicationCluster(["eu", "eu", "eu", "eu"]);
+  ring = new RebalancingRing(c);
+  ring.give([0, 1, 2]);
+  for (const { trees } of c.nodes) while (trees.step(1_000));
+});
+
+/** A higher `counter` replaces the rows of a lower one. */
+function fill(nodes: readonly number[], rows = ROWS, value = "v", counter = 1): void {
+  const record = recordOf(hasher, counter, value);
+  for (const node of nodes) {
+    const { replica } = c.node(node).replication;
+    for (let i = 0; i < rows; i++) replica.merge(c.key(`k${i}`), record);
+    c.node(node).store.commit();
+  }
+}
+
+function step(node: FakeNode, name: string): Promise<unknown> {
+  return Promise.resolve(node.shardTransfer.workers.find((one) => one.name === name)?.step());
+}
+
+/** Node 3 takes the place of node 0. Returns whether it has copied. */
+async function copy(): Promise<boolean> {
+  ring.begin([1, 2, 3]);
+  ring.adopt();
+  await c.settle(step(c.node(3), "copier"), 600_000);
+  return c.node(3).shardTransfer.worker.work().copied === ring.document.version;
+}
+
+async function move(): Promise<void> {
+  await copy();
+  ring.switch();
+  ring.adopt();
+  ring.end();
+  ring.adopt();
+}
+
+const sent = (node: number, name: MessageName): number =>
+  c.node(node).sent.filter(({ kind }) => kind === name).length;
+
+/** Lets `change` wrap the node's handler of a message. */
+function intercept(
+  node: FakeNode,
+  name: MessageName,
+  change: (
+    fields: WireFields,
+    handle: (fields: WireFields) => Promise<WireFields>,
+  ) => Promise<WireFields>,
+): void {
+  const handler = node.handlers[name];
+  node.handlers[name] = (fields, context) =>
+    change(fields, async (changed) => (await handler?.(changed, context)) ?? []);
+}
+
+/** Calls `act` for every row that the node writes. */
+function onWrite(node: FakeNode, act: () => void): void {
+  node.store.watchRows({ changed: act, lost: () => undefined });
+}
+
+describe("a new owner", () => {
+  test("gets the records with the list, and asks for none by key", async () => {
+    fill([0, 1, 2]);
+    expect(await copy()).toBe(true);
+    expect(c.node(3).store.rows.size).toBe(ROWS);
+    expect(sent(3, "treePull")).toBe(0);
+    expect(sent(3, "unitRows")).toBeLessThanOrEqual(24);
+    // Only the first source sends them.
+    const { keysCopied, bytesCopied } = c.node(3).shardTransfer.worker.work();
+    expect(keysCopied).toBe(ROWS);
+    expect(bytesCopied).toBeLessThan(ROWS * 150);
+  });
+
+  test("pulls the records from a released source, which ignores the wish for bodies", async () => {
+    fill([0, 1, 2]);
+    for (const node of c.nodes)
+      intercept(node, "unitRows", (fields, handle) => handle(fields.slice(0, 3)));
+    expect(await copy()).toBe(true);
+    expect(c.node(3).store.rows.size).toBe(ROWS);
+    expect(sent(3, "treePull")).toBeGreaterThan(0);
+  });
+
+  test("of a released version gets pages of three fields", async () => {
+    fill([0, 1, 2]);
+    const lengths = new Set<number>();
+    for (const node of c.nodes) {
+      intercept(node, "unitRows", async (fields, handle) => {
+        const pages = await handle(fields.slice(0, 3));
+        for (const page of pages) lengths.add((page as WireFields).length);
+        return pages;
+      });
+    }
+    await copy();
+    expect([...lengths]).toEqual([3]);
+  });
+
+  test("does not merge bodies that have outlived a message: their keys may have been reaped", async () => {
+    fill([0, 1, 2], 1);
+    for (const node of c.nodes) {
+      intercept(node, "unitRows", async (fields, handle) => {
+        const pages = await handle(fields);
+        await sleep(c.clock, MESSAGE_LIFE_MS + 1);
+        for (const i of [0, 1, 2]) c.node(i).store.rows.clear();
+        return pages;
+      });
+    }
+    await copy();
+    expect(c.node(3).store.rows.size).toBe(0);
+  });
+
+  test.each([
+    ["rows", "v", 16 * COPY_ROW_BYTES, 16],
+    ["bytes", "v".repeat(4 * COPY_ROW_BYTES), 16 * COPY_ROW_BYTES, 4],
+  ])(
+    "keeps to an operator's limit in %s, although it is idle",
+    async (_, value, rate, perSecond) => {
+      fill([0, 1, 2], 400, value);
+      c.node(3).shardTransfer.worker.setCopyRate(rate);
+      const copied = copy();
+      const counted = sleep(c.clock, 10_000).then(() => c.node(3).store.rows.size);
+      expect(await copied).toBe(true);
+      // Each lane of each source begins with one message.
+      expect(await counted).toBeLessThanOrEqual(10 * perSecond + 12);
+      expect(await counted).toBeGreaterThanOrEqual(8 * perSecond);
+    },
+  );
+
+  test("reports progress after every slice, and only for rows that have arrived", async () => {
+    ring.give([0]);
+    fill([0]);
+    const { shardTransfer, store, replication } = c.node(3);
+    const seen = new Set<number>();
+    let mostAhead = 0;
+    onWrite(c.node(3), () => {
+      replication.counters.gets++;
+      const { shareCopied } = shardTransfer.worker.work();
+      seen.add(shareCopied);
+      mostAhead = Math.max(mostAhead, shareCopied - store.rows.size / ROWS);
+    });
+    expect(await copy()).toBe(true);
+    expect(seen.size).toBeGreaterThan(ROWS / BUSY_SLICE_ROWS / 2);
+    expect(mostAhead).toBeLessThan(0.05);
+  });
+});
+
+describe("orphaned rows", () => {
+  /** Returns the largest commit. */
+  async function handOver(meanwhile: () => void = () => undefined): Promise<number> {
+    const { store } = c.node(0);
+    const remove = store.remove.bind(store);
+    let most = 0;
+    store.remove = (rows) => {
+      meanwhile();
+      most = Math.max(most, rows.length);
+      return remove(rows);
+    };
+    meanwhile();
+    await c.settle(step(c.node(0), "left-overs"), 600_000);
+    return most;
+  }
+
+  beforeEach(async () => {
+    fill([0, 1, 2]);
+    await move();
+  });
+
+  test("are checked in a few messages and dropped in large commits on an idle node", async () => {
+    expect(await handOver()).toBe(IDLE_SLICE_ROWS);
+    expect(c.node(0).store.rows.size).toBe(0);
+    expect(c.node(0).sent.length).toBeLessThanOrEqual(9);
+  });
+
+  test("are dropped in small commits while there are clients", async () => {
+    expect(await handOver(() => void c.node(0).replication.counters.gets++)).toBe(BUSY_SLICE_ROWS);
+    expect(c.node(0).store.rows.size).toBe(0);
+  });
+
+  test.each([false, true])("reach the owners that lack them (released: %p)", async (isReleased) => {
+    fill([0], ROWS, "newer", 2);
+    for (const node of isReleased ? c.nodes : []) {
+      delete node.handlers.manyHeldRows;
+      intercept(node, "heldRows", (fields, handle) => {
+        if ((fields[1] as WireFields).length <= 3 * 32) return handle(fields);
+        throw new PeerError("refused", "bad_message", "Too many rows");
+      });
+    }
+    await handOver();
+    expect(c.node(0).store.rows.size).toBe(0);
+    for (const i of [1, 2, 3]) expect(rowsAt(i, 2)).toBe(ROWS);
+  });
+
+  test("are not confirmed by an owner whose shards move while it checks them", async () => {
+    const rows = Array.from({ length: 600 }, (_, i) => c.node(1).store.rows.get(c.key(`k${i}`).id));
+    const flat = rows.flatMap((row) => (row ? [1, row.key.text, encodeHead(row.record)] : []));
+    const context = { from: c.node(0).id, timeoutMs: 1_000, diesMs: MESSAGE_LIFE_MS };
+    const response = c.node(1).handlers.manyHeldRows?.([ring.document.version, flat], context);
+    ring.begin([0, 2, 3]);
+    ring.adopt();
+    expect(await c.failure(response)).toMatchObject({ code: "not_ready" });
+  });
+});
+
+/** How many of the node's rows have that counter. */
+function rowsAt(node: number, counter: number): number {
+  const rows = [...c.node(node).store.rows.values()];
+  return rows.filter(({ record }) => record.context[0]?.counter === counter).length;
+}
+
+test("a node that has lost its disk fetches whole shards, and reads no key", async () => {
+  fill([1, 2]);
+  const { replication, antiEntropy, store } = c.node(0);
+  replication.rebuild.begin();
+  const worker = recoveryWorker(replication, undefined, undefined, (peer) =>
+    antiEntropy.pullAll(peer),
+  );
+  await c.settle(worker.step());
+  expect([replication.rebuild.any, store.rows.size]).toEqual([false, ROWS]);
+  expect(sent(0, "read") + sent(0, "treePull")).toBe(0);
+});
+
+describe("after an absence", () => {
+  const round = (from: number, to: number) =>
+    c.settle(c.node(from).antiEntropy.roundWith(c.node(to).id, ring.layout));
+
+  test("a node fetches whole shards instead of comparing their rows", async () => {
+    fill([1, 2]);
+    expect(await round(0, 1)).toBe(ROWS);
+    expect(sent(0, "treeRows") + sent(0, "treePull")).toBe(0);
+  });
+
+  test("it does the same for overwritten rows", async () => {
+    fill([0, 1, 2]);
+    fill([1, 2], ROWS, "newer", 2);
+    expect(await round(0, 1)).toBe(ROWS);
+    expect([rowsAt(0, 2), sent(0, "treeRows")]).toEqual([ROWS, 0]);
+  });
+
+  test("a peer that is ahead tries one shard, and then pushes", async () => {
+    fill([1, 2]);
+    expect(await round(1, 0)).toBe(ROWS);
+    expect([c.node(0).store.rows.size, sent(1, "unitRows")]).toEqual([ROWS, 1]);
+  });
+
+  test("it catches up with a peer of version 0.1.0, which lists no shards", async () => {
+    fill([1, 2]);
+    delete c.node(1).handlers.unitRows;
+    expect(await round(0, 1)).toBe(ROWS);
+  });
+});
