@@ -20,6 +20,8 @@ interface Kept {
   /** Monotonic. */
   untilMs: number;
   readonly release: () => void;
+  /** False if it is kept only because a peer has fetched a piece. */
+  isInRecord: boolean;
   /** When each peer last asked for a piece of it, monotonic. */
   readonly fetchedMs: Map<NodeId, number>;
 }
@@ -95,20 +97,20 @@ export class ValuesUnderWay implements Waiting {
   keep(record: CausalRecord, untilMs: number): void {
     for (const sibling of record.siblings) {
       const value = largeValueOf(sibling);
-      if (value !== null && value.node === null) this.keepValue(value, untilMs);
+      if (value !== null && value.node === null) this.#keepValue(value, untilMs).isInRecord = true;
     }
   }
 
-  /** REQUIRES: as keep. */
-  keepValue(value: LargeValue, untilMs: number): void {
-    const kept = this.#kept.get(value.name);
-    if (kept !== undefined) {
-      kept.untilMs = Math.max(kept.untilMs, untilMs);
-      return;
+  #keepValue(value: LargeValue, untilMs: number): Kept {
+    let kept = this.#kept.get(value.name);
+    if (kept === undefined) {
+      const release = this.#store.values.hold(value);
+      kept = { untilMs, release, isInRecord: false, fetchedMs: new Map() };
+      this.#kept.set(value.name, kept);
+      this.#sweeper.add(this);
     }
-    const release = this.#store.values.hold(value);
-    this.#kept.set(value.name, { untilMs, release, fetchedMs: new Map() });
-    this.#sweeper.add(this);
+    kept.untilMs = Math.max(kept.untilMs, untilMs);
+    return kept;
   }
 
   get dueMs(): number {
@@ -135,8 +137,7 @@ export class ValuesUnderWay implements Waiting {
 
   /** The peer fetches a piece, and wants the value kept for `keepMs` more. */
   noteFetch(peer: NodeId, value: LargeValue, nowMs: number, keepMs: number): void {
-    this.keepValue(value, nowMs + keepMs);
-    this.#kept.get(value.name)?.fetchedMs.set(peer, nowMs);
+    this.#keepValue(value, nowMs + keepMs).fetchedMs.set(peer, nowMs);
     this.linkTo(peer).fetchedMs = nowMs;
   }
 
@@ -183,9 +184,12 @@ export class ValuesUnderWay implements Waiting {
     return this.#pushed.get(name)?.get(peer);
   }
 
-  /** Whether peers still want the value, because its record was sent or one of them fetches it. */
+  /** Whether this node has made a record of the value, so that peers still want it. If not, it is kept no longer. */
   endPush({ name }: LargeValue): boolean {
-    if (this.#kept.has(name)) return true;
+    const kept = this.#kept.get(name);
+    if (kept?.isInRecord === true) return true;
+    kept?.release();
+    this.#kept.delete(name);
     this.#pushed.delete(name);
     return false;
   }

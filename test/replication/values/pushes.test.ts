@@ -111,6 +111,20 @@ test.each([...ENTRIES])(
   },
 );
 
+test("a failed condition leaves nothing at a node that forwarded the put, and was asked for pieces", async () => {
+  for (const at of ENTRIES) {
+    const world = new LargeCluster();
+    const entry = world.positions("k")[at][0] as FakeNode;
+    // An owner whose clock is off forwards its puts too.
+    world.clocksOff.add(entry.id);
+    const outcome = await world.settle(world.upload(entry, "k", VALUE, { ifMatch: { any: true } }));
+    expect(outcome.status).toBe("precondition-failed");
+    expect(sentOf(world, "piece")).toBeGreaterThan(0);
+    await pass(world, 100);
+    expectNothingLeft(world);
+  }
+});
+
 test("a node that stops discards the values that were pushed to it", async () => {
   const { world, owners } = await begun("owners");
   for (const { replication } of owners) replication.underWay.close();

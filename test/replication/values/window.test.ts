@@ -98,7 +98,9 @@ test("readers that stall hold no more than the budget, and return it when they a
   expect([asked(), budget.free]).toEqual([readers.length + PIECES_AHEAD_MAX, 0]);
   for (const reader of readers) reader.close();
   // A response stream may still ask for its next piece.
-  await world.settle(readers[0]?.read(PIECE_BYTES, PIECE_BYTES, TEN_MB.length));
+  const late = open();
+  late.close();
+  await world.settle(late.read(0, PIECE_BYTES, TEN_MB.length));
   expect(budget.free).toBe(PIECES_AHEAD_MAX);
 });
 
