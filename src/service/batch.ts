@@ -222,7 +222,7 @@ class BatchRun<Result> {
         ? tombstone(parts.env, fields)
         : new PutDraft(parts, target, context, fields).complete(received);
     const { ifMatch = null, ifNoneMatch = null } = fields;
-    const request = { ...head, context, ifMatch, ifNoneMatch, content };
+    const request = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
     const done = await parts.store.put(request);
     return this.#finish(writeOutcome(parts, target, this.#session, request, done));
   }

@@ -5,6 +5,7 @@ import { badRequest } from "../message/problem.ts";
 import {
   asItem,
   type BatchCutter,
+  type BatchItem,
   Blocks,
   type CutLimits,
   type CutOperation,
@@ -30,6 +31,8 @@ const EMPTY_OBJECT = Uint8Array.of(OPEN, CLOSE);
 const OPS_DEPTH = 2;
 const FIELD_DEPTH = 3;
 const VALUE = "value";
+/** A longer operation is mostly its value, which the native search skips faster. */
+const SHORT_OPERATION_BYTES = 1024;
 
 /**
  * Keeps the frame around the operations, with `{}` in place of each, and parses it at the end. The JSON parser thus
@@ -85,6 +88,12 @@ export class JsonCutter implements BatchCutter {
         if (this.#depth === OPS_DEPTH && byte === OPEN) {
           this.#keep(chunk.subarray(from, at - 1));
           from = at - 1;
+          const end = this.#cutShort(chunk, from);
+          if (end !== null) {
+            from = end;
+            at = end;
+            continue;
+          }
           this.#isInside = true;
           this.#isName = true;
         }
@@ -99,7 +108,7 @@ export class JsonCutter implements BatchCutter {
   }
 
   end(): void {
-    checkFrame(parsed(this.#frame.from(0)), this.#taken);
+    checkFrame(parsed(this.#frame.from(0), JSON.parse), this.#taken);
   }
 
   #keep(bytes: Uint8Array): void {
@@ -114,8 +123,9 @@ export class JsonCutter implements BatchCutter {
     if (this.#depth === FIELD_DEPTH) this.#isName = true;
   }
 
-  #count(): void {
-    if (++this.#elements > this.#limits.elementsMax) throw tooManyValues(this.#limits);
+  #count(elements = 1): void {
+    this.#elements += elements;
+    if (this.#elements > this.#limits.elementsMax) throw tooManyValues(this.#limits);
   }
 
   #open(): void {
@@ -160,17 +170,47 @@ export class JsonCutter implements BatchCutter {
     this.#longValue.add(bytes);
   }
 
+  /** Takes a short operation without nested values straight from the chunk. Returns its end, or null for any other. */
+  #cutShort(chunk: Uint8Array, start: number): number | null {
+    const limit = Math.min(chunk.length, start + SHORT_OPERATION_BYTES);
+    let elements = 1;
+    for (let at = start + 1; at < limit; at++) {
+      const byte = chunk[at] as number;
+      if (byte === QUOTE) {
+        for (at++; at < limit && chunk[at] !== QUOTE; ) at += chunk[at] === BACKSLASH ? 2 : 1;
+      } else if (byte === COMMA) elements++;
+      else if ((byte | BRACE) === OPEN) return null;
+      else if ((byte | BRACE) === CLOSE) {
+        this.#count(elements);
+        const json = chunk.subarray(start, at + 1);
+        this.#emit({ fields: this.#fieldsOf(json), longValue: null, bytes: json.length });
+        return at + 1;
+      }
+    }
+    return null;
+  }
+
+  /** Only numbers in metadata must stay as written. Keeping them is slow, and most base64 seems to contain some. */
+  #fieldsOf(json: Uint8Array): BatchItem {
+    const fields = asItem(parsed(json, JSON.parse), this.#taken);
+    return fields["metadata"] === undefined ? fields : asItem(parsed(json, exactly), this.#taken);
+  }
+
+  #emit(operation: CutOperation): void {
+    this.#frame.add(EMPTY_OBJECT);
+    this.#taken++;
+    this.#take(operation);
+  }
+
   #cut(): void {
-    const fields = asItem(parsed(this.#operation.from(0)), this.#taken);
+    const fields = this.#fieldsOf(this.#operation.from(0));
     this.#longValue?.end();
     const longValue = this.#longValue === null ? null : decodeLongBase64(this.#longValue.parts);
     const bytes = this.#operation.length + (this.#longValue?.length ?? 0);
     this.#operation.length = 0;
     this.#longValue = null;
     this.#isInside = false;
-    this.#frame.add(EMPTY_OBJECT);
-    this.#taken++;
-    this.#take({ fields, longValue, bytes });
+    this.#emit({ fields, longValue, bytes });
   }
 
   /** Offset of the closing quote, or the end of the chunk. */
@@ -193,8 +233,12 @@ export class JsonCutter implements BatchCutter {
   }
 }
 
-function parsed(json: Uint8Array): unknown {
-  const read = orNull(() => ({ value: parseJson(utf8Decode(json), "notation") }));
+function exactly(text: string): unknown {
+  return parseJson(text, "notation");
+}
+
+function parsed(json: Uint8Array, parse: (text: string) => unknown): unknown {
+  const read = orNull(() => ({ value: parse(utf8Decode(json)) }));
   if (read === null) throw badRequest("Cannot read the batch: the body is not JSON in UTF-8");
   return read.value;
 }

@@ -146,7 +146,7 @@ export function metadataJson(text: string): unknown {
 }
 
 /** Replaces a stored type that is invalid in a header, which would make every get of the key fail. */
-function servedContentType(stored: string): string {
+export function servedContentType(stored: string): string {
   return stored === "" || checkContentType(stored) !== null ? DEFAULT_CONTENT_TYPE : stored;
 }
 

@@ -28,9 +28,11 @@ type Fields = Readonly<Record<string, unknown>>;
 export function holdsValue(value: unknown): value is Fields {
   if (typeof value !== "object" || value === null) return false;
   if (Object.getPrototypeOf(value) !== Object.prototype) return false;
-  return Object.values(value).some(
-    (field) => field instanceof FieldValue || (Array.isArray(field) && field.some(holdsValue)),
-  );
+  for (const name in value) {
+    const field = (value as Fields)[name];
+    if (field instanceof FieldValue || (Array.isArray(field) && field.some(holdsValue))) return true;
+  }
+  return false;
 }
 
 /** JSON with base64 values and a final line feed. REQUIRES: values are placed where `holdsValue` finds them. */

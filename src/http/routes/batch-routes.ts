@@ -22,7 +22,7 @@ import { pathTail } from "../request/key-path.ts";
 import { QueryOptions } from "../request/options.ts";
 import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
-import { siblingJson } from "../response/representation.ts";
+import { servedContentType, siblingJson } from "../response/representation.ts";
 import type { HttpParts } from "./http-parts.ts";
 import type { GuardedRoute, Route } from "./route.ts";
 
@@ -103,44 +103,41 @@ function itemJson(
   if (outcome.kind === "read") return readJson(parts, form, outcome);
   const { target, deleted, done } = outcome;
   const { sealer } = parts.deps.service;
-  return {
-    status: 204,
-    ...(!deleted && { etag: done.etag }),
-    ...(done.context !== null && {
-      context: sealer.ofContext(target.key, done.context, [done.dot]),
-    }),
-    siblingCount: done.liveSiblings,
-    acks: done.acks,
-  };
+  const item: ItemJson = { status: 204 };
+  if (!deleted) item["etag"] = done.etag;
+  if (done.context !== null) item["context"] = sealer.ofContext(target.key, done.context, [done.dot]);
+  item["siblingCount"] = done.liveSiblings;
+  item["acks"] = done.acks;
+  return item;
 }
 
+const NOT_FOUND = problemJson(new HttpProblem("not_found", "There is no value under this key"));
+
+/** Fields are assigned one by one, because spreads took a tenth of a get's time. */
 function readJson(parts: HttpParts, { fields }: BatchForm, read: Read): ItemJson {
   const { service } = parts.deps;
   const { record, chosen, liveSiblings, acks } = read.found;
-  const common = {
-    ...(record !== null && { context: service.sealer.ofRecord(read.target.key, record) }),
-    siblingCount: liveSiblings,
-    acks,
-  };
   const [first] = chosen;
-  if (first === undefined) {
-    const problem = new HttpProblem("not_found", "There is no value under this key");
-    return { ...problemJson(problem), ...common };
+  let item: ItemJson;
+  if (first === undefined) item = { status: NOT_FOUND.status, error: NOT_FOUND["error"] };
+  else if (chosen.length > 1) item = { status: 300 };
+  else {
+    item = {
+      status: 200,
+      value: fields.bytes(service.openValue(read, first), first.valueBytes),
+      contentType: servedContentType(first.contentType),
+    };
+    if (first.metadata !== "") Object.assign(item, fields.metadata(first.metadata));
+    if (first.expiresAtMs !== 0) item["expires"] = first.expiresAtMs / 1000;
+    item["etag"] = parts.representations.etagOf("value", chosen);
   }
+  if (record !== null) item["context"] = service.sealer.ofRecord(read.target.key, record);
+  item["siblingCount"] = liveSiblings;
+  item["acks"] = acks;
   if (chosen.length > 1) {
-    const siblings = chosen.map((each) => siblingJson(each, service.openValue(read, each), fields));
-    return { status: 300, ...common, siblings };
+    item["siblings"] = chosen.map((one) => siblingJson(one, service.openValue(read, one), fields));
   }
-  const head = parts.representations.headOf(first);
-  return {
-    status: 200,
-    value: fields.bytes(service.openValue(read, first), first.valueBytes),
-    contentType: head.contentType,
-    ...(first.metadata !== "" && fields.metadata(first.metadata)),
-    ...(first.expiresAtMs !== 0 && { expires: first.expiresAtMs / 1000 }),
-    etag: head.etag,
-    ...common,
-  };
+  return item;
 }
 
 function problemJson(problem: HttpProblem): ItemJson {
