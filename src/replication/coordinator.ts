@@ -78,11 +78,11 @@ export class Coordinator implements ReplicatedStore {
   async #quorumGet(request: GetRequest): Promise<GetOutcome> {
     this.#running++;
     try {
-      const { reader } = this.#pathOf(request);
-      const outcome = await reader.get(request);
+      const { gets } = this.#pathOf(request);
+      const outcome = await gets.get(request);
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
-      return (await this.#refreshNamespace(request)) ?? (await reader.get(request));
+      return (await this.#refreshNamespace(request)) ?? (await gets.get(request));
     } finally {
       this.#running--;
     }

@@ -17,6 +17,7 @@ import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { hasTombstone } from "../core/records/record.ts";
 import { DiskFullError } from "../env/disk.ts";
 import type { TakenValue } from "../storage/contract/large-values.ts";
+import { decodeReadSlice, handleReadSlice, READ_SLICE } from "./bulk/read-slice-message.ts";
 import type { Coordinator } from "./coordinator.ts";
 import {
   DataGuard,
@@ -96,6 +97,7 @@ export class PeerService {
     return [
       [WRITE, (fields, context) => this.#write(fields, context)],
       [READ, (fields, context) => this.#read(fields, context)],
+      [READ_SLICE, (fields, context) => this.#readSlice(fields, context.from)],
       ...pieceHandlers(this.#r),
       ...pushHandlers(this.#r),
       [FORWARD, (fields, context) => this.#forward(fields, context)],
@@ -220,6 +222,13 @@ export class PeerService {
     const response = read(this.#r, message.key, message.bodyBytesMax === 0 ? 0 : timeoutMs);
     const encode = (found: ReadResponse) => handleRead(this.#r, from, found, message, timeoutMs);
     return response instanceof Promise ? response.then(encode) : encode(response);
+  }
+
+  #readSlice(fields: WireFields, from: NodeId): WireFields | Promise<WireFields> {
+    const slice = decodeReadSlice(fields);
+    const fetching = this.#guard.admit(slice.layoutVersion, from, slice.namespace);
+    if (fetching !== null) return fetching.then(() => this.#readSlice(fields, from));
+    return handleReadSlice(this.#r, slice);
   }
 
   async #forward(fields: WireFields, context: MessageContext): Promise<WireFields> {

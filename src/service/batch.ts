@@ -47,6 +47,8 @@ export interface BatchDone<Result> {
   readonly session: Session | null;
 }
 
+/** Slices start within this share of the timeout. A later write would likely end with an unknown outcome. */
+const START_SHARE = 0.9;
 /** The assumed size of a value until the first get of the batch has returned. */
 const READ_BYTES_GUESS = 2048;
 /** Approximate size of a result without its value, metadata and context. */
@@ -127,7 +129,7 @@ class BatchRun<Result> {
       let skipped: Result | undefined;
       await this.#parts.store.inSlices({
         count: operations.length,
-        timeoutMs: Math.max(0, deadlineMs - this.#parts.env.clock.monotonicMs()),
+        timeoutMs: START_SHARE * Math.max(0, deadlineMs - this.#parts.env.clock.monotonicMs()),
         bytesOf: (index) => this.#bytesOf(operations[index] as BatchOperation),
         start,
         skip: (index) => {

@@ -5,6 +5,7 @@ import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RESPONSE_MUTATIONS } from "./mutations-responses.ts";
 import { RING_MUTATIONS } from "./mutations-ring.ts";
 import { SHARD_COPY_MUTATIONS } from "./mutations-shard-copy.ts";
+import { SLICE_MUTATIONS } from "./mutations-slices.ts";
 import { VALUE_MUTATIONS } from "./mutations-values.ts";
 
 export const MUTATIONS: readonly Mutation[] = [
@@ -186,6 +187,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REPAIR_MUTATIONS,
   ...RESPONSE_MUTATIONS,
   ...VALUE_MUTATIONS,
+  ...SLICE_MUTATIONS,
   ...REQUEST_MUTATIONS,
   ...RING_MUTATIONS,
   ...SHARD_COPY_MUTATIONS,

@@ -5,6 +5,8 @@ import { createSystemRandom } from "../../runtimes/system/system-random.ts";
 import { parseSecrets } from "../../src/config/config.ts";
 import { bytesToHex } from "../../src/core/base/bytes.ts";
 import { parseNodeId } from "../../src/core/base/ids.ts";
+import type { Clock } from "../../src/env/clock.ts";
+import type { Random } from "../../src/env/random.ts";
 import { type Transport, TransportError } from "../../src/env/transport.ts";
 import { sleep } from "../../src/env/worker.ts";
 import { createNode, type GyreNode } from "../../src/node.ts";
@@ -22,27 +24,54 @@ function ignore(): void {
   // Logs are discarded.
 }
 
+/** What the nodes run on. */
+interface Surroundings {
+  readonly clock: Clock;
+  readonly random: (index: number) => Random;
+  readonly config?: { readonly requestTimeoutMs: number; readonly gossipIntervalMs: number };
+  /** The network between two nodes. */
+  readonly carry: <Response>(
+    from: number,
+    to: number,
+    timeoutMs: number,
+    deliver: () => Promise<Response>,
+  ) => Promise<Response>;
+}
+
+const REAL_TIME: Surroundings = {
+  clock: systemClock,
+  random: () => createSystemRandom(),
+  carry: (_from, _to, _timeoutMs, deliver) => deliver(),
+};
+
 export class LiveCluster {
   readonly nodes: GyreNode[] = [];
   /** Indexes of the nodes that are cut off from all others. */
   readonly away = new Set<number>();
   readonly url: string;
+  readonly #surroundings: Surroundings;
 
   /** Resolves when every node is ready. Clients reach the first node at `url`. */
   static async start(port: number, regions: readonly string[]): Promise<LiveCluster> {
     const cluster = new LiveCluster(port, regions);
-    for (const node of cluster.nodes) node.start();
-    for (const node of cluster.nodes) {
-      const isReady = async () => (await node.fetch(new Request(`${cluster.url}/readyz`))).ok;
-      while (!(await isReady())) await sleep(systemClock, POLL_MS);
-    }
+    await cluster.ready();
     return cluster;
   }
 
-  constructor(port: number, regions: readonly string[]) {
+  constructor(port: number, regions: readonly string[], surroundings = REAL_TIME) {
+    this.#surroundings = surroundings;
     this.url = `http://127.0.0.1:${port}`;
     for (const [index, region] of regions.entries()) {
       this.nodes.push(this.#create(index, region, regions.length));
+    }
+  }
+
+  /** Starts the nodes, and resolves when each is ready. */
+  async ready(): Promise<void> {
+    for (const node of this.nodes) node.start();
+    for (const node of this.nodes) {
+      const isReady = async () => (await node.fetch(new Request(`${this.url}/readyz`))).ok;
+      while (!(await isReady())) await sleep(this.#surroundings.clock, POLL_MS);
     }
   }
 
@@ -60,20 +89,22 @@ export class LiveCluster {
 
   #transport(from: number): Transport {
     return {
-      call: async ({ url, path, auth, body }) => {
+      call: async ({ url, path, auth, body, timeoutMs }) => {
         const to = Number(new URL(url).port) - 1;
         const node = this.nodes[to];
         if (node === undefined || this.away.has(from) || this.away.has(to)) {
           throw new TransportError(`No node at ${url}`, { sent: false });
         }
         // The receiver may free the body.
-        return await node.peer({ path, auth, body: body.slice() });
+        const deliver = () => node.peer({ path, auth, body: body.slice() });
+        return await this.#surroundings.carry(from, to, timeoutMs, deliver);
       },
     };
   }
 
   #create(index: number, region: string, count: number): GyreNode {
-    const random = createSystemRandom();
+    const { clock, config } = this.#surroundings;
+    const random = this.#surroundings.random(index);
     return createNode({
       runtime: "a test",
       config: {
@@ -89,9 +120,10 @@ export class LiveCluster {
           corsOrigins: [],
         },
         ...{ requestTimeoutMs: 20_000, gossipIntervalMs: 100, open: false, loopbackOnly: true },
+        ...config,
       },
       env: {
-        ...{ clock: systemClock, random, crypto: systemCrypto, hasher },
+        ...{ clock, random, crypto: systemCrypto, hasher },
         logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
         transport: this.#transport(index),
         failStop: (reason) => {

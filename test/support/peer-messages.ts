@@ -20,6 +20,7 @@ import {
   TREE_SUMS,
 } from "../../src/replication/anti-entropy/exchange-messages.ts";
 import { WINDOW } from "../../src/replication/backup/backup-messages.ts";
+import { READ_SLICE } from "../../src/replication/bulk/read-slice-message.ts";
 import { SINGLES } from "../../src/replication/bulk/single-requests.ts";
 import { HELD } from "../../src/replication/handoff/held.ts";
 import { READ, SCAN, WRITE } from "../../src/replication/messages/data-messages.ts";
@@ -73,6 +74,7 @@ export const MESSAGES = {
   acceptGaps: ACCEPT_GAPS,
   window: WINDOW,
   singles: SINGLES,
+  readSlice: READ_SLICE,
   push: PUSH,
   pushAbort: PUSH_ABORT,
   manyHeldRows: MANY_HELD_ROWS,

@@ -18,7 +18,8 @@ import type { ExportedValue } from "./bulk-write.ts";
 import { withRetries } from "./resume.ts";
 
 const PAGE_KEYS = 1000;
-const BATCH_KEYS = 200;
+/** With BATCHES_AHEAD, a whole page is in flight at once. */
+const BATCH_KEYS = 250;
 /** Value bytes per batch. The server limits a response to 64 MiB, and base64 adds a third. */
 const BATCH_VALUE_BYTES = 8 * 1024 * 1024;
 /** Larger values are fetched individually, in parts. */

@@ -47,7 +47,7 @@ export function importCommand(platform: Platform): Command {
       "batch-items": {
         type: "string",
         valueHint: "N",
-        description: "Keys per batch, up to 1000 (default: 100)",
+        description: "Keys per batch, up to 1000 (default: 500)",
       },
       ...RETRY_ARG,
       quiet: { type: "boolean", description: "Print only errors and the summary, no progress" },
@@ -84,7 +84,7 @@ async function readSettings(platform: Platform, flags: ImportFlags): Promise<Set
     // The engine retries only the failed items, not the whole batch.
     client: await connect(platform, flags, { retries: 1 }),
     batchOptions: { consistency: flags.consistency },
-    batchItems: parseCount("--batch-items", flags["batch-items"], 1, 1000) ?? 100,
+    batchItems: parseCount("--batch-items", flags["batch-items"], 1, 1000) ?? 500,
     concurrency: parseCount("--concurrency", flags.concurrency, 1, 256) ?? 8,
     retryBudgetMs: retryBudgetMsOf(flags),
   };

@@ -9,7 +9,7 @@ import type { Platform } from "../kit/platform.ts";
 import { withSession } from "../kit/session.ts";
 import { siblingsNote, WRITE_ARGS, type WriteFlags, write } from "./write.ts";
 
-const DELETES_PER_BATCH = 200;
+const DELETES_PER_BATCH = 1000;
 const BATCH_TIMEOUT_MS = 60_000;
 /** Flags that apply only to a single key. */
 const ONE_KEY_FLAGS = ["w", "context", "if-match", "if-none-match", "idempotency-key"] as const;

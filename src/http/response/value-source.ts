@@ -30,7 +30,8 @@ export function holdsValue(value: unknown): value is Fields {
   if (Object.getPrototypeOf(value) !== Object.prototype) return false;
   for (const name in value) {
     const field = (value as Fields)[name];
-    if (field instanceof FieldValue || (Array.isArray(field) && field.some(holdsValue))) return true;
+    if (field instanceof FieldValue || (Array.isArray(field) && field.some(holdsValue)))
+      return true;
   }
   return false;
 }

@@ -105,7 +105,8 @@ function itemJson(
   const { sealer } = parts.deps.service;
   const item: ItemJson = { status: 204 };
   if (!deleted) item["etag"] = done.etag;
-  if (done.context !== null) item["context"] = sealer.ofContext(target.key, done.context, [done.dot]);
+  if (done.context !== null)
+    item["context"] = sealer.ofContext(target.key, done.context, [done.dot]);
   item["siblingCount"] = done.liveSiblings;
   item["acks"] = done.acks;
   return item;

@@ -8,41 +8,47 @@ import { FALLBACK_AFTER_MIN_MS, SLICE_FALLBACK_AFTER_MIN_MS } from "../../core/b
 import { Reader } from "../get/reader.ts";
 import { PutPath } from "../put/put-path.ts";
 import type { Replication } from "../replica/context.ts";
+import { LaggingPeers } from "./lagging-peers.ts";
 import type { SingleRequests } from "./single-requests.ts";
+import { SliceReader } from "./slice-reader.ts";
 
 /** What runs the gets and puts of one kind of traffic. */
 export interface RequestPath {
   /** For writes. */
   readonly r: Replication;
   readonly reader: Reader;
+  /** Runs the gets of clients. */
+  readonly gets: Pick<SliceReader, "get">;
   readonly putPath: PutPath;
 }
 
 export function singlePath(r: Replication): RequestPath {
   const reader = new Reader(r);
-  return { r, reader, putPath: new PutPath(r, reader) };
+  return { r, reader, gets: reader, putPath: new PutPath(r, reader) };
 }
 
 export function bulkPath(single: Replication, singles: SingleRequests): RequestPath {
-  const channel = bulkChannel(single.channel, singles);
+  const lagging = new LaggingPeers(single, (node) => singles.ask(node));
+  const channel = bulkChannel(single.channel, lagging);
+  const shared = { ...single, channel, isLagging: (node: NodeId) => lagging.has(node) };
   const patience = (leastMs: number) => (node: NodeId, leftMs: number) =>
     Math.min(leastMs + single.sliceMs(node), Math.max(0, leftMs) / 2);
   // A hedged read only costs a read, but a fallback costs a hint and its handoff, so writes wait longer.
-  const reader = new Reader({
-    ...single,
-    channel,
+  const reading = {
+    ...shared,
     patienceMs: patience(FALLBACK_AFTER_MIN_MS),
     // No spare reads: their budget is a small part of one slice.
     usualMs: () => 0,
-  });
-  const r = { ...single, channel, patienceMs: patience(SLICE_FALLBACK_AFTER_MIN_MS) };
-  return { r, reader, putPath: new PutPath(r, reader) };
+  };
+  const reader = new Reader(reading);
+  const r = { ...shared, patienceMs: patience(SLICE_FALLBACK_AFTER_MIN_MS) };
+  return { r, reader, gets: new SliceReader(reading, reader), putPath: new PutPath(r, reader) };
 }
 
-function bulkChannel(channel: PeerChannel, singles: SingleRequests): PeerChannel {
+function bulkChannel(channel: PeerChannel, lagging: LaggingPeers): PeerChannel {
   return {
     send: (node, kind, fields, { timeoutMs, lane, group }) => {
-      singles.ask(node);
+      lagging.watch(node);
       return channel.send(node, kind, fields, { timeoutMs, lane, group, isBulk: true });
     },
     sendTo: (...message) => channel.sendTo(...message),

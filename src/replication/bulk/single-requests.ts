@@ -1,18 +1,15 @@
 /** Tracks whether this node, or a peer that it sends slices to, is serving single requests. */
 import { type MessageHandlers, messageKind, PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { SLICE_YIELD_FOR_MS } from "../../core/base/limits.ts";
+import { REQUEST_TIMEOUT_DEFAULT_MS, SLICE_YIELD_FOR_MS } from "../../core/base/limits.ts";
 import type { Needs } from "../replica/context.ts";
 
 /** No fields. The response is [true] if a client has lately sent the node a single request. */
 export const SINGLES = messageKind(60, "singles", "nothing-stored");
 
-const ASK_EVERY_MS = SLICE_YIELD_FOR_MS / 4;
-
 export class SingleRequests {
   readonly #r: Needs<"channel" | "env">;
   /** Monotonic times. */
-  readonly #askedMs = new Map<NodeId, number>();
   #hereMs = Number.NEGATIVE_INFINITY;
   #atPeerMs = Number.NEGATIVE_INFINITY;
 
@@ -28,22 +25,19 @@ export class SingleRequests {
     this.#hereMs = this.#r.env.clock.monotonicMs();
   }
 
-  /** Asks the peer, unless it was asked a moment ago. The question shares the request of a slice. */
-  ask(node: NodeId): void {
+  /** The question shares the request of a slice. False if the peer does not respond. */
+  async ask(node: NodeId): Promise<boolean> {
     const { env, channel } = this.#r;
-    const nowMs = env.clock.monotonicMs();
-    if (nowMs < (this.#askedMs.get(node) ?? Number.NEGATIVE_INFINITY) + ASK_EVERY_MS) return;
-    this.#askedMs.set(node, nowMs);
-    const options = { timeoutMs: SLICE_YIELD_FOR_MS, lane: "batch", isBulk: true } as const;
-    channel.send(node, SINGLES, [], options).then(
-      ([isServing]) => {
-        if (isServing === true) this.#atPeerMs = env.clock.monotonicMs();
-      },
-      (error: unknown) => {
-        // A released node does not know the message, and an unreachable one is not slowed down.
-        if (!(error instanceof PeerError)) throw error;
-      },
-    );
+    const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "batch", isBulk: true } as const;
+    try {
+      const [isServing] = await channel.send(node, SINGLES, [], options);
+      if (isServing === true) this.#atPeerMs = env.clock.monotonicMs();
+      return true;
+    } catch (error) {
+      if (!(error instanceof PeerError)) throw error;
+      // A released node refuses the message.
+      return error.code === "unknown_kind";
+    }
   }
 
   handlers(): MessageHandlers {

@@ -53,7 +53,12 @@ export class Reader {
     this.#repair = new ReadRepair(r);
   }
 
-  async get(request: GetRequest, lacks: Lacks = lacksChosen): Promise<GetOutcome> {
+  /** Asks every owner at once, for a key whose nearest owners have just disagreed or were late. */
+  getFromAll(request: GetRequest): Promise<GetOutcome> {
+    return this.get(request, lacksChosen, "all");
+  }
+
+  async get(request: GetRequest, lacks: Lacks = lacksChosen, asked?: "all"): Promise<GetOutcome> {
     const beganMs = this.#r.env.clock.monotonicMs();
     const deadlineMs = beganMs + request.timeoutMs;
     let acks: AckCounts = { primary: 0, fallback: 0, of: 0 };
@@ -62,7 +67,7 @@ export class Reader {
       const plan = planOf(this.#r, request);
       if ("status" in plan) return plan;
       const asking = new ReadRound(this.#r, plan, request.key, deadlineMs, request.session);
-      const result = await asking.run(this.#whomToAsk(beganMs), this.#spares);
+      const result = await asking.run(asked ?? this.#whomToAsk(beganMs), this.#spares);
       if (result.outcome === "stale-layout") continue;
       const isFirst = request.session !== null && result.outcome === "won";
       if (isFirst) {

@@ -164,11 +164,11 @@ export function decodeRead(hasher: Hasher, fields: WireFields): ReadMessage {
 }
 
 /** A longer identity costs more than it saves, and is not sent. */
-const IDENTITY_BYTES_MAX = 512;
+export const IDENTITY_BYTES_MAX = 512;
 /** Computed once for each record, since hot records are read often. */
 const identities = new Memo<CausalRecord, Uint8Array>();
 
-function identityOf(record: CausalRecord): Uint8Array | null {
+export function identityOf(record: CausalRecord): Uint8Array | null {
   let identity = identities.get(record);
   if (identity === undefined) {
     identity = recordIdentity(record);

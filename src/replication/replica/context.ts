@@ -58,6 +58,8 @@ export interface Replication {
   readonly distanceMs: (node: NodeId) => number;
   /** This node's requests to it have had no response for PEER_SILENT_MS, so another node is asked as well. */
   readonly isSilent: (node: NodeId) => boolean;
+  /** Only for slices: the node is overdue with one, so it is asked last, like a suspect. */
+  readonly isLagging?: (node: NodeId) => boolean;
   /** See PeerClient. A response from before this time may be older than the local clocks say. */
   readonly sessionLostMs: () => number;
   /** Adopts the newer document that a `stale_layout` refusal carries. Never throws. */

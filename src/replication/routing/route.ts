@@ -50,7 +50,7 @@ const LIVENESS_RANK = { up: 0, suspect: 2, down: 4 } as const;
  * time. Region goes before time, so that a request stays in its region even if another one is briefly faster.
  */
 export function nearestFirst(
-  r: Needs<"membership" | "region">,
+  r: Needs<"isLagging" | "membership" | "region">,
   layout: Pick<ActiveLayout, "regionOf">,
   owners: readonly NodeId[],
 ): NodeId[] {
@@ -63,7 +63,9 @@ export function nearestFirst(
     let distance = -1;
     if (node !== self) {
       const elsewhere = layout.regionOf(node) === region ? 0 : ELSEWHERE;
-      distance = (LIVENESS_RANK[membership.liveness(node)] + elsewhere) * RANK_MS;
+      let liveness = membership.liveness(node);
+      if (liveness === "up" && r.isLagging?.(node) === true) liveness = "suspect";
+      distance = (LIVENESS_RANK[liveness] + elsewhere) * RANK_MS;
       distance += Math.min(membership.roundTripMs(node), RANK_MS - 1);
     }
     let at = ordered.length;
