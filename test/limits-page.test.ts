@@ -71,6 +71,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "path and query of a request": count(TARGET_CHARS_MAX, "characters"),
   "headers of a request": bytes(constantIn(listener, "maxHeaderSize")),
   "operations in a batch": count(core.BATCH_OPS_MAX),
+  "operations of all large batches in flight on a node": `${bytes(core.SLICE_WINDOW_BYTES_MAX)}, with each counted as ${bytes(core.SLICE_OPERATION_BYTES)} plus its value`,
   "body of a batch": bytes(core.BATCH_BYTES_MAX),
   "response to a batch": bytes(core.BATCH_BYTES_MAX),
   "keys on a page of a list": count(core.LIST_LIMIT_MAX),

@@ -330,7 +330,7 @@ export const BATCH_UNSLICED_OPS_MAX = 32;
 export const SLICE_BYTES = MIB;
 /** The same while single requests are served, each of which may wait for one slice. */
 export const SLICE_YIELDING_BYTES = 128 * KIB;
-/** How long after a single request slices stay that small. */
+/** The longest that slices stay that small after a single request. */
 export const SLICE_YIELD_FOR_MS = 1_000;
 /** What an operation counts as besides its value: its state in memory, and the page that it writes. */
 export const SLICE_OPERATION_BYTES = 4 * KIB;

@@ -7,22 +7,32 @@ import type { Needs } from "../replica/context.ts";
 /** No fields. The response is [true] if a client has lately sent the node a single request. */
 export const SINGLES = messageKind(60, "singles", "nothing-stored");
 
+/** Single requests count as over after a pause of this many of their usual gaps, within the limits below. */
+const GAPS = 16;
+const PAUSE_MIN_MS = 100;
+
 export class SingleRequests {
   readonly #r: Needs<"channel" | "env">;
-  /** Monotonic times. */
-  #hereMs = Number.NEGATIVE_INFINITY;
-  #atPeerMs = Number.NEGATIVE_INFINITY;
+  /** The peers whose last response was yes, and its monotonic time. */
+  readonly #serving = new Map<NodeId, number>();
+  #lastMs = Number.NEGATIVE_INFINITY;
+  /** The smoothed time between single requests here. */
+  #gapMs = SLICE_YIELD_FOR_MS;
 
   constructor(r: Needs<"channel" | "env">) {
     this.#r = r;
   }
 
   get areServed(): boolean {
-    return this.#isRecent(Math.max(this.#hereMs, this.#atPeerMs));
+    const sinceMs = this.#r.env.clock.monotonicMs() - SLICE_YIELD_FOR_MS;
+    for (const [node, atMs] of this.#serving) if (atMs <= sinceMs) this.#serving.delete(node);
+    return this.#serving.size > 0 || this.#areServedHere();
   }
 
   note(): void {
-    this.#hereMs = this.#r.env.clock.monotonicMs();
+    const nowMs = this.#r.env.clock.monotonicMs();
+    this.#gapMs += (Math.min(nowMs - this.#lastMs, SLICE_YIELD_FOR_MS) - this.#gapMs) / GAPS;
+    this.#lastMs = nowMs;
   }
 
   /** The question shares the request of a slice. False if the peer does not respond. */
@@ -31,7 +41,8 @@ export class SingleRequests {
     const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "batch", isBulk: true } as const;
     try {
       const [isServing] = await channel.send(node, SINGLES, [], options);
-      if (isServing === true) this.#atPeerMs = env.clock.monotonicMs();
+      if (isServing === true) this.#serving.set(node, env.clock.monotonicMs());
+      else this.#serving.delete(node);
       return true;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
@@ -41,10 +52,11 @@ export class SingleRequests {
   }
 
   handlers(): MessageHandlers {
-    return [[SINGLES, () => [this.#isRecent(this.#hereMs)]]];
+    return [[SINGLES, () => [this.#areServedHere()]]];
   }
 
-  #isRecent(atMs: number): boolean {
-    return this.#r.env.clock.monotonicMs() - atMs < SLICE_YIELD_FOR_MS;
+  #areServedHere(): boolean {
+    const pauseMs = Math.min(Math.max(GAPS * this.#gapMs, PAUSE_MIN_MS), SLICE_YIELD_FOR_MS);
+    return this.#r.env.clock.monotonicMs() - this.#lastMs < pauseMs;
   }
 }
