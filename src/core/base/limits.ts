@@ -329,7 +329,7 @@ export const BATCH_UNSLICED_OPS_MAX = 32;
 /** Bytes of the operations that start together: what one commit and one peer request hold. A single one always fits. */
 export const SLICE_BYTES = MIB;
 /** The same while single requests are served, each of which may wait for one slice. */
-export const SLICE_YIELDING_BYTES = 128 * KIB;
+export const SLICE_YIELDING_BYTES = 64 * KIB;
 /** The longest that slices stay that small after a single request. */
 export const SLICE_YIELD_FOR_MS = 1_000;
 /** What an operation counts as besides its value: its state in memory, and the page that it writes. */
