@@ -111,6 +111,14 @@ test("the option refuses true, and names the import", () => {
   expect(() => clientWith({ coalesce: true as never })).toThrow("gyre/client/coalesce");
 });
 
+test("a get in a batch keeps every digit of its metadata", async () => {
+  const headers = { "gyre-metadata": "0.1000000000000000000001" };
+  await world.call("PUT", "/v1/kv/default/a", { headers, body: "1" });
+  const [got] = await Promise.all([client.get("a"), client.get("b")]);
+  expect(got.status === "found" && String(got.value.metadata)).toBe(headers["gyre-metadata"]);
+  expect(sent).toEqual([2]);
+});
+
 test("a caller may reuse its buffer as soon as put returns", async () => {
   const bytes = Uint8Array.of(49);
   const calls = [
