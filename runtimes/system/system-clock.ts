@@ -23,7 +23,9 @@ class SystemTimer implements Timer {
   }
 
   #arm(delayMs: number): ReturnType<typeof setTimeout> {
-    return setTimeout(() => this.#fire(), Math.min(Math.ceil(delayMs), TIMEOUT_MS_MAX));
+    // Node prints a warning for a negative delay, which a deadline in the past gives.
+    const boundedMs = Math.min(Math.max(0, Math.ceil(delayMs)), TIMEOUT_MS_MAX);
+    return setTimeout(() => this.#fire(), boundedMs);
   }
 
   #fire(): void {
