@@ -8,9 +8,11 @@ async function readAfterSwitch(stage: Stage, owner: number): Promise<void> {
   await stage.read([owner]);
 }
 
-/** Wipes the node and blocks its scans, so that it keeps rebuilding. Returns a function that unblocks them. */
+/** Wipes the node and blocks its transfers, so that it keeps rebuilding. Returns a function that unblocks them. */
 async function markRebuilding(stage: Stage, node: number): Promise<() => void> {
-  const blocked = stage.traffic.lose(({ kind, from }) => kind === "scan" && from === node);
+  const blocked = stage.traffic.lose(
+    ({ kind, from }) => (kind === "scan" || kind === "unitRows") && from === node,
+  );
   stage.loseDatabase(node);
   await stage.until("the layout is found", () => !stage.world.node(node).abstains);
   return blocked.lift;

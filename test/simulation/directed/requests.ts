@@ -86,7 +86,7 @@ export const REQUEST_SCHEDULES = [
       const slow = stage.traffic.hold(({ kind, to }) => kind === "write" && to === C);
       const answered = stage.beginWrite([A, B, C]);
       await stage.until("B has the write", () => stage.hasRow(B));
-      stage.traffic.lose(({ kind, to }) => kind === "scan" && to === A);
+      stage.traffic.lose(({ kind, to }) => (kind === "scan" || kind === "unitRows") && to === A);
       stage.loseDatabase(B);
       await stage.until("the rebuild ends", () => !stage.world.node(B).rebuilding);
       slow.lift();
