@@ -66,13 +66,21 @@ export function writeRequest(op: Op, key: KeyState, node: number, options: Write
   });
 }
 
-/** `stride`: each operation is followed by malformed ones up to this number, which spreads a few over several slices. */
+/** A batch is padded with malformed operations, which fail alone. */
+export interface BatchShape {
+  /** Each operation is padded up to this number. */
+  readonly stride: number;
+  /** The whole batch is padded up to this number. */
+  readonly length: number;
+  readonly query?: string;
+}
+
 export function batchRequest(
   node: number,
   space: string,
   ops: readonly Op[],
   tokens: readonly (string | null)[],
-  stride: number,
+  { stride, length, query = "" }: BatchShape,
 ): Request {
   const items = ops.map((op, index) => {
     const context = tokens[index] ?? undefined;
@@ -84,10 +92,12 @@ export function batchRequest(
     return { op: "put", key: op.key, context, value, metadata: op.id };
   });
   const padding = Array.from({ length: stride - 1 }, () => ({}));
-  return new Request(urlOf(node, `/v1/batch/${space}`, ""), {
+  const padded: object[] = items.flatMap((item) => [item, ...padding]);
+  while (padded.length < length) padded.push({});
+  return new Request(urlOf(node, `/v1/batch/${space}`, query), {
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: JSON.stringify({ ops: items.flatMap((item) => [item, ...padding]) }),
+    body: JSON.stringify({ ops: padded }),
   });
 }
 

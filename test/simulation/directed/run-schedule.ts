@@ -13,6 +13,7 @@ import { DECIDING_SCHEDULES } from "./deciding.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
 import { REQUEST_SCHEDULES } from "./requests.ts";
 import { type Schedule, worldOf } from "./schedule.ts";
+import { SLICE_SCHEDULES } from "./slices.ts";
 import { Stage } from "./stage.ts";
 
 export const SCHEDULES = [
@@ -22,6 +23,7 @@ export const SCHEDULES = [
   ...DECIDING_SCHEDULES,
   ...CLOCK_SCHEDULES,
   ...BACKUP_SCHEDULES,
+  ...SLICE_SCHEDULES,
 ] as const;
 
 export type ScheduleName = (typeof SCHEDULES)[number]["name"];

@@ -21,6 +21,21 @@ export interface Schedule {
 /** No operator acts at random. */
 export const RING = { targetMs: 0, targets: [], roundShardsMax: 16, awayMs: 2_000, stepCuts: 0 };
 
+/** No client acts at random. */
+export const WORKLOAD: SimOptions["workload"] = {
+  operations: 0,
+  keys: 1,
+  burst: 1,
+  clients: 1,
+  sessions: false,
+  mix: [],
+  races: 0,
+  largeValues: 0,
+  valuesInFiles: 0,
+  expiring: 0,
+  deletedTwice: 0,
+};
+
 /** A world with one key and no random faults. The seed decides delays and the nodes' own random choices. */
 export function worldOf({ world = {} }: Schedule, seed: number): SimOptions {
   const { nodes = 5 } = world;
@@ -56,19 +71,7 @@ export function worldOf({ world = {} }: Schedule, seed: number): SimOptions {
       turnMs: 0,
     },
     faults: CALM,
-    workload: {
-      operations: 0,
-      keys: 1,
-      burst: 1,
-      clients: 1,
-      sessions: false,
-      mix: [],
-      races: 0,
-      largeValues: 0,
-      valuesInFiles: 0,
-      expiring: 0,
-      deletedTwice: 0,
-    },
+    workload: WORKLOAD,
     ...world,
   };
 }

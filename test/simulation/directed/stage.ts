@@ -172,7 +172,7 @@ export class Stage {
     nodes: readonly [number, ...number[]],
     query = STRICT_READ,
     kind: "put" | "delete" = "put",
-    fields: Pick<WriteCall, "ttlSeconds" | "condition"> = {},
+    fields: Partial<Pick<WriteCall, "key" | "ttlSeconds" | "condition">> = {},
   ): () => Promise<boolean> {
     const call = { kind, key: this.key, node: nodes[0], known: null, terms: this.#termsOf(query) };
     this.#reached = nodes;
@@ -202,6 +202,12 @@ export class Stage {
   beginRead(node: number): () => Promise<boolean> {
     const call = { key: this.key, node, terms: this.#termsOf(STRICT_READ) };
     return this.#begin((onResponse) => this.#workload.read({ ...call, onResponse }));
+  }
+
+  /** Strict gets of the keys, in one slice of a batch. */
+  async readInSlice(node: number, keys: readonly KeyState[]): Promise<void> {
+    const ops = this.#workload.readInSlice(node, keys, this.#termsOf(STRICT_READ));
+    await this.until("the batch succeeds", () => ops.every(({ status }) => status === "ok"));
   }
 
   hasRow(node: number): boolean {

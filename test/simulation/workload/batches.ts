@@ -1,15 +1,22 @@
 /** Batches: several operations in one request, each with its own result. */
 import { BATCH_UNSLICED_OPS_MAX } from "../../../src/core/base/limits.ts";
 import { judgeStatus } from "../checkers/responses.ts";
-import { batchRequest, batchResponsesOf, type KeyResponse } from "../client-call.ts";
-import type { OpKind } from "../history.ts";
+import {
+  type BatchShape,
+  batchRequest,
+  batchResponsesOf,
+  type KeyResponse,
+} from "../client-call.ts";
+import type { Op, OpKind } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
-import { defaultTerms } from "../terms.ts";
-import type { Client } from "./client.ts";
+import { defaultTerms, type Terms } from "../terms.ts";
+import { Client } from "./client.ts";
 import type { Desk } from "./desk.ts";
 import { readDone } from "./reads.ts";
 import { writeDone } from "./writes.ts";
+
+const SLICED_OPS = BATCH_UNSLICED_OPS_MAX + 1;
 
 export function batch(desk: Desk, node: number, client: Client): void {
   const { world, random, calls } = desk;
@@ -29,16 +36,43 @@ export function batch(desk: Desk, node: number, client: Client): void {
   });
   world.count("batch");
   const tokens = knowns.map((known) => known?.token ?? null);
-  // Two in three are long enough to run in slices.
-  const isSliced = (ops[0]?.id ?? 0) % 3 !== 0;
-  const stride = isSliced ? Math.ceil((BATCH_UNSLICED_OPS_MAX + 1) / ops.length) : 1;
-  calls.call(ops, batchRequest(node, space, ops, tokens, stride), (response, body) => {
+  // Two in three are long enough to run in slices. Padding between the operations spreads them over several slices.
+  const shape = (ops[0]?.id ?? 0) % 3;
+  const stride = shape === 1 ? Math.ceil(SLICED_OPS / ops.length) : 1;
+  send(desk, { node, client, keys, ops, tokens }, { stride, length: shape === 2 ? SLICED_OPS : 0 });
+}
+
+/** REQUIRES: the keys are in one namespace. */
+export function readInSlice(
+  desk: Desk,
+  node: number,
+  keys: readonly KeyState[],
+  terms: Terms,
+): readonly Op[] {
+  const ops = keys.map((key) => desk.calls.begin({ kind: "get", key, node, terms }));
+  const call = { node, client: new Client(false), keys, ops, tokens: [] };
+  send(desk, call, { stride: 1, length: SLICED_OPS, query: terms.query });
+  return ops;
+}
+
+interface BatchCall {
+  readonly node: number;
+  readonly client: Client;
+  readonly keys: readonly KeyState[];
+  readonly ops: readonly Op[];
+  readonly tokens: readonly (string | null)[];
+}
+
+function send(desk: Desk, { node, client, keys, ops, tokens }: BatchCall, shape: BatchShape): void {
+  const { calls } = desk;
+  const { space } = keys[0] as KeyState;
+  calls.call(ops, batchRequest(node, space, ops, tokens, shape), (response, body) => {
     judgeStatus(desk.report, "list", response.status, "a batch");
     if (response.status !== 200) return () => calls.giveUp(ops);
     const keyOf = (index: number): KeyState => keys[index] as KeyState;
-    const responses = batchResponsesOf(body, stride, (index, token) =>
+    const responses = batchResponsesOf(body, shape.stride, (index, token) =>
       desk.readToken(keyOf(index), token),
-    );
+    ).slice(0, ops.length);
     responses.forEach((reply, index) => {
       desk.checkDurable(keyOf(index), reply, "a batch");
     });

@@ -1,10 +1,11 @@
 /** The clients. They get, put with and without a context, delete, list and send batches, at random nodes. */
 
+import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
-import { majority, readTerms, STRICT_READ } from "../terms.ts";
+import { majority, readTerms, STRICT_READ, type Terms } from "../terms.ts";
 import type { World } from "../world.ts";
-import { batch } from "./batches.ts";
+import { batch, readInSlice } from "./batches.ts";
 import type { Client } from "./client.ts";
 import { Desk } from "./desk.ts";
 import { scheduleRaces } from "./races.ts";
@@ -47,6 +48,10 @@ export class Workload {
 
   read(call: ReadCall): void {
     read(this.#desk, call);
+  }
+
+  readInSlice(node: number, keys: readonly KeyState[], terms: Terms): readonly Op[] {
+    return readInSlice(this.#desk, node, keys, terms);
   }
 
   write(call: Omit<WriteCall, "client">): void {
