@@ -76,6 +76,7 @@ function here(command: string): string {
   const isRestore = command.startsWith("gyre restore");
   return command
     .replace("http://10.0.0.1:7070", url)
+    .replace("/mnt/backups", join(directory, "backups"))
     .replace(/\/mnt\/backup-\d+/, backup)
     .replaceAll("/var/lib/gyre", join(directory, isRestore ? "restored" : "cluster/3"));
 }

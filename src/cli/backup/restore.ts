@@ -51,10 +51,7 @@ export function restoreCommand(platform: Platform): Command {
     name: "restore",
     description:
       "Restore a cluster backup into a running cluster, or a node's backup into a data directory",
-    examples: [
-      "gyre restore /mnt/backups/monday --url http://10.0.0.1:7070",
-      "gyre restore /mnt/backups/monday --namespace shop --into shop-monday",
-    ],
+    examples: ["gyre restore /mnt/backups/monday --namespace default --into monday"],
     args: {
       backup: { type: "positional", required: true, description: "the backup's directory" },
       ...CLUSTER_ARGS,
