@@ -61,7 +61,14 @@ async function bench(line = ""): Promise<number> {
   ];
   const rest = usual.filter(([flag = ""]) => !flags.includes(flag)).flat();
   let code: number | undefined;
-  void runCli(["bench", ...flags, ...rest], platform).then((exit) => (code = exit));
+  // Loading the command takes real time, so the virtual clock waits for its first request.
+  const started = Promise.withResolvers<void>();
+  const fetch: FakePlatform["fetch"] = (url, init) => {
+    started.resolve();
+    return platform.fetch(url, init);
+  };
+  const run = runCli(["bench", ...flags, ...rest], { ...platform, fetch });
+  await Promise.race([started.promise, run.then((exit) => (code = exit))]);
   await clock.runUntil(() => code !== undefined, 120_000, "the benchmark ends");
   expect(platform.stopListeners.size).toBe(0);
   return code ?? -1;

@@ -8,5 +8,5 @@ test("consecutive partitions are written as ranges", () => {
 test("a message shortens a long list of shards", () => {
   const even = rangesText(Array.from({ length: 8_192 }, (_, at) => 2 * at));
   const text = shardListText({ partitions: { default: even, n1: "5" } });
-  expect(text).toEndWith(",60,62,... n1/5");
+  expect(text).toMatch(/,60,62,\.\.\. n1\/5$/);
 });
