@@ -21,6 +21,9 @@ function backUp(kit: FaultKit, node: SimNode): void {
   if (node.role !== "storage" || node.disk.isWriting) return;
   // A backup with corrupt rows would fail its own check.
   if (atlas.isRotten(node.index)) return;
+  // So would one with a row whose large value is corrupt or gone.
+  const rows = [...kit.world.ledger.keys.values()].flatMap((key) => node.rowOf(key) ?? []);
+  if (node.valueFiles.wereUsed && rows.some((row) => node.lacksValue(row))) return;
   node.backups.push({ rows: node.disk.image(), files: node.valueFiles.image() });
   // Keep the oldest, because it may predate a reap.
   if (node.backups.length > BACKUPS_MAX) node.backups.splice(1, 1);
