@@ -18,6 +18,8 @@ import { forwardPut } from "./put/forward.ts";
 import type { Replication } from "./replica/context.ts";
 import type {
   BulkWork,
+  ChangeOutcome,
+  ChangeRequest,
   Explanation,
   Failure,
   GetOutcome,
@@ -106,6 +108,10 @@ export class Coordinator implements ReplicatedStore {
     } finally {
       this.#running--;
     }
+  }
+
+  change(_request: ChangeRequest): Promise<ChangeOutcome> {
+    return Promise.resolve({ status: "namespace-not-found" });
   }
 
   /**

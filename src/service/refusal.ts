@@ -16,6 +16,8 @@ export type RefusalCode =
   | "too_many_siblings"
   | "precondition_failed"
   | "idempotency_mismatch"
+  | "not_a_number"
+  | "receipt_dropped"
   | "quorum_not_reached"
   | "session_not_reached"
   | "not_formed"
@@ -158,6 +160,30 @@ export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
         "idempotency_mismatch",
         "An earlier write with this idempotency key had a different value: use a new key for a new write",
       );
+    case "out-of-range":
+      return new Refusal(
+        "precondition_failed",
+        `The key holds ${failure.value}, and the sum would be out of range. Nothing was added`,
+        { reason: "out_of_range", value: failure.value },
+      );
+    case "not-a-number":
+      return new Refusal(
+        "not_a_number",
+        "Cannot add: the value and the sum must be whole decimal numbers of at most 2^53-1. Nothing was added",
+      );
+    case "sequence-outdated":
+      return new Refusal(
+        "idempotency_mismatch",
+        "This idempotency key has already been used with a higher sequence. Nothing was done",
+      );
+    case "receipt-dropped":
+      return new Refusal(
+        "receipt_dropped",
+        "The key no longer remembers writes issued that long ago. This attempt did nothing; an earlier one may have taken effect",
+        { horizonMs: failure.horizonMs },
+      );
+    case "too-many-lanes":
+      return overloaded("The key holds too many idempotency keys. Nothing was done; retry later");
     case "count-above-policy":
       return invalid(
         `Cannot wait for ${failure.asked} replicas: the namespace keeps ${failure.copies} copies of each key`,

@@ -96,6 +96,10 @@ export class FakeReplicatedStore implements ReplicatedStore {
     });
   }
 
+  change(): Promise<Failure> {
+    return Promise.resolve({ status: "namespace-not-found" });
+  }
+
   put(request: PutRequest): Promise<PutOutcome> {
     this.puts.push(request);
     return this.#respond(() => this.#write(request));

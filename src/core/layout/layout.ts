@@ -26,6 +26,10 @@ export interface NamespaceEntry {
   readonly name: string;
   /** A name in `policies`. */
   readonly policy: string;
+  /** Fixed at creation. Absent for a plain namespace. */
+  readonly kind?: "atomic" | "counters";
+  /** The length of a counter's window. Present only for counters. */
+  readonly windowSeconds?: number;
 }
 
 /** The owners of each partition, in clockwise ring order. Fewer than the policy requires while nodes are missing. */

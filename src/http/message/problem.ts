@@ -29,6 +29,8 @@ export const PROBLEM_CODES = {
   range_not_satisfiable: { status: 416, title: "The value ends before the range begins" },
   invalid_context: { status: 422, title: "The causal context was not issued for this key" },
   invalid_cursor: { status: 422, title: "The cursor was not issued for this list" },
+  not_a_number: { status: 409, title: "The value is not a number" },
+  receipt_dropped: { status: 409, title: "The outcome of an earlier attempt is unknown" },
   idempotency_mismatch: { status: 422, title: "The Idempotency-Key was used with another body" },
   internal: { status: 500, title: "The node hit a bug" },
   quorum_not_reached: { status: 503, title: "Too few replicas answered" },

@@ -1,5 +1,6 @@
 /** The typed requests that the service layer passes to replication, and their outcomes. */
 
+import type { AtomicRefusal, Change, ChangeResult, RetryId } from "../../core/atomic/operations.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { Consistency, ConsistencyLevel } from "../../core/layout/consistency.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
@@ -52,6 +53,13 @@ export interface PutRequest extends KeyRequest {
   readonly ifNoneMatch: EntityTags | null;
   /** How the conditional read resolves siblings. */
   readonly conflict: ConflictPolicy;
+  /** Only for an atomic key, where it replaces `content.idempotencyKey`. */
+  readonly retry?: RetryId;
+}
+
+/** An operation that depends on the key's value. Counters take only `add`, without bounds, expiry or conditions. */
+export interface ChangeRequest extends Omit<PutRequest, "content"> {
+  readonly change: Change;
 }
 
 /** Why a request failed. A write is `indeterminate` once any replica may have started it. */
@@ -76,6 +84,7 @@ export type Failure =
   | { readonly status: "too-many-siblings"; readonly siblings: number }
   | { readonly status: "precondition-failed"; readonly etag: string | null }
   | { readonly status: "idempotency-mismatch" }
+  | AtomicRefusal
   /** r or w above the replication factor (400), or above the number of current owners (503). */
   | { readonly status: "count-above-policy"; readonly asked: number; readonly copies: number }
   | { readonly status: "count-above-owners"; readonly asked: number; readonly owners: number };
@@ -107,6 +116,8 @@ export interface PutDone {
 }
 
 export type PutOutcome = PutDone | Failure;
+
+export type ChangeOutcome = (ChangeResult & { readonly acks: AckCounts }) | Failure;
 
 export interface ListRequest {
   readonly namespace: NamespaceEntry;
@@ -197,6 +208,8 @@ export interface ReplicatedStore {
   /** Synchronous when this node is the only owner. */
   get(request: GetRequest): GetOutcome | Promise<GetOutcome>;
   put(request: PutRequest): Promise<PutOutcome>;
+  /** REQUIRES: the namespace is not plain. */
+  change(request: ChangeRequest): Promise<ChangeOutcome>;
   list(request: ListRequest): Promise<ListOutcome>;
   /** Starts the operations in order, a slice at a time. Resolves when each has ended or was skipped. */
   inSlices(work: BulkWork): Promise<void>;
