@@ -33,6 +33,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     access: ["base"],
     layout: ["base"],
     records: ["base"],
+    atomic: ["base", "records"],
     rebalance: ["base", "layout"],
   },
   "src/storage": {

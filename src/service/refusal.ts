@@ -1,4 +1,5 @@
 /** Why an operation did not succeed. Each interface maps the codes to its own errors. */
+import type { AtomicRefusal } from "../core/atomic/operations.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
 import { OpenFilesError } from "../env/files.ts";
@@ -112,6 +113,35 @@ function restoreNote({
   return `. The cluster was restored and is waiting for the members ${waitsFor.join(", ")}: see \`gyre status\``;
 }
 
+function atomicRefusal(failure: AtomicRefusal): Refusal {
+  switch (failure.status) {
+    case "out-of-range":
+      return new Refusal(
+        "precondition_failed",
+        `The key holds ${failure.value}, and the sum would be out of range. Nothing was added`,
+        { reason: "out_of_range", value: failure.value },
+      );
+    case "not-a-number":
+      return new Refusal(
+        "not_a_number",
+        "Cannot add: the value and the sum must be whole decimal numbers of at most 2^53-1. Nothing was added",
+      );
+    case "sequence-outdated":
+      return new Refusal(
+        "idempotency_mismatch",
+        "This idempotency key has already been used with a higher sequence. Nothing was done",
+      );
+    case "receipt-dropped":
+      return new Refusal(
+        "receipt_dropped",
+        "The key no longer remembers writes issued that long ago. This attempt did nothing; an earlier one may have taken effect",
+        { horizonMs: failure.horizonMs },
+      );
+    case "too-many-lanes":
+      return overloaded("The key holds too many idempotency keys. Nothing was done; retry later");
+  }
+}
+
 export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
   switch (failure.status) {
     case "quorum-not-reached": {
@@ -161,29 +191,11 @@ export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
         "An earlier write with this idempotency key had a different value: use a new key for a new write",
       );
     case "out-of-range":
-      return new Refusal(
-        "precondition_failed",
-        `The key holds ${failure.value}, and the sum would be out of range. Nothing was added`,
-        { reason: "out_of_range", value: failure.value },
-      );
     case "not-a-number":
-      return new Refusal(
-        "not_a_number",
-        "Cannot add: the value and the sum must be whole decimal numbers of at most 2^53-1. Nothing was added",
-      );
     case "sequence-outdated":
-      return new Refusal(
-        "idempotency_mismatch",
-        "This idempotency key has already been used with a higher sequence. Nothing was done",
-      );
     case "receipt-dropped":
-      return new Refusal(
-        "receipt_dropped",
-        "The key no longer remembers writes issued that long ago. This attempt did nothing; an earlier one may have taken effect",
-        { horizonMs: failure.horizonMs },
-      );
     case "too-many-lanes":
-      return overloaded("The key holds too many idempotency keys. Nothing was done; retry later");
+      return atomicRefusal(failure);
     case "count-above-policy":
       return invalid(
         `Cannot wait for ${failure.asked} replicas: the namespace keeps ${failure.copies} copies of each key`,

@@ -58,7 +58,7 @@ export type AtomicRefusal =
   | { readonly status: "not-a-number" }
   /** The lane has already sent a higher sequence. */
   | { readonly status: "sequence-outdated" }
-  /** The key has dropped receipts issued up to `horizonMs`, so it cannot tell whether an earlier attempt took effect. */
+  /** Receipts issued up to `horizonMs` were dropped, so an earlier attempt may have taken effect. */
   | { readonly status: "receipt-dropped"; readonly horizonMs: number }
   /** The key holds as many receipts as it can. */
   | { readonly status: "too-many-lanes" };
