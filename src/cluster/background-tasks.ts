@@ -81,12 +81,12 @@ export class BackgroundTasks {
   }
 
   async #membership(): Promise<number> {
-    const { identity, layouts, joining, recovery, admission, options } = this.#parts;
+    const { identity, layouts, joining, recovery, admission, finisher, options } = this.#parts;
     if (identity.superseded || layouts.isRemoved) return MEMBERSHIP_IDLE_MS;
     this.#saveAddresses();
     if (layouts.recovering) {
       await joining.step(false);
-      if (await recovery.attempt()) await admission.finishVersion();
+      if (await recovery.attempt()) await finisher.finish();
       else {
         const knownVersion = layouts.version;
         const advice = recovery.lacksNewest ? SOLE_VOTER_ADVICE : RECOVERY_ADVICE;
@@ -110,7 +110,12 @@ export class BackgroundTasks {
       }
       return MEMBERSHIP_TICK_MS;
     }
-    const isBusy = own.role === "storage" && (await admission.step(current));
+    const isStorage = own.role === "storage";
+    if (isStorage && finisher.isDue()) {
+      await finisher.finish();
+      return MEMBERSHIP_TICK_MS;
+    }
+    const isBusy = isStorage && ((await admission.step(current)) || finisher.isPending());
     return isBusy || !current.document.formed || !joining.isDone
       ? MEMBERSHIP_TICK_MS
       : MEMBERSHIP_IDLE_MS;

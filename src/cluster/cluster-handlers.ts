@@ -3,7 +3,7 @@
 import { TOKENS } from "./access/access-store.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import { ACCEPT, PREPARE, refusal } from "./layout/acceptor.ts";
-import { FREEZE } from "./layout/admission.ts";
+import { FREEZE } from "./layout/freezer.ts";
 import { JOIN } from "./layout/joining.ts";
 import { DECIDED, decodeLayout } from "./layout/layout-codec.ts";
 import { LAYOUT } from "./layout/recovery.ts";
@@ -18,7 +18,7 @@ import { PROPOSE } from "./settings/namespaces.ts";
 import { SETTINGS } from "./settings/settings-store.ts";
 
 export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
-  const { layouts, gossip, suspicion, joining, recovery, admission, acceptor } = parts;
+  const { layouts, gossip, suspicion, joining, recovery, freezer, acceptor } = parts;
   const decided: MessageHandler = (fields, context) => {
     const entries = readArray(fields, 1, "decided.members", KNOWN_MEMBERS_MAX).map(decodeEntry);
     const nowMs = parts.options.env.clock.monotonicMs();
@@ -57,7 +57,7 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
     ],
     [JOIN, member((fields, context) => joining.respond(fields, context))],
     [LAYOUT, member((fields, context) => recovery.respond(fields, context.from))],
-    [FREEZE, member((fields) => admission.freeze(fields))],
+    [FREEZE, member((fields) => freezer.respond(fields))],
     [PREPARE, member((fields) => acceptor.prepare(fields))],
     [ACCEPT, member((fields) => acceptor.accept(fields))],
     [DECIDED, member(decided)],

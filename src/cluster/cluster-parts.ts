@@ -14,6 +14,7 @@ import { Acceptor } from "./layout/acceptor.ts";
 import { Admission, type Waiting } from "./layout/admission.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
+import { Freezer } from "./layout/freezer.ts";
 import { layoutMember } from "./layout/join-terms.ts";
 import { Joining } from "./layout/joining.ts";
 import { type AdoptedLayout, BELONGS, LayoutStore } from "./layout/layout-store.ts";
@@ -21,6 +22,7 @@ import { Newcomers } from "./layout/newcomers.ts";
 import { Proposer } from "./layout/proposer.ts";
 import { Recovery } from "./layout/recovery.ts";
 import { Serial } from "./layout/serial.ts";
+import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
 import { ClockWatch } from "./members/clock-watch.ts";
 import { FirstContact } from "./members/first-contact.ts";
@@ -54,6 +56,8 @@ export class ClusterParts {
   readonly gossip: Gossip;
   readonly acceptor: Acceptor;
   readonly proposer: Proposer;
+  readonly finisher: VersionFinisher;
+  readonly freezer: Freezer;
   readonly recovery: Recovery;
   readonly joining: Joining;
   readonly admission: Admission;
@@ -94,10 +98,12 @@ export class ClusterParts {
     this.acceptor = acceptor;
     const announce = this.#announce;
     this.proposer = new Proposer({ env, channel, self, layouts, acceptor, announce });
+    this.finisher = new VersionFinisher(this.#consensus());
+    this.freezer = new Freezer({ ...this.#consensus(), hasRows });
     const newcomers = new Newcomers({ self, members, holdsData: () => this.holdsData() });
     this.admission = new Admission({
       ...this.#consensus(),
-      hasRows,
+      freezer: this.freezer,
       newcomers,
       own: this.own,
       joinPauseMs: config.joinPauseMs,

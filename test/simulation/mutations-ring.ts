@@ -132,7 +132,7 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   {
     name: "ring: no node finishes a layout that was accepted but not decided",
     schedule: "orphaned-vote",
-    file: "src/cluster/layout/admission.ts",
+    file: "src/cluster/layout/version-finisher.ts",
     find: "Math.max(layouts.frozenForMs(), acceptor.undecidedForMs())",
     replace: "layouts.frozenForMs()",
   },

@@ -2,7 +2,7 @@
 
 import { TOKENS } from "../../src/cluster/access/access-store.ts";
 import { ACCEPT, PREPARE } from "../../src/cluster/layout/acceptor.ts";
-import { FREEZE } from "../../src/cluster/layout/admission.ts";
+import { FREEZE } from "../../src/cluster/layout/freezer.ts";
 import { JOIN } from "../../src/cluster/layout/joining.ts";
 import { DECIDED } from "../../src/cluster/layout/layout-codec.ts";
 import { LAYOUT } from "../../src/cluster/layout/recovery.ts";

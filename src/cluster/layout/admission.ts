@@ -1,17 +1,14 @@
 /**
- * Admits nodes that ask to join. In an empty cluster they get their shards at once, so every storage member of a formed
- * cluster is first frozen: it stops accepting writes. A member that holds a row refuses to freeze. In a cluster with
- * data they are added to the target layout, and a rebalance copies their shards.
+ * Admits nodes that ask to join. In an empty cluster they get their shards at once, after a freeze (freezer.ts). In a
+ * cluster with data they are added to the target layout, and a rebalance copies their shards.
  */
 
-import type { NodeId } from "../../core/base/ids.ts";
 import { own } from "../../core/base/own.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { type MembersChange, withMembers } from "../../core/layout/layout-rules.ts";
 import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
 import {
   DECISION_TIMEOUT_MS,
-  FREEZE_REQUEST,
   JOIN_PAUSE_MS,
   JOIN_PAUSES_MAX,
   JOIN_QUIET_MS,
@@ -20,18 +17,11 @@ import {
   ORPHAN_MS,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import { messageKind, PeerError, type WireFields } from "../peers/peer-channel.ts";
-import { readBoolean, readInt } from "../peers/wire-read.ts";
-import { refusal, requireVersion } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
+import type { Freezer } from "./freezer.ts";
 import { type JoinTerms, joinTerms, layoutMember } from "./join-terms.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 import type { Newcomers } from "./newcomers.ts";
-
-export const FREEZE = messageKind(20, "freeze", "nothing-stored");
-
-/** #freezeOne's result for a member that froze, or would. Any other result is a refusal code. */
-const FROZEN = "";
 
 /** A refused node retries only after JOIN_REFUSED_RETRY_MS. */
 const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
@@ -42,17 +32,14 @@ const REPLACES = "It takes over the shards of the member that its --replace name
 export interface AdmissionParts
   extends Uses<
     | "env"
-    | "channel"
     | "self"
     | "layouts"
     | "members"
     | "reachability"
-    | "acceptor"
     | "proposer"
     | "decisions"
   > {
-  /** True also when the only rows are not committed yet. */
-  readonly hasRows: () => boolean;
+  readonly freezer: Freezer;
   readonly newcomers: Newcomers;
   readonly own: () => MemberEntry;
   readonly joinPauseMs: number | undefined;
@@ -77,20 +64,13 @@ export class Admission {
   #firstAskedMs = 0;
   /** Why the last attempt to admit them failed. */
   #obstacle: string | null = null;
-  /** How long to wait before finishing an abandoned version. Random, so that nodes do not all try at once. */
-  readonly #patienceMs: number;
 
   constructor(parts: AdmissionParts) {
     this.#parts = parts;
-    this.#patienceMs = ORPHAN_MS + parts.env.random.below(ORPHAN_MS);
   }
 
-  /** Gets a layout decided if one is due. False if there is nothing to decide. REQUIRES: this is a storage member. */
+  /** Admits the nodes whose wait is over. False if there are none to wait for. REQUIRES: this is a storage member. */
   async step(current: AdoptedLayout): Promise<boolean> {
-    if (this.#isOrphaned()) {
-      await this.finishVersion();
-      return true;
-    }
     const joiners = this.#automatic(current);
     const ids = joiners.map((entry) => entry.id);
     const asking = ids.sort().join();
@@ -101,7 +81,7 @@ export class Admission {
       this.#obstacle = null;
       this.#askingSinceMs = nowMs;
     }
-    if (joiners.length === 0) return this.#mustDecide();
+    if (joiners.length === 0) return false;
     if (nowMs < this.#dueMs(current, joiners)) return true;
     const reached = await this.#reached(joiners);
     if (reached.length === 0) return true;
@@ -109,54 +89,6 @@ export class Admission {
     this.#askingSinceMs = this.#parts.env.clock.monotonicMs();
     this.#firstAskedMs = this.#askingSinceMs;
     return true;
-  }
-
-  /**
-   * Finishes a version that is blocked by a freeze, an undecided accepted value or an abstention. The voters decide the
-   * accepted value if there is one, and otherwise the current layout with the next version number.
-   */
-  async finishVersion(): Promise<void> {
-    const { decisions, layouts, proposer, env } = this.#parts;
-    await decisions.run(async () => {
-      const current = layouts.current();
-      if (current === undefined || !this.#mustDecide()) return;
-      const deadlineMs = env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
-      await proposer.decide(unchanged(current), deadlineMs);
-    });
-  }
-
-  /**
-   * Handles `freeze`: [version, only asking] -> []. With `only asking` it just reports whether it would freeze. @throws
-   * PeerError, `not_empty` among others.
-   */
-  freeze(fields: WireFields): WireFields {
-    const { layouts, hasRows, acceptor } = this.#parts;
-    const version = readInt(fields, 0, "freeze.version", 1, Number.MAX_SAFE_INTEGER);
-    const onlyAsking = readBoolean(fields, 1, "freeze.onlyAsking");
-    requireVersion(layouts, version);
-    if (hasRows()) throw refusal("not_empty", "This member holds data");
-    // A recovering member may rely on this node's vow not to freeze under this version (LayoutStore.vowUnfrozen). If
-    // this node lost its own database, it may have made such a vow and forgotten it.
-    if (layouts.vowedUnfrozen || layouts.abstainsThrough > version) {
-      throw refusal("abstains", "Another version must be decided first");
-    }
-    if (onlyAsking && acceptor.acceptedVersion() > 0) throw refusal("undecided", "Try later");
-    if (!onlyAsking) layouts.freeze(version);
-    return [];
-  }
-
-  #isOrphaned(): boolean {
-    const { layouts, acceptor } = this.#parts;
-    // While this node abstains the cluster is one voter short, so finish that version at once.
-    if (layouts.abstainsThrough > layouts.version) return true;
-    const heldMs = Math.max(layouts.frozenForMs(), acceptor.undecidedForMs());
-    return heldMs > this.#patienceMs;
-  }
-
-  #mustDecide(): boolean {
-    const { layouts, acceptor } = this.#parts;
-    const abstains = layouts.abstainsThrough > layouts.version;
-    return abstains || layouts.frozen || acceptor.acceptedVersion() > 0;
   }
 
   /** The nodes that an operator may admit: they ask to join, are eligible, and respond at their peer address now. */
@@ -318,49 +250,8 @@ export class Admission {
       current.document.formed &&
       (joiners.some(({ role }) => role === "storage") ||
         shardsMove(current.document, change.document));
-    return !mustFreeze || (await this.#freezeAll(current));
+    return !mustFreeze || (await this.#parts.freezer.freezeAll(current));
   }
-
-  /** Freezes all storage members. True if all are empty and accept no more writes under this version. */
-  async #freezeAll(current: AdoptedLayout): Promise<boolean> {
-    const { env, proposer } = this.#parts;
-    const { version, members } = current.document;
-    const storage = members.filter((m) => m.role === "storage").map((m) => m.id);
-    const ask = (onlyAsking: boolean): Promise<readonly string[]> =>
-      Promise.all(storage.map((node) => this.#freezeOne(node, [version, onlyAsking])));
-    // Dry run first. Otherwise a cluster with data would stop accepting writes whenever a node asks to join.
-    const asked = await ask(true);
-    if (asked.every((outcome) => outcome === FROZEN)) {
-      if ((await ask(false)).every((outcome) => outcome === FROZEN)) return true;
-    } else if (!asked.includes("abstains")) return false;
-    // Some members are frozen until a newer version is decided, or have vowed not to freeze under this one. A new
-    // version with the same content clears both.
-    await proposer.decide(unchanged(current), env.clock.monotonicMs() + DECISION_TIMEOUT_MS);
-    return false;
-  }
-
-  /** Freezes one member, or only asks it. Returns FROZEN, or the code of its refusal. */
-  async #freezeOne(node: NodeId, fields: WireFields): Promise<string> {
-    const { env, self, channel, layouts } = this.#parts;
-    try {
-      if (node === self) this.freeze(fields);
-      else await channel.send(node, FREEZE, fields, FREEZE_REQUEST);
-      return FROZEN;
-    } catch (error) {
-      if (!(error instanceof PeerError)) throw error;
-      env.logger.warn("freeze-refused", { node, code: error.code, reason: error.message });
-      if (error.code === "stale_layout" && error.detail instanceof Uint8Array) {
-        layouts.adoptEncoded(error.detail);
-      }
-      return error.code;
-    }
-  }
-}
-
-/** The same layout with the next version number. It ends a version that can no longer be used. */
-function unchanged(current: AdoptedLayout): LayoutDocument {
-  const { document, hash } = current;
-  return { ...document, version: document.version + 1, parent: hash };
 }
 
 /** Whether any shard has different owners in `next`. */

@@ -1,0 +1,86 @@
+/**
+ * Stops all writes to an empty cluster until the next layout is decided, so that shards can change owners without a
+ * rebalance. A member that holds a row refuses to freeze.
+ */
+
+import type { NodeId } from "../../core/base/ids.ts";
+import { DECISION_TIMEOUT_MS, FREEZE_REQUEST } from "../members/cluster-limits.ts";
+import { messageKind, PeerError, type WireFields } from "../peers/peer-channel.ts";
+import { readBoolean, readInt } from "../peers/wire-read.ts";
+import { refusal, requireVersion } from "./acceptor.ts";
+import type { Uses } from "./consensus-parts.ts";
+import type { AdoptedLayout } from "./layout-store.ts";
+import { unchanged } from "./version-finisher.ts";
+
+export const FREEZE = messageKind(20, "freeze", "nothing-stored");
+
+/** #freezeOne's result for a member that froze, or would. Any other result is a refusal code. */
+const FROZEN = "";
+
+export interface FreezerParts extends Uses<"env" | "channel" | "self" | "layouts" | "acceptor" | "proposer"> {
+  /** True also when the only rows are not committed yet. */
+  readonly hasRows: () => boolean;
+}
+
+export class Freezer {
+  readonly #parts: FreezerParts;
+
+  constructor(parts: FreezerParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Handles `freeze`: [version, only asking] -> []. With `only asking` it just reports whether it would freeze. @throws
+   * PeerError, `not_empty` among others.
+   */
+  respond(fields: WireFields): WireFields {
+    const { layouts, hasRows, acceptor } = this.#parts;
+    const version = readInt(fields, 0, "freeze.version", 1, Number.MAX_SAFE_INTEGER);
+    const onlyAsking = readBoolean(fields, 1, "freeze.onlyAsking");
+    requireVersion(layouts, version);
+    if (hasRows()) throw refusal("not_empty", "This member holds data");
+    // A recovering member may rely on this node's vow not to freeze under this version (LayoutStore.vowUnfrozen). If
+    // this node lost its own database, it may have made such a vow and forgotten it.
+    if (layouts.vowedUnfrozen || layouts.abstainsThrough > version) {
+      throw refusal("abstains", "Another version must be decided first");
+    }
+    if (onlyAsking && acceptor.acceptedVersion() > 0) throw refusal("undecided", "Try later");
+    if (!onlyAsking) layouts.freeze(version);
+    return [];
+  }
+
+  /** Freezes all storage members. True if all are empty and accept no more writes under this version. */
+  async freezeAll(current: AdoptedLayout): Promise<boolean> {
+    const { env, proposer } = this.#parts;
+    const { version, members } = current.document;
+    const storage = members.filter((m) => m.role === "storage").map((m) => m.id);
+    const ask = (onlyAsking: boolean): Promise<readonly string[]> =>
+      Promise.all(storage.map((node) => this.#freezeOne(node, [version, onlyAsking])));
+    // Dry run first. Otherwise a cluster with data would stop accepting writes whenever a node asks to join.
+    const asked = await ask(true);
+    if (asked.every((outcome) => outcome === FROZEN)) {
+      if ((await ask(false)).every((outcome) => outcome === FROZEN)) return true;
+    } else if (!asked.includes("abstains")) return false;
+    // Some members are frozen until a newer version is decided, or have vowed not to freeze under this one. A new
+    // version with the same content clears both.
+    await proposer.decide(unchanged(current), env.clock.monotonicMs() + DECISION_TIMEOUT_MS);
+    return false;
+  }
+
+  /** Freezes one member, or only asks it. Returns FROZEN, or the code of its refusal. */
+  async #freezeOne(node: NodeId, fields: WireFields): Promise<string> {
+    const { env, self, channel, layouts } = this.#parts;
+    try {
+      if (node === self) this.respond(fields);
+      else await channel.send(node, FREEZE, fields, FREEZE_REQUEST);
+      return FROZEN;
+    } catch (error) {
+      if (!(error instanceof PeerError)) throw error;
+      env.logger.warn("freeze-refused", { node, code: error.code, reason: error.message });
+      if (error.code === "stale_layout" && error.detail instanceof Uint8Array) {
+        layouts.adoptEncoded(error.detail);
+      }
+      return error.code;
+    }
+  }
+}
