@@ -4,7 +4,7 @@ import {
   describeNode,
   type NamedNode,
   nodesNamed,
-  SHORT_ID_DIGITS,
+  idPrefix,
 } from "../../core/base/node-names.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { lostShards } from "../../core/rebalance/lost-shards.ts";
@@ -38,10 +38,10 @@ export function joinTerms(
   if (!document.formed) return { act: "add" };
   const former = formerAt(document, newcomer, known);
   if (former !== undefined) {
-    const old = shortOf(former);
+    const old = idPrefix(former);
     return wait(
       `It has the peer address of member ${old}. If that node's disk is lost: ` +
-        `gyre cluster replace ${old} ${shortOf(newcomer.id)}`,
+        `gyre cluster replace ${old} ${idPrefix(newcomer.id)}`,
     );
   }
   if (!newcomer.joinsOnOrder) return { act: "add" };
@@ -81,9 +81,9 @@ function replacement(
   if (named.length > 1) {
     return cannot(`that matches ${named.map(describeNode).join(", ")}. Give an id in --replace`);
   }
-  const command = `gyre cluster replace ${shortOf(old.id)} ${shortOf(newcomer.id)}`;
+  const command = `gyre cluster replace ${idPrefix(old.id)} ${idPrefix(newcomer.id)}`;
   const successor = document.change?.leaving.find(({ id }) => id === old.id)?.successor ?? null;
-  if (successor !== null) return cannot(`node ${shortOf(successor)} is already replacing it`);
+  if (successor !== null) return cannot(`node ${idPrefix(successor)} is already replacing it`);
   if (!known.isDown(old.id)) {
     return cannot(`that node is not down. To have it hand off its data and leave: ${command}`);
   }
@@ -112,8 +112,4 @@ export function layoutMember(entry: MemberEntry): LayoutMember {
 
 function wait(reason: string): JoinTerms {
   return { act: "wait", reason };
-}
-
-function shortOf(node: NodeId): string {
-  return node.slice(0, SHORT_ID_DIGITS);
 }

@@ -1,5 +1,6 @@
 /** Finds out from a poll of the members why a rebalance makes no progress. */
 import type { NodeId } from "../../core/base/ids.ts";
+import { describeNode, idPrefix } from "../../core/base/node-names.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import { REBALANCE_STALL_MS, REBALANCE_STALL_UNEXPLAINED_MS } from "../members/cluster-limits.ts";
 import type { Poll } from "./progress.ts";
@@ -13,8 +14,6 @@ interface Finding {
   readonly seenBy: NodeId;
   readonly detail: string;
 }
-
-const SHORT_ID_DIGITS = 8;
 
 /** Empty unless the rebalance has been idle for too long. Then there is at least one, and one per cause and node. */
 export function findStalls(poll: Poll, idleMs: number): readonly Stall[] {
@@ -91,13 +90,10 @@ function found(cause: StallCause, node: NodeId, detail = ""): Finding {
 }
 
 function explained({ entryOf }: Poll, { cause, node, seenBy, detail }: Finding): Stall {
-  const id = node.slice(0, SHORT_ID_DIGITS);
-  const url = entryOf(node)?.url ?? "";
-  const name = url === "" ? id : `${id} (${url})`;
   const [reason, advice] = STALL_TEXTS[cause]({
-    name,
-    id,
-    seenBy: seenBy.slice(0, SHORT_ID_DIGITS),
+    name: describeNode({ id: node, url: entryOf(node)?.url ?? "" }),
+    id: idPrefix(node),
+    seenBy: idPrefix(seenBy),
   });
   return { cause, node, reason: detail === "" ? reason : `${reason}: ${detail}`, advice };
 }

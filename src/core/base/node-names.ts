@@ -42,7 +42,11 @@ export function namesOf({ url, peerUrl }: NamedNode): readonly string[] {
     });
 }
 
+export function idPrefix(id: NodeId): string {
+  return id.slice(0, SHORT_ID_DIGITS);
+}
+
 /** Such as `129b5f54 (http://10.0.0.4:7070)`. */
-export function describeNode({ id, url }: NamedNode): string {
-  return url === "" ? id.slice(0, SHORT_ID_DIGITS) : `${id.slice(0, SHORT_ID_DIGITS)} (${url})`;
+export function describeNode({ id, url }: Pick<NamedNode, "id" | "url">): string {
+  return url === "" ? idPrefix(id) : `${idPrefix(id)} (${url})`;
 }
