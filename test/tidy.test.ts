@@ -68,7 +68,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     bulk: [...DATA_PATH, "get", "put"],
     backup: [...DATA_PATH, "get", "put", "bulk"],
     reaping: [...DATA_PATH, "recovery"],
-    rebalance: [...DATA_PATH, "anti-entropy", "handoff"],
+    rebalance: [...DATA_PATH, "anti-entropy"],
   },
   "src/http": {
     message: [],

@@ -2,38 +2,22 @@
  * Orphaned rows belong to shards that a rebalance has taken from this node. One may be the only copy of a write with W
  * = 1. So, like a hint, each is sent to the owners that lack it and is dropped only when enough of them hold it.
  */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
-import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import {
-  ANTI_ENTROPY_MESSAGE_BYTES,
-  ORPHANED_ROWS_AT_ONCE,
-  REQUEST_TIMEOUT_DEFAULT_MS,
-  REQUEST_TIMEOUT_MAX_MS,
-} from "../../core/base/limits.ts";
+import { ANTI_ENTROPY_MESSAGE_BYTES, ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import { DiskFullError, type PositionCursor } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
-import type { Trees } from "../../storage/trees/trees.ts";
 import { allEnded } from "../anti-entropy/all-ended.ts";
-import { exchangeRecords, type Peer } from "../anti-entropy/exchange-records.ts";
 import type { Shard } from "../anti-entropy/round-parts.ts";
-import type { Ask } from "../messages/read-whole.ts";
 import { committed, keyOf } from "../replica/rows.ts";
-import { routeOf } from "../routing/route.ts";
-import {
-  askLacking,
-  HELD_ROWS,
-  HELD_ROWS_MAX,
-  isReleasedOwner,
-  MANY_HELD_ROWS,
-  type RowHead,
-} from "./held-rows.ts";
-import { peerObstacle } from "./peer-obstacle.ts";
+import { giveRows } from "./give-rows.ts";
+import { HELD_ROWS_MAX, type RowHead } from "./held-rows.ts";
+import { estimateRows, orphanedShards } from "./orphaned-shards.ts";
 import type { CopyParts } from "./shard-copy.ts";
 
 /** The pause while there are no orphaned rows. */
@@ -132,63 +116,17 @@ export class OrphanedRows implements Worker {
   }
 
   #check(layout: ActiveLayout): void {
-    const shards = this.#shardsWithRows(layout);
-    if (shards.length > this.#shards.length || layout.moved !== this.#checkedUnder?.moved) {
-      const share = shards.length / Math.max(1, shards.length, this.#allWithRows(layout));
-      this.#rows = Math.round(share * this.#parts.r.store.usage().rows);
+    const shards = orphanedShards(this.#parts, layout);
+    const haveMoved = layout.moved !== this.#checkedUnder?.moved;
+    if (haveMoved || shards.length > this.#shards.length) {
+      this.#rows = estimateRows(this.#parts, layout, shards.length);
     }
-    if (layout.moved !== this.#checkedUnder?.moved) this.#failures.clear();
+    if (haveMoved) this.#failures.clear();
     this.#shards = shards;
     this.#checkedUnder = layout;
   }
 
-  /** How many shards have rows here, this node's own included. */
-  #allWithRows({ document, partitions }: ActiveLayout): number {
-    const { trees } = this.#parts;
-    let shards = 0;
-    for (const policy of Object.keys(document.policies)) {
-      for (let p = 0; p < partitions; p++) {
-        if (trees.isBuilt(p) && !isZero(trees, policy, p)) shards++;
-      }
-    }
-    return shards;
-  }
-
-  #shardsWithRows(layout: ActiveLayout): readonly Shard[] {
-    const { r, trees } = this.#parts;
-    const others: Shard[] = [];
-    let ownsAny = false;
-    for (const policy of Object.keys(layout.document.policies)) {
-      for (let p = 0; p < layout.partitions; p++) {
-        const partition = p as PartitionId;
-        if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;
-        else others.push({ policy, partition });
-      }
-    }
-    const damaged = this.#damagedShards(layout);
-    const shards = others.filter(({ policy, partition }) => {
-      if (!trees.isBuilt(partition)) return false;
-      return !isZero(trees, policy, partition) || damaged.has(`${policy}/${partition}`);
-    });
-    // A leaving node must find its last rows even if the Merkle trees do not show them.
-    const mustScan = !ownsAny && shards.length === 0 && r.store.usage().rows > 0;
-    return mustScan ? others : shards;
-  }
-
-  /** Shards with unreadable rows, which no Merkle tree covers, as `policy/partition`. */
-  #damagedShards(layout: ActiveLayout): ReadonlySet<string> {
-    const { r, trees } = this.#parts;
-    const shards = new Set<string>();
-    for (const { namespace, keyBytes, partition } of trees.leftOut) {
-      const key = keyOf(r, namespace, keyBytes);
-      const route = key === null ? undefined : routeOf(layout, key);
-      // If the key or the ring position itself is corrupt, the row's shard is unknown.
-      if (route?.partition === partition) shards.add(`${route.policy}/${partition}`);
-    }
-    return shards;
-  }
-
-  /** This node may own the shards again, and an owner must not discard rows on its own. */
+  /** A pass ends when shards move: this node may own them again, and an owner must not discard rows on its own. */
   #isOver(layout: ActiveLayout): boolean {
     const { r, isStopping } = this.#parts;
     return isStopping() || r.membership.layout()?.moved !== layout.moved;
@@ -308,50 +246,10 @@ export class OrphanedRows implements Worker {
 
   /** Pushes the rows that the owner lacks, and records which rows it holds. */
   async #give(layout: ActiveLayout, owner: NodeId, rows: readonly OrphanedRow[]): Promise<void> {
-    let failure: Obstacle | null = null;
-    // Taken from the requests, because `exchangeRecords` does not pass on that the owner's disk is full.
-    const peer = this.#peerOf(layout, owner, (error) => {
-      failure = peerObstacle(owner, error);
-    });
-    try {
-      const lacking = await this.#ask(peer, rows);
-      if (lacking.length === 0) return;
-      const keys = lacking.map(({ key }) => key);
-      await exchangeRecords(this.#parts, peer, [], keys);
-      this.#noteUnreadable(await this.#ask(peer, lacking));
-    } catch (error) {
-      if (!(error instanceof PeerError)) throw error;
-      if (error.code === "stale_layout") this.#parts.r.adoptRefusal(error.detail);
-    } finally {
-      if (failure === null) this.#failures.delete(owner);
-      else this.#failures.set(owner, failure);
-    }
+    const { unconfirmed, isComplete, failure } = await giveRows(this.#parts, layout, owner, rows);
+    for (const row of rows) if (!unconfirmed.has(row)) row.holders.add(owner);
+    if (isComplete) this.#noteUnreadable([...unconfirmed]);
+    if (failure === null) this.#failures.delete(owner);
+    else this.#failures.set(owner, failure);
   }
-
-  async #ask(owner: Peer, rows: readonly OrphanedRow[]): Promise<readonly OrphanedRow[]> {
-    const lacking = new Set(await askLacking(owner, rows));
-    for (const row of rows) if (!lacking.has(row)) row.holders.add(owner.node);
-    return [...lacking];
-  }
-
-  #peerOf(layout: ActiveLayout, node: NodeId, onFailure: (error: PeerError) => void): Peer {
-    const { r, keyId } = this.#parts;
-    const ask: Ask = async (kind, fields) => {
-      // Only a transfer of values gets the long timeout, because a lost request delays all other rows.
-      const isCheck = kind === HELD_ROWS || kind === MANY_HELD_ROWS;
-      const timeoutMs = isCheck ? REQUEST_TIMEOUT_DEFAULT_MS : REQUEST_TIMEOUT_MAX_MS;
-      try {
-        return await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
-      } catch (error) {
-        if (error instanceof PeerError && !isReleasedOwner(error)) onFailure(error);
-        throw error;
-      }
-    };
-    return { node, ask, head: { layoutVersion: layout.version, keyId } };
-  }
-}
-
-function isZero(trees: Trees, policy: string, partition: number): boolean {
-  const { w0, w1, w2, w3 } = trees.root(policy, partition);
-  return (w0 | w1 | w2 | w3) === 0;
 }
