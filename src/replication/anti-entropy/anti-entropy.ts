@@ -153,18 +153,12 @@ export class AntiEntropy {
     const { r, busy, figures, pullShards } = this.#parts;
     busy.isPullingAll = true;
     try {
-      for (
-        let layout = r.membership.layout();
-        layout !== undefined;
-        layout = r.membership.layout()
-      ) {
+      for (;;) {
+        const layout = r.membership.layout();
+        if (layout === undefined) return;
         const before = figures.rowsReceived;
-        const { isCutShort } = await pullShards(
-          this.#parts,
-          layout,
-          ownShards(layout, r.self),
-          peer,
-        );
+        const shards = ownShards(layout, r.self);
+        const { isCutShort } = await pullShards(this.#parts, layout, shards, peer);
         if (!isCutShort || figures.rowsReceived === before) return;
       }
     } finally {

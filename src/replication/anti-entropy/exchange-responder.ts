@@ -42,7 +42,7 @@ import {
   SHORT_BYTES,
   type SumsItem,
 } from "./exchange-messages.ts";
-import { areCompared, type RoundParts } from "./round-parts.ts";
+import { areCompared, type RoundParts, refuseIfStopping } from "./round-parts.ts";
 import {
   childSums,
   differenceMask,
@@ -84,7 +84,7 @@ export class ExchangeResponder {
     if (decodeExchangeHead(fields).keyId !== keyId && !isTransfer) {
       throw new PeerError("refused", "other_key", "This node keys its digests with another secret");
     }
-    this.#refuseIfStopping();
+    refuseIfStopping(this.#parts);
     if (this.#inFlight >= ANTI_ENTROPY_RESPONSES_MAX) {
       throw new PeerError("refused", "overloaded", "Too many concurrent anti-entropy requests");
     }
@@ -193,7 +193,7 @@ export class ExchangeResponder {
     let bytes = 0;
     while (records.length < keys.length && bytes <= ANTI_ENTROPY_MESSAGE_BYTES) {
       const slice = await this.#r.threadShare.run((rows) => {
-        this.#refuseIfStopping();
+        refuseIfStopping(this.#parts);
         const some = keys.slice(records.length, records.length + rows);
         return committed(this.#r, () => this.#read(some, bytes, records.length === 0));
       });
@@ -230,11 +230,6 @@ export class ExchangeResponder {
     return { records, bytes };
   }
 
-  #refuseIfStopping(): void {
-    if (this.#parts.isStopping())
-      throw new PeerError("refused", "overloaded", "This node is stopping");
-  }
-
   async #push(
     fields: WireFields,
     from: NodeId,
@@ -249,7 +244,7 @@ export class ExchangeResponder {
     try {
       await this.#r.threadShare.inSlices(others, async (slice, before) => {
         if (stored < before) return;
-        this.#refuseIfStopping();
+        refuseIfStopping(this.#parts);
         // While the slice waited, its keys may have been reaped, or have moved to other owners.
         if (this.#r.env.clock.monotonicMs() > diesMs) {
           throw new PeerError("refused", "expired", "The message is too old");

@@ -1,3 +1,4 @@
+import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ShardOwners } from "../../core/layout/shard-owners.ts";
@@ -43,6 +44,11 @@ export type PullShards = (
  */
 export function areCompared({ reads }: ShardOwners, a: NodeId, b: NodeId): boolean {
   return reads.includes(a) && reads.includes(b);
+}
+
+/** @throws PeerError refused `overloaded` */
+export function refuseIfStopping({ isStopping }: Pick<RoundParts, "isStopping">): void {
+  if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
 }
 
 /** The round ends early for a normal reason, such as a layout change or a shutdown. */

@@ -15,6 +15,7 @@ import type { Key } from "../../core/base/key.ts";
 import { ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Peer } from "../anti-entropy/exchange-records.ts";
+import { refuseIfStopping } from "../anti-entropy/round-parts.ts";
 import { decodeKey, readHead } from "../messages/data-messages.ts";
 import { holdsDurably } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
@@ -73,7 +74,7 @@ export async function handleHeldRows(
   const indexes = Array.from({ length: Math.ceil(flat.length / 3) }, (_, index) => index);
   const lacking: number[] = [];
   await r.threadShare.inSlices(indexes, (slice) => {
-    if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
+    refuseIfStopping({ isStopping });
     // If shards have moved while the slice waited, this node may be about to drop the rows itself.
     if (r.membership.layout()?.moved !== layout.moved) {
       throw new PeerError("refused", "not_ready", "The owners of the rows may have changed");

@@ -19,7 +19,6 @@ import { allEnded } from "../anti-entropy/all-ended.ts";
 import type { ExchangeParts, Peer } from "../anti-entropy/exchange-records.ts";
 import type { Shard } from "../anti-entropy/round-parts.ts";
 import { scrubValues } from "../anti-entropy/scrub-values.ts";
-
 import type { Ask } from "../messages/read-whole.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
@@ -201,7 +200,9 @@ async function askPages(
     }),
   );
   const request = encodeShardsRequest({
-    ...{ layoutVersion: head.layoutVersion, keyId, shards },
+    layoutVersion: head.layoutVersion,
+    keyId,
+    shards,
     bodiesMax: rowsPace.burst(SHARD_ROWS_PER_MESSAGE),
     bytesMax: bytesPace.burst(ANTI_ENTROPY_MESSAGE_BYTES),
   });

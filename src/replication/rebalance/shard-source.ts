@@ -16,6 +16,7 @@ import type { PositionCursor } from "../../env/disk.ts";
 import type { PlacedRow, PositionScanRequest } from "../../storage/contract/record-store.ts";
 import { LOW_BYTES } from "../../storage/trees/shard-tree.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
+import { refuseIfStopping } from "../anti-entropy/round-parts.ts";
 import type { Needs } from "../replica/context.ts";
 import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
@@ -114,7 +115,7 @@ async function readPage(
     let at: PositionCursor | null = after !== null && after.position >= from ? after : null;
     do {
       const slice: Slice = await r.threadShare.run((limit) => {
-        if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
+        refuseIfStopping({ isStopping });
         const scan = { from, to, after: at, limit };
         return committed(r, () => readSlice(r, policy, scan, wantsBody, budget));
       });
