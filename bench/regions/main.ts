@@ -12,8 +12,13 @@ import { BATCH_ITEMS, VALUE } from "../bulk/batches.ts";
 import { findProgram } from "../peers-stores.ts";
 import { Workspace } from "../servers.ts";
 import { median, row } from "../usual.ts";
-import type { Outcome, Requests } from "./stores.ts";
-import { type Deployment, etcdInRegions, gyreInRegions } from "./stores.ts";
+import {
+  type Deployment,
+  etcdInRegions,
+  gyreInRegions,
+  type Outcome,
+  type Requests,
+} from "./stores.ts";
 
 const GROUPS = ["single", "batch", "large", "local"] as const;
 
@@ -79,28 +84,40 @@ const ROWS: readonly Row[] = [
     request: (store, i) => store.put(`one-${i}`, SMALL),
   },
   {
-    ...{ group: "single", title: "get", goal: "1.1" },
+    group: "single",
+    title: "get",
+    goal: "1.1",
     prepare: putOne,
     request: (store) => store.get("key-0"),
   },
   {
-    ...{ group: "batch", title: "batch of 1,000 puts", goal: "3", items: BATCH_ITEMS },
+    group: "batch",
+    title: "batch of 1,000 puts",
+    goal: "3",
+    items: BATCH_ITEMS,
     request: (store, round) => store.batch("put", round * BATCH_ITEMS),
   },
   {
-    ...{ group: "batch", title: "batch of 1,000 gets", goal: "3", items: BATCH_ITEMS },
+    group: "batch",
+    title: "batch of 1,000 gets",
+    goal: "3",
+    items: BATCH_ITEMS,
     prepare: fill,
     request: (store) => store.batch("get", 0),
   },
   largePut("300 KB", 300_000, "1.6"),
   largePut("10 MB", 10_000_000, "7"),
   {
-    ...{ group: "local", title: "list of 100 keys at `consistency=one`", goal: "0" },
+    group: "local",
+    title: "list of 100 keys at `consistency=one`",
+    goal: "0",
     prepare: fill,
     request: (store) => store.localList(),
   },
   {
-    ...{ group: "local", title: "repeated get with `stale=`", goal: "0" },
+    group: "local",
+    title: "repeated get with `stale=`",
+    goal: "0",
     prepare: putOne,
     request: (store) => store.staleGet("key-0"),
   },

@@ -54,9 +54,9 @@ export interface NodeOptions {
   readonly cacheBytes?: number | string | undefined;
   /** Size of the cache for gets with `stale`, in bytes or as text. Default: `32MiB`. */
   readonly staleCacheBytes?: number | string | undefined;
-  /** Rate limit for anti-entropy traffic in both directions, in bytes or as text. Default: `32MiB`. */
+  /** Rate limit for anti-entropy traffic in both directions, in bytes or as text. Default: `256MiB`. */
   readonly antiEntropyBytesPerSecond?: number | string | undefined;
-  /** Rate limit for copying during a rebalance, in bytes or as text. Default: `16MiB`. */
+  /** Rate limit for copying during a rebalance, in bytes or as text. Default: `256MiB`. */
   readonly copyBytesPerSecond?: number | string | undefined;
   /** What an acknowledged write survives: a `power` cut (the default), or only a crash of the `process`. */
   readonly durability?: "power" | "process" | undefined;

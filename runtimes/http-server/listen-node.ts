@@ -127,7 +127,7 @@ function limitConnections(server: Server, report: (error: string) => void): void
       ? `the remaining file descriptors are reserved for files and peers. ${RAISE_LIMIT}`
       : "that is the most that a node accepts. Spread the clients over more nodes";
   server.maxConnections = max;
-  // Deno does not emit "drop", so report when the last place is taken.
+  // Deno does not emit "drop", so report when the limit is reached.
   let open = 0;
   server.on("connection", (socket) => {
     socket.once("close", () => open--);

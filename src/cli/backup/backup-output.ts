@@ -23,8 +23,9 @@ import {
 import type { Page } from "./backup-pages.ts";
 import type { Catalog } from "./backup-session.ts";
 
-/** More gaps than this tell the operator nothing new. */
+/** A gap may be a single key, so their list needs a bound. */
 const GAPS_MAX = 100;
+const MORE_GAPS = `More may be missing: only the first ${GAPS_MAX} gaps are listed`;
 
 const STATE = z.strictObject({
   gyre: z.literal("cluster backup state"),
@@ -109,7 +110,8 @@ export class BackupOutput {
   }
 
   addGaps(gaps: readonly string[]): void {
-    this.state.gaps = [...new Set([...this.state.gaps, ...gaps])].slice(0, GAPS_MAX);
+    const all = [...new Set([...this.state.gaps, ...gaps])];
+    this.state.gaps = all.length > GAPS_MAX ? [...all.slice(0, GAPS_MAX), MORE_GAPS] : all;
   }
 
   async checkpoint(): Promise<void> {

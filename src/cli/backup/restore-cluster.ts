@@ -72,9 +72,11 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
   if (isBegun) refuseRenewed(journal, target);
   else await refuseUnlessEmpty(session, target, planned, flags.namespace === undefined);
   await checkRecords(session, backup);
-  if (isBegun)
-    await platform.stderr.write(`resuming after ${counted(journal.state.keys, "key")}\n`);
-  else await createNamespaces(session, planned, journal);
+  if (isBegun) {
+    await platform.stderr.write(
+      `resuming after ${counted(journal.state.keys, "key")}; if the cluster was emptied since, remove ${path} and start over\n`,
+    );
+  } else await createNamespaces(session, planned, journal);
   const { namespaces } = journal.state;
   const ids = new Map(
     planned.map(({ name, source }) => [source.namespace.id, namespaces[name] ?? 0]),

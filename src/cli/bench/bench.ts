@@ -77,9 +77,9 @@ export function benchCommand(platform: Platform): Command {
     description: "Measure throughput and latency with a YCSB workload",
     args: ARGS,
     examples: [
-      "gyre bench",
-      "gyre bench --workload b --rate 500 --seconds 60",
-      "gyre bench --workload c --consistency one --json",
+      "gyre bench --records 1000 --seconds 1",
+      "gyre bench --workload b --rate 100 --records 100 --seconds 1 --warmup-seconds 1",
+      "gyre bench --workload c --consistency one --records 100 --seconds 1 --warmup-seconds 0 --json",
     ],
     run: (args) => bench(platform, args),
   });

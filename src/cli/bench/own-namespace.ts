@@ -40,7 +40,10 @@ export class OwnNamespace {
     this.#mayExist = true;
     try {
       const response = await this.#client.send({
-        ...{ method: "PUT", target: this.#target, repeatable: true, accept: [200, 201] },
+        method: "PUT",
+        target: this.#target,
+        repeatable: true,
+        accept: [200, 201],
         headers: { "content-type": "application/json" },
         body: JSON.stringify(settings),
       });

@@ -1,4 +1,4 @@
-/** The flags and the signal handling shared by `import` and `export`. */
+/** The flags and the signal handling shared by `import`, `export`, and the backup and restore of a cluster. */
 import type { ConsistencyName } from "../../client/types.ts";
 import { type ConnectionFlags, parseCount } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";

@@ -115,7 +115,10 @@ async function deletePrefix(
   return { deleted: keys.length - failed, failed };
 }
 
-/** Returns the number of unacknowledged deletes. Deletes are idempotent, so a failed batch is retried once. */
+/**
+ * Returns the number of unacknowledged deletes. Deletes are idempotent, so a failed batch is retried once. A slow or
+ * busy node starts only a part of a batch within its timeout, and gets the rest again for as long as it makes progress.
+ */
 async function deleteBatch(
   platform: Platform,
   client: GyreClient,
@@ -128,13 +131,20 @@ async function deleteBatch(
     if (error instanceof GyreError && error.status < 500) throw error;
     return send();
   });
+  const hasProgress = results.some(({ status }) => status === 204);
+  const rest: string[] = [];
   let failed = 0;
   for (const [index, result] of results.entries()) {
     if (result.status === 204) continue;
+    if (hasProgress && result.error?.["code"] === "overloaded") {
+      rest.push(keys[index] as string);
+      continue;
+    }
     failed += 1;
     await platform.stderr.write(
       `not deleted: ${JSON.stringify(keys[index])}: ${String(result.error?.["detail"] ?? result.status)}\n`,
     );
   }
+  if (rest.length > 0) failed += await deleteBatch(platform, client, rest, consistency);
   return failed;
 }

@@ -87,6 +87,11 @@ export function badRequest(detail: string): HttpProblem {
   return new HttpProblem("bad_request", detail);
 }
 
+/** A 503 that is worth a retry. */
+export function unavailable(detail: string): HttpProblem {
+  return new HttpProblem("unavailable", detail, { headers: RETRY_AFTER });
+}
+
 /** Translates a refusal of the service. */
 export function problemOf(cause: HttpProblem | Refusal): HttpProblem {
   if (cause instanceof HttpProblem) return cause;

@@ -12,10 +12,8 @@ import {
 } from "../../core/base/node-names.ts";
 import { badRequest } from "../message/problem.ts";
 
-export type KnownNode = NamedNode;
-
 /** @throws HttpProblem 400 unless exactly one node has this name, naming the candidates. */
-export function findNode(text: string, nodes: readonly KnownNode[]): NodeId {
+export function findNode(text: string, nodes: readonly NamedNode[]): NodeId {
   const given = plainName(text);
   const meant = nodesNamed(text, nodes);
   const [first] = meant;
@@ -37,9 +35,9 @@ export function findNode(text: string, nodes: readonly KnownNode[]): NodeId {
 }
 
 /** An id prefix that no other node shares. */
-export function shortId(id: NodeId, nodes: readonly KnownNode[]): string {
+export function shortId(id: NodeId, nodes: readonly NamedNode[]): string {
   let digits = SHORT_ID_DIGITS;
-  const isShared = (node: KnownNode) => node.id !== id && node.id.startsWith(id.slice(0, digits));
+  const isShared = (node: NamedNode) => node.id !== id && node.id.startsWith(id.slice(0, digits));
   while (nodes.some(isShared)) digits++;
   return id.slice(0, digits);
 }

@@ -1,6 +1,6 @@
 /** `POST /v1/cluster/accept-gaps`: continues without the shards that no backup of a restored cluster held. */
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
-import { HttpProblem } from "../message/problem.ts";
+import { unavailable } from "../message/problem.ts";
 import { parseQuery } from "../request/target.ts";
 import type { HttpParts } from "./http-parts.ts";
 import type { Route } from "./route.ts";
@@ -11,7 +11,7 @@ export function acceptGapsRoute({ deps }: HttpParts): Route {
     const { gaps } = deps.nodeInfo().restore;
     const obstacle = await deps.acceptGaps();
     if (obstacle === null) return jsonResponse(req, 200, { accepted: gaps });
-    throw new HttpProblem("unavailable", obstacle, { headers: { "retry-after": "1" } });
+    throw unavailable(obstacle);
   };
   return { method: "POST", path: "/v1/cluster/accept-gaps", access: "admin", handler };
 }

@@ -20,7 +20,7 @@ import {
   plainHeaders,
   segmentsResponse,
 } from "../message/http-request.ts";
-import { badRequest, HttpProblem } from "../message/problem.ts";
+import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 import type { Segment } from "../message/segments.ts";
 import { storedTokensBody } from "../openapi/admin-bodies.ts";
 import { parseQuery } from "../request/target.ts";
@@ -150,8 +150,4 @@ async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): P
     case "stored":
       return jsonResponse(req, 200, { tokens: rows.length });
   }
-}
-
-function unavailable(detail: string): HttpProblem {
-  return new HttpProblem("unavailable", detail, { headers: { "retry-after": "1" } });
 }

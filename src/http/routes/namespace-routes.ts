@@ -15,7 +15,7 @@ import {
   plainHeaders,
 } from "../message/http-request.ts";
 import { NAMESPACES_PREFIX } from "../message/paths.ts";
-import { badRequest, HttpProblem } from "../message/problem.ts";
+import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 import { namespaceBody } from "../openapi/admin-bodies.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
@@ -168,10 +168,6 @@ function maySeeSettings(permit: Permit, namespace: string): boolean {
 
 function isPast(expiresAtMs: number, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
-}
-
-function unavailable(detail: string): HttpProblem {
-  return new HttpProblem("unavailable", detail, { headers: { "retry-after": "1" } });
 }
 
 function samePlacement(a: PlacementPolicy, b: PlacementPolicy | undefined): boolean {

@@ -5,12 +5,12 @@
 import type { z } from "zod";
 import { NO_ORDER, type RebalanceOrder } from "../../cluster/rebalance/control.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { nodesNamed } from "../../core/base/node-names.ts";
+import { type NamedNode, nodesNamed } from "../../core/base/node-names.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import type { orderBody } from "../openapi/admin-bodies.ts";
-import { findNode, type KnownNode, shortId } from "../request/find-node.ts";
+import { findNode, shortId } from "../request/find-node.ts";
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
@@ -20,8 +20,8 @@ type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
  */
 export function parseOrder(
   body: z.output<ReturnType<typeof orderBody>>,
-  nodes: readonly KnownNode[],
-  departed: readonly KnownNode[],
+  nodes: readonly NamedNode[],
+  departed: readonly NamedNode[],
 ): RebalanceOrder {
   // A new node may have taken over the address of a departed one, so present nodes come first.
   const findLeaver = (name: string, successor?: NodeId): NodeId => {
@@ -54,12 +54,12 @@ export function parseOrder(
 }
 
 /** Drops duplicates. @throws HttpProblem 400, naming the node. */
-export function findNodes(names: readonly string[], nodes: readonly KnownNode[]): NodeId[] {
+export function findNodes(names: readonly string[], nodes: readonly NamedNode[]): NodeId[] {
   return [...new Set(names.map((name) => findNode(name, nodes)))];
 }
 
 /** Such as `join+leave:129b5f54@3f9a`: the order, then the id that the cluster gave the plan. */
-export function planIdText(order: RebalanceOrder, id: string, nodes: readonly KnownNode[]): string {
+export function planIdText(order: RebalanceOrder, id: string, nodes: readonly NamedNode[]): string {
   const short = (node: NodeId) => shortId(node, nodes);
   const words = [
     ...(order.takeIn ? ["join"] : []),
@@ -77,7 +77,7 @@ export function planIdText(order: RebalanceOrder, id: string, nodes: readonly Kn
 /** @throws HttpProblem 400 for a malformed id, 409 for one that names an unknown node. */
 export function parsePlanId(
   text: string,
-  nodes: readonly KnownNode[],
+  nodes: readonly NamedNode[],
 ): { readonly order: RebalanceOrder; readonly id: string } {
   const [, words = "", id = ""] = PLAN_ID.exec(text) ?? [];
   if (id === "") {

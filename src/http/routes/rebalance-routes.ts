@@ -4,11 +4,11 @@ import type {
   OrderRefusal,
   RebalanceControl,
 } from "../../cluster/rebalance/control.ts";
+import type { NamedNode } from "../../core/base/node-names.ts";
 import { notFormed } from "../../service/refusal.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
-import { HttpProblem } from "../message/problem.ts";
+import { HttpProblem, unavailable } from "../message/problem.ts";
 import { applyBody, copyRateBody, forceBody, orderBody } from "../openapi/admin-bodies.ts";
-import type { KnownNode } from "../request/find-node.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { HttpParts } from "./http-parts.ts";
@@ -48,7 +48,7 @@ export class RebalanceRoutes {
     return rebalancer;
   }
 
-  #nodes(): readonly KnownNode[] {
+  #nodes(): readonly NamedNode[] {
     return this.#parts.deps.membership.members();
   }
 
@@ -106,6 +106,6 @@ function refused({ status, reason }: OrderRefusal): HttpProblem {
     case "moved-on":
       return new HttpProblem("plan_outdated", reason);
     case "unavailable":
-      return new HttpProblem("unavailable", reason, { headers: { "retry-after": "1" } });
+      return unavailable(reason);
   }
 }

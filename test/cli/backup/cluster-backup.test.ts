@@ -252,6 +252,22 @@ describe("a cluster backup", () => {
     expect(verified.outText()).toContain("Writes to the namespace default may be missing");
   });
 
+  test("says so if it has more gaps than it lists", async () => {
+    const gaps = Array.from({ length: 101 }, (_, i) => ({
+      policy: "default",
+      key: `k${i}`,
+      nodes: [],
+    }));
+    const page = `${JSON.stringify({ entries: 0, cursor: null, progress: 1, gaps })}\n`;
+    const run = cli(source, new Map(), (request) =>
+      request.target.startsWith(RECORDS)
+        ? Promise.resolve(new Response(page))
+        : source.server(request),
+    );
+    await succeeds(run, "backup", "--cluster", "b", "--allow-gaps");
+    expect(run.outText()).toMatch(/k99.*\n.*only the first 100 gaps are listed\n$/);
+  });
+
   test("holds the access tokens, which only an administrator reads and only --with-tokens restores", async () => {
     const [cluster, target] = [await start("eu"), await start("eu")];
     await ok(cluster, "PUT", "/v1/kv/default/k", { body: "v" });

@@ -1,0 +1,37 @@
+import { beforeEach, expect, test } from "bun:test";
+import { createFakePlatform, type FakePlatform, serverOf } from "../../support/cli-platform.ts";
+import { createHttpWorld, type HttpWorld, ORIGIN } from "../../support/http-world.ts";
+
+let platform: FakePlatform;
+let world: HttpWorld;
+
+beforeEach(async () => {
+  platform = createFakePlatform();
+  world = await createHttpWorld();
+  for (let i = 0; i < 5; i++) await world.call("PUT", `/v1/kv/default/k${i}`, { body: "v" });
+});
+
+/** A node that starts only `count` operations of each batch in time. */
+function startOnly(count: number): void {
+  const put = world.store.put.bind(world.store);
+  let left = 0;
+  world.store.put = async (request) => (left-- > 0 ? await put(request) : { status: "overloaded" });
+  platform.servers.set(ORIGIN, (request) => {
+    left = count;
+    return serverOf(world)(request);
+  });
+}
+
+test("delete --prefix sends again what a slow node did not start", async () => {
+  startOnly(2);
+  expect(await platform.run("delete", "--prefix", "k", "--yes", "--json")).toBe(0);
+  expect(JSON.parse(platform.outText())).toEqual({ deleted: 5, failed: 0 });
+  expect((await world.call("GET", "/v1/kv/default/k4")).status).toBe(404);
+});
+
+test("delete --prefix gives up on a node that starts nothing, and names the keys", async () => {
+  startOnly(0);
+  expect(await platform.run("delete", "--prefix", "k", "--yes", "--json")).toBe(1);
+  expect(JSON.parse(platform.outText())).toEqual({ deleted: 0, failed: 5 });
+  expect(platform.errText()).toContain('not deleted: "k4"');
+});
