@@ -78,7 +78,7 @@ export class FakeStore implements RecordStore {
     this.databaseId = this.actorId;
   }
 
-  /** What is left of unreadable rows, by key id. */
+  /** The intact heads and values of unreadable rows, by key id. */
   readonly remains = new Map<string, CausalRecord>();
 
   readonly meta = {

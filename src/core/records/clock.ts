@@ -1,9 +1,9 @@
 import { CLOCK_AHEAD_MAX_MS, CLOCK_JUMP_MIN_MS, STAMP_MAX } from "../base/limits.ts";
 import type { Stamp } from "./version.ts";
 
-/** What watches over the wall clock. */
+/** Monitors the wall clock for jumps. */
 export interface ClockGuard {
-  /** The time if no recent forward jump of the wall clock was right, in ms since 1970; Infinity without such jumps. */
+  /** The time without the recent forward jumps of the wall clock, in ms since 1970; Infinity without such jumps. */
   beforeJumpsMs(): number;
   /** Reports a stamp that is too far ahead to be followed. */
   sawFutureStamp(aheadMs: number): void;

@@ -10,7 +10,7 @@ import { descends, mergeContexts } from "./context.ts";
 import { newestStamp } from "./record.ts";
 import type { CausalRecord, Context, Sibling, Stamp } from "./version.ts";
 
-/** What the merged record of a read must contain. */
+/** The writes that the merged record of a read must contain. */
 export interface Minimum {
   /**
    * The dots of the siblings seen. The whole context is not needed: a record that covers a dot has merged the record
@@ -48,7 +48,7 @@ export interface Session {
   readonly entries: readonly SessionEntry[];
 }
 
-/** What a session requires of one request. */
+/** A session's requirements for one request. */
 export interface SessionDemand {
   readonly newestStamp: Stamp;
   /** Null when the session has not seen the key. */

@@ -56,7 +56,7 @@ export interface Sibling {
   readonly bodyDigest: string;
 }
 
-/** What a node holds for a key. Siblings are sorted by dot and each is covered by the context. */
+/** A node's state for one key. Siblings are sorted by dot and each is covered by the context. */
 export interface CausalRecord {
   readonly context: Context;
   readonly siblings: readonly Sibling[];

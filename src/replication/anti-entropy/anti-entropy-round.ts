@@ -157,8 +157,8 @@ export class Round {
   }
 
   /**
-   * Fetches shards that mostly differ as a whole, as after an absence. The first one shows whether this node is the one
-   * that is behind. Returns the shards that need no more work in this round.
+   * Fetches shards that mostly differ as a whole, as after an absence. If the first shard brings no rows, the peer is
+   * behind instead. Returns the shards that need no more work in this round.
    */
   async #catchUp(policy: string, partitions: readonly number[]): Promise<ReadonlySet<number>> {
     const shards = partitions.map((partition) => ({ policy, partition: partition as PartitionId }));
@@ -170,7 +170,7 @@ export class Round {
       return first === 0 ? 0 : first + (await pull(shards.slice(1)));
     });
     if (rows === 0) return new Set();
-    // What is left of the others was written meanwhile, or is little. The next round finds it by its leaves.
+    // A shard that now differs only slightly, as after concurrent writes, is left to the next round.
     const groups = await this.#differingGroups(policy, partitions);
     return new Set(
       partitions.filter((one) => (groups.get(one)?.length ?? 0) * 2 < this.#shape.fanOut),

@@ -15,7 +15,7 @@ export class Busy {
   /** The peer whose round is exchanging rows with this node, and when that belief expires. */
   #other: NodeId | null = null;
   #otherUntilMs = 0;
-  /** This node is fetching all its shards, which no round needs to help with. */
+  /** Set while a rebuild fetches all shards. Rounds are refused meanwhile, since they would send the same rows. */
   isPullingAll = false;
 
   constructor(clock: Clock) {

@@ -8,7 +8,7 @@ import type { Pace } from "../replica/pace.ts";
 import type { AntiEntropyFigures } from "./anti-entropy-figures.ts";
 import type { Busy } from "./busy.ts";
 
-/** What all rounds of one node share. */
+/** The state and dependencies that all rounds of one node share. */
 export interface RoundParts {
   readonly r: RecordMerge & Needs<"rebuild" | "threadShare">;
   readonly trees: Trees;
@@ -28,7 +28,7 @@ export interface Shard {
 }
 
 /**
- * Fetches the rows of these shards that `source` has and this node lacks, in the way of a rebalance. Returns how many
+ * Fetches the rows of these shards that `source` has and this node lacks, as a rebalance does. Returns how many
  * arrived, and whether a request failed. It proves nothing: the caller compares afterwards. @throws DiskFullError
  */
 export type PullShards = (

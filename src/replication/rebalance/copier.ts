@@ -249,7 +249,7 @@ export class Copier implements Worker {
         if (node !== this.#r.self && !shard.copiedFrom.has(node)) waitsFor.add(node);
       }
     }
-    // A source without a failure is down, or did not send its horizons.
+    // A source with no recorded failure is down, or did not send its horizons.
     progress.obstacles = [...waitsFor]
       .sort()
       .map((node) => failures.get(node) ?? obstacle("no-response", node));

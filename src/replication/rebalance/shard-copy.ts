@@ -103,7 +103,7 @@ export async function copyShards<U extends Shard>(
   try {
     while (left.length > 0 && !parts.isStopping()) {
       const { pages, diesMs } = await askPages(parts, layout, peer, left.slice(0, width));
-      // Large shards fill a response alone. The sums of the others would be sent in vain.
+      // Large shards fill a response alone. Sending the sums of further shards would waste bandwidth.
       width = Math.min(SHARDS_PER_MESSAGE, 2 * pages.length);
       const last = pages.filter((_, i) =>
         keepsLastCopy(parts.r, layout, (left[i] as Asked<U>).shard),

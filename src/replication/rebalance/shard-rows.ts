@@ -34,7 +34,7 @@ const NAME_CHARS_MAX = 64;
 export const NAMESPACE_MAX = 0xffff_ffff;
 /** Sums of all leaves of a shard: 1,024 of 8 bytes. */
 const SUMS_BYTES_MAX = 8192;
-/** What the request of a released version means. */
+/** The default for the `bodies` field, which released versions omit. */
 const NO_BODIES: WireFields = [SHARD_ROWS_PER_MESSAGE, ANTI_ENTROPY_MESSAGE_BYTES, []];
 
 export interface ShardsRequest {

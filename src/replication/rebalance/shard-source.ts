@@ -84,7 +84,7 @@ function ownsNow({ self }: Deps, layout: ActiveLayout, policy: string, partition
   return layout.owners(policy, partition as PartitionId).writes[0].includes(self);
 }
 
-/** What is left of one response's limits. */
+/** The remaining budget of one response. */
 interface Budget {
   rows: number;
   bodies: number;
@@ -161,7 +161,7 @@ function readSlice(
   return { rows, next: scanned.next, left };
 }
 
-/** A body is sent only where the requester has no rows at all, so it is never sent in vain. */
+/** A body is sent only where the requester has no rows at all, so it is never redundant. */
 function bodyRule(
   { shape }: Trees,
   { partition, sums, wantsBodies }: ShardRequest,

@@ -127,7 +127,7 @@ function obstaclesOf(
   return bytesPace.isThrottled || rowsPace.isThrottled ? [obstacle("rate-limit")] : [];
 }
 
-/** What keeps a leaving node from being empty, apart from its orphaned rows. */
+/** The reasons why a leaving node is not empty yet, apart from its orphaned rows. */
 function sideTableObstacles({ store }: Needs<"store">): readonly Obstacle[] {
   if (store.isRestoring) return [obstacle("restoring")];
   if (store.usage().rows > 0) return [];

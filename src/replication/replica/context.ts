@@ -32,13 +32,13 @@ export interface Replication {
   readonly counters: Counters;
   /** Schedules rebalancing and repair around client requests. */
   readonly threadShare: ThreadShare;
-  /** What this node has lost and is rebuilding. `may` gives the consequences. */
+  /** The shards and rows that this node has lost and is rebuilding. `may` gives the consequences. */
   readonly rebuild: RebuildState;
   /** The shards that this node has yet to copy. `may` gives the consequences. */
   readonly newShards: NewShards;
   /** The shards that a whole-cluster restore may have left without data. `may` gives the consequences. */
   readonly gaps: RestoreGaps;
-  /** What this node may do with its rows now: `if (!r.may.showRows)`. */
+  /** The operations that this node may now perform on its rows: `if (!r.may.showRows)`. */
   readonly may: Permissions;
   /** The message lifetime D (MESSAGE_LIFE_MS). A record received longer ago must not be merged anywhere. */
   readonly lifeMs: number;

@@ -1,6 +1,6 @@
 import { type Counts, type CountTable, zeros } from "../../core/base/metrics.ts";
 
-/** What replication counts, and the metrics that show it. */
+/** The counters of replication, and their metrics. */
 export const COUNTED = {
   puts: ["puts", "Puts and deletes that this node received or coordinated."],
   gets: ["gets", "Gets that this node coordinated."],

@@ -74,7 +74,7 @@ export class Permissions {
     return !this.#rebuild.any;
   }
 
-  /** Count in scans of this namespace as far as a restore is concerned: none of its shards here may be a gap. */
+  /** Count in scans of this namespace after a restore: all its shards on this node are confirmed. */
   countForNamespace(namespace: number): boolean {
     if (!this.#gaps.any) return true;
     const layout = this.#layout();

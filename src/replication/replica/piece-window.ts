@@ -6,7 +6,7 @@ import {
   PIECES_AHEAD_MAX,
 } from "../../core/base/limits.ts";
 
-/** The window holds one more piece for each such part of the round trip. That fills a link of 50 MiB/s. */
+/** The transfer time of a piece at 50 MiB/s. The window covers the bandwidth-delay product of such a link. */
 const PIECE_MS = 5;
 
 /**
@@ -36,7 +36,7 @@ export class PieceWindow {
 
 /** One transfer's share of the budget. */
 export interface PieceLease {
-  /** Sets the share to `pieces`, and none below 1. False, with the share unchanged, if too few are free. */
+  /** Sets the share to `pieces`, or to 0 if that is negative. False, with the share unchanged, if too few are free. */
   hold(pieces: number): boolean;
 }
 

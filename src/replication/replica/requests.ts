@@ -17,7 +17,7 @@ interface KeyRequest {
   readonly sloppy: boolean;
   /** Time left for the whole request, in ms. */
   readonly timeoutMs: number;
-  /** What the request's session must not miss; null without one. */
+  /** The writes that the request's session must see; null without one. */
   readonly session: SessionDemand | null;
   /** It runs in a slice of a batch. */
   readonly isBulk?: boolean;
@@ -47,7 +47,7 @@ export interface PutContent
 
 export interface PutRequest extends KeyRequest {
   readonly content: PutContent;
-  /** What the client has seen; null for a blind write. */
+  /** The client's causal context; null for a blind write. */
   readonly context: { readonly entries: Context; readonly newestStamp: Stamp } | null;
   readonly ifMatch: EntityTags | null;
   readonly ifNoneMatch: EntityTags | null;
@@ -213,7 +213,7 @@ export interface ReplicatedStore {
   list(request: ListRequest): Promise<ListOutcome>;
   /** Starts the operations in order, a slice at a time. Resolves when each has ended or was skipped. */
   inSlices(work: BulkWork): Promise<void>;
-  /** A client has sent a single get, put or delete. Slices stay small for a while, so that the next ones pass. */
+  /** A client has sent a single get, put or delete. Slices stay small for a while, so that further ones do not wait long. */
   noteSingleRequest(): void;
   /** Stores a large value ahead of its put, and starts to send it to the owners. */
   beginValue(key: Key): ValueWriter;

@@ -38,7 +38,7 @@ export function unconfirmedIn(meta: MetaReader): ShardSet | null {
 }
 
 export class RestoreGaps {
-  /** What this node's own backup lacked. Null stands for all shards. */
+  /** The shards that this node's own backup lacked. Null stands for all shards. */
   readonly lacking: ShardSet | null;
   /** Members that have not reported on their backups, or are still handing rows to the owners. */
   waitsFor: readonly NodeId[] = [];

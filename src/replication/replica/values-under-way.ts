@@ -184,7 +184,7 @@ export class ValuesUnderWay implements Waiting {
     return this.#pushed.get(name)?.get(peer);
   }
 
-  /** Whether this node has made a record of the value, so that peers still want it. If not, it is kept no longer. */
+  /** Returns true if a record refers to the value, so that peers still need it. Otherwise unpins the value. */
   endPush({ name }: LargeValue): boolean {
     const kept = this.#kept.get(name);
     if (kept?.isInRecord === true) return true;

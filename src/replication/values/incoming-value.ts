@@ -29,7 +29,7 @@ interface Slot {
   respond: ((keepsUp: boolean) => void) | null;
 }
 
-/** What the value's record says. */
+/** The size and deadline that come with the value's record. */
 interface Claim {
   readonly valueBytes: number;
   /** Monotonic. */
@@ -74,7 +74,7 @@ export class IncomingValue implements Receiving {
   }
 
   push(number: number, bytes: Uint8Array, waitMs: number): boolean | Promise<boolean> {
-    if (this.#failure !== null) throw pushRefused("its value was given up");
+    if (this.#failure !== null) throw pushRefused("its value was discarded");
     const isKnown = number < this.#next || (this.#slots.get(number)?.bytes ?? null) !== null;
     if (isKnown || this.#isComplete) return true;
     if (number > this.#next + PIECE_WINDOW_MAX) throw pushRefused("it is outside the window");
@@ -195,7 +195,7 @@ export class IncomingValue implements Receiving {
         this.#wake?.();
       } catch (error) {
         if (!isWanted()) return;
-        if (tries === PIECE_TRIES || !mayPass(error)) this.#fail(error);
+        if (tries === PIECE_TRIES || !isTransient(error)) this.#fail(error);
         // The window has shrunk. Retrying all of the old one would congest the link again.
         else if (number >= this.#next + windowOf(this.#r, this.#node)) this.#slots.delete(number);
       }
@@ -215,6 +215,6 @@ export class IncomingValue implements Receiving {
   }
 }
 
-function mayPass(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return error instanceof PeerError && (error.outcome !== "refused" || error.code === "overloaded");
 }

@@ -154,7 +154,7 @@ export class OwnersReader implements ValueReader {
     const nowMs = this.#r.env.clock.monotonicMs();
     const pauseMs = Math.ceil(nowMs - this.#askedMs);
     this.#askedMs = nowMs;
-    // The holder hears nothing while the client reads the pieces that were requested ahead.
+    // The holder gets no request while the client reads the pieces that were requested ahead.
     const wantedMs = Math.max(READ_VALUE_KEPT_MIN_MS, 4 * pauseMs) * (1 + this.#ahead.size);
     return Math.min(READ_VALUE_KEPT_MAX_MS, wantedMs);
   }

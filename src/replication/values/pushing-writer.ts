@@ -17,7 +17,7 @@ import { encodePush, PUSH, PUSH_ABORT } from "./push-messages.ts";
 
 export type PushDeps = RecordSend & Needs<"counters" | "isSilent" | "region" | "self">;
 
-/** A node of an earlier release knows no pushes. It is tried again after this long, as it may have been upgraded. */
+/** Earlier releases do not support pushes. Such a node is tried again after this long, in case of an upgrade. */
 const UNKNOWN_PAUSE_MS = 60_000;
 
 /** For a client's upload. An owner pushes to the other owners; any other node to the owner that it will forward to. */

@@ -335,7 +335,7 @@ export class SqliteDisk implements Disk {
     }
   }
 
-  /** What to throw for a failed write. */
+  /** The error to throw for a failed write. */
   #failedWrite(error: unknown): unknown {
     if (!(error instanceof SqliteError)) return error;
     if (error.kind === "full") {

@@ -5,7 +5,7 @@ import { LOW_BYTES, ShardTree, ZERO_DIGEST } from "./shard-tree.ts";
 import { RangeScan, TableScan, type TreeScan } from "./tree-scan.ts";
 import { TreeShape } from "./tree-shape.ts";
 
-/** What the trees need to know about the ring, supplied by higher layers. */
+/** The trees' view of the ring, supplied by higher layers. */
 export interface TreeWorld {
   /** Compared by identity, since two layouts may share a version. A change may remove namespaces or change policies. */
   readonly layout: unknown;

@@ -8,7 +8,7 @@ const LAG_TOLERATED_MS = 2;
 const PAUSE_SHARE = 20;
 /** Guarantees large values a minimum throughput, or their puts would never finish. */
 const PAUSE_MAX_MS = 200;
-/** After a rest, this many pieces get only the minimum pause: a value of a few pieces is no load worth yielding for. */
+/** After a rest, this many pieces get only the minimum pause: so small a value barely delays other requests. */
 const BURST_PIECES = 4;
 const REST_MS = 100;
 

@@ -21,7 +21,7 @@ const PIECES_WRITTEN_MAX = 1;
 const PIECES_READ_MAX = 1;
 /**
  * A replica is written before the uploads that are under way here: they have no deadline yet, and its put soon will. It
- * passes only this many values, so that none starves.
+ * overtakes only this many values, so that none starves.
  */
 const REPLICA_HEAD_START = UPLOADS_BYTES_MAX / UPLOAD_BYTES;
 

@@ -15,7 +15,7 @@ const FILES_PER_STEP = 32;
 /** Each file is freed in parts, and a shutdown waits for the current step. */
 const REMOVED_PER_STEP = 4;
 
-/** What the sweeper needs to know about rows. */
+/** The sweeper's view of the rows. */
 export interface NamingRows {
   /** True while the rows of a restored backup cannot be looked up by key. */
   isRestoring(): boolean;

@@ -50,7 +50,7 @@ test("scans no more rows while a round is full, so the backlog is bounded", asyn
   expect(Math.max(...found)).toBeLessThanOrEqual(REAP_KEYS_MAX);
 });
 
-test("what is left of a walk is done before the next one begins: nothing is found twice", async () => {
+test("a walk is finished before the next one begins: nothing is found twice", async () => {
   const { c, one, rowsFound } = clusterOfOne();
   await c.pass(QUIET_MS + LIFE_MS + WALK_MS);
   expect(one.node.store.rows.size).toBe(0);

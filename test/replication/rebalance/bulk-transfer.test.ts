@@ -94,7 +94,7 @@ describe("a new owner", () => {
     expect(bytesCopied).toBeLessThan(ROWS * 150);
   });
 
-  test("pulls the records from a released source, which ignores the wish for bodies", async () => {
+  test("pulls the records from a released source, which ignores the request for bodies", async () => {
     fill([0, 1, 2]);
     for (const node of c.nodes)
       intercept(node, "unitRows", (fields, handle) => handle(fields.slice(0, 3)));
