@@ -26,7 +26,7 @@ export function acceptGapsCommand(platform: Platform): Command {
       if (response.status === 503) throw errorOf(response);
       const { accepted } = jsonOf<{ readonly accepted: ShardList }>(response);
       if (args.json === true) await printJson(platform, { accepted });
-      else if (accepted.count === 0) await platform.stderr.write("no node has gaps any more\n");
+      else if (accepted.count === 0) await platform.stderr.write("no gaps remain\n");
       else
         await platform.stderr.write(`accepted the loss of the shards ${shardListText(accepted)}\n`);
       return EXIT.done;

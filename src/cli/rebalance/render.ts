@@ -165,7 +165,7 @@ function waitLines(view: ChangeView, commandLine: (words: string) => string): re
   const { waits, members, stalls = [] } = view;
   if (view.state === "paused") return [`To continue, see ${commandLine("cluster plan")}`];
   if (stalls.length > 0) {
-    // A command comes last in an advice. It gets the flags that this one was given.
+    // If the advice ends in a command, add the connection flags of the current command to it.
     const completed = (advice: string): string =>
       advice.replace(/: gyre (cluster .*)$/, (_, words: string) => `: ${commandLine(words)}`);
     return stalls.flatMap(({ reason, advice }) => [reason, `  ${completed(advice)}`]);

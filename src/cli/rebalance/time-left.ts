@@ -13,7 +13,7 @@ export class TimeLeft {
     this.#samples = [];
   }
 
-  /** Takes the progress from 0 to 1. Null if there is no honest estimate. */
+  /** Takes the progress from 0 to 1. Null if there is too little recent progress for an estimate. */
   estimateMs(share: number, nowMs: number): number | null {
     // Progress falls when a round is aborted or the target changes.
     const recent = this.#samples.filter(
@@ -26,7 +26,7 @@ export class TimeLeft {
     const spanMs = nowMs - first.atMs;
     if (done < SHARE_MIN && spanMs < SPAN_MIN_MS) return null;
     const leftMs = (spanMs * (1 - share)) / done;
-    // It has already stood still for longer than the estimate.
+    // Give no estimate if there has been no progress for longer than it.
     const stillSinceMs = recent.find((one) => one.share === share)?.atMs ?? nowMs;
     return nowMs - stillSinceMs > leftMs ? null : leftMs;
   }

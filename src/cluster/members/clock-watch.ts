@@ -43,7 +43,7 @@ export class ClockWatch implements ClockGuard {
    * isolated node does not fall back to its wrong clock.
    */
   #trustedWallAtZeroMs: number | null = null;
-  /** The local time from before a jump that no peer has judged yet. */
+  /** The local time from before a jump, kept until a peer confirms the new time or `untilMs` passes. */
   #held: { readonly wallAtZeroMs: number; readonly untilMs: number } | null = null;
 
   constructor(env: Pick<Env, "clock" | "logger">) {
@@ -155,8 +155,8 @@ export class ClockWatch implements ClockGuard {
   }
 
   /**
-   * Time never goes back, so a jump back is doubted, unless it undoes an earlier jump. A jump forward may be a sleep,
-   * so it is doubted only if peers had confirmed the time before it, and will soon say which it was.
+   * Keeps the previous time after a jump back, unless that undoes an earlier jump. A jump forward may be a suspended
+   * machine, so the previous time is kept only if a peer had confirmed it: that peer will soon show which time is right.
    */
   #checkForJump(wallMs: number, nowMs: number): void {
     if (this.#held !== null && nowMs > this.#held.untilMs) this.#held = null;
@@ -194,7 +194,7 @@ export class ClockWatch implements ClockGuard {
     } else if (this.givesWay) {
       this.#trustedWallAtZeroMs = offsetMs + clock.wallMs() - clock.monotonicMs();
     } else if (held !== undefined && this.#hasPeerNear(held, clock.monotonicMs())) {
-      // The only peer and this node's own past outvote the clock that jumped.
+      // The only peer agrees with this node's time from before the jump, so the local clock is the wrong one.
       this.#trustedWallAtZeroMs = held;
     }
     if (!changes) return;

@@ -34,7 +34,7 @@ export interface HintLoad {
   readonly bytes: number;
 }
 
-/** An older node drops those that it does not know when it relays an entry. */
+/** Fields that stay the same for a process. An older node drops those that it does not know when it relays an entry. */
 export interface Abilities {
   /** Transfers large values in pieces. */
   readonly takesPieces: boolean;

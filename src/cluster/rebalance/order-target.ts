@@ -17,7 +17,7 @@ export interface KnownNodes {
   isUp(node: NodeId): boolean;
 }
 
-/** An order may be repeated: departures that are under way or complete are no error. */
+/** An order may be repeated: departures that are under way or complete are not an error. */
 export function targetLayoutOf(
   order: RebalanceOrder,
   known: KnownNodes,
@@ -80,7 +80,7 @@ function targetLayoutOfRest(order: RebalanceOrder, known: KnownNodes): TargetLay
     if (newcomer !== undefined) members.set(by, layoutMember(newcomer));
     else if (!document.members.some(({ id }) => id === by)) {
       return invalid(
-        `Node ${by} is no member, and does not ask to join or cannot be reached at its peer address: start it with --join, and see gyre cluster ring`,
+        `Node ${by} is not a member, and either does not ask to join or cannot be reached at its peer address: start it with --join, and see gyre cluster ring`,
       );
     }
     leaves.push({ id: node, successor: by, isLost: !isUp(node) });

@@ -19,7 +19,7 @@ export interface Poll {
 
 export const NO_WORK: Baseline = { shards: 0, rows: 0, handoffShare: 0 };
 
-/** The last steps are decisions, which count for nothing. Only a settled layout is 100 % done. */
+/** The last steps are layout decisions, which progress does not measure. Only a settled layout is 100 % done. */
 const UNSETTLED_MAX = 0.99;
 
 /** Each node works at its own rate limit, so the busiest node of each part determines how long that part takes. */

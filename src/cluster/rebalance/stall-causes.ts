@@ -42,7 +42,7 @@ export const STALL_TEXTS: Readonly<Record<StallCause, Texts>> = {
   ],
   refused: ({ name, seenBy }) => [`${name} refuses the requests of ${seenBy}`, "Check its log"],
   "other-secret": ({ name, seenBy }) => [
-    `${name} refuses to transfer rows with ${seenBy}, which has another first cluster secret`,
+    `${name} refuses to transfer rows with ${seenBy}, which signs with a different cluster secret`,
     "Finish rotating the secret, or upgrade that node",
   ],
   "disk-full": ({ name }) => [
@@ -54,7 +54,7 @@ export const STALL_TEXTS: Readonly<Record<StallCause, Texts>> = {
     "Wait for that, and start any of its co-owners that is down",
   ],
   "copy-check": ({ name }) => [
-    `${name} has not confirmed that its database is no old copy`,
+    `${name} has not confirmed that its database is not an old copy`,
     "Check that it can reach the other nodes",
   ],
   "rows-missing": ({ name, seenBy }) => [

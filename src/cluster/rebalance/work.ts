@@ -19,7 +19,7 @@ export const OBSTACLE_CAUSES = [
   "error",
 ] as const;
 
-/** What made a node's last attempt fail. Most pass within seconds, so this alone is no stall. */
+/** What made a node's last attempt fail. Most obstacles clear within seconds, so one alone is not a stall. */
 export interface Obstacle {
   readonly cause: (typeof OBSTACLE_CAUSES)[number];
   /** The node that has the problem. Null for the reporting node itself. */

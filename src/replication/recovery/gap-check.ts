@@ -98,7 +98,7 @@ export class GapCheck implements Worker {
     return gaps.isChecking ? POLL_MS : IDLE_MS;
   }
 
-  /** Has every storage member give up the gaps. Returns why some did not, or null. It can be repeated. */
+  /** Tells every storage member to accept the gaps. Returns why some did not, or null. It can be repeated. */
   async accept(): Promise<string | null> {
     const { membership, self } = this.#r;
     const layout = membership.layout();
