@@ -9,6 +9,7 @@ import { ServeCluster } from "./serve-cluster.ts";
 
 for (const commit of [RELEASE_0_1, RELEASE_0_2]) {
   const released = takeReleased(commit);
+  // A checkout without the git history does not have the released commit.
   test.skipIf(released === null)(`coalescing changes no result of ${commit}`, async () => {
     const cluster = new ServeCluster({
       nodes: 1,

@@ -30,6 +30,7 @@ for (const commit of [RELEASE_0_1, RELEASE_0_2]) {
   const released = takeReleased(commit);
   afterAll(() => released?.remove());
 
+  // A checkout without the git history does not have the released commit.
   test.skipIf(released === null)(`nodes of ${commit} serve as replicas for them`, async () => {
     if (released === null) return;
     // Node 3 shares its region with node 0, so that even a list at `one` needs a released node.

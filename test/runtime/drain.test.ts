@@ -83,6 +83,7 @@ for (const path of ["/fast", "/other"]) {
       await closed;
     });
 
+    // Bun's server gives no access to an idle connection.
     test.skipIf(isBun)(
       "says that nothing was done before it closes an idle connection",
       async () => {
@@ -96,6 +97,7 @@ for (const path of ["/fast", "/other"]) {
   });
 }
 
+// Only Bun's server drains this way; the tests above cover the others.
 test.skipIf(!isBun)(
   "on Bun, a client that keeps opening connections is sent elsewhere",
   async () => {

@@ -119,6 +119,7 @@ function calling(url: string, tls: PeerTls | null) {
   };
 }
 
+// Deno refuses TLS between nodes, as the last test checks.
 describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
   test.each([
     ["plain", "switching"],

@@ -30,15 +30,7 @@ export const WAITS_FOR_MORE =
 const REPLACES = "It takes over the shards of the member that its --replace names";
 
 export interface AdmissionParts
-  extends Uses<
-    | "env"
-    | "self"
-    | "layouts"
-    | "members"
-    | "reachability"
-    | "proposer"
-    | "decisions"
-  > {
+  extends Uses<"env" | "self" | "layouts" | "members" | "reachability" | "proposer" | "decisions"> {
   readonly freezer: Freezer;
   readonly newcomers: Newcomers;
   readonly own: () => MemberEntry;

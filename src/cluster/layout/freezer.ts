@@ -17,7 +17,8 @@ export const FREEZE = messageKind(20, "freeze", "nothing-stored");
 /** #freezeOne's result for a member that froze, or would. Any other result is a refusal code. */
 const FROZEN = "";
 
-export interface FreezerParts extends Uses<"env" | "channel" | "self" | "layouts" | "acceptor" | "proposer"> {
+export interface FreezerParts
+  extends Uses<"env" | "channel" | "self" | "layouts" | "acceptor" | "proposer"> {
   /** True also when the only rows are not committed yet. */
   readonly hasRows: () => boolean;
 }

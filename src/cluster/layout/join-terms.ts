@@ -1,11 +1,6 @@
 /** Decides whether a node that asks to join is added, takes a member's place, or waits for an operator. */
 import type { NodeId } from "../../core/base/ids.ts";
-import {
-  describeNode,
-  type NamedNode,
-  nodesNamed,
-  idPrefix,
-} from "../../core/base/node-names.ts";
+import { describeNode, idPrefix, type NamedNode, nodesNamed } from "../../core/base/node-names.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { lostShards } from "../../core/rebalance/lost-shards.ts";
 import { withTargetLayout } from "../../core/rebalance/target-layout.ts";

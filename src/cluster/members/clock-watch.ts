@@ -156,7 +156,7 @@ export class ClockWatch implements ClockGuard {
 
   /**
    * Keeps the previous time after a jump back, unless that undoes an earlier jump. A jump forward may be a suspended
-   * machine, so the previous time is kept only if a peer had confirmed it: that peer will soon show which time is right.
+   * machine, so the previous time is kept only if a peer had confirmed it: that peer will soon show which is right.
    */
   #checkForJump(wallMs: number, nowMs: number): void {
     if (this.#held !== null && nowMs > this.#held.untilMs) this.#held = null;

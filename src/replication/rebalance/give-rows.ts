@@ -6,7 +6,13 @@ import { REQUEST_TIMEOUT_DEFAULT_MS, REQUEST_TIMEOUT_MAX_MS } from "../../core/b
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { exchangeRecords, type Peer } from "../anti-entropy/exchange-records.ts";
 import type { Ask } from "../messages/read-whole.ts";
-import { askLacking, HELD_ROWS, isReleasedOwner, MANY_HELD_ROWS, type RowHead } from "./held-rows.ts";
+import {
+  askLacking,
+  HELD_ROWS,
+  isReleasedOwner,
+  MANY_HELD_ROWS,
+  type RowHead,
+} from "./held-rows.ts";
 import { peerObstacle } from "./peer-obstacle.ts";
 import type { CopyParts } from "./shard-copy.ts";
 

@@ -27,7 +27,11 @@ export function orphanedShards(parts: CopyParts, layout: ActiveLayout): readonly
 }
 
 /** The rows in that many shards, assuming that all non-empty shards of this node have the same size. */
-export function estimateRows({ r, trees }: CopyParts, layout: ActiveLayout, shards: number): number {
+export function estimateRows(
+  { r, trees }: CopyParts,
+  layout: ActiveLayout,
+  shards: number,
+): number {
   let nonEmpty = 0;
   for (const [policy, partition] of shardsOf(layout)) {
     if (trees.isBuilt(partition) && !isZero(trees, policy, partition)) nonEmpty++;

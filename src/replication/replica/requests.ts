@@ -213,7 +213,7 @@ export interface ReplicatedStore {
   list(request: ListRequest): Promise<ListOutcome>;
   /** Starts the operations in order, a slice at a time. Resolves when each has ended or was skipped. */
   inSlices(work: BulkWork): Promise<void>;
-  /** A client has sent a single get, put or delete. Slices stay small for a while, so that further ones do not wait long. */
+  /** A client has sent a single get, put or delete. Slices stay small for a while, to keep the next ones fast. */
   noteSingleRequest(): void;
   /** Stores a large value ahead of its put, and starts to send it to the owners. */
   beginValue(key: Key): ValueWriter;

@@ -67,10 +67,13 @@ class PushingWriter implements ValueWriter {
   readonly #writer: NamedWriter;
   readonly #relays: boolean;
   readonly #targets: readonly Target[];
+  readonly #reads = new Set<Promise<Uint8Array>>();
   #bytes = 0;
   /** How many pieces can be read from the file. */
   #pieces = 0;
   #isClosed = false;
+  /** A record of the value was on its way to the targets when it was closed. */
+  #isWanted = false;
 
   constructor(
     r: PushDeps,
@@ -111,14 +114,20 @@ class PushingWriter implements ValueWriter {
     }
     const release = (): void => {
       this.#close();
-      taken.release();
+      this.#afterReads(() => taken.release());
     };
     return { ...taken, release };
   }
 
   abandon(): void {
     this.#close();
-    this.#writer.abandon();
+    this.#afterReads(() => this.#writer.abandon());
+  }
+
+  /** Storage takes a read of a deleted file for damage, so the file stays until the pushes have read it. */
+  #afterReads(letGo: () => void): void {
+    if (this.#reads.size === 0) letGo();
+    else void Promise.allSettled(this.#reads).then(letGo);
   }
 
   /** Tells the targets to discard their copies, unless a record of the value is on its way to them. */
@@ -127,11 +136,11 @@ class PushingWriter implements ValueWriter {
     this.#isClosed = true;
     const { channel, underWay } = this.#r;
     const { value } = this.#writer;
-    const isWanted = underWay.endPush(value);
+    this.#isWanted = underWay.endPush(value);
     const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "batch" } as const;
     for (const target of this.#targets) {
       target.isStopped = true;
-      if (isWanted || target.pushed.pieces.length === 0) continue;
+      if (this.#isWanted || target.pushed.pieces.length === 0) continue;
       // If this is lost, the copy expires.
       channel.send(target.node, PUSH_ABORT, [hexToBytes(value.name)], options).catch(() => null);
     }
@@ -153,9 +162,12 @@ class PushingWriter implements ValueWriter {
     const { value } = this.#writer;
     const at = number * PIECE_BYTES;
     const piece = underWay.recent.take(value, at, Math.min(PIECE_BYTES, this.#bytes - at));
+    this.#reads.add(piece.bytes);
     try {
+      const bytes = await piece.bytes.finally(() => this.#reads.delete(piece.bytes));
+      if (this.#isClosed && !this.#isWanted) return false;
       const push = { name: value.name, key: this.#key, relays: this.#relays, number };
-      const fields = encodePush({ ...push, bytes: await piece.bytes });
+      const fields = encodePush({ ...push, bytes });
       const [keepsUp] = await sendInWindow(this.#r, target.node, PUSH, fields);
       target.pushed.acceptedMs = env.clock.monotonicMs();
       target.isStopped ||= keepsUp !== true;

@@ -1,7 +1,12 @@
 import { expect, test } from "bun:test";
 import { restoreLines } from "../../../src/cli/operate/gaps.ts";
 
-const NORMAL = { state: "complete", waitsFor: [], gaps: { count: 0, partitions: {} }, namespaces: [] };
+const NORMAL = {
+  state: "complete",
+  waitsFor: [],
+  gaps: { count: 0, partitions: {} },
+  namespaces: [],
+};
 
 test("status says nothing of a restore in normal operation", () => {
   expect(restoreLines(NORMAL)).toEqual([]);

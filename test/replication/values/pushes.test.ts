@@ -8,6 +8,7 @@ import {
   PUSHED_VALUES_MAX,
 } from "../../../src/core/base/limits.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
+import { sleep } from "../../../src/env/worker.ts";
 import { encodePush, type Push } from "../../../src/replication/values/push-messages.ts";
 import { done } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, sweep } from "../../support/large-cluster.ts";
@@ -220,5 +221,26 @@ test("a node bounds the pushed pieces in its memory, and the pushed values on it
   for (let i = 0; i < PUSHED_VALUES_MAX; i++) await push({ name: nameOf(i) });
   expect(await world.failure(push())).toMatchObject(refused);
   await pass(world, PUSHED_VALUE_KEPT_MS + 100);
+  expectNothingLeft(world);
+});
+
+test("an aborted upload keeps its file until the reads of its pushes have ended", async () => {
+  // Storage takes a read of a missing file for damage, and scans its whole cache for the row.
+  const world = new LargeCluster();
+  const [owner] = world.positions("k").owners as [FakeNode];
+  const { values } = owner.store;
+  const read = values.read.bind(values);
+  const wasThere: boolean[] = [];
+  values.read = async (value, at, length) => {
+    await sleep(world.clock, 10);
+    wasThere.push(values.files.has(value.name));
+    return read(value, at, length);
+  };
+  const writer = owner.coordinator.beginValue(world.key("k"));
+  await writer.write(VALUE.subarray(0, START_BYTES));
+  writer.abandon();
+  await pass(world, 100);
+  expect(new Set(wasThere)).toEqual(new Set([true]));
+  expect(sentOf(world, "push")).toBe(0);
   expectNothingLeft(world);
 });
