@@ -118,6 +118,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "lead of a timestamp over the clock": time(core.CLOCK_AHEAD_MAX_MS),
   members: count(core.MEMBERS_MAX),
   namespaces: count(core.NAMESPACES_MAX),
+  "window of a counters namespace": count(core.WINDOW_SECONDS_MAX / 86_400, "days"),
   "distinct placement policies": count(core.POLICIES_MAX),
   "partitions of the ring": count(core.PARTITIONS_MAX),
 };

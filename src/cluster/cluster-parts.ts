@@ -110,7 +110,10 @@ export class ClusterParts {
       sendNotice: (current, next) => this.rebalancer.notice.send(current, next),
     });
     this.settings = new SettingsStore({ env, meta, channel, self, layouts });
-    this.namespaces = new Namespaces(this.#consensus());
+    this.namespaces = new Namespaces({
+      ...this.#consensus(),
+      askMember: (node) => this.gossip.ask(node),
+    });
     this.rebalancer = this.#makeRebalancer(worker, newcomers);
     // Finding the cluster and staying in touch with it.
     this.recovery = new Recovery({ ...this.#consensus(), mayBeAlone: () => this.joining.isDone });

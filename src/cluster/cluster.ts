@@ -3,6 +3,7 @@
 import type { ClusterId, NodeId } from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../core/layout/layout.ts";
+import type { NamespaceKind } from "../core/layout/namespace-kind.ts";
 import { type RunningWorker, startWorker } from "../env/worker.ts";
 import type { ClientAccess } from "./access/client-access.ts";
 import { BackgroundTasks } from "./background-tasks.ts";
@@ -191,8 +192,9 @@ export class Cluster implements Membership {
   createNamespace(
     name: string,
     policy: { readonly name: string } | PlacementPolicy,
+    kind: NamespaceKind = {},
   ): Promise<CreateNamespaceOutcome> {
-    return this.#parts.namespaces.create(name, policy);
+    return this.#parts.namespaces.create(name, policy, kind);
   }
 
   async deleteNamespace(name: string): Promise<DeleteNamespaceOutcome> {

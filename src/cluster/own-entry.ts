@@ -45,6 +45,7 @@ export function ownEntry({ options, identity, layouts, clocks, leaving }: OwnSta
     clockIsOff: clocks.isOff,
     takesPieces: true,
     knowsRebalance: true,
+    knowsKinds: true,
     knowsTokens: true,
     isOpenAnyway: config.open,
   };

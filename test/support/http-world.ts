@@ -349,13 +349,17 @@ function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">
       { ...status(NODE_B, "us", "down"), ...world.otherMember },
     ],
     refusesWrites: () => false,
-    createNamespace: (name: string, policy: { readonly name: string } | PlacementPolicy) => {
+    createNamespace: (
+      name: string,
+      policy: { readonly name: string } | PlacementPolicy,
+      kind = {},
+    ) => {
       if (world.createOutcome !== null) return Promise.resolve(world.createOutcome);
       const { namespaces, nextNamespaceId } = world.layout as LayoutDocument;
       const id = parseNamespaceId(nextNamespaceId + namespaces.length);
       withNamespaces([
         ...namespaces,
-        { id, name, policy: "name" in policy ? policy.name : "eu-only" },
+        { id, name, policy: "name" in policy ? policy.name : "eu-only", ...kind },
       ]);
       return Promise.resolve({ status: "created" });
     },

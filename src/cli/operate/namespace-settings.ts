@@ -1,4 +1,5 @@
 /** Namespace settings as flags, as a PUT body and as a table. Flags are the API's names with dashes. */
+import { KIND_NAMES, type KindName } from "../../core/layout/namespace-kind.ts";
 import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/connection.ts";
 import { usageError } from "../kit/errors.ts";
 import { humanBytes, table } from "../kit/output.ts";
@@ -7,6 +8,9 @@ import { type Placement, parsePlacement, placementText } from "../kit/placement.
 /** As returned by `/v1/namespaces`. */
 export interface NamespaceView {
   readonly name: string;
+  /** Older nodes omit it. */
+  readonly kind?: KindName;
+  readonly windowSeconds?: number;
   readonly policy: string;
   readonly placement: Placement | null;
   readonly conflict: string;
@@ -23,6 +27,23 @@ export const POLICY_ARG = {
     valueHint: "POLICY",
     description: "Placement policy, fixed at creation: n=3, or by region as eu=2,us=1",
   },
+} as const;
+
+/** What is fixed at creation. */
+export const FIXED_ARGS = {
+  kind: {
+    type: "enum",
+    options: [...KIND_NAMES] as KindName[],
+    valueHint: "KIND",
+    description:
+      "Fixed at creation: plain (default), atomic for locks and exact numbers, or counters",
+  },
+  "window-seconds": {
+    type: "string",
+    valueHint: "SECONDS",
+    description: "For counters: the window after which each begins at 0, fixed at creation",
+  },
+  ...POLICY_ARG,
 } as const;
 
 export const SETTING_ARGS = {
@@ -58,6 +79,8 @@ export const SETTING_ARGS = {
 } as const;
 
 interface SettingFlags {
+  readonly kind?: string | undefined;
+  readonly "window-seconds"?: string | undefined;
   readonly policy?: string | undefined;
   readonly conflict?: string | undefined;
   readonly consistency?: string | undefined;
@@ -71,6 +94,8 @@ interface SettingFlags {
 export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
   const maxAge = flags["max-age-seconds"];
   const body = {
+    kind: flags.kind,
+    windowSeconds: parseNumber("window-seconds", flags["window-seconds"]),
     policy: parsePolicy(flags.policy),
     conflict: flags.conflict,
     consistency: flags.consistency,
@@ -97,7 +122,17 @@ function parseNumber(flag: string, given: string | undefined, or = ""): number |
 
 export function settingsTable(namespaces: readonly NamespaceView[]): string {
   return table(
-    ["NAME", "POLICY", "CONFLICT", "CONSISTENCY", "STRICT", "TTL", "LARGEST VALUE", "MAX AGE"],
+    [
+      "NAME",
+      "POLICY",
+      "CONFLICT",
+      "CONSISTENCY",
+      "STRICT",
+      "TTL",
+      "LARGEST VALUE",
+      "MAX AGE",
+      "KIND",
+    ],
     namespaces.map((each) => [
       each.name,
       policyText(each),
@@ -107,8 +142,14 @@ export function settingsTable(namespaces: readonly NamespaceView[]): string {
       each.defaultTtlSeconds === 0 ? "none" : `${each.defaultTtlSeconds} s`,
       humanBytes(each.valueBytesMax),
       each.maxAgeSeconds === null ? "none" : `${each.maxAgeSeconds} s`,
+      kindColumn(each),
     ]),
   );
+}
+
+/** `atomic`, or `counters (60 s)`. */
+export function kindColumn({ kind = "plain", windowSeconds }: NamespaceView): string {
+  return windowSeconds === undefined ? kind : `${kind} (${windowSeconds} s)`;
 }
 
 /** `eu=2,us=1`, or `default (n=3)` if name and placement differ: a policy keeps its name when it changes. */

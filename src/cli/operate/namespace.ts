@@ -9,8 +9,9 @@ import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import {
   bodyOf,
+  FIXED_ARGS,
+  kindColumn,
   type NamespaceView,
-  POLICY_ARG,
   SETTING_ARGS,
   settingsTable,
 } from "./namespace-settings.ts";
@@ -42,7 +43,7 @@ export function namespaceCreateCommand(platform: Platform): Command {
     description: "Create a namespace",
     args: {
       ...NAME_ARG,
-      ...POLICY_ARG,
+      ...FIXED_ARGS,
       ...SETTING_ARGS,
       "if-missing": {
         type: "boolean",
@@ -54,6 +55,8 @@ export function namespaceCreateCommand(platform: Platform): Command {
     examples: [
       "gyre namespace create shop --conflict siblings",
       "gyre namespace create sessions --policy n=2 --default-ttl-seconds 86400",
+      "gyre namespace create locks --kind atomic",
+      "gyre namespace create hits --kind counters --window-seconds 60",
     ],
     run: async (args) => {
       const name = checkedName(args.name);
@@ -65,6 +68,7 @@ export function namespaceCreateCommand(platform: Platform): Command {
           `The namespace ${name} already exists. To change its settings: gyre namespace set ${name}`,
         );
       }
+      if (present !== undefined) refuseOtherKind(present, body);
       const view = present ?? (await put(client, name, body));
       if (args.json === true) await printJson(platform, view);
       else
@@ -80,9 +84,9 @@ export function namespaceSetCommand(platform: Platform): Command {
   return makeCommand({
     name: "namespace set",
     description: "Change the given settings of a namespace",
-    args: { ...NAME_ARG, ...POLICY_ARG, ...SETTING_ARGS, ...SERVER_ARGS, ...JSON_ARG },
-    // The policy is fixed at creation. Accepting the flag gets the user the server's reason, not "unknown flag".
-    hiddenFlags: Object.keys(POLICY_ARG),
+    args: { ...NAME_ARG, ...FIXED_ARGS, ...SETTING_ARGS, ...SERVER_ARGS, ...JSON_ARG },
+    // These are fixed at creation. Accepting the flags gets the user the server's reason, not "unknown flag".
+    hiddenFlags: Object.keys(FIXED_ARGS),
     examples: ["gyre namespace set shop --consistency local-quorum --strict true"],
     run: async (args) => {
       const name = checkedName(args.name);
@@ -141,6 +145,17 @@ export function namespaceDeleteCommand(platform: Platform): Command {
       return EXIT.done;
     },
   });
+}
+
+/** With --if-missing, a script must not go on to take locks in a plain namespace of that name. */
+function refuseOtherKind(present: NamespaceView, asked: Readonly<Record<string, unknown>>): void {
+  const { kind = "plain", windowSeconds } = present;
+  const isSame =
+    (asked["kind"] ?? kind) === kind && (asked["windowSeconds"] ?? windowSeconds) === windowSeconds;
+  if (isSame) return;
+  throw new CliError(
+    `The namespace ${present.name} already exists, and its kind is fixed: ${kindColumn(present)}`,
+  );
 }
 
 function checkedName(name: string): string {

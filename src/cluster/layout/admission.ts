@@ -21,7 +21,7 @@ import type { Uses } from "./consensus-parts.ts";
 import type { Freezer } from "./freezer.ts";
 import { type JoinTerms, joinTerms, layoutMember } from "./join-terms.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
-import type { Newcomers } from "./newcomers.ts";
+import { lacksKinds, type Newcomers } from "./newcomers.ts";
 
 /** A refused node retries only after JOIN_REFUSED_RETRY_MS. */
 const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
@@ -187,7 +187,10 @@ export class Admission {
     const current = this.#parts.layouts.current();
     if (current === undefined) return;
     // The layout may have changed during the probes.
-    const joiners = reached.filter(({ id }) => current.active.member(id) === undefined);
+    const joiners = reached.filter(
+      (entry) =>
+        current.active.member(entry.id) === undefined && !lacksKinds(current.document, entry),
+    );
     const terms = joiners.map((entry) => this.#termsOf(current, entry));
     const replacement = terms.find((one) => one.act === "replace");
     const added = joiners.filter((_, i) => terms[i]?.act === "add");

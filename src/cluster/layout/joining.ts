@@ -36,7 +36,7 @@ import {
 import { refusal } from "./acceptor.ts";
 import { WAITS_FOR_MORE, type Waiting } from "./admission.ts";
 import type { Uses } from "./consensus-parts.ts";
-import type { Newcomers } from "./newcomers.ts";
+import { LACKS_KINDS, lacksKinds, type Newcomers } from "./newcomers.ts";
 
 export const JOIN = messageKind(18, "join", "nothing-stored");
 
@@ -253,6 +253,10 @@ export class Joining {
     // Record it even if it is refused, so that operators see it waiting.
     members.merge(entry, env.clock.monotonicMs());
     if (obstacle !== null) throw refusal("cluster_holds_data", `Cannot join: ${obstacle}`);
+    // A member that was downgraded before it stored the layout. It cannot read that, and must be told why.
+    if (lacksKinds(known.document, entry)) {
+      throw refusal("cluster_holds_data", `Cannot rejoin: ${LACKS_KINDS}`);
+    }
     const entries = [own(false), ...[...members.others()].map((member) => member.entry)];
     const wait = isMember ? undefined : waitOf(entry.id);
     const reason = wait?.reason.slice(0, JOIN_REASON_CHARACTERS_MAX) ?? null;

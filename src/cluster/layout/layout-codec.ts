@@ -30,6 +30,7 @@ import type {
   PlacementPolicy,
 } from "../../core/layout/layout.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
+import { hasKinds, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import type { Crypto } from "../../env/crypto.ts";
 import { LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
 import type { WireFields, WireValue } from "../peers/peer-channel.ts";
@@ -53,6 +54,10 @@ export const DECIDED = messageKind(23, "decided", "maybe-stored");
 const FORMAT = 1;
 /** Format 1 with the rebalance appended. */
 const FORMAT_WITH_CHANGE = 2;
+/** Format 1 or 2, in which some namespace has a kind. Older nodes can read all other layouts. */
+const FORMAT_WITH_KINDS = 3;
+const ATOMIC = 1;
+const COUNTERS = 2;
 /** A legacy field that held the ring's state before rebalancing existed. */
 const STABLE = "stable";
 const FIELDS = 16;
@@ -75,8 +80,9 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
   };
   const policies = Object.keys(document.policies).sort();
   const { change } = document;
+  const plainFormat = change === null ? FORMAT : FORMAT_WITH_CHANGE;
   return encode([
-    change === null ? FORMAT : FORMAT_WITH_CHANGE,
+    hasKinds(document) ? FORMAT_WITH_KINDS : plainFormat,
     document.clusterId,
     document.version,
     document.parent,
@@ -89,11 +95,27 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
     document.voters.map(indexOf),
     [...document.removed],
     policies.map((name) => [name, encodePolicy(document.policies[name] as PlacementPolicy)]),
-    document.namespaces.map((n) => [n.id, n.name, n.policy]),
+    document.namespaces.map((n) => [n.id, n.name, n.policy, ...encodeKind(n)]),
     document.nextNamespaceId,
     policies.map((name) => (document.assignments[name] ?? []).map((o) => o.map(indexOf))),
     ...(change === null ? [] : [encodeChange(change, indexOf)]),
   ]);
+}
+
+/** Nothing for a plain namespace, [1] for an atomic one, and [2, window in seconds] for counters. */
+export function encodeKind({ kind, windowSeconds = 0 }: NamespaceKind): WireFields {
+  if (kind === undefined) return [];
+  return kind === "atomic" ? [ATOMIC] : [COUNTERS, windowSeconds];
+}
+
+/** Reads what `encodeKind` wrote, starting at `at`. @throws BadMessageError */
+export function readKind(fields: WireFields, at: number): NamespaceKind {
+  if (fields.length <= at) return {};
+  if (readInt(fields, at, "namespace.kind", ATOMIC, COUNTERS) === ATOMIC) return { kind: "atomic" };
+  return {
+    kind: "counters",
+    windowSeconds: readInt(fields, at + 1, "namespace.window", 1, U32_MAX),
+  };
 }
 
 /** A replication factor, or [region, copies] sorted by region. */
@@ -153,10 +175,11 @@ export function decodeLayout(bytes: Uint8Array): LayoutDocument {
 }
 
 function readDocument(fields: WireFields): LayoutDocument {
-  const format = readInt(fields, 0, "layout.format", FORMAT, FORMAT_WITH_CHANGE);
+  const format = readInt(fields, 0, "layout.format", FORMAT, FORMAT_WITH_KINDS);
   if (readString(fields, 5, "layout.phase", STABLE.length) !== STABLE) {
     throw badField("layout.phase", STABLE);
   }
+  const hasChange = format === FORMAT_WITH_KINDS ? fields.length > FIELDS : format !== FORMAT;
   const members = readArray(fields, 9, "layout.members", MEMBERS_MAX).map(readMember);
   const policyPairs = readArray(fields, 12, "layout.policies", POLICIES_MAX).map((item) => {
     const pair = asFields(item, "layout.policy", 2);
@@ -195,8 +218,7 @@ function readDocument(fields: WireFields): LayoutDocument {
         readAssignment(asFields(assignmentFields[at], "layout.assignment"), partitions, members),
       ]),
     ),
-    change:
-      format === FORMAT ? null : readChange(asFields(fields[FIELDS], "layout.change", 4), members),
+    change: hasChange ? readChange(asFields(fields[FIELDS], "layout.change", 4), members) : null,
   };
 }
 
@@ -217,12 +239,13 @@ export function readMember(item: WireValue): LayoutMember {
 }
 
 function readNamespace(item: WireValue): NamespaceEntry {
-  const fields = asFields(item, "layout.namespace", 3);
+  const fields = asFields(item, "layout.namespace", 5);
   const id: NamespaceId = parseNamespaceId(readInt(fields, 0, "namespace.id", 1, U32_MAX));
   return {
     id,
     name: readString(fields, 1, "namespace.name", NAME_CHARACTERS_MAX),
     policy: readString(fields, 2, "namespace.policy", NAME_CHARACTERS_MAX),
+    ...readKind(fields, 3),
   };
 }
 

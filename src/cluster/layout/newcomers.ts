@@ -4,8 +4,17 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
+import { hasKinds } from "../../core/layout/namespace-kind.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { MemberList } from "../members/member-list.ts";
+
+export const LACKS_KINDS =
+  "The cluster has atomic or counters namespaces, and this node's version does not support them: upgrade it";
+
+/** Whether the node could not read the layout. */
+export function lacksKinds(document: LayoutDocument, entry: MemberEntry): boolean {
+  return !entry.knowsKinds && hasKinds(document);
+}
 
 export interface NewcomersParts {
   readonly self: NodeId;
@@ -33,12 +42,23 @@ export class Newcomers {
 
   /** Why the node cannot join now, worded for its operator. Null if it can. */
   obstacle(document: LayoutDocument, newcomer: MemberEntry): string | null {
+    if (lacksKinds(document, newcomer)) return LACKS_KINDS;
     if (!document.formed || !this.joinByRebalance(document, [newcomer])) return null;
     if (!newcomer.knowsRebalance) {
       return "The cluster holds data, and this node's version cannot rebalance: upgrade it";
     }
     // The member that it replaces is exempt, so join-terms.ts checks the others.
     return newcomer.replaces === "" ? this.rebalanceObstacle(document, []) : null;
+  }
+
+  /** Why one of these nodes cannot join. It was eligible, but the first namespace with a kind was created since. */
+  kindObstacle(document: LayoutDocument, nodes: readonly NodeId[]): string | null {
+    const old = nodes.find((node) => {
+      const entry = this.#parts.members.get(node)?.entry;
+      const isNew = !document.members.some(({ id }) => id === node);
+      return isNew && entry !== undefined && lacksKinds(document, entry);
+    });
+    return old === undefined ? null : `Node ${this.#name(old)} cannot join. ${LACKS_KINDS}`;
   }
 
   /** Advice about the members, apart from the `lost` ones, that are too old to rebalance. Null if there is none. */

@@ -44,6 +44,8 @@ export interface Abilities {
   readonly isOpenAnyway: boolean;
   /** Supports layouts with a rebalance. */
   readonly knowsRebalance: boolean;
+  /** Supports atomic and counters namespaces. */
+  readonly knowsKinds: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a released voter would add
    * it.
@@ -93,6 +95,7 @@ const KNOWS_TOKENS = 2;
 const IS_OPEN_ANYWAY = 4;
 const KNOWS_REBALANCE = 8;
 const JOINS_ON_ORDER = 16;
+const KNOWS_KINDS = 32;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 export const NONCE_MAX = 0xffff_ffff;
@@ -121,7 +124,8 @@ export function encodeEntry(entry: MemberEntry): WireFields {
       (entry.knowsTokens ? KNOWS_TOKENS : 0) +
       (entry.isOpenAnyway ? IS_OPEN_ANYWAY : 0) +
       (entry.knowsRebalance ? KNOWS_REBALANCE : 0) +
-      (entry.joinsOnOrder ? JOINS_ON_ORDER : 0),
+      (entry.joinsOnOrder ? JOINS_ON_ORDER : 0) +
+      (entry.knowsKinds ? KNOWS_KINDS : 0),
     ...(entry.replaces === "" ? [] : [entry.replaces]),
   ];
 }
@@ -135,6 +139,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
   const knowsTokens = entry.knowsTokens || other.knowsTokens;
   const isOpenAnyway = entry.isOpenAnyway || other.isOpenAnyway;
   const knowsRebalance = entry.knowsRebalance || other.knowsRebalance;
+  const knowsKinds = entry.knowsKinds || other.knowsKinds;
   const joinsOnOrder = entry.joinsOnOrder || other.joinsOnOrder;
   const replaces = entry.replaces || other.replaces;
   const isSame =
@@ -142,6 +147,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsTokens === entry.knowsTokens &&
     isOpenAnyway === entry.isOpenAnyway &&
     knowsRebalance === entry.knowsRebalance &&
+    knowsKinds === entry.knowsKinds &&
     joinsOnOrder === entry.joinsOnOrder &&
     replaces === entry.replaces;
   if (isSame) return entry;
@@ -151,6 +157,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsTokens,
     isOpenAnyway,
     knowsRebalance,
+    knowsKinds,
     joinsOnOrder,
     replaces,
   };
@@ -181,6 +188,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     clockIsOff: (flags & CLOCK_IS_OFF) !== 0,
     takesPieces: (abilities & TAKES_PIECES) !== 0,
     knowsRebalance: (abilities & KNOWS_REBALANCE) !== 0,
+    knowsKinds: (abilities & KNOWS_KINDS) !== 0,
     knowsTokens: (abilities & KNOWS_TOKENS) !== 0,
     isOpenAnyway: (abilities & IS_OPEN_ANYWAY) !== 0,
     joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,

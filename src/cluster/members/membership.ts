@@ -3,6 +3,7 @@
 import type { NodeId, RegionId, ZoneId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
+import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 
 /** `unavailable`: why the outcome is unknown. */
 export type DeleteNamespaceOutcome =
@@ -63,10 +64,14 @@ export interface Membership {
   createNamespace(
     name: string,
     policy: { readonly name: string } | PlacementPolicy,
+    kind?: NamespaceKind,
   ): Promise<CreateNamespaceOutcome>;
   deleteNamespace(name: string): Promise<DeleteNamespaceOutcome>;
 }
 
 export type CreateNamespaceOutcome =
   | { readonly status: "created" | "exists" }
-  | { readonly status: "conflict" | "invalid" | "unavailable"; readonly reason: string };
+  | {
+      readonly status: "conflict" | "other-kind" | "members-too-old" | "invalid" | "unavailable";
+      readonly reason: string;
+    };

@@ -96,6 +96,9 @@ export class RebalanceDecisions {
     const lost = (targetLayout.leaves ?? []).filter(({ isLost }) => isLost).map(({ id }) => id);
     const old = this.tooOldFor(document, lost);
     if (old !== null) return old;
+    const joiners = (targetLayout.members ?? []).map(({ id }) => id);
+    const obstacle = this.#parts.newcomers.kindObstacle(document, joiners);
+    if (obstacle !== null) return invalid(obstacle);
     const next = withTargetLayout(document, { ...targetLayout, resumes: true }, hash);
     const shards = next.status === "next" ? lostShards(next.document) : [];
     if (next.status !== "next" || shards.length === 0) return next;

@@ -3,10 +3,11 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
 import { withNamespace, withoutNamespace } from "../../core/layout/layout-rules.ts";
+import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import { askVoters } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import { decodePolicy, encodePolicy } from "../layout/layout-codec.ts";
+import { decodePolicy, encodeKind, encodePolicy, readKind } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { DECISION_TIMEOUT_MS, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
 import type { CreateNamespaceOutcome, DeleteNamespaceOutcome } from "../members/membership.ts";
@@ -18,6 +19,7 @@ import {
   type WireValue,
 } from "../peers/peer-channel.ts";
 import { asFields, badField, readBytesOrNull, readInt, readString } from "../peers/wire-read.ts";
+import { KindSupport, type KindSupportParts } from "./kind-support.ts";
 
 /** The other voters may have decided although the disk here is full. */
 export const PROPOSE = messageKind(25, "propose", "maybe-stored");
@@ -25,7 +27,12 @@ export const PROPOSE = messageKind(25, "propose", "maybe-stored");
 type PolicyChoice = { readonly name: string } | PlacementPolicy;
 
 type Proposal =
-  | { readonly act: "create"; readonly name: string; readonly policy: PolicyChoice }
+  | {
+      readonly act: "create";
+      readonly name: string;
+      readonly policy: PolicyChoice;
+      readonly kind: NamespaceKind;
+    }
   | { readonly act: "delete"; readonly name: string; readonly id: number };
 
 /** `done`: the namespace was created or deleted. */
@@ -42,33 +49,49 @@ const STATUSES = [
   "unavailable",
   "not-found",
   "is-default",
+  "other-kind",
+  "members-too-old",
 ] as const;
 const NAME_CHARACTERS_MAX = 63;
 const REASON_CHARACTERS_MAX = 1_000;
 const CREATE = 0;
 const DELETE = 1;
+/** An act of its own: an older voter must refuse it, not ignore the kind and create a plain namespace. */
+const CREATE_WITH_KIND = 2;
 const BY_NAME = 0;
 const BY_CONTENT = 1;
 
 export type NamespacesParts = Uses<
   "env" | "channel" | "self" | "layouts" | "members" | "proposer" | "decisions" | "adoptLayout"
->;
+> &
+  KindSupportParts;
 
 export class Namespaces {
   readonly #parts: NamespacesParts;
+  readonly #kinds: KindSupport;
 
   constructor(parts: NamespacesParts) {
     this.#parts = parts;
+    this.#kinds = new KindSupport(parts);
   }
 
-  async create(name: string, policy: PolicyChoice): Promise<CreateNamespaceOutcome> {
-    const { status, reason } = await this.#propose({ act: "create", name, policy });
+  async create(
+    name: string,
+    policy: PolicyChoice,
+    kind: NamespaceKind,
+  ): Promise<CreateNamespaceOutcome> {
+    const proposal = { act: "create", name, policy, kind } as const;
+    // The voter checks again, but it may itself be too old to do so.
+    const { status, reason } =
+      (await this.#askMembers(proposal)) ?? (await this.#propose(proposal));
     switch (status) {
       case "done":
         return { status: "created" };
       case "exists":
         return { status: "exists" };
       case "conflict":
+      case "other-kind":
+      case "members-too-old":
       case "invalid":
         return { status, reason };
       default:
@@ -95,14 +118,29 @@ export class Namespaces {
     return status === "is-default" ? status : { unavailable: reason };
   }
 
-  /** Handles `propose`: [act, name, policy] -> [status, reason, layout document]. @throws PeerError */
+  /** Handles `propose`: [act, name, policy, kind] -> [status, reason, layout document]. @throws PeerError */
   async respond(fields: WireFields, context: MessageContext): Promise<WireFields> {
     const proposal = decodeProposal(fields);
     const timeoutMs = Math.min(context.timeoutMs, DECISION_TIMEOUT_MS);
     const { env, layouts } = this.#parts;
-    const outcome = await this.#decide(proposal, env.clock.monotonicMs() + timeoutMs);
+    const deadlineMs = env.clock.monotonicMs() + timeoutMs;
+    const outcome =
+      (await this.#askMembers(proposal)) ?? (await this.#decide(proposal, deadlineMs));
     const document = layouts.current()?.encoded ?? null;
     return [STATUSES.indexOf(outcome.status), outcome.reason, document];
+  }
+
+  /** Returns a refusal if the proposal needs support for kinds that a member lacks. */
+  async #askMembers(proposal: Proposal): Promise<Outcome | null> {
+    const document = this.#parts.layouts.current()?.document;
+    if (document === undefined || !hasKind(proposal)) return null;
+    await this.#kinds.refresh(document);
+    return this.#tooOld(document);
+  }
+
+  #tooOld(document: LayoutDocument): Outcome | null {
+    const reason = this.#kinds.obstacle(document);
+    return reason === null ? null : { status: "members-too-old", reason };
   }
 
   /** A voter proposes directly. Any other node forwards to a voter. */
@@ -144,12 +182,19 @@ export class Namespaces {
         if (current === undefined) return unavailable("This node has no layout yet");
         const step = apply(proposal, current);
         if (!("document" in step)) return step;
+        // An older node may have joined since the members were asked.
+        const tooOld = hasKind(proposal) ? this.#tooOld(current.document) : null;
+        if (tooOld !== null) return tooOld;
         const decision = await proposer.decide(step.document, deadlineMs);
         if (decision === "chosen") return { status: "done", reason: "" };
         if (decision === "unavailable") return unavailable(proposer.whyUnavailable());
       }
     });
   }
+}
+
+function hasKind(proposal: Proposal): boolean {
+  return proposal.act === "create" && proposal.kind.kind !== undefined;
 }
 
 function apply(
@@ -162,7 +207,7 @@ function apply(
   }
   const step =
     proposal.act === "create"
-      ? withNamespace(current.document, proposal.name, proposal.policy, current.hash)
+      ? withNamespace(current.document, proposal.name, proposal.policy, current.hash, proposal.kind)
       : withoutNamespace(current.document, proposal.name, current.hash);
   if (step.status === "next") return { document: step.document };
   return { status: step.status, reason: "reason" in step ? step.reason : "" };
@@ -177,12 +222,13 @@ function encodeProposal(proposal: Proposal): WireFields {
   const { policy } = proposal;
   const choice: WireValue =
     "name" in policy ? [BY_NAME, policy.name] : [BY_CONTENT, encodePolicy(policy)];
-  return [CREATE, proposal.name, choice];
+  const act = hasKind(proposal) ? CREATE_WITH_KIND : CREATE;
+  return [act, proposal.name, choice, ...encodeKind(proposal.kind)];
 }
 
 /** @throws BadMessageError */
 function decodeProposal(fields: WireFields): Proposal {
-  const act = readInt(fields, 0, "propose.act", CREATE, DELETE);
+  const act = readInt(fields, 0, "propose.act", CREATE, CREATE_WITH_KIND);
   const name = readString(fields, 1, "propose.name", NAME_CHARACTERS_MAX);
   if (act === DELETE) {
     return { act: "delete", name, id: readInt(fields, 2, "propose.id", 1, 0xffff_ffff) };
@@ -193,5 +239,5 @@ function decodeProposal(fields: WireFields): Proposal {
     readInt(choice, 0, "propose.policy", BY_NAME, BY_CONTENT) === BY_NAME
       ? { name: readString(choice, 1, "policy.name", NAME_CHARACTERS_MAX) }
       : decodePolicy(choice[1]);
-  return { act: "create", name, policy };
+  return { act: "create", name, policy, kind: act === CREATE ? {} : readKind(fields, 3) };
 }

@@ -187,6 +187,10 @@ export const COPIES_MAX = 16;
 export const VOTERS_MAX = 7;
 /** Namespaces in the layout document, which every node holds and sends whole. More: 409. */
 export const NAMESPACES_MAX = 10_000;
+/** A value of an atomic key, which travels whole in each round. Longer: 413. */
+export const ATOMIC_VALUE_BYTES_MAX = 64 * 1024;
+/** The window of counters: 366 days. Within it, a counter gains a share with each start of an owner. Longer: 400. */
+export const WINDOW_SECONDS_MAX = 31_622_400;
 /** Cluster size up to which the failure detector and `assign` were measured. More: the join is refused. */
 export const MEMBERS_MAX = 1000;
 

@@ -15,6 +15,7 @@ import {
 import { own } from "../base/own.ts";
 import { checkRebalance } from "./change-checks.ts";
 import type { Assignment, LayoutDocument } from "./layout.ts";
+import { checkKind } from "./namespace-kind.ts";
 import { Board } from "./placement-board.ts";
 import { checkPolicy, POLICY_NAME_CHARACTERS_MAX } from "./placement-policy.ts";
 import { shapeOf } from "./placement-shape.ts";
@@ -138,6 +139,8 @@ function checkNamespaces(document: LayoutDocument): string | null {
       return `Namespace ${entry.name} has an unknown placement policy`;
     }
     if (entry.id >= nextNamespaceId) return `Namespace ${entry.name} has an unallocated id`;
+    const fault = checkKind(entry);
+    if (fault !== null) return `Namespace ${entry.name}: ${fault}`;
   }
   return Number.isSafeInteger(nextNamespaceId) ? null : "The next namespace id must be an integer";
 }

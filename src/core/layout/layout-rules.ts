@@ -16,6 +16,7 @@ import type {
   Rebalance,
 } from "./layout.ts";
 import { checkOwnersLeft, checkWeight } from "./layout-checks.ts";
+import { checkKind, isSameKind, kindIsFixed, type NamespaceKind } from "./namespace-kind.ts";
 import { assign } from "./placement.ts";
 import {
   canonicalPolicyText,
@@ -146,7 +147,7 @@ export function replaceMembers(
 export type NamespaceCreation =
   | { readonly status: "next"; readonly document: LayoutDocument }
   | { readonly status: "exists" }
-  | { readonly status: "conflict" | "invalid"; readonly reason: string };
+  | { readonly status: "conflict" | "other-kind" | "invalid"; readonly reason: string };
 
 /**
  * Adds a namespace, with a policy given by name or by value. An equal existing policy is reused. A new policy gets a
@@ -159,13 +160,17 @@ export function withNamespace(
   name: string,
   policy: { readonly name: string } | PlacementPolicy,
   parentHash: string,
+  kind: NamespaceKind = {},
 ): NamespaceCreation {
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) return { status: "invalid", reason: parsed.reason };
+  const fault = checkKind(kind);
+  if (fault !== null) return { status: "invalid", reason: fault };
   const named = "name" in policy ? findNamed(current, policy.name) : findOrName(current, policy);
   if ("reason" in named) return { status: "invalid", reason: named.reason };
   const existing = current.namespaces.find((entry) => entry.name === name);
   if (existing !== undefined) {
+    if (!isSameKind(existing, kind)) return { status: "other-kind", reason: kindIsFixed(existing) };
     if (existing.policy === named.name) return { status: "exists" };
     return {
       status: "conflict",
@@ -179,6 +184,7 @@ export function withNamespace(
     id: parseNamespaceId(current.nextNamespaceId),
     name,
     policy: named.name,
+    ...kind,
   };
   return { status: "next", document: addNamespace(current, entry, named.policy, parentHash) };
 }

@@ -4,6 +4,7 @@ import { own } from "../base/own.ts";
 import { checkRebalanceStep } from "./change-checks.ts";
 import type { LayoutDocument, LayoutMember, NamespaceEntry } from "./layout.ts";
 import { checkOwnersLeft, validateLayout } from "./layout-checks.ts";
+import { isSameKind } from "./namespace-kind.ts";
 import { isSamePolicy } from "./placement-policy.ts";
 
 /**
@@ -69,7 +70,7 @@ function hasSameMembers(current: LayoutDocument, next: LayoutDocument): boolean 
 }
 
 function isSameNamespace(a: NamespaceEntry, b: NamespaceEntry): boolean {
-  return a.id === b.id && a.name === b.name && a.policy === b.policy;
+  return a.id === b.id && a.name === b.name && a.policy === b.policy && isSameKind(a, b);
 }
 
 function hasSamePolicy(a: LayoutDocument, b: LayoutDocument, name: string): boolean {
@@ -126,6 +127,9 @@ function checkNamespaceChange(current: LayoutDocument, next: LayoutDocument): st
     const old = before.get(entry.id);
     if (old === undefined && entry.id < current.nextNamespaceId) {
       return `Namespace ${entry.name} reuses an old id`;
+    }
+    if (old !== undefined && !isSameKind(old, entry)) {
+      return `The kind of namespace ${old.name} is fixed`;
     }
     if (old !== undefined && !isSameNamespace(old, entry)) {
       return `The name and the placement policy of namespace ${old.name} are fixed`;

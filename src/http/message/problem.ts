@@ -17,6 +17,8 @@ export const PROBLEM_CODES = {
   request_timeout: { status: 408, title: "The body did not arrive in time" },
   too_many_siblings: { status: 409, title: "The key has too many siblings" },
   too_many_tokens: { status: 409, title: "The cluster has reached its limit of tokens" },
+  kind_fixed: { status: 409, title: "The kind of a namespace cannot change" },
+  members_too_old: { status: 409, title: "A member's version does not support this" },
   policy_fixed: { status: 409, title: "The placement policy of a namespace cannot change" },
   namespace_fixed: { status: 409, title: "The namespace `default` cannot be deleted" },
   ring_unchanged: { status: 409, title: "The ring already matches the request" },

@@ -13,8 +13,10 @@ import {
   TOKEN_GRANTS_MAX,
   TOKEN_NAME_CHARACTERS_MAX,
   VALUE_BYTES_MAX,
+  WINDOW_SECONDS_MAX,
 } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { KIND_NAMES } from "../../core/layout/namespace-kind.ts";
 
 /** Ten years. A longer time is probably in the wrong unit. */
 export const TTL_SECONDS_MAX = 315_360_000;
@@ -54,6 +56,10 @@ export function namespaceBody() {
   const seconds = z.number(`a number from 0 to ${TTL_SECONDS_MAX}`);
   return object({
     policy: z.union([z.string(), ...placements()], `the name of a policy, ${PLACEMENT_FORMS}`),
+    kind: oneOf(KIND_NAMES),
+    windowSeconds: integer(1, WINDOW_SECONDS_MAX).describe(
+      "Required for counters, and only there.",
+    ),
     conflict: oneOf(CONFLICTS),
     consistency: oneOf(LEVELS),
     defaultTtlSeconds: seconds.min(0).max(TTL_SECONDS_MAX),

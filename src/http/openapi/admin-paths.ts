@@ -115,7 +115,7 @@ export function namespacePaths(): Json {
         tag,
         summary: "Create a namespace, or change its settings",
         description:
-          "Settings missing from the body are unchanged. The placement policy is fixed at creation.",
+          "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation.",
         parameters: ["ns"],
         body: json("NamespaceSettings"),
         responses: {

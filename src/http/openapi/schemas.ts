@@ -81,13 +81,15 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
     openAnyway: nodes.describe("Nodes with --insecure-allow-anonymous."),
   };
   const token = { id: text, name: text, expires };
-  const Namespace = z.object({
-    ...admin.namespaceBody().required().shape,
-    name: text,
-    id: int,
-    policy: text,
-    placement: admin.placement().nullable(),
-  });
+  const Namespace = z
+    .object({
+      ...admin.namespaceBody().required().shape,
+      name: text,
+      id: int,
+      policy: text,
+      placement: admin.placement().nullable(),
+    })
+    .partial({ windowSeconds: true });
   return {
     TokenRequest: admin.tokenBody(),
     CreatedToken: z.object({ ...token, token: text, grants, isFirst: flag, ...unreached }),
@@ -111,7 +113,7 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
       clusterId: text,
       regions: z.array(text).describe("The region of each storage member."),
       policies: z.record(text, admin.placement()),
-      namespaces: z.array(Namespace),
+      namespaces: z.array(Namespace.partial({ kind: true })).describe("Plain ones have no kind."),
       tokens: int.describe("The number of access tokens, revoked ones included."),
       unreached: z.array(text).describe("Members that may know newer settings or revocations."),
     }),

@@ -65,9 +65,11 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
     clusterId: document.clusterId,
     regions: storage.map(({ region }) => region),
     policies: document.policies,
-    namespaces: document.namespaces.map((entry) =>
-      namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }),
-    ),
+    namespaces: document.namespaces.map((entry) => ({
+      ...namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }),
+      // Absent for a plain namespace: a restore sends these fields back, and an older cluster would refuse a kind.
+      kind: entry.kind,
+    })),
     tokens: deps.access.all().length,
     unreached,
   });

@@ -1,9 +1,17 @@
-/** `/v1/namespaces`. The placement policy is fixed at creation; the other settings can change at any time. */
+/** `/v1/namespaces`. Kind and placement policy are fixed at creation; the other settings can change at any time. */
+import { contradiction, settingsInEffect } from "../../cluster/settings/kind-settings.ts";
 import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { changeSettings } from "../../cluster/settings/settings-change.ts";
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
+import {
+  checkKind,
+  isSameKind,
+  type KindName,
+  kindIsFixed,
+  type NamespaceKind,
+} from "../../core/layout/namespace-kind.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
 import { namespaceNotFound, notFormed } from "../../service/refusal.ts";
@@ -84,14 +92,25 @@ export class NamespaceRoutes {
     const name = pathTail(req, NAMESPACES_PREFIX);
     const parsed = parseNamespaceName(name);
     if (!parsed.ok) throw badRequest(parsed.reason);
-    const { policy: given, ...patch } = await readAdminBody(req, namespaceBody());
+    const {
+      policy: given,
+      kind: kindName,
+      windowSeconds,
+      ...patch
+    } = await readAdminBody(req, namespaceBody());
     const policy = typeof given === "string" ? { name: given } : given;
     // Another node may have just deleted it, and a 200 must mean that it exists.
     await deps.refreshLayout();
     const document = this.#document();
     const existing = document.namespaces.find((entry) => entry.name === name);
+    const kind = kindAsked(kindName, windowSeconds, existing);
+    if (existing !== undefined && !isSameKind(existing, kind)) {
+      throw new HttpProblem("kind_fixed", kindIsFixed(existing));
+    }
+    const fault = checkKind(kind) ?? contradiction(kind, patch);
+    if (fault !== null) throw badRequest(fault);
     let status = 200;
-    if (existing === undefined) status = await this.#create(name, policy);
+    if (existing === undefined) status = await this.#create(name, kind, policy);
     else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
     const view = await deps.service.findNamespace(name);
     // This also announces a new namespace. A node that missed it would keep using a deleted one of that name.
@@ -105,8 +124,12 @@ export class NamespaceRoutes {
     );
   }
 
-  async #create(name: string, policy: PolicyChoice = { name: "default" }): Promise<number> {
-    const outcome = await this.#parts.deps.membership.createNamespace(name, policy);
+  async #create(
+    name: string,
+    kind: NamespaceKind,
+    policy: PolicyChoice = { name: "default" },
+  ): Promise<number> {
+    const outcome = await this.#parts.deps.membership.createNamespace(name, policy, kind);
     switch (outcome.status) {
       case "created":
         return 201;
@@ -114,6 +137,10 @@ export class NamespaceRoutes {
         return 200;
       case "conflict":
         throw new HttpProblem("policy_fixed", outcome.reason);
+      case "other-kind":
+        throw new HttpProblem("kind_fixed", outcome.reason);
+      case "members-too-old":
+        throw new HttpProblem("members_too_old", outcome.reason);
       case "invalid":
         throw badRequest(outcome.reason);
       case "unavailable":
@@ -161,6 +188,20 @@ export class NamespaceRoutes {
   }
 }
 
+/** The kind that a body asks for. A field that it omits stays as it is. */
+function kindAsked(
+  name: KindName | undefined,
+  window: number | undefined,
+  existing: NamespaceKind = {},
+): NamespaceKind {
+  const kind = name ?? existing.kind ?? "plain";
+  const windowSeconds = window ?? existing.windowSeconds;
+  return {
+    ...(kind !== "plain" && { kind }),
+    ...(windowSeconds !== undefined && { windowSeconds }),
+  };
+}
+
 /** The `metrics` right includes the settings of all namespaces. */
 function maySeeSettings(permit: Permit, namespace: string): boolean {
   return hasRight(permit, "metrics") || mayEnter(permit, namespace);
@@ -202,10 +243,13 @@ export function namespaceJson(
   document: LayoutDocument,
   view: NamespaceView,
 ): Record<string, unknown> {
-  const { entry, settings } = view;
+  const { entry } = view;
+  const settings = settingsInEffect(entry, view.settings);
   return {
     name: entry.name,
     id: entry.id,
+    kind: entry.kind ?? "plain",
+    ...(entry.windowSeconds !== undefined && { windowSeconds: entry.windowSeconds }),
     policy: entry.policy,
     placement: document.policies[entry.policy] ?? null,
     conflict: settings.conflict,

@@ -49,6 +49,7 @@ describe("gyre namespace", () => {
 
   test("create takes every setting that the API has", async () => {
     const flags = {
+      kind: "plain",
       policy: "eu=3",
       conflict: "siblings",
       consistency: "each-quorum",
@@ -66,6 +67,7 @@ describe("gyre namespace", () => {
     >;
     expect([name, typeof id, placement]).toEqual(["shop", "number", { regions: { eu: 3 } }]);
     expect(settings).toEqual({
+      kind: "plain",
       policy: "eu-only",
       conflict: "siblings",
       consistency: "each-quorum",
@@ -107,10 +109,10 @@ describe("gyre namespace", () => {
     expect(await platform.run("ns", "ls")).toBe(0);
     const [head, first, second] = platform.outText().split("\n");
     expect(head).toMatch(
-      /^NAME +POLICY +CONFLICT +CONSISTENCY +STRICT +TTL +LARGEST VALUE +MAX AGE$/,
+      /^NAME +POLICY +CONFLICT +CONSISTENCY +STRICT +TTL +LARGEST VALUE +MAX AGE +KIND$/,
     );
     expect(first).toMatch(
-      /^default +default \(n=3\) +majority +quorum +false +none +25\.0 MiB +none$/,
+      /^default +default \(n=3\) +majority +quorum +false +none +25\.0 MiB +none +plain$/,
     );
     expect(second).toMatch(/^shop .* 60 s /);
     const machine = createFakePlatform();

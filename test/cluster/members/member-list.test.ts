@@ -20,7 +20,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     ...{ keys: 0, bytes: 0, hints: { count: 0, bytes: 0 } },
     ...{ joinsOnOrder: false, replaces: "" },
     ...{ wantsToJoin: false, leaving: false, clockIsOff: false, takesPieces: true },
-    ...{ knowsTokens: true, isOpenAnyway: false, knowsRebalance: true },
+    ...{ knowsTokens: true, isOpenAnyway: false, knowsRebalance: true, knowsKinds: true },
     ...changes,
   };
 }
@@ -42,7 +42,7 @@ function listOf(changes: Partial<MemberListHooks> = {}): MemberList {
 test("an entry says whether its node takes pieces; a released node's does not", () => {
   expect(decodeEntry(encodeEntry(entryOf({})))).toEqual(entryOf({}));
   expect(passedOn(entryOf({}))).toEqual(
-    entryOf({ takesPieces: false, knowsTokens: false, knowsRebalance: false }),
+    entryOf({ takesPieces: false, knowsTokens: false, knowsRebalance: false, knowsKinds: false }),
   );
 });
 

@@ -85,6 +85,7 @@ describe("member entries", () => {
     clockIsOff: true,
     takesPieces: true,
     knowsRebalance: true,
+    knowsKinds: true,
     knowsTokens: true,
     isOpenAnyway: false,
   };

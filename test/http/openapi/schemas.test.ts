@@ -24,7 +24,10 @@ true satisfies Fits<RebalancePlan, Described<"Plan">>;
 true satisfies Fits<RebalanceView, Described<"Change">>;
 true satisfies Fits<Explanation, Described<"Explanation">>;
 true satisfies Fits<AntiEntropyView, Described<"Cluster">["antiEntropy"]>;
-true satisfies Fits<NamespaceSettings, Required<Omit<Described<"NamespaceSettings">, "policy">>>;
+true satisfies Fits<
+  NamespaceSettings,
+  Required<Omit<Described<"NamespaceSettings">, "policy" | "kind" | "windowSeconds">>
+>;
 false satisfies Fits<RebalancePlan & { added: 1 }, Described<"Plan">>;
 false satisfies Fits<Omit<RebalancePlan, "bytes">, Described<"Plan">>;
 

@@ -22,6 +22,7 @@ const DEFAULT = {
   policy: "default",
   placement: { n: 3 },
   conflict: "majority",
+  kind: "plain",
   consistency: "quorum",
   defaultTtlSeconds: 0,
   valueBytesMax: VALUE_BYTES_MAX,
