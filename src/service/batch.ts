@@ -1,13 +1,28 @@
-/** Runs independent gets, puts and deletes in one namespace, each under the rules of the single operation. */
+/** Runs independent operations in one namespace, each under the rules of the single operation. */
 import { hideTokens } from "../core/access/access-token.ts";
 import type { Permit } from "../core/access/permit.ts";
 import { concatBytes } from "../core/base/bytes.ts";
 import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { Session } from "../core/records/session.ts";
-import type { GetFound } from "../replication/replica/requests.ts";
+import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
+import { changeRequest, demandChanges } from "./changes.ts";
 import type { ServiceParts } from "./deps.ts";
-import type { BatchOperation, NamespaceInput, Options, ValueFields } from "./inputs.ts";
-import { type ReadOutcome, readOutcome, type WriteOutcome, writeOutcome } from "./outcomes.ts";
+import type {
+  BatchOperation,
+  ChangeFields,
+  NamespaceInput,
+  Options,
+  ValueFields,
+} from "./inputs.ts";
+import { atomicPut, checkWrite, valueBytesMaxOf } from "./kinds.ts";
+import {
+  type Changed,
+  changeOutcome,
+  type ReadOutcome,
+  readOutcome,
+  type WriteOutcome,
+  writeOutcome,
+} from "./outcomes.ts";
 import { Pace } from "./pace.ts";
 import { allowKey, demandNamespace } from "./permissions.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
@@ -24,6 +39,8 @@ import {
 import { type ReceivedValue, ValueIntake } from "./value-intake.ts";
 import { contextOf, PutDraft, timeoutForBytesMs, tombstone } from "./writes.ts";
 
+export type ItemOutcome = ReadOutcome | WriteOutcome | Changed;
+
 export interface BatchInput<Result> extends NamespaceInput {
   /** Called once the permit and the session have passed. */
   open(): BatchSource<Result>;
@@ -37,7 +54,7 @@ export interface BatchSource<Result> {
   /** How many bytes of the response a value of this length takes. */
   valueCost(bytes: number): number;
   /** Called as each operation ends, so that values can be opened in time and records are not kept in memory. */
-  render(outcome: ReadOutcome | WriteOutcome): Result;
+  render(outcome: ItemOutcome): Result;
 }
 
 export interface BatchDone<Result> {
@@ -76,19 +93,19 @@ export async function runBatch<Result>(
   const session = sessionOf(parts, input);
   const source = input.open();
   const view = await findNamespace(parts, input.namespace);
-  const reads = termsOf(source.reads, view.settings, "r");
-  const writes = termsOf(source.writes, view.settings, "w");
+  const reads = termsOf(source.reads, view, "r");
+  const writes = termsOf(source.writes, view, "w");
   const { operations, bytes } = await source.receive();
   const { requestTimeoutMs, env } = parts;
   const timeoutMs =
     bytes > LARGE_VALUE_BYTES ? timeoutForBytesMs(requestTimeoutMs, bytes) : requestTimeoutMs;
   const deadlineMs = env.clock.monotonicMs() + timeoutMs;
   const run = new BatchRun(parts, { permit, source, view, reads, writes, session, deadlineMs });
-  refuseDuplicates(operations);
+  if (view.entry.kind === undefined) refuseDuplicates(operations);
   return await run.run(operations);
 }
 
-/** Operations run concurrently, so two on one key would have no defined order. */
+/** In a plain namespace all operations run concurrently, so two on one key would have no defined order. */
 function refuseDuplicates(operations: readonly BatchOperation[]): void {
   const seen = new Map<string | null, number>();
   operations.forEach(({ key }, index) => {
@@ -110,6 +127,10 @@ class BatchRun<Result> {
   #isBulk = false;
   /** Includes the operations that have ended. */
   #session: Session | null;
+  /** Unless the namespace is plain: by key, the last operation that was started, which the next one waits for. */
+  readonly #lastOfKey = new Map<string | null, Promise<void>>();
+  /** The keys of writes that may still take effect. A later operation on such a key could overtake the write. */
+  readonly #unsettledKeys = new Set<string>();
 
   constructor(parts: ServiceParts, batch: Batch<Result>) {
     this.#parts = parts;
@@ -120,9 +141,16 @@ class BatchRun<Result> {
 
   async run(operations: readonly BatchOperation[]): Promise<BatchDone<Result>> {
     const results = new Array<Result>(operations.length);
-    const start = async (index: number): Promise<void> => {
+    const startNow = async (index: number): Promise<void> => {
       results[index] = await this.#execute(operations[index] as BatchOperation);
     };
+    const startInOrder = (index: number): Promise<void> => {
+      const { key } = operations[index] as BatchOperation;
+      const ended = this.#lastOfKey.get(key)?.then(() => startNow(index)) ?? startNow(index);
+      this.#lastOfKey.set(key, ended);
+      return ended;
+    };
+    const start = this.#batch.view.entry.kind === undefined ? startNow : startInOrder;
     this.#isBulk = operations.length > BATCH_UNSLICED_OPS_MAX;
     if (this.#isBulk) {
       const { source, deadlineMs } = this.#batch;
@@ -161,11 +189,18 @@ class BatchRun<Result> {
       const { kind, key } = operation;
       if (key === null) throw invalid('Cannot read "key": want a string');
       const allowed = allowKey(permit, kind === "get" ? "read" : "write", view.entry.name, key);
-      const target = keyTarget(this.#parts, view, allowed, session);
+      if (this.#unsettledKeys.has(key)) throw notAfterUnsettled();
+      // An operation on a counter must see the earlier ones on its key.
+      const seen = view.entry.kind === undefined ? session : this.#session;
+      const target = keyTarget(this.#parts, view, allowed, seen);
       if (kind === "get") return await this.#get(target);
+      if (kind !== "put" && kind !== "delete") {
+        return await this.#change(target, operation as ChangeFields);
+      }
+      checkWrite(view, kind, operation);
       if (kind === "delete") return await this.#write(target, operation, null);
       const needsDigest = (operation.idempotencyKey ?? null) !== null;
-      intake = new ValueIntake(this.#parts, target.key, view.settings.valueBytesMax, needsDigest);
+      intake = new ValueIntake(this.#parts, target.key, valueBytesMaxOf(view), needsDigest);
       const { value = [] } = operation;
       const received =
         value instanceof Uint8Array ? intake.whole(value) : await this.#receive(intake, value);
@@ -224,12 +259,37 @@ class BatchRun<Result> {
         ? tombstone(parts.env, fields)
         : new PutDraft(parts, target, context, fields).complete(received);
     const { ifMatch = null, ifNoneMatch = null } = fields;
-    const request = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
+    const plain = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
+    const request = target.entry.kind === "atomic" ? atomicPut(parts.env, plain, fields) : plain;
     const done = await parts.store.put(request);
+    this.#noteUnsettled(target, done);
     return this.#finish(writeOutcome(parts, target, this.#session, request, done));
   }
 
-  #finish(outcome: ReadOutcome | WriteOutcome): Result {
+  async #change(target: KeyTarget, fields: ChangeFields): Promise<Result> {
+    const parts = this.#parts;
+    const { permit, source, writes } = this.#batch;
+    demandChanges(target);
+    const head = keyRequest(target, writes, this.#timeLeftMs(), this.#isBulk);
+    const request = changeRequest(parts, permit, target, head, fields);
+    // A value that was taken must be delivered, even beyond the limit. So a take is refused before it starts, or never.
+    if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
+    const done = await parts.store.change(request);
+    if (done.status === "taken") {
+      this.#responseBytes +=
+        RESULT_OVERHEAD_BYTES + source.valueCost(done.value.length) + 2 * done.metadata.length;
+    }
+    this.#noteUnsettled(target, done);
+    return this.#finish(changeOutcome(parts, target, this.#session, request, done));
+  }
+
+  #noteUnsettled({ key }: KeyTarget, done: PutOutcome | ChangeOutcome): void {
+    if (done.status === "quorum-not-reached" && done.indeterminate) {
+      this.#unsettledKeys.add(key.text);
+    }
+  }
+
+  #finish(outcome: ItemOutcome): Result {
     const result = this.#batch.source.render(outcome);
     if ("session" in outcome) this.#session = outcome.session;
     return result;
@@ -246,6 +306,12 @@ class BatchRun<Result> {
 function notStarted(): Refusal {
   return overloaded(
     "The batch timed out before this operation started. Nothing was done; send it again in a smaller batch",
+  );
+}
+
+function notAfterUnsettled(): Refusal {
+  return overloaded(
+    "An earlier write of this key in the batch has an unknown outcome, so this operation was not started. Nothing was done",
   );
 }
 

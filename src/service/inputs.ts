@@ -36,6 +36,10 @@ export interface WriteFields {
   readonly ifMatch?: EntityTags | null;
   readonly ifNoneMatch?: EntityTags | null;
   readonly idempotencyKey?: string | null;
+  /** Atomic keys only: rises with each write under one idempotency key. */
+  readonly sequence?: number | null;
+  /** Atomic keys only: when the first attempt was sent, in ms since 1970. */
+  readonly issuedMs?: number | null;
 }
 
 /** A TTL of 0 means never. */
@@ -57,6 +61,21 @@ export interface PutInput extends KeyInput, ValueFields {
   receive(intake: ValueIntake): ReceivedValue | Promise<ReceivedValue>;
 }
 
+export interface ChangeFields extends WriteFields {
+  readonly kind: "add" | "touch" | "take";
+  /** The amount of an add, and the inclusive bounds of its sum. */
+  readonly by?: number | null;
+  readonly min?: number | null;
+  readonly max?: number | null;
+  /** For a touch, and for an add that creates its key. */
+  readonly expiry?: Expiry | null;
+}
+
+export interface ChangeInput extends KeyInput, ChangeFields {
+  /** Receives the rest of the request. Called after all checks, before anything is done. */
+  finish?(): void | Promise<void>;
+}
+
 export interface ListInput extends NamespaceInput {
   /** `start` is inclusive and `end` exclusive, in either direction. A prefix narrows them further. */
   readonly prefix?: string | null;
@@ -70,8 +89,8 @@ export interface ListInput extends NamespaceInput {
   readonly cursor?: string | null;
 }
 
-export interface BatchOperation extends ValueFields {
-  readonly kind: "get" | "put" | "delete";
+export interface BatchOperation extends ValueFields, Omit<ChangeFields, "kind"> {
+  readonly kind: "get" | "put" | "delete" | ChangeFields["kind"];
   /** Null if the client gave none. Must not throw. */
   readonly key: string | null;
   /** A long value comes in pieces, so that other requests can run between them. */

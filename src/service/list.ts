@@ -10,7 +10,7 @@ import type { ListInput } from "./inputs.ts";
 import { forbidden } from "./permissions.ts";
 import { invalid, refusalOfFailure } from "./refusal.ts";
 import type { CursorRange } from "./sealer.ts";
-import { checkCount, findNamespace, sessionOf } from "./targets.ts";
+import { checkAtomicConsistency, checkCount, findNamespace, sessionOf } from "./targets.ts";
 
 export interface Page {
   readonly kind: "page";
@@ -41,6 +41,7 @@ export async function listPage(
   const limit = input.limit ?? LIST_LIMIT_MAX;
   checkCount("limit", limit, LIST_LIMIT_MAX);
   const level = input.consistency ?? "quorum";
+  if (entry.kind === "atomic") checkAtomicConsistency(level, "r");
   const conflict = input.conflict ?? settings.conflict;
   // An empty cursor means the first page, so that client loops need no special case.
   const cursor = input.cursor ?? "";

@@ -2,7 +2,17 @@
 import type { Metric } from "../core/base/metrics.ts";
 import type { Clock } from "../env/clock.ts";
 
-const OPERATIONS = ["get", "put", "delete", "list", "batch", "other"] as const;
+const OPERATIONS = [
+  "get",
+  "put",
+  "delete",
+  "add",
+  "touch",
+  "take",
+  "list",
+  "batch",
+  "other",
+] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
 /** From half a millisecond (a cache hit) to the default timeout. */

@@ -1,7 +1,13 @@
 /** What the service returns, besides a Refusal. A `session` is the request's session including this operation. */
+import type { ChangeResult } from "../core/atomic/operations.ts";
+import { etagOfRevision } from "../core/atomic/revision.ts";
 import { CLOCK_AHEAD_MAX_MS } from "../core/base/limits.ts";
+import type { AckCounts } from "../core/layout/quorum.ts";
 import { afterRead, afterWrite, type Session } from "../core/records/session.ts";
 import type {
+  ChangeOutcome,
+  ChangeRequest,
+  Failure,
   GetFound,
   GetOutcome,
   PutDone,
@@ -11,6 +17,9 @@ import type {
 import type { ServiceParts } from "./deps.ts";
 import { type Refusal, refusalOfFailure } from "./refusal.ts";
 import type { KeyTarget } from "./targets.ts";
+
+/** The revision in the context of an atomic key that has no value, for whatever reason. */
+export const SEEN_ABSENT = 0;
 
 export interface Read {
   readonly kind: "read";
@@ -30,14 +39,25 @@ export interface Written {
   readonly session: Session | null;
 }
 
+/** The result of an add, a touch or a take. */
+export interface Changed {
+  readonly kind: "changed";
+  readonly target: KeyTarget;
+  readonly done: ChangeResult & { readonly acks: AckCounts };
+  readonly session: Session | null;
+}
+
 export interface ConditionFailed extends Pick<PutRequest, "ifMatch" | "ifNoneMatch"> {
   readonly kind: "condition-failed";
   /** The key's current tag; null when it has no value. */
   readonly etag: string | null;
+  /** The key is atomic, and has changed since the request's context was issued. */
+  readonly isContextOutdated?: boolean;
 }
 
 export type ReadOutcome = Read | Refusal;
 export type WriteOutcome = Written | ConditionFailed | Refusal;
+export type ChangedOutcome = Changed | ConditionFailed | Refusal;
 
 export function readOutcome(
   parts: ServiceParts,
@@ -46,7 +66,9 @@ export function readOutcome(
   found: GetOutcome,
 ): ReadOutcome {
   if (found.status !== "ok") return refusalOfFailure(found, target.entry.name);
-  if (before === null) return { kind: "read", target, found, session: null };
+  if (before === null || target.entry.kind === "atomic") {
+    return { kind: "read", target, found, session: before };
+  }
   const nowMs = parts.sealer.sessionNowMs();
   // Only a confirmed clock may record an expiry in the session. A clock that is hours ahead would make the session's
   // next writes win over all others for hours.
@@ -57,24 +79,57 @@ export function readOutcome(
   return { kind: "read", target, found, session };
 }
 
-/** Every write must end here before its client gets a response, because this evicts its key from the stale cache. */
+/** Every put and delete must end here before its client gets a response: this evicts its key from the stale cache. */
 export function writeOutcome(
   { sealer, staleCache }: ServiceParts,
   target: KeyTarget,
   before: Session | null,
-  { content, ifMatch, ifNoneMatch }: PutRequest,
+  request: PutRequest,
   done: PutOutcome,
 ): WriteOutcome {
   // Also after a failure: the write may be stored all the same, or its condition has shown that the key has changed.
   staleCache.evict(target.key);
-  if (done.status === "precondition-failed") {
-    return { kind: "condition-failed", etag: done.etag, ifMatch, ifNoneMatch };
+  if (done.status !== "ok") return failedWrite(target, request, done);
+  const { deleted, expiresAtMs } = request.content;
+  if (before === null || target.entry.kind !== undefined) {
+    return { kind: "written", target, deleted, done, session: before };
   }
-  if (done.status !== "ok") return refusalOfFailure(done, target.entry.name);
-  const { deleted, expiresAtMs } = content;
-  if (before === null) return { kind: "written", target, deleted, done, session: null };
   const context = done.context?.entries ?? null;
   const written = { dot: done.dot, stamp: done.stamp, deleted, expiresAtMs, context };
   const session = afterWrite(before, target.key.hash, written, sealer.sessionNowMs());
   return { kind: "written", target, deleted, done, session };
+}
+
+/** As `writeOutcome`, for an add, a touch or a take. */
+export function changeOutcome(
+  { staleCache }: ServiceParts,
+  target: KeyTarget,
+  before: Session | null,
+  request: ChangeRequest,
+  done: ChangeOutcome,
+): ChangedOutcome {
+  staleCache.evict(target.key);
+  switch (done.status) {
+    case "added":
+    case "touched":
+    case "taken":
+    case "absent":
+      return { kind: "changed", target, done, session: before };
+    default:
+      return failedWrite(target, request, done);
+  }
+}
+
+function failedWrite(
+  { entry }: KeyTarget,
+  { context, ifMatch, ifNoneMatch }: PutRequest | ChangeRequest,
+  failure: Failure,
+): ConditionFailed | Refusal {
+  if (failure.status !== "precondition-failed")
+    return refusalOfFailure(failure, entry.name, entry.kind);
+  const { etag } = failure;
+  const failed = { kind: "condition-failed", etag, ifMatch, ifNoneMatch } as const;
+  if (entry.kind !== "atomic" || context === null) return failed;
+  const seen = context.newestStamp === SEEN_ABSENT ? null : etagOfRevision(context.newestStamp);
+  return { ...failed, isContextOutdated: seen !== etag };
 }

@@ -1,5 +1,6 @@
 /** Why an operation did not succeed. Each interface maps the codes to its own errors. */
 import type { AtomicRefusal } from "../core/atomic/operations.ts";
+import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
 import { OpenFilesError } from "../env/files.ts";
@@ -14,6 +15,7 @@ export type RefusalCode =
   | "invalid_cursor"
   | "forbidden"
   | "namespace_not_found"
+  | "plain_namespace"
   | "too_many_siblings"
   | "precondition_failed"
   | "idempotency_mismatch"
@@ -119,7 +121,11 @@ function atomicRefusal(failure: AtomicRefusal): Refusal {
       return new Refusal(
         "precondition_failed",
         `The key holds ${failure.value}, and the sum would be out of range. Nothing was added`,
-        { reason: "out_of_range", value: failure.value },
+        {
+          reason: "out_of_range",
+          value: failure.value,
+          ...(failure.expiresAtMs !== 0 && { expiresAtMs: failure.expiresAtMs }),
+        },
       );
     case "not-a-number":
       return new Refusal(
@@ -142,13 +148,21 @@ function atomicRefusal(failure: AtomicRefusal): Refusal {
   }
 }
 
-export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
+export function refusalOfFailure(
+  failure: Failure,
+  namespace: string,
+  kind?: NamespaceEntry["kind"],
+): Refusal {
   switch (failure.status) {
     case "quorum-not-reached": {
       const { acks, needed, indeterminate } = failure;
       const shortfall = shortfallOf(acks, needed, indeterminate ? "have the write" : "responded");
+      const advice =
+        kind === "counters"
+          ? "an add that is repeated may count twice"
+          : "read the key to find out, or retry with the same idempotency key";
       const message = indeterminate
-        ? `${shortfall}. It may or may not take effect: read the key to find out, or retry with the same idempotency key`
+        ? `${shortfall}. It may or may not take effect: ${advice}`
         : shortfall;
       return new Refusal("quorum_not_reached", message + restoreNote(failure), {
         indeterminate,
@@ -188,7 +202,9 @@ export function refusalOfFailure(failure: Failure, namespace: string): Refusal {
     case "idempotency-mismatch":
       return new Refusal(
         "idempotency_mismatch",
-        "An earlier write with this idempotency key had a different value: use a new key for a new write",
+        kind === "atomic"
+          ? "An earlier write with this idempotency key and sequence was a different request: use a new key or a higher sequence for a new write"
+          : "An earlier write with this idempotency key had a different value: use a new key for a new write",
       );
     case "out-of-range":
     case "not-a-number":

@@ -13,15 +13,22 @@ import type {
   ValueReader,
 } from "../replication/replica/requests.ts";
 import { type BatchDone, type BatchInput, runBatch } from "./batch.ts";
+import { changeRequest, demandChanges } from "./changes.ts";
+import { contextAfter } from "./contexts.ts";
 import type { ServiceDeps, ServiceParts } from "./deps.ts";
-import type { DeleteInput, KeyInput, ListInput, PutInput } from "./inputs.ts";
+import type { ChangeInput, DeleteInput, KeyInput, ListInput, PutInput } from "./inputs.ts";
+import { atomicPut, checkWrite, valueBytesMaxOf } from "./kinds.ts";
 import { listPage, type Page } from "./list.ts";
 import { OperationMetrics } from "./metrics.ts";
 import {
+  type Changed,
+  type ChangedOutcome,
+  changeOutcome,
   type Read,
   type ReadOutcome,
   readOutcome,
   type WriteOutcome,
+  type Written,
   writeOutcome,
 } from "./outcomes.ts";
 import { notFormed, type Refusal, refusalOf } from "./refusal.ts";
@@ -45,8 +52,8 @@ export type ValueSource = Uint8Array | ValueReader;
 /** Operations return refusals. They throw only for a bug, or an error of the interface's own input. */
 export class Service {
   readonly #parts: ServiceParts;
-  /** Seals the contexts and sessions of outcomes, for interfaces that pass them to clients. */
-  readonly sealer: Pick<Sealer, "ofRecord" | "ofContext" | "ofSession">;
+  /** Seals the sessions of outcomes, for interfaces that pass them to clients. */
+  readonly sealer: Pick<Sealer, "ofSession">;
   readonly metrics: OperationMetrics;
   /** An interface that writes keys without the service, as a restore does, must clear it. */
   readonly staleCache: Pick<StaleCache, "clear" | "collect">;
@@ -75,7 +82,7 @@ export class Service {
   #read(target: KeyTarget, input: KeyInput): ReadOutcome | Promise<ReadOutcome> {
     const parts = this.#parts;
     const { options } = input;
-    const terms = termsOf(options, target.settings, "r");
+    const terms = termsOf(options, target, "r");
     const request = keyRequest(target, terms, parts.requestTimeoutMs);
     const staleSeconds = staleSecondsOf(options);
     // A session may have seen more than the cache, through another node.
@@ -117,7 +124,8 @@ export class Service {
       const located = locateKey(parts, permit, "write", input);
       parts.store.noteSingleRequest();
       const target = located instanceof Promise ? await located : located;
-      const terms = termsOf(input.options, target.settings, "w");
+      const terms = termsOf(input.options, target, "w");
+      checkWrite(target, put === null ? "delete" : "put", input);
       const context = contextOf(parts, target, input);
       const { ifMatch = null, ifNoneMatch = null } = input;
       let timeoutMs = parts.requestTimeoutMs;
@@ -130,20 +138,45 @@ export class Service {
         const isLarge = (put.announcedBytes ?? 0) > LARGE_VALUE_BYTES;
         if (isLarge && parts.membership.refusesWrites()) throw notFormed();
         const needsDigest = draft.idempotencyKey !== "";
-        intake = new ValueIntake(parts, target.key, target.settings.valueBytesMax, needsDigest);
+        intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
         content = draft.complete(await put.receive(intake));
         const { value } = content;
         if (!(value instanceof Uint8Array))
           timeoutMs = timeoutForBytesMs(timeoutMs, value.valueBytes);
       }
       const head = keyRequest(target, terms, timeoutMs);
-      const request = { ...head, context, ifMatch, ifNoneMatch, content };
+      const plain = { ...head, context, ifMatch, ifNoneMatch, content };
+      const request = target.entry.kind === "atomic" ? atomicPut(parts.env, plain, input) : plain;
       return writeOutcome(parts, target, target.session, request, await parts.store.put(request));
     } catch (error) {
       return refused(error);
     } finally {
       intake?.close();
     }
+  }
+
+  /** An add, a touch or a take. Add and take need the right to read as well. */
+  async change(permit: Permit, input: ChangeInput): Promise<ChangedOutcome> {
+    const parts = this.#parts;
+    try {
+      const located = locateKey(parts, permit, "write", input);
+      parts.store.noteSingleRequest();
+      const target = located instanceof Promise ? await located : located;
+      demandChanges(target);
+      const head = keyRequest(target, termsOf(input.options, target, "w"), parts.requestTimeoutMs);
+      const request = changeRequest(parts, permit, target, head, input);
+      const finished = input.finish?.();
+      if (finished !== undefined) await finished;
+      const done = await parts.store.change(request);
+      return changeOutcome(parts, target, target.session, request, done);
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /** The sealed causal context for the client's next write of the key; null if there is none. */
+  contextAfter(outcome: Read | Written | Changed): string | null {
+    return contextAfter(this.#parts.sealer, outcome);
   }
 
   list(permit: Permit, input: ListInput): Promise<Page | Refusal> {

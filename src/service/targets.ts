@@ -95,9 +95,10 @@ export type Terms = Pick<GetRequest, "consistency" | "sloppy" | "conflict">;
 /** @throws Refusal */
 export function termsOf(
   options: Options | null | undefined,
-  settings: NamespaceSettings,
+  { entry, settings }: NamespaceView,
   countName: "r" | "w",
 ): Terms {
+  if (entry.kind === "atomic") return atomicTerms(options, countName);
   const wanted = options?.consistency ?? settings.consistency;
   if (typeof wanted === "number") checkCount(countName, wanted, COPIES_MAX);
   // These levels need particular owners, so a fallback can never count.
@@ -109,6 +110,29 @@ export function termsOf(
   }
   const consistency = typeof wanted === "number" ? { count: wanted } : CONSISTENCIES[wanted];
   return { consistency, sloppy, conflict: options?.conflict ?? settings.conflict };
+}
+
+/** An atomic key has one value, so every conflict policy gives the same result. Namespace defaults do not apply. */
+function atomicTerms(options: Options | null | undefined, countName: "r" | "w"): Terms {
+  checkAtomicConsistency(options?.consistency ?? "quorum", countName);
+  if (options?.sloppy === true) {
+    throw invalid("sloppy=true is refused: only the owners of an atomic key count");
+  }
+  return {
+    consistency: CONSISTENCIES.quorum,
+    sloppy: false,
+    conflict: options?.conflict ?? "latest",
+  };
+}
+
+/** @throws Refusal */
+export function checkAtomicConsistency(
+  wanted: ConsistencyLevel | number,
+  countName: "r" | "w",
+): void {
+  if (wanted === "quorum") return;
+  const name = typeof wanted === "number" ? countName : "consistency";
+  throw invalid(`${name}=${wanted} is refused: an atomic namespace always uses consistency=quorum`);
 }
 
 /** @throws Refusal */
@@ -131,7 +155,9 @@ export function keyRequest(
   timeoutMs: number,
   isBulk = false,
 ): GetRequest {
-  const { key, session } = target;
+  const { key } = target;
+  // Atomic keys are linearizable, which implies every session guarantee.
+  const session = target.entry.kind === "atomic" ? null : target.session;
   return {
     key,
     namespace: target.entry,

@@ -89,28 +89,36 @@ export class PutDraft {
     };
   }
 
-  /** In ms since 1970; 0 for never. */
   #expiresAtMs(): number {
-    // The expiry clock may be ahead of the wall clock, and this put's stamp will move it past all that the client has
-    // seen. Counted from the wall clock, a short TTL could be over at once.
-    const nowMs = this.#parts.nowForExpiryMs(this.#seen);
-    const expiry = this.#expiry;
-    if (expiry !== null && "unixSeconds" in expiry) {
-      return checkedExpiry(Math.floor(expiry.unixSeconds * 1000), nowMs);
-    }
-    const seconds = expiry?.ttlSeconds ?? this.#defaultTtlSeconds;
-    if (seconds === 0) return 0;
-    if (seconds < 0) throw invalid(`Cannot take a ttl of ${seconds} seconds: want 0 or more`);
-    // Counted from the wrong one of two times, the TTL would be over at once or last far too long.
-    if (this.#parts.isClockUnsure()) {
-      throw notReady(
-        "Cannot start a TTL: this node's clock has just jumped. Nothing was stored; retry, or use another node",
-      );
-    }
-    // A TTL below a millisecond must not end before it begins: round up, and add at least 1 ms, because the smallest
-    // ones vanish in the floating-point sum.
-    return checkedExpiry(Math.max(Math.ceil(nowMs + seconds * 1000), Math.floor(nowMs) + 1), nowMs);
+    return expiresAtMsOf(this.#parts, this.#expiry, this.#defaultTtlSeconds, this.#seen);
   }
+}
+
+/** In ms since 1970; 0 for never. `seen` is the newest stamp that the client has seen. */
+export function expiresAtMsOf(
+  parts: ServiceParts,
+  expiry: Expiry | null,
+  defaultTtlSeconds: number,
+  seen: Stamp,
+): number {
+  // The expiry clock may be ahead of the wall clock, and this put's stamp will move it past all that the client has
+  // seen. Counted from the wall clock, a short TTL could be over at once.
+  const nowMs = parts.nowForExpiryMs(seen);
+  if (expiry !== null && "unixSeconds" in expiry) {
+    return checkedExpiry(Math.floor(expiry.unixSeconds * 1000), nowMs);
+  }
+  const seconds = expiry?.ttlSeconds ?? defaultTtlSeconds;
+  if (seconds === 0) return 0;
+  if (seconds < 0) throw invalid(`Cannot take a ttl of ${seconds} seconds: want 0 or more`);
+  // Counted from the wrong one of two times, the TTL would be over at once or last far too long.
+  if (parts.isClockUnsure()) {
+    throw notReady(
+      "Cannot start a TTL: this node's clock has just jumped. Nothing was stored; retry, or use another node",
+    );
+  }
+  // A TTL below a millisecond must not end before it begins: round up, and add at least 1 ms, because the smallest
+  // ones vanish in the floating-point sum.
+  return checkedExpiry(Math.max(Math.ceil(nowMs + seconds * 1000), Math.floor(nowMs) + 1), nowMs);
 }
 
 function checkedExpiry(expiresAtMs: number, nowMs: number): number {
@@ -141,7 +149,7 @@ export function metadataTooLong(): Refusal {
 }
 
 /** "" for no key. Only a digest is stored: the key may be a secret, and records stay small. */
-function idempotencyDigest(env: Env, fields: WriteFields): string {
+export function idempotencyDigest(env: Env, fields: WriteFields): string {
   const text = fields.idempotencyKey ?? null;
   if (text === null) return "";
   const bytes = utf8Encode(text);

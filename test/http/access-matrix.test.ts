@@ -71,6 +71,10 @@ const ROWS: Readonly<Record<string, Row>> = {
   "DELETE /v1/kv/{ns}/{key}": {
     ...{ target: `/v1/kv/default/${KEY}`, status: 204, open: ["writeOnly"] },
   },
+  // The namespace is plain. The rights of each operation are tested in routes/kinds.test.ts.
+  "POST /v1/kv/{ns}/{key}": {
+    ...{ target: `/v1/kv/default/${KEY}?touch=true&ttl=1`, status: 405, open: ["writeOnly"] },
+  },
   "GET /v1/keys/{ns}": {
     ...{ target: `/v1/keys/default?prefix=${PREFIX}`, status: 200, open: ["listOnly"] },
   },

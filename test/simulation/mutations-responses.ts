@@ -29,9 +29,9 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "a put's response does not continue its session",
-    file: "src/http/routes/kv-routes.ts",
-    find: "withSession(req, this.#service, outcome.session)",
-    replace: "withSession(req, this.#service, null)",
+    file: "src/http/routes/write-responses.ts",
+    find: "withSession(given, deps.service, outcome.session)",
+    replace: "withSession(given, deps.service, null)",
   },
   {
     name: "If-Match holds over several siblings",
@@ -48,8 +48,8 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
   {
     name: "regional reads: a write leaves its key in the cache",
     file: "src/service/outcomes.ts",
-    find: "staleCache.evict(target.key);",
-    replace: "",
+    find: "key has changed.\n  staleCache.evict(target.key);",
+    replace: "key has changed.",
   },
   {
     name: "regional reads: a list at `one` shows deleted and expired keys",

@@ -110,7 +110,7 @@ export class PlainConnection {
       response = this.#terms.fetch(request, {
         rawTarget: target,
         wireHeaders: headers,
-        wireBody: method === "PUT" ? received.subarray(headBytes) : undefined,
+        wireBody: method === "PUT" || method === "POST" ? received.subarray(headBytes) : undefined,
         respond: this.#respond,
         breakOff: this.#breakOff,
       });

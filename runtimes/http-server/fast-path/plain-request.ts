@@ -19,7 +19,7 @@ const BODY_BYTES_MAX = 32_768;
 
 /** A target without "\" or "#", then up to 64 ASCII fields with one space after the colon and none trailing. */
 const HEAD =
-  /^(?:GET|PUT|DELETE) \/[!$-[\]-~]* HTTP\/1\.1\r\n(?:[A-Za-z0-9-]+: [!-~][ -~]*(?<! )\r\n){1,64}$/;
+  /^(?:GET|PUT|DELETE|POST) \/[!$-[\]-~]* HTTP\/1\.1\r\n(?:[A-Za-z0-9-]+: [!-~][ -~]*(?<! )\r\n){1,64}$/;
 const LENGTH = /^(?:0|[1-9]\d{0,4})$/;
 const VERSION = " HTTP/1.1\r\n";
 

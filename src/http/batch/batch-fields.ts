@@ -3,6 +3,7 @@ import { numberOf, WrittenNumber } from "../../core/base/json-numbers.ts";
 import { METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";
 import { metadataTooLong } from "../../service/writes.ts";
+import { parseInteger } from "../request/options.ts";
 import { Unfit } from "./batch-codec.ts";
 import type { BatchItem } from "./batch-cutter.ts";
 
@@ -21,6 +22,14 @@ export function secondsField(item: BatchItem, name: string): string | undefined 
   const seconds = numberOf(value);
   if (seconds === null) throw invalid(`Cannot read "${name}": want a number of seconds`);
   return String(seconds);
+}
+
+/** Null when absent. A number is judged as it was written, so none is rounded to a whole one. @throws Refusal */
+export function integerField(item: BatchItem, name: string): number | null {
+  const value = givenField(item, name);
+  if (value === undefined) return null;
+  if (numberOf(value) === null) throw invalid(`Cannot read "${name}": want a whole number`);
+  return parseInteger(`"${name}"`, String(value));
 }
 
 /**

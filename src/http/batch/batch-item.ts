@@ -6,11 +6,20 @@ import { parseIfMatch, parseIfNoneMatch } from "../request/entity-tags.ts";
 import { parseExpiry } from "../request/options.ts";
 import type { BatchForm } from "./batch-codec.ts";
 import type { BatchItem, CutOperation } from "./batch-cutter.ts";
-import { metadataOf, secondsField, textField } from "./batch-fields.ts";
+import { integerField, metadataOf, secondsField, textField } from "./batch-fields.ts";
 import { malformedValue } from "./long-value.ts";
 
 const GET_FIELDS = ["op", "key"];
-const DELETE_FIELDS = ["op", "key", "context", "ifMatch", "ifNoneMatch", "idempotencyKey"];
+const DELETE_FIELDS = [
+  "op",
+  "key",
+  "context",
+  "ifMatch",
+  "ifNoneMatch",
+  "idempotencyKey",
+  "sequence",
+  "issued",
+];
 const PUT_FIELDS = [
   ...DELETE_FIELDS,
   "value",
@@ -20,7 +29,19 @@ const PUT_FIELDS = [
   "ttl",
   "expires",
 ];
-const FIELDS = { get: GET_FIELDS, put: PUT_FIELDS, delete: DELETE_FIELDS };
+const TOUCH_FIELDS = [...DELETE_FIELDS, "ttl", "expires"];
+const FIELDS: Readonly<Record<BatchOperation["kind"], readonly string[]>> = {
+  get: GET_FIELDS,
+  put: PUT_FIELDS,
+  delete: DELETE_FIELDS,
+  add: [...TOUCH_FIELDS, "by", "min", "max"],
+  touch: TOUCH_FIELDS,
+  take: DELETE_FIELDS,
+};
+
+function isKind(op: unknown): op is BatchOperation["kind"] {
+  return typeof op === "string" && Object.hasOwn(FIELDS, op);
+}
 
 export class HttpBatchOperation implements BatchOperation {
   readonly #form: BatchForm;
@@ -40,12 +61,12 @@ export class HttpBatchOperation implements BatchOperation {
   /** Also refuses fields that this kind of operation does not have. */
   get kind(): BatchOperation["kind"] {
     const op = this.#item["op"];
-    if (op !== "get" && op !== "put" && op !== "delete") {
-      throw invalid('Cannot read "op": want get, put or delete');
-    }
+    if (!isKind(op)) throw invalid('Cannot read "op": want get, put, delete, add, touch or take');
     const unknown = Object.keys(this.#item).find((name) => !FIELDS[op].includes(name));
     if (unknown === undefined) return op;
-    throw invalid(`Unknown field "${unknown}": a ${op} has ${FIELDS[op].join(", ")}`);
+    throw invalid(
+      `Unknown field "${unknown}": ${op === "add" ? "an" : "a"} ${op} has ${FIELDS[op].join(", ")}`,
+    );
   }
 
   get value(): Uint8Array | Iterable<Uint8Array> {
@@ -70,6 +91,26 @@ export class HttpBatchOperation implements BatchOperation {
 
   get idempotencyKey(): string | null {
     return textField(this.#item, "idempotencyKey");
+  }
+
+  get sequence(): number | null {
+    return integerField(this.#item, "sequence");
+  }
+
+  get issuedMs(): number | null {
+    return integerField(this.#item, "issued");
+  }
+
+  get by(): number | null {
+    return integerField(this.#item, "by");
+  }
+
+  get min(): number | null {
+    return integerField(this.#item, "min");
+  }
+
+  get max(): number | null {
+    return integerField(this.#item, "max");
   }
 
   get contentType(): string | null {

@@ -76,6 +76,9 @@ export class HttpProblem extends Error {
   }
 }
 
+/** The methods of a key in a plain namespace. */
+export const PLAIN_KEY_METHODS = "GET, HEAD, PUT, DELETE";
+
 /** About two rounds of gossip. */
 const RETRY_AFTER = { "retry-after": "1" } as const;
 
@@ -101,6 +104,11 @@ export function problemOf(cause: HttpProblem | Refusal): HttpProblem {
   // The service forbids only what a token does not allow.
   if (code === "forbidden")
     return new HttpProblem(code, message, { extra, headers: challenge("insufficient_scope") });
+  if (code === "plain_namespace") {
+    return new HttpProblem("method_not_allowed", message, {
+      headers: { allow: PLAIN_KEY_METHODS },
+    });
+  }
   const advice = namespace === null ? "" : `: create it with PUT /v1/namespaces/${namespace}`;
   return new HttpProblem(code === "key_too_long" ? "uri_too_long" : code, message + advice, {
     extra,

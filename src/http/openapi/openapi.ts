@@ -13,7 +13,7 @@ const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "ses
 const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
 const RANGE = ["range", "ifRange"];
 const LIST_RANGE = ["prefix", "start", "end", "reverse"];
-const WRITE_CONDITIONS = ["ifMatch", "ifNoneMatch", "idempotencyKey"];
+const WRITE_CONDITIONS = ["ifMatch", "ifNoneMatch", "idempotencyKey", "sequence", "issued"];
 const KEY_PATH = ["ns", "key"];
 const VALUE_HEADERS = [
   "ETag",
@@ -25,6 +25,7 @@ const VALUE_HEADERS = [
   "Gyre-Metadata",
   "Gyre-Expires",
   "Gyre-Default-TTL",
+  "Gyre-Revision",
   "Last-Modified",
   "Age",
 ];
@@ -35,6 +36,7 @@ const WRITE_HEADERS = [
   "Gyre-Siblings",
   "Gyre-Acks",
   "Gyre-Durability",
+  "Gyre-Revision",
 ];
 
 const BYTES: Json = { "*/*": { schema: { type: "string", format: "binary" } } };
@@ -64,6 +66,29 @@ function getOperation(id: string, summary: string, body: Json | null): Json {
   });
 }
 
+function changeOperation(): Json {
+  const headers = [...WRITE_HEADERS, "Gyre-Expires"];
+  const change = ["add", "min", "max", "touch", "take", "ttl", "expires"];
+  return operation({
+    id: "changeKey",
+    tag: "Keys",
+    summary: "Add to a number, renew an expiry, or get and delete",
+    description:
+      "Needs exactly one of add, touch and take, and no body. An atomic namespace has all three, a counters " +
+      "namespace has add, and a plain namespace responds with 405. The ttl of an add applies only if it creates " +
+      "the key. Add and take need the rights read and write.",
+    parameters: [...KEY_PATH, ...change, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
+    responses: {
+      200: response("The sum of an add as decimal text, or the value that was taken.", BYTES, [
+        ...headers,
+        "Gyre-Metadata",
+      ]),
+      204: response("Touched.", null, headers),
+    },
+    problems: [400, 403, 404, 405, 409, 412, 414, 422, 500, 503, 507],
+  });
+}
+
 function keyPaths(): Json {
   return {
     "/v1/kv/{ns}/{key}": {
@@ -76,7 +101,7 @@ function keyPaths(): Json {
         description:
           "With Gyre-Context, the write replaces the versions that the context covers. Without it, the write " +
           "replaces what its coordinator holds. The response has a Gyre-Context only if the record then has a " +
-          "single sibling. If-Match is not a lock between coordinators.",
+          "single sibling. If-Match is a lock between coordinators only in an atomic namespace.",
         parameters: [
           ...KEY_PATH,
           ...WRITE_TERMS,
@@ -90,6 +115,7 @@ function keyPaths(): Json {
         responses: { 204: response("Stored.", null, WRITE_HEADERS) },
         problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 500, 503, 507],
       }),
+      post: changeOperation(),
       delete: operation({
         id: "deleteKey",
         tag: "Keys",
@@ -127,9 +153,10 @@ function keyPaths(): Json {
       post: operation({
         id: "batch",
         tag: "Keys",
-        summary: "Up to 1000 gets, puts and deletes",
+        summary: "Up to 1000 operations on keys",
         description:
-          "The operations are independent and unordered. Each result has the status of the equivalent single " +
+          "The operations are independent. In a plain namespace each key may occur once; in the others, operations " +
+          "on one key run in order. Each result has the status of the equivalent single " +
           "request. Omit optional fields; null is not allowed. Also available as MessagePack " +
           "(application/msgpack), where values are bytes.",
         parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session"],
@@ -213,9 +240,9 @@ function opsPaths(): Json {
   };
 }
 
-/** One response per error status, listing its codes. No operation uses 405: it is for methods that are not listed. */
+/** One response per error status, listing its codes. */
 function problemResponses(): Json {
-  const problems = Object.entries(PROBLEM_CODES).filter(([, { status }]) => status !== 405);
+  const problems = Object.entries(PROBLEM_CODES);
   const byStatus = Map.groupBy(problems, ([, { status }]) => `problem${status}`);
   const content = { "application/problem+json": { schema: ref("schemas", "Problem") } };
   const responses = [...byStatus].map(([name, same]) => {

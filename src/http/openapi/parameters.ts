@@ -5,6 +5,7 @@ import type { Json } from "./operation.ts";
 
 const STRING: Json = { type: "string" };
 const COUNT: Json = { type: "integer", minimum: 1 };
+const INTEGER: Json = { type: "integer", format: "int64" };
 const BOOLEAN: Json = { type: "boolean" };
 
 function parameterIn(location: "path" | "query" | "header") {
@@ -48,6 +49,11 @@ export const PARAMETERS: Json = {
     minimum: 0,
   }),
   expires: query("expires", "Expiry time in Unix seconds. Not with ttl.", { type: "number" }),
+  add: query("add", "Adds this amount, which may be negative. An absent key counts as 0.", INTEGER),
+  min: query("min", "With add on an atomic key: 412 if the sum would be less.", INTEGER),
+  max: query("max", "With add on an atomic key: 412 if the sum would be greater.", INTEGER),
+  touch: query("touch", "Gives an atomic key the expiry of ttl or expires.", oneOf(["true"])),
+  take: query("take", "Returns the value of an atomic key, and deletes it.", oneOf(["true"])),
   prefix: query("prefix", "Only keys with this prefix."),
   start: query("start", "Only keys from this one on, inclusive."),
   end: query("end", "Only keys before this one, exclusive."),
@@ -59,7 +65,10 @@ export const PARAMETERS: Json = {
     ...query("restore", "Random, and the same throughout a restore.", matching("^[0-9a-f]{32}$")),
     required: true,
   },
-  context: header("Gyre-Context", "The causal context from an earlier response for this key."),
+  context: header(
+    "Gyre-Context",
+    "The causal context from an earlier response for this key. For an atomic key it is a condition.",
+  ),
   session: header(
     "Gyre-Session",
     "`new`, or the token from the session's last response. Gives read-your-writes and monotonic reads.",
@@ -77,6 +86,16 @@ export const PARAMETERS: Json = {
   ),
   ifRange: header("If-Range", "Return the range if the value has this ETag, else the whole value."),
   idempotencyKey: header("Idempotency-Key", "1 to 64 bytes. A repeated write is applied once."),
+  sequence: header(
+    "Gyre-Sequence",
+    "Atomic keys: a number that rises with each new write under one Idempotency-Key.",
+    { ...INTEGER, minimum: 0 },
+  ),
+  issued: header(
+    "Gyre-Issued",
+    "Atomic keys: when the first attempt under this Idempotency-Key was sent, in ms since 1970.",
+    { ...INTEGER, minimum: 0 },
+  ),
 };
 
 export const HEADERS: Json = {
@@ -85,6 +104,7 @@ export const HEADERS: Json = {
   "Content-Range": text("The returned range and the total length, such as bytes 0-99/1000."),
   ETag: text("A strong ETag of the bytes, content type and expiry of this representation."),
   "Gyre-Context": text("The causal context. Send it with the next write of this key."),
+  "Gyre-Revision": text("Atomic keys: a number that rises with every change, also across deletes."),
   "Gyre-Tokens": text("Ids of access tokens that would also cover a new namespace of this name."),
   "Gyre-Session": text("Only if the request had one. Send it with the session's next request."),
   "Gyre-Siblings": text("Number of live siblings."),

@@ -4,72 +4,10 @@
  */
 import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
-import { BATCH_OPS_MAX } from "../../core/base/limits.ts";
-import { PROBLEM_CODES } from "../message/problem.ts";
 import * as admin from "./admin-bodies.ts";
+import { keySchemas } from "./key-schemas.ts";
 import type { Json } from "./operation.ts";
-
-/** zod schemas are immutable, so one instance of each serves all fields. */
-function primitives() {
-  return {
-    text: z.string(),
-    int: z.int(),
-    number: z.number(),
-    flag: z.boolean(),
-    any: z.unknown(),
-  };
-}
-
-const list = <Shape extends z.ZodRawShape>(shape: Shape) => z.array(z.object(shape));
-const optional = <Shape extends z.ZodRawShape>(shape: Shape) => z.object(shape).partial().shape;
-
-function keySchemas({ text, int, number, flag, any } = primitives()) {
-  const acks = z.object({ primary: int, fallback: int, of: int });
-  const value = text.meta({ contentEncoding: "base64" });
-  const content = optional({ value, contentType: text, metadata: any, expires: number });
-  const siblings = list({ ...content, expires: number.nullish(), stamp: int, dot: text });
-  const metadataText = text.describe(
-    "The metadata as JSON text, for numbers that a program or MessagePack cannot represent. A put may send it " +
-      "instead of metadata. MessagePack responses contain both.",
-  );
-  const reason = z
-    .enum(["changed", "absent", "exists", "several_values", "altered_etag"])
-    .describe("Why a precondition failed.");
-  return {
-    Problem: z.object({
-      type: text,
-      title: text,
-      status: int,
-      code: z.enum(Object.keys(PROBLEM_CODES)),
-      detail: text,
-      requestId: text,
-      ...optional({ indeterminate: flag, acks, needed: int, reason, etag: text }),
-    }),
-    Siblings: z.object({ context: text, siblings }),
-    KeyPage: z.object({
-      keys: list({ name: text, size: int, ...optional({ expiration: number, metadata: any }) }),
-      complete: flag,
-      cursor: text.optional(),
-    }),
-    BatchRequest: z.object({
-      ops: list({
-        op: z.enum(["get", "put", "delete"]),
-        key: text,
-        ...content,
-        ...optional({ metadataText, ttl: number, context: text }),
-        ...optional({ ifMatch: text, ifNoneMatch: text, idempotencyKey: text }),
-      }).max(BATCH_OPS_MAX),
-    }),
-    BatchAnswer: z.object({
-      results: list({
-        status: int,
-        ...content,
-        ...optional({ etag: text, context: text, siblingCount: int, siblings, acks }),
-        error: z.object({ code: text, detail: text }).optional(),
-      }),
-    }),
-  };
-}
+import { list, optional, primitives } from "./primitives.ts";
 
 function adminSchemas({ text, int, number, flag } = primitives()) {
   const grants = z.array(admin.grant());

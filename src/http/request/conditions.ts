@@ -55,6 +55,11 @@ function matches(wanted: EntityTags | null, etag: string): boolean {
 /** Names the exact cause, so that a client is not advised to get the key and retry where that can never succeed. */
 export function conditionProblem(state: Omit<ConditionFailed, "kind">): HttpProblem {
   const { etag, ifMatch, ifNoneMatch } = state;
+  if (state.isContextOutdated === true) {
+    const detail =
+      "The key has changed since its Gyre-Context was issued, and in an atomic namespace the context is a condition: get the key again, and decide again";
+    return failed("changed", detail, etag);
+  }
   if (etag === null) {
     const detail =
       "There is no value under this key, but If-Match requires one: to create it, send If-None-Match: * instead";

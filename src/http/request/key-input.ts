@@ -10,7 +10,7 @@ import { readValue } from "../body/value-body.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import { parseIfMatch, parseIfNoneMatch } from "./entity-tags.ts";
 import { isEncodedLonger, type KeyPath } from "./key-path.ts";
-import { parseExpiry, QueryOptions } from "./options.ts";
+import { parseExpiry, parseInteger, QueryOptions } from "./options.ts";
 import { SESSION_HEADER } from "./session.ts";
 import type { Query } from "./target.ts";
 
@@ -64,6 +64,14 @@ export class HttpWriteInput extends HttpKeyInput implements PutInput {
 
   get idempotencyKey(): string | null {
     return this.req.headers.get("idempotency-key");
+  }
+
+  get sequence(): number | null {
+    return parseInteger("Gyre-Sequence", this.req.headers.get("gyre-sequence"));
+  }
+
+  get issuedMs(): number | null {
+    return parseInteger("Gyre-Issued", this.req.headers.get("gyre-issued"));
   }
 
   get contentType(): string | null {

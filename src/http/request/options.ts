@@ -84,3 +84,15 @@ export function parseExpiry(ttl: string | undefined, expires: string | undefined
   if (SECONDS.test(ttl)) return { ttlSeconds: Number(ttl) };
   throw invalid(`Cannot read ttl=${ttl}: want seconds, such as 60 or 0.5, or 0 for never`);
 }
+
+const INTEGER = /^(?:0|-?[1-9]\d*)$/;
+
+/** Decimal, without a plus sign, leading zeros, a fraction or an exponent. Null when absent. */
+export function parseInteger(name: string, text: string | null | undefined): number | null {
+  if (text === null || text === undefined) return null;
+  const value = Number(text);
+  if (INTEGER.test(text) && Number.isSafeInteger(value)) return value;
+  throw invalid(
+    `Cannot read "${text.slice(0, 40)}" as ${name}: want a whole decimal number of at most 2^53-1`,
+  );
+}

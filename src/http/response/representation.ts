@@ -1,12 +1,15 @@
 /** Renders one value as its bytes, several as multipart or JSON (api.md, "Siblings", "ETag", "Caching"). */
+import { etagOfRevision } from "../../core/atomic/revision.ts";
 import { byteString, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { parseJson } from "../../core/base/json-numbers.ts";
 import { checkContentType, encodeMetadata } from "../../core/base/key-rules.ts";
 import { Memo } from "../../core/base/memo.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { etagOf, type RepresentationKind } from "../../core/records/etag.ts";
+import { bytesOfValue } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import { dotText } from "../../replication/get/explain.ts";
 import type { ValueSource } from "../../service/service.ts";
@@ -54,11 +57,11 @@ export class Representations {
     this.#hasher = hasher;
   }
 
-  headOf(sibling: Sibling): SiblingHead {
+  headOf(sibling: Sibling, kind?: NamespaceEntry["kind"]): SiblingHead {
     const known = this.#heads.get(sibling);
     if (known !== undefined) return known;
     const head = {
-      etag: this.etagOf("value", [sibling]),
+      etag: this.valueTagOf(sibling, kind),
       contentType: servedContentType(sibling.contentType),
       lastModified: httpDate(Math.floor(sibling.stamp / 1_000_000)),
       metadata: sibling.metadata === "" ? null : encodeMetadata(sibling.metadata),
@@ -67,6 +70,13 @@ export class Representations {
     };
     this.#heads.set(sibling, head);
     return head;
+  }
+
+  /** The ETag of a key's only value. A counter has no version, so its tag is its total and the end of its window. */
+  valueTagOf(sibling: Sibling, kind: NamespaceEntry["kind"]): string {
+    if (kind === undefined) return this.etagOf("value", [sibling]);
+    if (kind === "atomic") return etagOfRevision(sibling.stamp);
+    return `"${byteString(bytesOfValue(sibling))}@${sibling.expiresAtMs}"`;
   }
 
   /** REQUIRES: at least one sibling. Must agree with replication/replica/precondition.ts. */

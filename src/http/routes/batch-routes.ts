@@ -1,8 +1,9 @@
-/** `POST /v1/batch/{ns}`: up to 1,000 independent gets, puts and deletes, each with its own status. */
+/** `POST /v1/batch/{ns}`: up to 1,000 independent operations, each with its own status. */
 import type { Permit } from "../../core/access/permit.ts";
 import { BATCH_BYTES_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
+import type { ItemOutcome } from "../../service/batch.ts";
 import type { BatchOperation } from "../../service/inputs.ts";
-import type { Read, ReadOutcome, WriteOutcome } from "../../service/outcomes.ts";
+import type { Changed, Read } from "../../service/outcomes.ts";
 import { type BatchForm, batchFormOf } from "../batch/batch-codec.ts";
 import type { BatchCutter } from "../batch/batch-cutter.ts";
 import { HttpBatchOperation } from "../batch/batch-item.ts";
@@ -93,20 +94,17 @@ async function cutBody(req: HttpRequest, cutter: BatchCutter): Promise<number> {
   }
 }
 
-function itemJson(
-  parts: HttpParts,
-  form: BatchForm,
-  outcome: ReadOutcome | WriteOutcome,
-): ItemJson {
+function itemJson(parts: HttpParts, form: BatchForm, outcome: ItemOutcome): ItemJson {
   if (outcome.kind === "refused") return problemJson(problemOf(outcome));
   if (outcome.kind === "condition-failed") return problemJson(conditionProblem(outcome));
   if (outcome.kind === "read") return readJson(parts, form, outcome);
+  if (outcome.kind === "changed") return changeJson(parts, form, outcome);
   const { target, deleted, done } = outcome;
-  const { sealer } = parts.deps.service;
   const item: ItemJson = { status: 204 };
   if (!deleted) item["etag"] = done.etag;
-  if (done.context !== null)
-    item["context"] = sealer.ofContext(target.key, done.context, [done.dot]);
+  if (target.entry.kind === "atomic") item["revision"] = form.fields.integer(done.stamp);
+  const context = parts.deps.service.contextAfter(outcome);
+  if (context !== null) item["context"] = context;
   item["siblingCount"] = done.liveSiblings;
   item["acks"] = done.acks;
   return item;
@@ -117,7 +115,8 @@ const NOT_FOUND = problemJson(new HttpProblem("not_found", "There is no value un
 /** Fields are assigned one by one, because spreads took a tenth of a get's time. */
 function readJson(parts: HttpParts, { fields }: BatchForm, read: Read): ItemJson {
   const { service } = parts.deps;
-  const { record, chosen, liveSiblings, acks } = read.found;
+  const { chosen, liveSiblings, acks } = read.found;
+  const { kind } = read.target.entry;
   const [first] = chosen;
   let item: ItemJson;
   if (first === undefined) item = { status: NOT_FOUND.status, error: NOT_FOUND["error"] };
@@ -130,14 +129,45 @@ function readJson(parts: HttpParts, { fields }: BatchForm, read: Read): ItemJson
     };
     if (first.metadata !== "") Object.assign(item, fields.metadata(first.metadata));
     if (first.expiresAtMs !== 0) item["expires"] = first.expiresAtMs / 1000;
-    item["etag"] = parts.representations.etagOf("value", chosen);
+    item["etag"] = parts.representations.valueTagOf(first, kind);
+    if (kind === "atomic") item["revision"] = fields.integer(first.stamp);
   }
-  if (record !== null) item["context"] = service.sealer.ofRecord(read.target.key, record);
+  const context = service.contextAfter(read);
+  if (context !== null) item["context"] = context;
   item["siblingCount"] = liveSiblings;
   item["acks"] = acks;
   if (chosen.length > 1) {
     item["siblings"] = chosen.map((one) => siblingJson(one, service.openValue(read, one), fields));
   }
+  return item;
+}
+
+function changeJson(parts: HttpParts, { fields }: BatchForm, changed: Changed): ItemJson {
+  const { target, done } = changed;
+  let item: ItemJson;
+  if (done.status === "absent") item = { ...NOT_FOUND };
+  else if (done.status === "taken") {
+    item = {
+      status: 200,
+      value: fields.bytes(done.value, done.value.length),
+      contentType: servedContentType(done.contentType),
+      ...(done.metadata !== "" && fields.metadata(done.metadata)),
+    };
+  } else {
+    item =
+      done.status === "added"
+        ? { status: 200, number: fields.integer(done.value) }
+        : { status: 204 };
+    if (done.expiresAtMs !== 0) item["expires"] = done.expiresAtMs / 1000;
+    if (done.etag !== null) item["etag"] = done.etag;
+  }
+  if (done.status !== "absent" && target.entry.kind === "atomic") {
+    item["revision"] = fields.integer(done.revision);
+  }
+  const context = parts.deps.service.contextAfter(changed);
+  if (context !== null) item["context"] = context;
+  item["siblingCount"] = done.status === "added" || done.status === "touched" ? 1 : 0;
+  item["acks"] = done.acks;
   return item;
 }
 

@@ -57,11 +57,12 @@ export class GetResponses {
 
   #value(req: HttpRequest, read: Read, sibling: Sibling): Response | Promise<Response> {
     const { target, found } = read;
-    const head = this.#representations.headOf(sibling);
+    const head = this.#representations.headOf(sibling, target.entry.kind);
+    const context = this.#service.contextAfter(read);
     const headers: HeaderRecord = {
       "content-type": head.contentType,
       etag: head.etag,
-      "gyre-context": this.#context(read),
+      "gyre-context": context ?? "",
       "gyre-siblings": String(found.liveSiblings),
       "gyre-acks": acksText(found.acks),
       "last-modified": head.lastModified,
@@ -77,6 +78,8 @@ export class GetResponses {
       "server-timing": serverTiming(req),
       "x-request-id": req.requestId,
     };
+    if (context === null) delete headers["gyre-context"];
+    if (target.entry.kind === "atomic") headers["gyre-revision"] = String(sibling.stamp);
     if (found.deletedSiblings > 0) headers["gyre-deleted-siblings"] = String(found.deletedSiblings);
     addAge(headers, read);
     if (head.metadata !== null) headers["gyre-metadata"] = head.metadata;
@@ -137,13 +140,10 @@ export class GetResponses {
       "gyre-acks": acksText(found.acks),
     };
     if (found.deletedSiblings > 0) headers["gyre-deleted-siblings"] = String(found.deletedSiblings);
-    if (found.record !== null) headers["gyre-context"] = this.#context(read);
+    const context = this.#service.contextAfter(read);
+    if (context !== null) headers["gyre-context"] = context;
     addAge(headers, read);
     return headers;
-  }
-
-  #context({ target, found }: Read): string {
-    return found.record === null ? "" : this.#service.sealer.ofRecord(target.key, found.record);
   }
 
   /**

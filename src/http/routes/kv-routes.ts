@@ -1,35 +1,26 @@
-/** GET, HEAD, PUT and DELETE of `/v1/kv/{ns}/{key}`. The hot path: no URL object, schema library or middleware. */
+/** All methods of `/v1/kv/{ns}/{key}`. The hot path: no URL object, schema library or middleware. */
 import type { Permit } from "../../core/access/permit.ts";
 import type { Operation } from "../../service/metrics.ts";
-import type { ReadOutcome, WriteOutcome } from "../../service/outcomes.ts";
+import type { ReadOutcome } from "../../service/outcomes.ts";
 import type { Service } from "../../service/service.ts";
 import type { Auth } from "../auth/auth.ts";
 import { releaseBody } from "../body/body.ts";
 import type { HttpDeps } from "../message/deps.ts";
-import {
-  emptyResponse,
-  type HeaderRecord,
-  type HttpRequest,
-  problemResponse,
-  serverTiming,
-  thrownResponse,
-  VARY,
-} from "../message/http-request.ts";
+import { type HttpRequest, problemResponse, thrownResponse } from "../message/http-request.ts";
 import { KV_PREFIX } from "../message/paths.ts";
-import { HttpProblem } from "../message/problem.ts";
-import { conditionProblem } from "../request/conditions.ts";
+import { HttpProblem, PLAIN_KEY_METHODS } from "../message/problem.ts";
+import { HttpChangeInput } from "../request/change-input.ts";
 import { HttpKeyInput, HttpWriteInput } from "../request/key-input.ts";
 import { parseKeyPath } from "../request/key-path.ts";
-import { withSession } from "../request/session.ts";
-import { acksText } from "../response/representation.ts";
 import { GetResponses } from "./get-responses.ts";
 import type { HttpParts } from "./http-parts.ts";
 import type { Route } from "./route.ts";
+import { writeResponse } from "./write-responses.ts";
 
-const ALLOW = "GET, HEAD, PUT, DELETE";
 export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict", "stale"] as const;
 export const DELETE_OPTIONS = ["key", "consistency", "w", "sloppy", "conflict"] as const;
 export const PUT_OPTIONS = [...DELETE_OPTIONS, "ttl", "expires"] as const;
+export const POST_OPTIONS = [...PUT_OPTIONS, "add", "min", "max", "touch", "take"] as const;
 
 export class KvRoutes {
   readonly #deps: HttpDeps;
@@ -52,6 +43,7 @@ export class KvRoutes {
       { method: "GET", path, access: "read", handler },
       { method: "PUT", path, access: "write", handler },
       { method: "DELETE", path, access: "write", handler },
+      { method: "POST", path, access: "write", handler },
     ];
   }
 
@@ -59,11 +51,10 @@ export class KvRoutes {
   handle(req: HttpRequest): Response | Promise<Response> {
     if (req.method === "PUT") return this.#write("put", req);
     if (req.method === "DELETE") return this.#write("delete", req);
+    if (req.method !== "GET" && req.method !== "HEAD") {
+      return req.method === "POST" ? this.#change(req) : this.#refuseMethod(req);
+    }
     try {
-      if (req.method !== "GET" && req.method !== "HEAD") {
-        const headers = { allow: ALLOW };
-        throw new HttpProblem("method_not_allowed", `Want one of ${ALLOW}`, { headers });
-      }
       const permit = this.#auth.enter(req, "any-token");
       const outcome =
         permit instanceof Promise
@@ -103,7 +94,7 @@ export class KvRoutes {
       const permit = entered instanceof Promise ? await entered : entered;
       const options = operation === "put" ? PUT_OPTIONS : DELETE_OPTIONS;
       const input = new HttpWriteInput(req, parseKeyPath(req, KV_PREFIX, options));
-      response = this.#written(req, await this.#service[operation](permit, input));
+      response = writeResponse(this.#deps, req, await this.#service[operation](permit, input));
     } catch (error) {
       response = thrownResponse(req, error);
     } finally {
@@ -112,28 +103,28 @@ export class KvRoutes {
     return this.#counted(operation, req, response);
   }
 
-  #written(req: HttpRequest, outcome: WriteOutcome): Response {
-    if (outcome.kind === "refused") return problemResponse(req, outcome);
-    if (outcome.kind === "condition-failed") return problemResponse(req, conditionProblem(outcome));
-    const { target, done } = outcome;
-    const headers: HeaderRecord = {
-      "gyre-siblings": String(done.liveSiblings),
-      "gyre-acks": acksText(done.acks),
-      "cache-control": "no-store",
-      vary: VARY,
-      "server-timing": serverTiming(req),
-      "x-request-id": req.requestId,
-    };
-    // A tombstone has no representation for a tag to name.
-    if (!outcome.deleted) headers["etag"] = done.etag;
-    if (done.context !== null) {
-      headers["gyre-context"] = this.#service.sealer.ofContext(target.key, done.context, [
-        done.dot,
-      ]);
+  /** Never rejects. */
+  async #change(req: HttpRequest): Promise<Response> {
+    let operation: Operation = "other";
+    let response: Response;
+    try {
+      const entered = this.#auth.enter(req, "any-token");
+      const permit = entered instanceof Promise ? await entered : entered;
+      const input = new HttpChangeInput(req, parseKeyPath(req, KV_PREFIX, POST_OPTIONS));
+      operation = input.named ?? "other";
+      response = writeResponse(this.#deps, req, await this.#service.change(permit, input));
+    } catch (error) {
+      response = thrownResponse(req, error);
     }
-    if (this.#deps.config.durability === "process") headers["gyre-durability"] = "process";
-    if (req.cors !== null) Object.assign(headers, req.cors);
-    return emptyResponse(withSession(req, this.#service, outcome.session), 204, headers);
+    return this.#counted(operation, req, response);
+  }
+
+  #refuseMethod(req: HttpRequest): Response {
+    // The kind of the namespace is not looked up for a caller that has not authenticated.
+    const detail = `Want one of ${PLAIN_KEY_METHODS}, or POST in an atomic or counters namespace`;
+    const headers = { allow: PLAIN_KEY_METHODS };
+    const problem = new HttpProblem("method_not_allowed", detail, { headers });
+    return this.#counted("other", req, problemResponse(req, problem));
   }
 
   #counted(operation: Operation, req: HttpRequest, response: Response): Response {

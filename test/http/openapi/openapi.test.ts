@@ -4,7 +4,12 @@ import { openApiDocument } from "../../../src/http/openapi/openapi.ts";
 import type { Json } from "../../../src/http/openapi/operation.ts";
 import { PARAMETERS } from "../../../src/http/openapi/parameters.ts";
 import { BATCH_OPTIONS } from "../../../src/http/routes/batch-routes.ts";
-import { DELETE_OPTIONS, GET_OPTIONS, PUT_OPTIONS } from "../../../src/http/routes/kv-routes.ts";
+import {
+  DELETE_OPTIONS,
+  GET_OPTIONS,
+  POST_OPTIONS,
+  PUT_OPTIONS,
+} from "../../../src/http/routes/kv-routes.ts";
 import { LIST_OPTIONS } from "../../../src/http/routes/list-routes.ts";
 import { createHttpWorld } from "../../support/http-world.ts";
 
@@ -47,6 +52,7 @@ describe("/openapi.json", () => {
       [key, "get", GET_OPTIONS],
       [key, "head", GET_OPTIONS],
       [key, "put", PUT_OPTIONS],
+      [key, "post", POST_OPTIONS],
       [key, "delete", DELETE_OPTIONS],
       ["/v1/keys/{ns}", "get", LIST_OPTIONS],
       ["/v1/batch/{ns}", "post", BATCH_OPTIONS],
@@ -83,10 +89,7 @@ describe("/openapi.json", () => {
     const documented = operations.flatMap((operation) =>
       Object.keys(operation["responses"] as Json),
     );
-    // 405 is the answer to methods that stand in no operation.
-    const statuses = Object.values(PROBLEM_CODES)
-      .map((entry) => String(entry.status))
-      .filter((status) => status !== "405");
+    const statuses = Object.values(PROBLEM_CODES).map((entry) => String(entry.status));
     expect(statuses.filter((status) => !documented.includes(status))).toEqual([]);
   });
 });

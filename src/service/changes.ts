@@ -1,0 +1,74 @@
+/** Add, touch and take: the writes whose effect or result depends on the key's value. */
+import type { Permit } from "../core/access/permit.ts";
+import type { Change } from "../core/atomic/operations.ts";
+import type { ChangeRequest, GetRequest } from "../replication/replica/requests.ts";
+import type { ServiceParts } from "./deps.ts";
+import type { ChangeFields } from "./inputs.ts";
+import { checkInteger, checkWrite, expiryAsked, notForCounters, retryOf } from "./kinds.ts";
+import { allowKey } from "./permissions.ts";
+import { invalid, Refusal } from "./refusal.ts";
+import type { KeyTarget, NamespaceView } from "./targets.ts";
+import { contextOf, expiresAtMsOf } from "./writes.ts";
+
+/** @throws Refusal in a plain namespace. */
+export function demandChanges({ entry }: NamespaceView): void {
+  if (entry.kind !== undefined) return;
+  throw new Refusal(
+    "plain_namespace",
+    `The namespace "${entry.name}" is plain, and has only get, put and delete. For add, touch and take, create a namespace of the kind atomic`,
+  );
+}
+
+/** REQUIRES: the permit allows writing the key, and `demandChanges` has passed. @throws Refusal */
+export function changeRequest(
+  parts: ServiceParts,
+  permit: Permit,
+  target: KeyTarget,
+  head: GetRequest,
+  fields: ChangeFields,
+): ChangeRequest {
+  const { kind } = fields;
+  // The results of add and take show the value.
+  if (kind !== "touch") allowKey(permit, "read", target.entry.name, target.key.text);
+  checkWrite(target, kind, fields);
+  const context = contextOf(parts, target, fields);
+  const { ifMatch = null, ifNoneMatch = null } = fields;
+  const change = changeOf(parts, target, fields);
+  const request = { ...head, context, ifMatch, ifNoneMatch, change };
+  const bounds = change.op === "add" ? [change.by, change.min, change.max] : [];
+  const retry = retryOf(parts.env, request, fields, [kind, ...bounds, expiryAsked(fields)]);
+  return retry === null ? request : { ...request, retry };
+}
+
+function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeFields): Change {
+  const { kind, by = null, min = null, max = null, expiry = null } = fields;
+  const { defaultTtlSeconds } = target.settings;
+  const expiresAtMs = (): number =>
+    expiresAtMsOf(parts, expiry, defaultTtlSeconds, target.session?.newestStamp ?? 0);
+  if (kind !== "add" && (by ?? min ?? max) !== null) {
+    throw invalid(`Cannot take an amount, min or max for a ${kind}: they belong to an add`);
+  }
+  switch (kind) {
+    case "take":
+      if (expiry === null) return { op: "take" };
+      throw invalid("Cannot take a ttl or an expiry for a take, which deletes the key");
+    case "touch":
+      if (expiry !== null || defaultTtlSeconds > 0)
+        return { op: "touch", expiresAtMs: expiresAtMs() };
+      throw invalid(
+        "A touch needs ttl or expires, because the namespace has no default TTL. A ttl of 0 removes the expiry",
+      );
+    case "add": {
+      if (by === null) throw invalid("An add needs an amount");
+      checkInteger("an amount", by);
+      checkInteger("min", min);
+      checkInteger("max", max);
+      const isCounter = target.entry.kind === "counters";
+      if (isCounter && (min ?? max) !== null) throw notForCounters("min or max");
+      if (min !== null && max !== null && min > max) {
+        throw invalid(`Cannot take min=${min} with max=${max}: no sum is in that range`);
+      }
+      return { op: "add", by, min, max, expiresAtMs: isCounter ? 0 : expiresAtMs() };
+    }
+  }
+}

@@ -1,0 +1,108 @@
+/** What atomic and counter namespaces refuse, and what they add to a write. Checks throw a Refusal. */
+import type { RetryId } from "../core/atomic/operations.ts";
+import { utf8Encode } from "../core/base/bytes.ts";
+import { ATOMIC_VALUE_BYTES_MAX } from "../core/base/limits.ts";
+import type { Env } from "../env/env.ts";
+import type { EntityTags, PutRequest } from "../replication/replica/requests.ts";
+import type { ValueFields, WriteFields } from "./inputs.ts";
+import { invalid, Refusal } from "./refusal.ts";
+import type { NamespaceView } from "./targets.ts";
+import { digest128 } from "./value-intake.ts";
+import { idempotencyDigest } from "./writes.ts";
+
+export type WriteKind = "put" | "delete" | "add" | "touch" | "take";
+
+export function valueBytesMaxOf({ entry, settings }: NamespaceView): number {
+  if (entry.kind !== "atomic") return settings.valueBytesMax;
+  return Math.min(settings.valueBytesMax, ATOMIC_VALUE_BYTES_MAX);
+}
+
+/** Refuses the operations and fields that the namespace's kind does not have. */
+export function checkWrite({ entry }: NamespaceView, kind: WriteKind, fields: ValueFields): void {
+  if (entry.kind === "counters") checkCounterWrite(kind, fields);
+  else if (entry.kind === "atomic") checkRetryFields(fields);
+  else if ((fields.sequence ?? null) !== null) {
+    // If it were ignored, the next write under the same idempotency key would pass for a retry.
+    throw invalid(
+      `Cannot take a sequence: the namespace "${entry.name}" is not atomic. Use a new idempotency key for each write`,
+    );
+  }
+}
+
+function checkCounterWrite(kind: WriteKind, fields: ValueFields): void {
+  if (kind !== "add" && kind !== "delete") {
+    throw invalid(`Cannot ${kind} a counter: a counters namespace has only add, get and delete`);
+  }
+  if ((fields.ifMatch ?? fields.ifNoneMatch ?? fields.context ?? null) !== null) {
+    throw notForCounters("a condition or a causal context");
+  }
+  if ((fields.idempotencyKey ?? fields.sequence ?? fields.issuedMs ?? null) !== null) {
+    throw notForCounters("an idempotency key");
+  }
+  if (kind === "add" && (fields.expiry ?? null) !== null) {
+    throw invalid("Cannot take a ttl or an expiry: a counter expires with its window");
+  }
+}
+
+export function notForCounters(what: string): Refusal {
+  const message = `Cannot take ${what} for a counter: that needs an atomic namespace`;
+  return new Refusal("bad_request", message, { kind: "counters" });
+}
+
+function checkRetryFields({ idempotencyKey, sequence, issuedMs }: WriteFields): void {
+  checkInteger("a sequence", sequence, 0);
+  checkInteger("an issue time", issuedMs, 0);
+  if ((idempotencyKey ?? null) === null && (sequence ?? issuedMs ?? null) !== null) {
+    throw invalid("Cannot take a sequence or an issue time without an idempotency key");
+  }
+}
+
+export function checkInteger(
+  name: string,
+  value: number | null | undefined,
+  least = -Number.MAX_SAFE_INTEGER,
+): void {
+  if (value === null || value === undefined) return;
+  if (Number.isSafeInteger(value) && value >= least) return;
+  throw invalid(
+    `Cannot take ${value} as ${name}: want a whole number from ${least} to ${Number.MAX_SAFE_INTEGER}`,
+  );
+}
+
+/** A put or delete of an atomic key keeps its idempotency key in the key's ledger, and not with the value. */
+export function atomicPut(env: Env, request: PutRequest, fields: ValueFields): PutRequest {
+  const { deleted, bodyDigest, contentType, metadata } = request.content;
+  const asked = deleted
+    ? ["delete"]
+    : ["put", bodyDigest, contentType, metadata, expiryAsked(fields)];
+  const retry = retryOf(env, request, fields, asked);
+  if (retry === null) return request;
+  return { ...request, content: { ...request.content, idempotencyKey: "", bodyDigest: "" }, retry };
+}
+
+/**
+ * Null without an idempotency key. `asked` holds the operation and its arguments as the client gave them, so that a
+ * retry has the same digest at any time, on any node and through any interface.
+ */
+export function retryOf(
+  env: Env,
+  { context, ifMatch, ifNoneMatch }: Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch">,
+  fields: WriteFields,
+  asked: readonly unknown[],
+): RetryId | null {
+  const lane = idempotencyDigest(env, fields);
+  if (lane === "") return null;
+  const conditions = [context?.newestStamp ?? null, tagsAsked(ifMatch), tagsAsked(ifNoneMatch)];
+  const digest = digest128(env, utf8Encode(JSON.stringify([...asked, ...conditions])));
+  return { lane, sequence: fields.sequence ?? 0, digest, issuedMs: fields.issuedMs ?? null };
+}
+
+export function expiryAsked({ expiry }: Pick<ValueFields, "expiry">): string {
+  if (expiry === null || expiry === undefined) return "";
+  return "ttlSeconds" in expiry ? `ttl ${expiry.ttlSeconds}` : `at ${expiry.unixSeconds}`;
+}
+
+function tagsAsked(tags: EntityTags | null): string | readonly string[] | null {
+  if (tags === null) return null;
+  return "any" in tags ? "*" : tags.tags;
+}
