@@ -2,7 +2,7 @@
 
 /** Identifies a write across its retries, so that it takes effect once. */
 export interface RetryId {
-  /** A digest of the `Idempotency-Key`. */
+  /** A digest of the `Idempotency-Key`. Both digests are byte strings of 16 characters. */
   readonly lane: string;
   /** Rises with each write of the lane. 0 without `Gyre-Sequence`. */
   readonly sequence: number;
@@ -58,7 +58,7 @@ export type AtomicRefusal =
   | { readonly status: "not-a-number" }
   /** The lane has already sent a higher sequence. */
   | { readonly status: "sequence-outdated" }
-  /** Receipts issued up to `horizonMs` were dropped, so an earlier attempt may have taken effect. */
+  /** The key cannot tell what an earlier attempt did. It accepts a write that is issued at `horizonMs` + 1. */
   | { readonly status: "receipt-dropped"; readonly horizonMs: number }
   /** The key holds as many receipts as it can. */
   | { readonly status: "too-many-lanes" };

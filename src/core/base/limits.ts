@@ -115,6 +115,24 @@ export const EXPIRES_AT_MAX_MS = 2 ** 53 - 1;
 /** Context size above which the reaper tries to compact it. A sealed context fits many times as many entries. */
 export const CONTEXT_ENTRIES_COMPACT = 32;
 
+// ---- atomic keys -------------------------------------------------------------------------------------------------
+
+/** A value of an atomic key, which travels whole in each round. Longer: 413. */
+export const ATOMIC_VALUE_BYTES_MAX = 64 * KIB;
+/** How long a write's receipt is kept: the minute in which it may be repeated, and a margin for delays and clocks. */
+export const RECEIPT_LIFE_MS = 120_000;
+/**
+ * Receipts in each of a key's three pools, which are sent with every write. More: the oldest is evicted, or for a
+ * client's write without an issue time, 503 overloaded.
+ */
+export const RECEIPTS_MAX = 1024;
+/** Bytes of taken values that a key keeps for retries: one of the largest. More: retries of the oldest get 409. */
+export const TAKEN_BYTES_MAX = ATOMIC_VALUE_BYTES_MAX + METADATA_BYTES_MAX + CONTENT_TYPE_BYTES_MAX;
+/** How far an issue time may lead the writing node's clock. Further: its receipt cannot be evicted, or 409. */
+export const ISSUED_AHEAD_MAX_MS = 5_000;
+/** Counter of a dot in an atomic record. It is a ballot, which is near the time in microseconds. */
+export const BALLOT_MAX = STAMP_MAX;
+
 // ---- reaping ------------------------------------------------------------------------------------------------------
 
 /** Minimum retention of a tombstone or an expired value: a day covers clock skew and sessions. */
@@ -187,8 +205,6 @@ export const COPIES_MAX = 16;
 export const VOTERS_MAX = 7;
 /** Namespaces in the layout document, which every node holds and sends whole. More: 409. */
 export const NAMESPACES_MAX = 10_000;
-/** A value of an atomic key, which travels whole in each round. Longer: 413. */
-export const ATOMIC_VALUE_BYTES_MAX = 64 * 1024;
 /** The window of counters: 366 days. Within it, a counter gains a share with each start of an owner. Longer: 400. */
 export const WINDOW_SECONDS_MAX = 31_622_400;
 /** Cluster size up to which the failure detector and `assign` were measured. More: the join is refused. */

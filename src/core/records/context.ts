@@ -4,7 +4,8 @@
  */
 import { FormatError } from "../base/errors.ts";
 import type { ActorId } from "../base/ids.ts";
-import { COUNTER_MAX, EPOCH_MAX } from "../base/limits.ts";
+import { BALLOT_MAX, COUNTER_MAX, EPOCH_MAX } from "../base/limits.ts";
+import { ATOMIC_ACTOR } from "./atomic-columns.ts";
 import type { Context, Dot } from "./version.ts";
 
 /** By actor bytes, then epoch, then counter. Negative, zero or positive. */
@@ -104,13 +105,18 @@ export function withDot(context: Context, dot: Dot): Context {
   return covers(context, dot) ? context : mergeContexts(context, [dot]);
 }
 
+export function counterMaxOf(actor: ActorId): number {
+  return actor === ATOMIC_ACTOR ? BALLOT_MAX : COUNTER_MAX;
+}
+
 /** For untrusted input. @throws FormatError unless entries are sorted, unique per column, and in range. */
 export function validateContext(context: Context): void {
   for (let i = 0; i < context.length; i++) {
     const entry = context[i] as Dot;
     if (entry.actor.length !== 16)
       throw new FormatError(`Cannot accept context: invalid actor in entry ${i}`);
-    if (!isWithin(entry.epoch, 0, EPOCH_MAX) || !isWithin(entry.counter, 1, COUNTER_MAX)) {
+    const counterMax = counterMaxOf(entry.actor);
+    if (!isWithin(entry.epoch, 0, EPOCH_MAX) || !isWithin(entry.counter, 1, counterMax)) {
       throw new FormatError(
         `Cannot accept context, number out of range: ${entry.epoch}/${entry.counter}`,
       );

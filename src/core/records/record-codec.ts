@@ -15,7 +15,6 @@ import { checkContentType } from "../base/key-rules.ts";
 import {
   CONTENT_TYPE_BYTES_MAX,
   COPIES_MAX,
-  COUNTER_MAX,
   EPOCH_MAX,
   EXPIRES_AT_MAX_MS,
   LARGE_VALUE_BYTES,
@@ -24,7 +23,7 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 import { passingBytes } from "../base/slab.ts";
-import { compareDots, validateContext } from "./context.ts";
+import { compareDots, counterMaxOf, validateContext } from "./context.ts";
 import { bytesOfValue, largeValueOf } from "./large-value.ts";
 import { encodeMixedBody, readMixedBody } from "./mixed-body.ts";
 import type { CausalRecord, Context, Dot, Sibling } from "./version.ts";
@@ -237,7 +236,7 @@ function readContext(reader: ByteReader): Context {
   for (let i = 0; i < count; i++) {
     const actor = reader.actorId();
     const epoch = reader.varint(EPOCH_MAX);
-    context.push({ actor, epoch, counter: reader.varint(COUNTER_MAX) });
+    context.push({ actor, epoch, counter: reader.varint(counterMaxOf(actor)) });
   }
   validateContext(context);
   return context;

@@ -1,0 +1,236 @@
+/** The change function of CASPaxos (Rystsov 2018, section 2.2): applies a batch of operations to an atomic key. */
+import { assert } from "../base/assert.ts";
+import { byteString, utf8Encode } from "../base/bytes.ts";
+import type { Hasher } from "../base/hasher.ts";
+import { ATOMIC_VALUE_BYTES_MAX } from "../base/limits.ts";
+import { LEDGER_COLUMN, siblingIn } from "../records/atomic-columns.ts";
+import { isLive } from "../records/record.ts";
+import type { CausalRecord, Sibling } from "../records/version.ts";
+import {
+  ballotOf,
+  ballotRecord,
+  type Content,
+  TOMBSTONE,
+  termOf,
+  valueSibling,
+  valueSiblingOf,
+  withoutPromise,
+} from "./columns.ts";
+import { Ledger, type LedgerRefusal } from "./ledger.ts";
+import type { Effect } from "./ledger-codec.ts";
+import type { AtomicRefusal, Change, ChangeResult, RetryId } from "./operations.ts";
+import { etagOfRevision, nextRevision } from "./revision.ts";
+
+type Tags = { readonly any: true } | { readonly tags: readonly string[] };
+
+export interface AtomicPut {
+  readonly op: "put";
+  /** REQUIRES: at most ATOMIC_VALUE_BYTES_MAX. */
+  readonly value: Uint8Array;
+  readonly contentType: string;
+  readonly metadata: string;
+  readonly expiresAtMs: number;
+}
+
+export interface AtomicWrite {
+  readonly change: AtomicPut | { readonly op: "delete" } | Change;
+  readonly ifMatch: Tags | null;
+  readonly ifNoneMatch: Tags | null;
+  /** The revision in the client's context, or 0 if it saw no value. Null without a context. */
+  readonly seenRevision: number | null;
+  /** The client's, or one from `LaneLender`. */
+  readonly retry: RetryId;
+}
+
+export type AtomicOperation = AtomicWrite | { readonly change: { readonly op: "get" } };
+
+/**
+ * `receipt-dropped`, `too-many-lanes` and `sequence-outdated` leave no receipt, and so say nothing about other attempts
+ * of the same write. A node that has made one (in a lost round, or by passing it on) must report an unknown outcome.
+ */
+export type AtomicResult =
+  /** Of a get. The stamp is the revision. A tombstone means absent, and has stamp 0 if the key was never written. */
+  | { readonly status: "read"; readonly value: Sibling }
+  /** Of a put or delete. */
+  | { readonly status: "written"; readonly revision: number; readonly etag: string }
+  | ChangeResult
+  | AtomicRefusal
+  | { readonly status: "precondition-failed"; readonly etag: string | null }
+  | { readonly status: "idempotency-mismatch" };
+
+export interface Proposal {
+  /** What to send, without a promise. It has the base's ballot if the batch changed nothing within the base's term. */
+  readonly record: CausalRecord;
+  /** One for each operation. None holds until a majority has accepted `record`. */
+  readonly results: readonly AtomicResult[];
+}
+
+/**
+ * Applies the operations in order.
+ *
+ * @param base the row with the highest ballot, with its values.
+ * @param args.ballot the next ballot, above the base's.
+ * @throws FormatError if the base's ledger is malformed.
+ */
+export function applyOperations(
+  base: CausalRecord | null,
+  operations: readonly AtomicOperation[],
+  args: { readonly hasher: Hasher; readonly ballot: number; readonly nowMs: number },
+): Proposal {
+  const { hasher, ballot } = args;
+  const nowMs = Math.floor(args.nowMs);
+  assert(ballot > ballotOf(base), "a proposal must have a higher ballot than its base");
+  const before = valueSiblingOf(base) ?? valueSibling(ballot, 0, TOMBSTONE);
+  const register = new Register(before, hasher, ballot, nowMs);
+  const receipts = siblingIn(base, LEDGER_COLUMN);
+  const hasReceipts = receipts !== undefined && isLive(receipts, nowMs);
+  const ledger = new Ledger(hasReceipts ? bytesOf(receipts) : null, nowMs);
+  const results = operations.map((operation): AtomicResult => {
+    register.expire();
+    if (!("retry" in operation)) return { status: "read", value: register.value };
+    return resultOf(
+      ledger.once(operation.retry, () => register.write(operation)),
+      ledger,
+    );
+  });
+  const isSame = register.value === before && !ledger.isChanged;
+  if (base !== null && isSame && termOf(ballotOf(base)) === termOf(ballot)) {
+    return { record: withoutPromise(base), results };
+  }
+  const { bytes, expiresAtMs } = ledger.encode();
+  const content = contentOf(hasher, bytes, { contentType: "", metadata: "", expiresAtMs });
+  return { record: ballotRecord(ballot, register.value, content), results };
+}
+
+const NUMBER_CONTENT_TYPE = "text/plain";
+/** A sign and the 16 digits of 2^53-1. */
+const NUMBER_BYTES_MAX = 17;
+const NUMBER = /^-?\d+$/;
+
+/** The key's value while a batch is applied. */
+class Register {
+  value: Sibling;
+  readonly #hasher: Hasher;
+  readonly #ballot: number;
+  readonly #nowMs: number;
+
+  constructor(value: Sibling, hasher: Hasher, ballot: number, nowMs: number) {
+    this.value = value;
+    this.#hasher = hasher;
+    this.#ballot = ballot;
+    this.#nowMs = nowMs;
+  }
+
+  /** Expiry is a change. Otherwise a node with a slower clock would show the value again. */
+  expire(): void {
+    if (!this.value.deleted && !isLive(this.value, this.#nowMs)) this.#set(TOMBSTONE);
+  }
+
+  write(write: AtomicWrite): Effect {
+    const { change } = write;
+    const old = this.value;
+    if (!conditionsHold(write, old)) {
+      return { status: "precondition-failed", revision: old.deleted ? 0 : old.stamp };
+    }
+    switch (change.op) {
+      case "put": {
+        assert(change.value.length <= ATOMIC_VALUE_BYTES_MAX, "an atomic value must fit its limit");
+        const revision = this.#set(contentOf(this.#hasher, change.value, change));
+        return { status: "written", revision };
+      }
+      case "delete":
+        return { status: "written", revision: this.#set(TOMBSTONE) };
+      case "add":
+        return this.#add(change);
+      case "touch": {
+        if (old.deleted) return { status: "absent" };
+        const { expiresAtMs } = change;
+        return { status: "touched", revision: this.#set({ ...old, expiresAtMs }), expiresAtMs };
+      }
+      case "take": {
+        if (old.deleted) return { status: "absent" };
+        const { contentType, metadata } = old;
+        const revision = this.#set(TOMBSTONE);
+        return { status: "taken", revision, value: bytesOf(old), contentType, metadata };
+      }
+    }
+  }
+
+  #add({ by, min, max, expiresAtMs }: Extract<Change, { op: "add" }>): Effect {
+    const old = this.value;
+    const present = old.deleted ? 0 : numberIn(bytesOf(old));
+    if (present === null) return { status: "not-a-number" };
+    const value = present + by;
+    if ((min !== null && value < min) || (max !== null && value > max)) {
+      return { status: "out-of-range", value: present, expiresAtMs: old.expiresAtMs };
+    }
+    if (!Number.isSafeInteger(value)) return { status: "not-a-number" };
+    const rest = old.deleted
+      ? { contentType: NUMBER_CONTENT_TYPE, metadata: "", expiresAtMs }
+      : old;
+    const revision = this.#set(contentOf(this.#hasher, utf8Encode(String(value)), rest));
+    return { status: "added", revision, value, expiresAtMs: rest.expiresAtMs };
+  }
+
+  /** Returns the new revision. */
+  #set(content: Content): number {
+    const revision = nextRevision(this.value.stamp, this.#nowMs, this.#ballot);
+    this.value = valueSibling(this.#ballot, revision, content);
+    return revision;
+  }
+}
+
+function conditionsHold(write: AtomicWrite, { deleted, stamp }: Sibling): boolean {
+  const { ifMatch, ifNoneMatch, seenRevision } = write;
+  const matches = (wanted: Tags): boolean =>
+    !deleted && ("any" in wanted || wanted.tags.includes(etagOfRevision(stamp)));
+  if (ifMatch !== null && !matches(ifMatch)) return false;
+  if (ifNoneMatch !== null && matches(ifNoneMatch)) return false;
+  return seenRevision === null || seenRevision === stamp || (seenRevision === 0 && deleted);
+}
+
+/** Null unless the bytes are a safe integer in decimal. */
+function numberIn(bytes: Uint8Array): number | null {
+  if (bytes.length > NUMBER_BYTES_MAX) return null;
+  const text = byteString(bytes);
+  // Adding 0 turns -0 into 0.
+  return NUMBER.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) + 0 : null;
+}
+
+function resultOf(effect: Effect | LedgerRefusal, ledger: Ledger): AtomicResult {
+  switch (effect.status) {
+    case "written":
+    case "added":
+    case "touched":
+      return { ...effect, etag: etagOfRevision(effect.revision) };
+    case "precondition-failed": {
+      const etag = effect.revision === 0 ? null : etagOfRevision(effect.revision);
+      return { status: "precondition-failed", etag };
+    }
+    case "taken-and-dropped":
+      return { status: "receipt-dropped", horizonMs: ledger.newestIssuedMs };
+    default:
+      return effect;
+  }
+}
+
+function contentOf(
+  hasher: Hasher,
+  value: Uint8Array,
+  rest: Pick<Content, "contentType" | "metadata" | "expiresAtMs">,
+): Content {
+  return {
+    deleted: false,
+    value,
+    valueBytes: value.length,
+    valueHash: hasher.hash64(value),
+    contentType: rest.contentType,
+    metadata: rest.metadata,
+    expiresAtMs: rest.expiresAtMs,
+  };
+}
+
+function bytesOf({ value }: Sibling): Uint8Array {
+  assert(value instanceof Uint8Array, "the base of a proposal must have its values");
+  return value;
+}
