@@ -1,7 +1,7 @@
 /** One HTTP exchange with one server. */
 import { cacheOptions } from "./caching.ts";
 import { GyreConnectionError, GyreHeaderError } from "./errors.ts";
-import type { ClientWorld, HttpResponse } from "./http.ts";
+import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
 import { onAbort, unlessAborted } from "./signals.ts";
 import { type Outgoing, Upload } from "./upload.ts";
 
@@ -11,6 +11,9 @@ const SERVER_RESPONDS_MS = 6_000;
 const SERVER_SHARE = 0.6;
 /** The slowest upload that the server tolerates (64 KiB/s). The client does not fail over sooner. */
 const UPLINK_BYTES_PER_MS = 64;
+
+/** Their fetch resends a request when a kept-alive connection dies, unless the body is a stream. */
+const RESENDS = "Bun" in globalThis || "Deno" in globalThis;
 
 export interface Attempt {
   readonly endpoint: string;
@@ -55,7 +58,7 @@ export async function exchange(
       ...cacheOptions(request.fresh === true, headers),
       ...(body instanceof Upload
         ? { body: await unlessAborted(body.open(abort), controller.signal), duplex: "half" }
-        : body !== undefined && { body }),
+        : bodyOptions(body, request.isChange)),
     });
     stopHeaderTimeout();
     if (body instanceof Upload && body.failure) throw body.failure.error;
@@ -77,6 +80,13 @@ export async function exchange(
     stopTimeout();
     if (!stream) stopSignal();
   }
+}
+
+function bodyOptions(body: HttpRequest["body"], isChange: boolean | undefined): object {
+  if (!(isChange && RESENDS)) return body === undefined ? {} : { body };
+  // The pipe hides the Blob, which a runtime could read again.
+  const once = new Blob([body ?? ""]).stream().pipeThrough(new TransformStream());
+  return { body: once, duplex: "half" };
 }
 
 /** A body that fails with the client's own errors, and calls `onEnd` when it is over. */

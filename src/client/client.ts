@@ -3,9 +3,11 @@
 import { WrittenKeys } from "./caching.ts";
 import { checkTimeout, wrongType } from "./checks.ts";
 import type { ClientWorld } from "./http.ts";
-import { Client, DEFAULT_TIMEOUT_MS } from "./methods.ts";
+import { Client } from "./methods.ts";
 import { createRequester } from "./request.ts";
 import type { ClientOptions, GyreClient } from "./types.ts";
+import { WriteIds } from "./write-ids.ts";
+import { DEFAULT_TIMEOUT_MS } from "./writes.ts";
 
 // biome-ignore lint/performance/noBarrelFile: the entry point of gyre/client, whose users can import no other file.
 export { GyreConnectionError, GyreError, GyreHeaderError } from "./errors.ts";
@@ -36,8 +38,12 @@ export function createClient(options: ClientOptions): GyreClient {
     },
     world: { ...systemWorld(), ...options.world },
   });
+  const namespace = options.namespace ?? "default";
+  const ids = new WriteIds(requester);
+  if (options.atomic) ids.atomic.add(namespace);
   return new Client(requester, {
-    namespace: options.namespace ?? "default",
+    namespace,
+    ids,
     numbers: options.numbers ?? "value",
     hasTimeout: options.timeoutMs !== undefined,
     pacer: requester,

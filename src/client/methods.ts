@@ -1,10 +1,10 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
 import type { KeptNumbers } from "../core/base/json-numbers.ts";
-import { sizeOf } from "./attempt.ts";
 import type { WrittenKeys } from "./caching.ts";
 import { checkDelete, checkFunction, checkList, checkWrite, wrongType } from "./checks.ts";
 import type { HttpResponse } from "./http.ts";
 import { pagesOf } from "./pages.ts";
+import { batchRequest, type ChangeQuery, changeRequest } from "./posts.ts";
 import type { Pacer, Requester } from "./request.ts";
 import {
   liveValues,
@@ -12,10 +12,16 @@ import {
   readGetResponse,
   readJson,
   readStream,
+  readSum,
+  readTaken,
+  readTouched,
   readUnchanged,
+  readWritten,
 } from "./responses.ts";
 import { SessionRequester } from "./session.ts";
 import type {
+  AddOptions,
+  AddResult,
   BatchOperation,
   BatchOptions,
   BatchResult,
@@ -33,6 +39,9 @@ import type {
   PutOptions,
   PutValue,
   ReadOptions,
+  TakenValue,
+  TouchOptions,
+  TouchResult,
   Unchanged,
   UpdateOptions,
   UpdateResult,
@@ -44,7 +53,6 @@ import { isStream, type Outgoing, Upload } from "./upload.ts";
 import {
   type ByteStream,
   type Bytes,
-  decodeEtag,
   encodeMetadata,
   hasTag,
   keyPath,
@@ -52,14 +60,8 @@ import {
   toBytes,
   withQuery,
 } from "./wire.ts";
-import { wireOperation, writeHeaders } from "./writes.ts";
-
-export const DEFAULT_TIMEOUT_MS = 10_000;
-/** The server allows a large put one extra second per MiB. The client allows two, to cover the upload. */
-const BODY_BYTES_PER_MS = 512;
-const SHORT_BODY_BYTES = 256 * 1024;
-/** A stream gets the time of the largest value. */
-const STREAM_BYTES = 25 * 1024 * 1024;
+import type { WriteIds } from "./write-ids.ts";
+import { longTimeoutMs, writeHeaders } from "./writes.ts";
 
 interface Defaults {
   readonly namespace: string;
@@ -67,6 +69,13 @@ interface Defaults {
   readonly hasTimeout: boolean;
   readonly pacer: Pacer;
   readonly written: WrittenKeys;
+  readonly ids: WriteIds;
+}
+
+interface GetMode {
+  readonly ifNoneMatch?: string | undefined;
+  readonly streamed?: true;
+  readonly forUpdate?: true;
 }
 
 export class Client implements GyreClient {
@@ -112,22 +121,14 @@ export class Client implements GyreClient {
   #get(
     key: string,
     options: ReadOptions,
-    {
-      ifNoneMatch,
-      streamed,
-      forUpdate,
-    }: {
-      readonly ifNoneMatch?: string | undefined;
-      readonly streamed?: true;
-      readonly forUpdate?: true;
-    } = {},
+    { ifNoneMatch, streamed, forUpdate }: GetMode = {},
   ): Promise<HttpResponse> {
     const { consistency, r, sloppy, resolve, timeoutMs, signal } = options;
     if (resolve) checkFunction("resolve", resolve);
     const conflict = options.conflict ?? (resolve ? "siblings" : undefined);
     const stale = options.fresh ? undefined : options.stale;
     const path = keyPath(this.#namespace(options), key);
-    return this.send({
+    return this.#onKey(options, {
       method: "GET",
       target: withQuery(path, { consistency, r, sloppy, conflict, stale }),
       // A single value comes back as raw bytes regardless. Accept only selects JSON for siblings.
@@ -143,6 +144,17 @@ export class Client implements GyreClient {
       timeoutMs,
       signal,
     });
+  }
+
+  /** Sends a request on one key, and notes whether its namespace is atomic. */
+  async #onKey(options: WriteOptions, request: Outgoing): Promise<HttpResponse> {
+    const { ids } = this.#defaults;
+    const namespace = this.#namespace(options);
+    const needsId = request.method !== "GET" && options.idempotencyKey === undefined;
+    const response = await (needsId ? ids.send(this, namespace, request) : this.send(request));
+    if (response.headers.has("gyre-revision")) ids.atomic.add(namespace);
+    else if (response.status === 204) ids.atomic.delete(namespace);
+    return response;
   }
 
   #parse(response: HttpResponse, { resolve }: ReadOptions): GetResult {
@@ -195,9 +207,7 @@ export class Client implements GyreClient {
     const { consistency, w, sloppy, conflict, ttl, expires } = options;
     const path = keyPath(this.#namespace(options), key);
     this.#defaults.written.add(this.#namespace(options), key);
-    const bytes = body instanceof Upload ? STREAM_BYTES : sizeOf(body);
-    const isLong = bytes > SHORT_BODY_BYTES && !this.#defaults.hasTimeout;
-    const response = await this.send({
+    const response = await this.#onKey(options, {
       method: body === undefined ? "DELETE" : "PUT",
       target: withQuery(path, { consistency, w, sloppy, conflict, ttl, expires }),
       headers,
@@ -205,16 +215,31 @@ export class Client implements GyreClient {
       repeatable: options.idempotencyKey !== undefined,
       accept: [204],
       subject: { namespace: this.#namespace(options), keys: [key] },
-      timeoutMs:
-        options.timeoutMs ?? (isLong ? DEFAULT_TIMEOUT_MS + bytes / BODY_BYTES_PER_MS : undefined),
+      timeoutMs: options.timeoutMs ?? (this.#defaults.hasTimeout ? undefined : longTimeoutMs(body)),
       signal: options.signal,
       ...(body && { body }),
     });
-    return {
-      context: response.headers.get("gyre-context"),
-      etag: decodeEtag(response.headers.get("etag")),
-      siblings: Number(response.headers.get("gyre-siblings") ?? 1),
-    };
+    return readWritten(response);
+  }
+
+  async add(key: string, by = 1, options: AddOptions = {}): Promise<AddResult> {
+    if (typeof by !== "number") throw wrongType("the amount", by, "a number");
+    return readSum(
+      await this.#change(key, { add: by, min: options.min, max: options.max }, options),
+    );
+  }
+
+  async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
+    return readTouched(await this.#change(key, { touch: true }, options));
+  }
+
+  async take(key: string, options: WriteOptions = {}): Promise<TakenValue | undefined> {
+    return readTaken(await this.#change(key, { take: true }, options), this.#defaults.numbers);
+  }
+
+  #change(key: string, query: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
+    this.#defaults.written.add(this.#namespace(options), key);
+    return this.#onKey(options, changeRequest(this.#namespace(options), key, query, options));
   }
 
   async listPage(options: ListOptions = {}): Promise<ListPage> {
@@ -252,24 +277,14 @@ export class Client implements GyreClient {
     operations: readonly BatchOperation[],
     options: BatchOptions = {},
   ): Promise<readonly BatchResult[]> {
-    if (!Array.isArray(operations as unknown))
-      throw wrongType("operations", operations, "an array");
-    const { consistency, conflict, sloppy } = options;
+    const { ids, written } = this.#defaults;
     const namespace = this.#namespace(options);
-    const ops = operations.map(wireOperation);
-    const writes = operations.filter(({ op }) => op !== "get");
-    for (const { key } of writes) this.#defaults.written.add(namespace, key);
-    const response = await this.send({
-      method: "POST",
-      target: withQuery(namespacePath("batch", namespace), { consistency, conflict, sloppy }),
-      headers: { "content-type": "application/json", accept: "application/json" },
-      body: JSON.stringify({ ops }),
-      repeatable: writes.length === 0,
-      subject: { namespace, keys: operations.map(({ key }) => key) },
-      accept: [200],
-      timeoutMs: options.timeoutMs,
-      signal: options.signal,
-    });
+    const request = batchRequest(namespace, operations, options);
+    const writes = operations.filter((operation) => operation.op !== "get");
+    for (const { key } of writes) written.add(namespace, key);
+    // One id serves all operations, because their keys differ. It would override a key of the caller's.
+    const needsId = writes.length > 0 && writes.every((each) => each.idempotencyKey === undefined);
+    const response = await (needsId ? ids.send(this, namespace, request) : this.send(request));
     return readBatch(response, this.#defaults.numbers, operations);
   }
 

@@ -84,6 +84,7 @@ async function sendWithRetries(
     [...tried].reduce((a, b) => (b[1] < a[1] ? b : a));
   /** The error of an attempt that may have been executed. */
   let uncertain: Retryable | undefined;
+  let isConfirmed: boolean | undefined;
   for (let attempt = 0; ; attempt++) {
     const fresh = endpoints.order(request.repeatable).filter((each) => !tried.has(each));
     const endpoint = fresh[0] ?? leastBusy()[0];
@@ -103,10 +104,17 @@ async function sendWithRetries(
     } catch (error) {
       noteFailure(endpoints, endpoint, error);
       // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
-      if (!isRetryable(error)) throw uncertain ? asIndeterminate(error) : error;
+      // Only an atomic key's 412 speaks for all attempts, because the key keeps a receipt of each outcome.
+      const isVerdict = isConfirmed && error instanceof GyreError && error.status === 412;
+      if (!isRetryable(error)) throw uncertain && !isVerdict ? asIndeterminate(error) : error;
       if (request.method !== "GET" && mayBeExecuted(error)) uncertain = asIndeterminate(error);
       const final = uncertain ?? error;
       if (attempt >= context.retries || !mayRetry(request, error)) throw final;
+      if (request.confirmRepeat && uncertain) {
+        isConfirmed ||= await request.confirmRepeat(leftMs());
+        if (request.signal?.aborted) throw request.signal.reason;
+        if (!isConfirmed && !mayRetry({ ...request, repeatable: false }, error)) throw final;
+      }
       // Failover costs neither backoff nor budget. Both only protect servers that were already tried.
       if (othersLeft === 0 && !budget.withdraw(request)) throw final;
       tried.delete(endpoint);

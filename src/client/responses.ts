@@ -3,13 +3,17 @@ import { Result, resolved, Value } from "./content.ts";
 import type { HttpResponse } from "./http.ts";
 import { errorOf } from "./request.ts";
 import type {
+  AddResult,
   BatchOperation,
   BatchResult,
   GetResult,
   GyreStream,
   GyreValue,
   Resolver,
+  TakenValue,
+  TouchResult,
   Unchanged,
+  WriteResult,
 } from "./types.ts";
 import { decodeEtag, decodeMetadata, fromBase64, fromUtf8 } from "./wire.ts";
 
@@ -39,19 +43,65 @@ export function readGetResponse(
   // Some web servers return one HTML page for every URL. Cross-origin, the browser may hide our header.
   if (siblings === null && !response.hidesHeaders && contentType.startsWith("text/html"))
     throw errorOf(response);
-  const expires = headers.get("gyre-expires");
   return {
     status: "found",
     etag,
     context,
     siblings: Number(siblings ?? 1),
+    ...revisionOf(response),
     value: new Value({
       bytes: response.body,
       contentType,
       metadata: decodeMetadata(headers.get("gyre-metadata"), numbers),
-      expires: expires === null ? null : Number(expires),
+      expires: numberOf(response, "gyre-expires"),
     }),
   };
+}
+
+function numberOf({ headers }: HttpResponse, name: string): number | null {
+  const text = headers.get(name);
+  return text === null ? null : Number(text);
+}
+
+/** Results of other kinds of namespace lack the field. */
+function revisionOf(response: HttpResponse): { readonly revision?: number } {
+  const revision = numberOf(response, "gyre-revision");
+  return revision === null ? {} : { revision };
+}
+
+/** What the response to an add or a touch says of the key. */
+function readKeyState(response: HttpResponse): Omit<AddResult, "value"> {
+  return {
+    revision: numberOf(response, "gyre-revision"),
+    etag: decodeEtag(response.headers.get("etag")),
+    expires: numberOf(response, "gyre-expires"),
+  };
+}
+
+export function readWritten(response: HttpResponse): WriteResult {
+  return {
+    context: response.headers.get("gyre-context"),
+    etag: decodeEtag(response.headers.get("etag")),
+    siblings: numberOf(response, "gyre-siblings") ?? 1,
+    ...revisionOf(response),
+  };
+}
+
+export function readSum(response: HttpResponse): AddResult {
+  const value = Number.parseInt(fromUtf8(response.body), 10);
+  if (Number.isNaN(value)) throw errorOf(response);
+  return { value, ...readKeyState(response) };
+}
+
+export function readTouched(response: HttpResponse): TouchResult | undefined {
+  if (response.status === 204) return readKeyState(response) as TouchResult;
+  if (readGetResponse(response, "value").status === "missing") return undefined;
+  throw errorOf(response);
+}
+
+export function readTaken(response: HttpResponse, numbers: KeptNumbers): TakenValue | undefined {
+  const [value] = liveValues(readGetResponse(response, numbers));
+  return value && (Object.assign(value, revisionOf(response)) as TakenValue);
 }
 
 export function readUnchanged({ headers }: HttpResponse): Unchanged {

@@ -12,6 +12,11 @@ export interface ClientOptions {
   /** Default: `default`. */
   readonly namespace?: string;
   /**
+   * Says that the default namespace is atomic, so that even the first put or delete fails over after a lost response.
+   * Otherwise the client learns that from its first response. A wrong hint repeats no write.
+   */
+  readonly atomic?: boolean | undefined;
+  /**
    * Timeout in ms, retries included. Default: 10 s, more for large values. That exceeds the server's own 5 s, whose
    * error is more informative.
    */
@@ -55,19 +60,29 @@ export interface GyreClient {
   /** Stores the value as JSON. The content type defaults to application/json. */
   putJson(key: string, value: unknown, options?: PutOptions): Promise<WriteResult>;
   delete(key: string, options?: WriteOptions): Promise<WriteResult>;
+  /**
+   * Adds a whole number (default: 1) to an atomic key or a counter. A missing key counts as 0. On an atomic key the add
+   * is retried and takes effect once. On a counter it is never repeated, so after an error it may or may not count.
+   */
+  add(key: string, by?: number, options?: AddOptions): Promise<AddResult>;
+  /** Gives an atomic key a new expiry, and with it a new revision and ETag. Undefined if the key is missing. */
+  touch(key: string, options: TouchOptions): Promise<TouchResult | undefined>;
+  /** Gets and deletes an atomic key in one step, so only one caller gets the value. Undefined if the key is missing. */
+  take(key: string, options?: WriteOptions): Promise<TakenValue | undefined>;
   /** All keys in the range, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
   listPage(options?: ListOptions): Promise<ListPage>;
-  /** Up to 1000 operations on distinct keys. Each succeeds or fails on its own. Only a batch of gets is idempotent. */
+  /** Up to 1000 operations on distinct keys. Each succeeds or fails on its own. Retries only gets and atomic keys. */
   batch(
     operations: readonly BatchOperation[],
     options?: BatchOptions,
   ): Promise<readonly BatchResult[]>;
   /**
    * Read-modify-write: passes all live values to `change` and stores its result in their place, which resolves
-   * siblings. Return null to delete the key, or undefined to leave it unchanged. This is not a lock: a concurrent write
-   * elsewhere is kept as a sibling. The newest value's expiry, metadata and content type are kept unless the options
-   * give others, or the namespace has a default TTL, which renews the expiry.
+   * siblings. Return null to delete the key, or undefined to leave it unchanged. In a plain namespace a concurrent
+   * write is kept as a sibling. On an atomic key no update is lost: `change` is called again until its write wins.
+   * The newest value's expiry, metadata and content type are kept unless the options give others, or the namespace has
+   * a default TTL, which renews the expiry.
    */
   update(
     key: string,
@@ -155,6 +170,45 @@ export interface WriteOptions extends CallOptions {
   readonly ifNoneMatch?: string | undefined;
   /** Up to 64 bytes. Lets the client retry the write after a lost response, until another write has replaced it. */
   readonly idempotencyKey?: string | undefined;
+  /** For atomic keys: numbers the writes that share an `idempotencyKey`, which must be sent one after another. */
+  readonly sequence?: number | undefined;
+}
+
+/** Counters take no conditions, bounds, expiry or idempotency key. */
+export interface AddOptions extends WriteOptions {
+  /** If the sum would be lower, nothing is added: `precondition_failed` with the reason `out_of_range`. */
+  readonly min?: number | undefined;
+  /** Like `min`. */
+  readonly max?: number | undefined;
+  /** Seconds from now. Applies only if the add creates the key. */
+  readonly ttl?: number | undefined;
+  /** Unix seconds. Use instead of `ttl`. */
+  readonly expires?: number | undefined;
+}
+
+export interface AddResult {
+  /** The number after the add. For a counter, the sum that the responding node knows. */
+  readonly value: number;
+  /** Null for a counter. */
+  readonly revision: number | null;
+  /** Null for a counter. */
+  readonly etag: string | null;
+  /** Unix seconds; null for never. For a counter, the end of the window. */
+  readonly expires: number | null;
+}
+
+/** `ttl` is in seconds from now, and 0 means never. `expires` is in Unix seconds. */
+export type TouchOptions = WriteOptions & ({ readonly ttl: number } | { readonly expires: number });
+
+export interface TouchResult {
+  readonly revision: number;
+  readonly etag: string;
+  /** Unix seconds; null for never. */
+  readonly expires: number | null;
+}
+
+export interface TakenValue extends GyreValue {
+  readonly revision: number;
 }
 
 export interface PutOptions extends WriteOptions {
@@ -206,6 +260,8 @@ export type GetResult =
       readonly context: string | null;
       /** Number of live siblings. The conflict policy chose `value` among them. */
       readonly siblings: number;
+      /** As in WriteResult. */
+      readonly revision?: number;
     }
   /** `context` is set if the key was deleted or has expired. A put with that context replaces the tombstone. */
   | { readonly status: "missing"; readonly context: string | null }
@@ -222,6 +278,8 @@ export interface WriteResult {
   readonly context: string | null;
   readonly etag: string | null;
   readonly siblings: number;
+  /** Only for an atomic key. It rises with every change, also across deletes, so it serves as a fencing token. */
+  readonly revision?: number;
 }
 
 export interface UpdateResult<T> extends WriteResult {
@@ -265,6 +323,7 @@ interface BatchConditions {
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
   readonly idempotencyKey?: string;
+  readonly sequence?: number;
 }
 
 export type BatchOperation =
@@ -278,7 +337,22 @@ export type BatchOperation =
       readonly contentType?: string;
     } & BatchContent &
       BatchConditions)
-  | ({ readonly op: "delete"; readonly key: string } & BatchConditions);
+  | ({ readonly op: "delete" | "take"; readonly key: string } & BatchConditions)
+  | ({
+      readonly op: "add";
+      readonly key: string;
+      readonly by: number;
+      readonly min?: number;
+      readonly max?: number;
+      readonly ttl?: number;
+      readonly expires?: number;
+    } & BatchConditions)
+  | ({
+      readonly op: "touch";
+      readonly key: string;
+      readonly ttl?: number;
+      readonly expires?: number;
+    } & BatchConditions);
 
 type BatchContent =
   | {
@@ -302,6 +376,10 @@ export interface BatchResult extends Readable {
   readonly contentType?: string;
   /** Unix seconds. */
   readonly expires?: number;
+  /** Only for an atomic key. */
+  readonly revision?: number;
+  /** The result of an add. */
+  readonly number?: number;
   /** The problem document, if the operation failed. */
   readonly error?: Readonly<Record<string, unknown>>;
 }

@@ -5,7 +5,6 @@ import type { HttpResponse } from "./http.ts";
 import type { Pacer } from "./request.ts";
 import { liveValues } from "./responses.ts";
 import type {
-  CallOptions,
   Changed,
   GetResult,
   GyreClient,
@@ -16,7 +15,7 @@ import type {
   UpdateOptions,
   UpdateResult,
 } from "./types.ts";
-import { fromUtf8, namespacePath } from "./wire.ts";
+import { fetchNamespace } from "./write-ids.ts";
 
 /** An update that returns null may have a `ttl` for its other outcome. The server refuses that on a delete. */
 const NO_EXPIRY = { ttl: undefined, expires: undefined };
@@ -71,6 +70,8 @@ export async function updateKey<Given, Next>(
   const conflict = format.conflict ?? (resolve ? "siblings" : options.conflict);
   const leftMs = pacer.countdown(options.timeoutMs);
   const call = () => ({ namespace, signal, consistency, timeoutMs: leftMs() });
+  // On an atomic key the context is a condition. A condition of the caller's own would fail again.
+  const mayLose = ifUnchanged || (write.ifMatch ?? write.ifNoneMatch) === undefined;
   /** A refusal of the write that may only mean that the value which was read has expired since. */
   let refused: { readonly etag: string; readonly error: unknown } | undefined;
   for (let attempt = 0; ; attempt++) {
@@ -104,8 +105,7 @@ export async function updateKey<Given, Next>(
       if (!(error instanceof GyreError) || error.indeterminate) throw error;
       if (error.status === 400 && expires !== undefined && etag !== undefined)
         refused = { etag, error };
-      else if (ifUnchanged && error.code === "precondition_failed")
-        await pacer.pause(attempt, signal);
+      else if (mayLose && error.code === "precondition_failed") await pacer.pause(attempt, signal);
       else throw error;
       if (leftMs() <= 0) throw error;
     }
@@ -121,22 +121,11 @@ async function keptExpiry(
 ): Promise<number | undefined> {
   if (!old?.expires || options.ttl !== undefined || options.expires !== undefined) return undefined;
   // Nodes up to version 0.2.0 do not send the header.
-  const defaultTtl = headers.get("gyre-default-ttl") ?? (await fetchDefaultTtl(updater, options));
+  const defaultTtl =
+    headers.get("gyre-default-ttl") ??
+    (await fetchNamespace(updater.client, options.namespace ?? updater.namespace, options))
+      .defaultTtlSeconds;
   return Number(defaultTtl) > 0 ? undefined : old.expires;
-}
-
-async function fetchDefaultTtl(updater: Updater, options: CallOptions): Promise<unknown> {
-  const { namespace = updater.namespace, timeoutMs, signal } = options;
-  const target = namespacePath("namespaces", namespace);
-  const { body } = await updater.client.send({
-    method: "GET",
-    target,
-    repeatable: true,
-    accept: [200],
-    timeoutMs,
-    signal,
-  });
-  return JSON.parse(fromUtf8(body)).defaultTtlSeconds;
 }
 
 function keptFields(

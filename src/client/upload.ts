@@ -7,7 +7,7 @@ import { type ByteStream, type Bytes, toBytes } from "./wire.ts";
 const REPLAY_BYTES_MAX = 256 * 1024;
 
 /** Browsers stream a request body only over HTTP/2, or not at all. */
-const IS_BROWSER = "XMLHttpRequest" in globalThis || "importScripts" in globalThis;
+export const IS_BROWSER = "XMLHttpRequest" in globalThis || "importScripts" in globalThis;
 
 export interface Outgoing extends Omit<HttpRequest, "body"> {
   readonly body?: NonNullable<HttpRequest["body"]> | Upload;
@@ -17,7 +17,13 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
     readonly keys: readonly string[];
     /** The read of an update, which needs the header Gyre-Default-Ttl if the value expires. */
     readonly forUpdate?: true | undefined;
+    /** A batch of gets. */
+    readonly onlyReads?: boolean;
   };
+  /** An add, touch or take, or a batch with one. The runtime must not resend it. */
+  readonly isChange?: boolean;
+  /** Asked before a repeatable request is repeated after an attempt that may have been executed. Never rejects. */
+  readonly confirmRepeat?: (leftMs: number) => Promise<boolean>;
 }
 
 export function isStream(value: unknown): value is ByteStream {

@@ -101,6 +101,10 @@ export function toBase64(bytes: Uint8Array): string {
   return btoa(text);
 }
 
+export function randomId(): string {
+  return toBase64(crypto.getRandomValues(new Uint8Array(18)));
+}
+
 /** @throws DOMException if the text is not base64. */
 export function fromBase64(text: string): Bytes {
   const raw = atob(text);

@@ -1,7 +1,22 @@
 /** Encodes the options of writes, for single requests and for batches. */
+import { sizeOf } from "./attempt.ts";
 import { wrongType } from "./checks.ts";
 import type { BatchOperation, PutValue, WriteOptions } from "./types.ts";
-import { toBase64, toBytes } from "./wire.ts";
+import { type Outgoing, Upload } from "./upload.ts";
+import { randomId, toBase64, toBytes } from "./wire.ts";
+
+export const DEFAULT_TIMEOUT_MS = 10_000;
+/** The server allows a large put one extra second per MiB. The client allows two, to cover the upload. */
+const BODY_BYTES_PER_MS = 512;
+const SHORT_BODY_BYTES = 256 * 1024;
+/** A stream gets the time of the largest value. */
+const STREAM_BYTES = 25 * 1024 * 1024;
+
+/** The default timeout of a large put. Undefined for other writes. */
+export function longTimeoutMs(body: Outgoing["body"]): number | undefined {
+  const bytes = body instanceof Upload ? STREAM_BYTES : sizeOf(body);
+  return bytes > SHORT_BODY_BYTES ? DEFAULT_TIMEOUT_MS + bytes / BODY_BYTES_PER_MS : undefined;
+}
 
 type Conditions = Pick<WriteOptions, "ifMatch" | "ifNoneMatch" | "idempotencyKey">;
 
@@ -15,7 +30,7 @@ function idempotencyKeyOf({
   idempotencyKey,
 }: Conditions): string | undefined {
   if (idempotencyKey !== undefined || (ifMatch ?? ifNoneMatch) === undefined) return idempotencyKey;
-  return toBase64(crypto.getRandomValues(new Uint8Array(18)));
+  return randomId();
 }
 
 export function writeHeaders(options: WriteOptions): Record<string, string> {
@@ -25,6 +40,7 @@ export function writeHeaders(options: WriteOptions): Record<string, string> {
   if (options.ifMatch !== undefined) headers["if-match"] = options.ifMatch;
   if (options.ifNoneMatch !== undefined) headers["if-none-match"] = options.ifNoneMatch;
   if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
+  if (options.sequence !== undefined) headers["gyre-sequence"] = String(options.sequence);
   return headers;
 }
 

@@ -3,6 +3,8 @@ import { type Attempt, exchange } from "../attempt.ts";
 import { GyreConnectionError } from "../errors.ts";
 import type { ClientWorld, HttpResponse } from "../http.ts";
 import type { Outgoing } from "../upload.ts";
+import { randomId } from "../wire.ts";
+import { WRITE_ID } from "../write-ids.ts";
 import type { Operation } from "./operation.ts";
 import { itemsOf, responseOf, sharesFailure } from "./results.ts";
 
@@ -113,6 +115,13 @@ export class Batch {
     }
   }
 
+  /** A new id, which would override the idempotency key of a caller, and so is given only if there is none. */
+  #writeId(): Record<string, string> {
+    const writes = [...this.#waiting.keys()].filter(({ request }) => request.method !== "GET");
+    const needsId = writes.length > 0 && writes.every(({ request }) => request.headers?.[WRITE_ID]);
+    return needsId ? { [WRITE_ID]: `${randomId()}.1.${Date.now()}` } : {};
+  }
+
   #exchange(world: ClientWorld): Promise<HttpResponse> {
     const { attempt, operation } = this.#first;
     let leftMs = 0;
@@ -121,7 +130,11 @@ export class Batch {
     const request: Outgoing = {
       method: "POST",
       target: operation.target,
-      headers: { "content-type": "application/json", accept: "application/json" },
+      headers: {
+        "content-type": "application/json",
+        accept: "application/json",
+        ...this.#writeId(),
+      },
       body: `{"ops":[${Array.from(this.#operations.values(), ({ json }) => json).join()}]}`,
       repeatable: false,
       accept: [200],

@@ -1,6 +1,7 @@
 /** Translates a single request into an operation of a batch, if that means exactly the same. */
 import type { Outgoing } from "../upload.ts";
 import { namespacePath, toBase64 } from "../wire.ts";
+import { WRITE_ID } from "../write-ids.ts";
 
 export interface Operation {
   /** Path and query of the batch. Only operations with the same target can share one. */
@@ -51,7 +52,8 @@ export function operationOf(request: Outgoing): Operation | null {
     fields["value"] = toBase64(body);
   }
   for (const [name, value] of Object.entries(request.headers ?? {})) {
-    if (name === "accept") continue;
+    // A write that will not be repeated can do with the id of its batch.
+    if (name === "accept" || (name === WRITE_ID && !request.repeatable)) continue;
     const field = op === "get" ? undefined : WRITE_FIELDS.get(name);
     if (field === undefined || !isPlainHeader(value)) return null;
     fields[field] = field === "metadataText" ? decodeURIComponent(value) : value;

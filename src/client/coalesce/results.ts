@@ -14,6 +14,7 @@ export interface Item {
   readonly etag?: string;
   readonly context?: string;
   readonly siblingCount?: number;
+  readonly revision?: number;
   readonly error?: { readonly code: string; readonly detail: string };
 }
 
@@ -68,6 +69,7 @@ export function responseOf(
   if (contentType !== undefined) headers.set("content-type", contentType);
   if (metadata !== undefined) headers.set("gyre-metadata", encodeMetadata(metadata));
   if (expires !== undefined) headers.set("gyre-expires", String(expires));
+  if (item.revision !== undefined) headers.set("gyre-revision", String(item.revision));
   let body: Bytes = item.value === undefined ? NOTHING : fromBase64(item.value);
   if (error !== undefined) {
     const { code } = error;
