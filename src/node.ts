@@ -171,6 +171,7 @@ export function createNode(options: NodeOptions): GyreNode {
       await Promise.all(background.map((worker) => worker.stop()));
       await cluster.stop();
       await plane.coordinator.idle();
+      plane.coordinator.atomic.close();
       plane.replication.underWay.close();
       client.close();
       store.close();

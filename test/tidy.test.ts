@@ -61,6 +61,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     routing: ["replica"],
     values: ["replica", "messages", "routing"],
     get: DATA_PATH,
+    atomic: DATA_PATH,
     handoff: DATA_PATH,
     "anti-entropy": DATA_PATH,
     recovery: DATA_PATH,

@@ -13,6 +13,7 @@ import { windowHandlers } from "../replication/backup/read-window.ts";
 import { Coordinator } from "../replication/coordinator.ts";
 import { handoffWorker } from "../replication/handoff/handoff.ts";
 import { PeerService } from "../replication/peer-service.ts";
+import type { Horizons } from "../replication/reaping/horizons.ts";
 import { createReaping, type ReapingParts } from "../replication/reaping/reaping.ts";
 import { shardPuller } from "../replication/rebalance/pull-shards.ts";
 import { createShardTransfer } from "../replication/rebalance/shard-transfer.ts";
@@ -43,7 +44,7 @@ export interface DataPlane {
   workers(): readonly Worker[];
 }
 
-interface DataPlaneParts extends Omit<ReplicationParts, "mayBeCopy"> {
+interface DataPlaneParts extends Omit<ReplicationParts, "mayBeCopy" | "reapHorizon"> {
   readonly keyring: Keyring;
   /** Stands still while the machine sleeps, unlike `env.clock`. It measures what has lasted at least so long. */
   readonly awakeClock: Clock;
@@ -54,10 +55,16 @@ interface DataPlaneParts extends Omit<ReplicationParts, "mayBeCopy"> {
 export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const { config, store, cluster, awakeClock, isStopping } = parts;
   const check = new Late<CopyCheck>();
-  const r = createReplication({ ...parts, mayBeCopy: () => check.get().isPending });
+  const horizons = new Late<Horizons>();
+  const r = createReplication({
+    ...parts,
+    mayBeCopy: () => check.get().isPending,
+    reapHorizon: (policy, partition) => horizons.get().of(policy, partition),
+  });
   const copyCheck = check.set(new CopyCheck(r, () => cluster.beginRecovery(), awakeClock));
   const graceMs = config.graceMs ?? GRACE_DEFAULT_MS;
   const reaping = createReaping(r, awakeClock, graceMs, config.contextEntriesMax);
+  horizons.set(reaping.reaping.horizons);
   const { syncHorizons } = reaping;
   const coordinator = new Coordinator(r);
   const service = new PeerService(r, coordinator, () => cluster.encodedLayout());

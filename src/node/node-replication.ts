@@ -33,6 +33,7 @@ export interface ReplicationParts {
   readonly client: PeerClient;
   readonly cluster: Cluster;
   readonly mayBeCopy: () => boolean;
+  readonly reapHorizon: Replication["reapHorizon"];
 }
 
 export function createReplication(parts: ReplicationParts): Replication {
@@ -78,6 +79,7 @@ export function createReplication(parts: ReplicationParts): Replication {
     gaps,
     may: new Permissions({ rebuild, newShards, gaps, layout, store, mayBeCopy }),
     lifeMs: config.messageLifeMs ?? MESSAGE_LIFE_MS,
+    reapHorizon: parts.reapHorizon,
     hints: new Hints({ store, clock, counters, bytesMax, ageMs }),
     actors: new ActorBook({
       meta: store.meta,

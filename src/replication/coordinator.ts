@@ -6,12 +6,13 @@ import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { ByteStream } from "../env/byte-stream.ts";
 import type { ValueWriter } from "../storage/contract/large-values.ts";
+import { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
 import { bulkPath, type RequestPath, singlePath } from "./bulk/bulk-path.ts";
 import { SingleRequests } from "./bulk/single-requests.ts";
 import { SliceScheduler } from "./bulk/slice-scheduler.ts";
 import { explainKey } from "./get/explain.ts";
-import { withGaps } from "./get/gap-failure.ts";
+import { isMissedQuorum, withGaps } from "./get/gap-failure.ts";
 import { listKeys } from "./get/list.ts";
 import { readHere } from "./get/read-here.ts";
 import { forwardPut } from "./put/forward.ts";
@@ -41,6 +42,7 @@ export class Coordinator implements ReplicatedStore {
   readonly #bulk: RequestPath;
   readonly #slices: SliceScheduler;
   readonly singles: SingleRequests;
+  readonly atomic: AtomicKeys;
   #running = 0;
 
   constructor(r: Replication) {
@@ -48,6 +50,7 @@ export class Coordinator implements ReplicatedStore {
     this.singles = new SingleRequests(r);
     this.#single = singlePath(r);
     this.#bulk = bulkPath(r, this.singles);
+    this.atomic = new AtomicKeys(r, this.#bulk.r);
     this.#slices = new SliceScheduler(r.env.clock, {
       mustYield: () => this.singles.areServed,
       distanceMs: () => this.#farthestMs(),
@@ -74,6 +77,8 @@ export class Coordinator implements ReplicatedStore {
   get(request: GetRequest): GetOutcome | Promise<GetOutcome> {
     if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
     this.#r.counters.gets++;
+    if (request.namespace.kind === "atomic")
+      return this.#onAtomic(request, (one) => this.atomic.get(one));
     return readHere(this.#r, request) ?? this.#quorumGet(request);
   }
 
@@ -92,8 +97,10 @@ export class Coordinator implements ReplicatedStore {
 
   async put(request: PutRequest): Promise<PutOutcome> {
     if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
-    this.#running++;
     this.#r.counters.puts++;
+    if (request.namespace.kind === "atomic")
+      return this.#onAtomic(request, (one) => this.atomic.put(one));
+    this.#running++;
     try {
       const startMs = this.#r.env.clock.monotonicMs();
       const outcome = await this.#put(request);
@@ -110,8 +117,26 @@ export class Coordinator implements ReplicatedStore {
     }
   }
 
-  change(_request: ChangeRequest): Promise<ChangeOutcome> {
-    return Promise.resolve({ status: "namespace-not-found" });
+  async change(request: ChangeRequest): Promise<ChangeOutcome> {
+    if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
+    if (request.namespace.kind !== "atomic") return { status: "namespace-not-found" };
+    this.#r.counters.puts++;
+    return await this.#onAtomic(request, (one) => this.atomic.change(one));
+  }
+
+  async #onAtomic<Request extends GetRequest, Done extends { readonly status: string }>(
+    request: Request,
+    run: (request: Request) => Promise<Done | Failure>,
+  ): Promise<Done | Failure> {
+    this.#running++;
+    try {
+      const outcome = await run(request);
+      if (isMissedQuorum(outcome)) return withGaps(this.#r, outcome, request);
+      if (outcome.status !== "namespace-not-found") return outcome;
+      return (await this.#refreshNamespace(request)) ?? (await run(request));
+    } finally {
+      this.#running--;
+    }
   }
 
   /**
@@ -176,7 +201,8 @@ export class Coordinator implements ReplicatedStore {
     this.#running++;
     this.#r.counters.lists++;
     try {
-      const list = () => listKeys(this.#r, request, (get) => this.#single.reader.get(get));
+      const reader = request.namespace.kind === "atomic" ? this.atomic : this.#single.reader;
+      const list = () => listKeys(this.#r, request, (get) => reader.get(get));
       const outcome = await list();
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;

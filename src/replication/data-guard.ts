@@ -110,7 +110,7 @@ export function hintsFull(): PeerError {
   return new PeerError("refused", "overloaded", "This node's budget for hints is used up");
 }
 
-function notReady(reason: string): PeerError {
+export function notReady(reason: string): PeerError {
   return new PeerError("refused", "not_ready", `Cannot do that yet: ${reason}`);
 }
 

@@ -17,6 +17,7 @@ import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { hasTombstone } from "../core/records/record.ts";
 import { DiskFullError } from "../env/disk.ts";
 import type { TakenValue } from "../storage/contract/large-values.ts";
+import { AtomicService } from "./atomic-service.ts";
 import { decodeReadSlice, handleReadSlice, READ_SLICE } from "./bulk/read-slice-message.ts";
 import type { Coordinator } from "./coordinator.ts";
 import {
@@ -56,6 +57,7 @@ import {
   HINTS,
   type HintMessage,
 } from "./messages/hint-messages.ts";
+import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import { diskFull } from "./put/put-outcomes.ts";
 import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";
 import type { LocalRead, Needs, RecordMerge } from "./replica/context.ts";
@@ -68,12 +70,8 @@ import { handleRead } from "./values/read-responses.ts";
 
 type Deps = RecordMerge &
   LocalRead &
-  Needs<"actors" | "gaps" | "hints" | "isSilent" | "refreshLayout" | "region">;
-
-/** The coordinator of a forwarded put gets this share of the time, so that the sender still waits for its response. */
-const HOP_SHARE = 0.9;
-/** Clock drift can make a message seem this much older than it is. See PEER_SESSION_LIFE_MS. */
-const AGE_ERROR_MS = 2_000;
+  Needs<"actors" | "gaps" | "hints" | "isSilent" | "refreshLayout" | "region"> &
+  Needs<"clock" | "reapHorizon">;
 
 interface ForwardTerms {
   readonly namespace: NamespaceEntry;
@@ -104,6 +102,7 @@ export class PeerService {
       [SCAN, (fields, context) => this.#scan(fields, context.from)],
       [INTRODUCE, (fields, context) => this.#introduce(fields, context.from)],
       ...this.#coordinator.singles.handlers(),
+      ...new AtomicService(this.#r, this.#coordinator.atomic, this.#guard).handlers(),
       [HINT, (fields, context) => this.#hint(fields, context)],
       [HINTS, (fields, context) => this.#hints(fields, context.from)],
       [HELD, (fields, context) => this.#held(fields, context.from)],
@@ -233,11 +232,8 @@ export class PeerService {
 
   async #forward(fields: WireFields, context: MessageContext): Promise<WireFields> {
     const { clock, hasher } = this.#r.env;
-    const nowMs = clock.monotonicMs();
-    const deadlineMs = nowMs + context.timeoutMs;
-    // The message may have waited in the socket while this process was paused.
-    const ageMs = nowMs - (context.diesMs - this.#r.lifeMs);
-    if (ageMs > context.timeoutMs + AGE_ERROR_MS) throw tooOld();
+    const deadlineMs = deadlineOf(context, clock.monotonicMs(), this.#r.lifeMs);
+    if (deadlineMs === null) throw tooOld();
     const message = decodeForward(hasher, fields, context.from);
     const admitted = this.#admit(message, message.request.key, context.from);
     if (admitted !== null) await admitted;

@@ -19,6 +19,8 @@ import {
   TREE_ROWS,
   TREE_SUMS,
 } from "../../src/replication/anti-entropy/exchange-messages.ts";
+import { PASS } from "../../src/replication/atomic/pass-message.ts";
+import { VOTE } from "../../src/replication/atomic/vote-message.ts";
 import { WINDOW } from "../../src/replication/backup/backup-messages.ts";
 import { READ_SLICE } from "../../src/replication/bulk/read-slice-message.ts";
 import { SINGLES } from "../../src/replication/bulk/single-requests.ts";
@@ -78,6 +80,8 @@ export const MESSAGES = {
   push: PUSH,
   pushAbort: PUSH_ABORT,
   manyHeldRows: MANY_HELD_ROWS,
+  vote: VOTE,
+  pass: PASS,
 } as const;
 
 export type MessageName = keyof typeof MESSAGES;

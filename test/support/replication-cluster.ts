@@ -116,6 +116,8 @@ export class ReplicationCluster {
   readonly unsure = new Set<NodeId>();
   /** Nodes of a release that cannot send values in pieces. */
   readonly released = new Set<NodeId>();
+  /** Of every shard at every node. */
+  reapHorizon = 0;
   drop: Drop = () => "deliver";
   readonly #rebuilding: readonly number[];
   readonly #hintBytesMax: number;
@@ -282,6 +284,7 @@ export class ReplicationCluster {
         mayBeCopy: () => this.unsure.has(member.id),
       }),
       lifeMs: MESSAGE_LIFE_MS,
+      reapHorizon: () => this.reapHorizon,
       hints: new Hints({
         store,
         clock,
@@ -356,7 +359,7 @@ export class ReplicationCluster {
   }
 
   #envOf(): DeadlineEnv {
-    let nextByte = 1;
+    let nextByte = 1 + 32 * this.nodes.length;
     return {
       clock: this.clock,
       // Never 0: no read asks every owner unless a test says so.

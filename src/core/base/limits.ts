@@ -119,6 +119,14 @@ export const CONTEXT_ENTRIES_COMPACT = 32;
 
 /** A value of an atomic key, which travels whole in each round. Longer: 413. */
 export const ATOMIC_VALUE_BYTES_MAX = 64 * KIB;
+/** Operations on one atomic key that share a round. More wait for the next. */
+export const ATOMIC_BATCH_MAX = 1024;
+/** Atomic keys whose terms a node remembers. More: the older half is forgotten, and their next writes take two rounds. */
+export const ATOMIC_TERMS_MAX = 131_072;
+/** An atomic key that was not written for this long goes to whichever owner is asked. Sooner: to its first owner. */
+export const ATOMIC_COLD_MS = 1_000;
+/** The least time that a round waits for owners that seem to be up. Then it is repeated, and waits twice as long. */
+export const ATOMIC_ROUND_MIN_MS = 1_000;
 /** How long a write's receipt is kept: the minute in which it may be repeated, and a margin for delays and clocks. */
 export const RECEIPT_LIFE_MS = 120_000;
 /**

@@ -7,6 +7,10 @@ import { routeOf } from "../routing/route.ts";
 
 type MissedQuorum = Extract<Failure, { readonly status: "quorum-not-reached" }>;
 
+export function isMissedQuorum(outcome: { readonly status: string }): outcome is MissedQuorum {
+  return outcome.status === "quorum-not-reached";
+}
+
 /** Names the gaps of a restore, or the members that it waits for, when a get or (without a key) a list fails. */
 export function withGaps(
   { gaps, membership }: Needs<"gaps" | "membership">,

@@ -97,7 +97,7 @@ const sessionDemand = nullable<SessionDemand>({
   },
 });
 
-const entityTags = nullable<EntityTags>({
+export const entityTags = nullable<EntityTags>({
   write: (tags) => "any" in tags || tags.tags,
   read: (fields, at, name) => {
     if (fields[at] === true) return { any: true };
@@ -239,7 +239,7 @@ function decodeValue(field: WireValue, from: NodeId): PutContent["value"] {
   };
 }
 
-const ACKS = wireStruct({ primary: int(0, 64), fallback: int(0, 64), of: int(0, 64) });
+export const ACKS = wireStruct({ primary: int(0, 64), fallback: int(0, 64), of: int(0, 64) });
 const DONE = wireStruct({
   status: oneOf(["ok"]),
   dot,

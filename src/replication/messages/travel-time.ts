@@ -1,3 +1,4 @@
+import type { MessageContext } from "../../cluster/peers/peer-channel.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -8,6 +9,18 @@ const LINK_BYTES_PER_MS = 1_000;
  * The assumed throughput to an owner while a client waits. The largest value then leaves half the time for a fallback.
  */
 const PATIENCE_BYTES_PER_MS = 10_000;
+
+/** A node that runs a request for another gets this share of the time, so that the sender still waits for it. */
+export const HOP_SHARE = 0.9;
+/** Clock drift can make a message seem this much older than it is. See PEER_SESSION_LIFE_MS. */
+const AGE_ERROR_MS = 2_000;
+
+/** The monotonic deadline of a request that another node has handed over. Null if its sender has given up. */
+export function deadlineOf(context: MessageContext, nowMs: number, lifeMs: number): number | null {
+  // The message may have waited in the socket while this process was paused.
+  const ageMs = nowMs - (context.diesMs - lifeMs);
+  return ageMs > context.timeoutMs + AGE_ERROR_MS ? null : nowMs + context.timeoutMs;
+}
 
 /** The timeout of a background transfer, which must succeed on slow links too. */
 export function timeoutForBytes(bytes: number): number {

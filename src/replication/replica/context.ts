@@ -2,9 +2,10 @@
 
 import type { Membership } from "../../cluster/members/membership.ts";
 import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
-import type { NodeId, RegionId } from "../../core/base/ids.ts";
+import type { NodeId, PartitionId, RegionId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
+import type { Stamp } from "../../core/records/version.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
 import type { ActorBook } from "./actor-book.ts";
@@ -42,6 +43,8 @@ export interface Replication {
   readonly may: Permissions;
   /** The message lifetime D (MESSAGE_LIFE_MS). A record received longer ago must not be merged anywhere. */
   readonly lifeMs: number;
+  /** The highest stamp that was reaped in the shard; 0 for none (reaping/horizons.ts). */
+  readonly reapHorizon: (policy: string, partition: PartitionId) => Stamp;
   readonly hints: Hints;
   /** Large values that are read, sent or fetched now. */
   readonly underWay: ValuesUnderWay;

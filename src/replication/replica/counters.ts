@@ -56,6 +56,12 @@ export const COUNTED = {
     "Orphaned rows dropped once enough owners held them.",
   ],
   orphanedRowsUnreadable: ["left_overs_unreadable", "Orphaned rows that were damaged."],
+  atomicReads: ["atomic_read_rounds", "Rounds in which this node read an atomic key."],
+  atomicPrepares: ["atomic_prepare_rounds", "Rounds in which this node asked for a key's term."],
+  atomicWrites: ["atomic_write_rounds", "Rounds in which this node wrote an atomic key."],
+  atomicBatched: ["atomic_round_operations", "Operations in those write rounds."],
+  atomicRoundsLost: ["atomic_rounds_lost", "Rounds of any kind that did not reach a majority."],
+  atomicPassed: ["atomic_passes", "Operations on atomic keys passed to another owner."],
   diskFull: ["disk_full", "Writes refused because the disk was full."],
 } as const satisfies CountTable;
 

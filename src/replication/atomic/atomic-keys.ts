@@ -1,0 +1,151 @@
+/** The entry point for atomic keys: turns requests into jobs, and the outcomes of jobs into those of requests. */
+import type { AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
+import { LaneLender } from "../../core/atomic/lanes.ts";
+import type { ChangeResult } from "../../core/atomic/operations.ts";
+import { assert } from "../../core/base/assert.ts";
+import { byteString } from "../../core/base/bytes.ts";
+import { ATOMIC_VALUE_BYTES_MAX } from "../../core/base/limits.ts";
+import type { AckCounts } from "../../core/layout/quorum.ts";
+import { ATOMIC_ACTOR, VALUE_COLUMN } from "../../core/records/atomic-columns.ts";
+import type {
+  ChangeOutcome,
+  ChangeRequest,
+  GetOutcome,
+  GetRequest,
+  PutContent,
+  PutDone,
+  PutOutcome,
+  PutRequest,
+} from "../replica/requests.ts";
+import { Job, type JobDeps, type JobOutcome, type JobRequest } from "./job.ts";
+import { GET } from "./pass-message.ts";
+import { readInOneRound } from "./read.ts";
+import { type AtomicDeps, Router } from "./router.ts";
+
+export class AtomicKeys {
+  readonly #r: AtomicDeps;
+  readonly #router: Router;
+  readonly #lanes: LaneLender;
+  readonly #jobs: JobDeps;
+  #isClosed = false;
+
+  /** `bulk`: the same node, for operations of large batches. */
+  constructor(single: AtomicDeps, bulk: AtomicDeps) {
+    this.#r = single;
+    this.#router = new Router(single, bulk);
+    this.#lanes = new LaneLender(byteString(single.env.random.bytes(16)));
+    const { env, membership, sweeper } = single;
+    this.#jobs = { env, membership, sweeper, isClosed: () => this.#isClosed };
+  }
+
+  /** See Router.isFit. */
+  get isFit(): boolean {
+    return this.#router.isFit;
+  }
+
+  async get({ key, timeoutMs, isBulk = false }: GetRequest): Promise<GetOutcome> {
+    const job = new Job(this.#jobs, { key, operation: GET, timeoutMs, isBulk, hops: 0 });
+    void readInOneRound(isBulk ? this.#router.bulk : this.#r, job).then(
+      () => this.#router.reroute(job),
+      (error: unknown) => job.abort(error),
+    );
+    const outcome = await job.outcome;
+    if (outcome.status !== "decided") {
+      if (outcome.status === "quorum-not-reached") this.#r.counters.getsWithoutQuorum++;
+      return outcome;
+    }
+    const { result, acks } = outcome;
+    assert(result.status === "read", "a get must have a value as its result");
+    const { value } = result;
+    const isKnown = value.stamp > 0;
+    return {
+      status: "ok",
+      record: isKnown ? { context: [value.dot], siblings: [value] } : null,
+      chosen: value.deleted ? [] : [value],
+      liveSiblings: Number(!value.deleted),
+      deletedSiblings: Number(value.deleted && isKnown),
+      acks,
+    };
+  }
+
+  /** REQUIRES: the value has at most ATOMIC_VALUE_BYTES_MAX. */
+  async put(request: PutRequest): Promise<PutOutcome> {
+    const outcome = await this.#write(request, changeOf(request.content));
+    if (outcome.status !== "decided") return outcome;
+    const { result, acks } = outcome;
+    if (result.status === "written") return putDone(request.content, result, acks);
+    return isChangeResult(result) || result.status === "read" ? MISMATCH : result;
+  }
+
+  async change(request: ChangeRequest): Promise<ChangeOutcome> {
+    const outcome = await this.#write(request, request.change);
+    if (outcome.status !== "decided") return outcome;
+    const { result, acks } = outcome;
+    if (isChangeResult(result)) return { ...result, acks };
+    return result.status === "written" || result.status === "read" ? MISMATCH : result;
+  }
+
+  /** Has an operation written, here or at another owner. */
+  run(request: JobRequest): Promise<JobOutcome> {
+    const job = new Job(this.#jobs, request);
+    this.#router.reroute(job);
+    return job.outcome;
+  }
+
+  /** The store is about to close. Each job ends at its next step. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  async #write(
+    request: Omit<PutRequest, "content">,
+    change: AtomicWrite["change"],
+  ): Promise<JobOutcome> {
+    const { key, ifMatch, ifNoneMatch, timeoutMs, isBulk = false } = request;
+    const retry = request.retry ?? this.#lanes.lend(key.id, this.#r.clock.nowForExpiryMs());
+    const seenRevision = request.context?.newestStamp ?? null;
+    const operation = { change, ifMatch, ifNoneMatch, seenRevision, retry };
+    try {
+      const outcome = await this.run({ key, operation, timeoutMs, isBulk, hops: 0 });
+      if (outcome.status === "quorum-not-reached" && outcome.indeterminate) {
+        this.#r.counters.putsIndeterminate++;
+      }
+      return outcome;
+    } finally {
+      if (request.retry === undefined) this.#lanes.giveBack(key.id, retry);
+    }
+  }
+}
+
+/** The receipt is that of another kind of operation, although the digests are equal. */
+const MISMATCH = { status: "idempotency-mismatch" } as const;
+
+function changeOf(content: PutContent): AtomicWrite["change"] {
+  const { deleted, value, contentType, metadata, expiresAtMs } = content;
+  if (deleted) return { op: "delete" };
+  const fits = value instanceof Uint8Array && value.length <= ATOMIC_VALUE_BYTES_MAX;
+  assert(fits, "the service must refuse an atomic value above its limit");
+  return { op: "put", value, contentType, metadata, expiresAtMs };
+}
+
+function isChangeResult(result: AtomicResult): result is ChangeResult {
+  const { status } = result;
+  return status === "added" || status === "touched" || status === "taken" || status === "absent";
+}
+
+function putDone(
+  { deleted }: PutContent,
+  { revision, etag }: { readonly revision: number; readonly etag: string },
+  acks: AckCounts,
+): PutDone {
+  return {
+    status: "ok",
+    // A value gets a new dot with every ballot, so this one only names the revision.
+    dot: { actor: ATOMIC_ACTOR, epoch: VALUE_COLUMN, counter: revision },
+    stamp: revision,
+    context: { entries: [], newestStamp: deleted ? 0 : revision },
+    liveSiblings: Number(!deleted),
+    acks,
+    etag: deleted ? "" : etag,
+  };
+}

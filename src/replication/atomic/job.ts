@@ -1,0 +1,149 @@
+/** One operation on an atomic key, from its arrival at this node to its outcome. */
+import type { AtomicOperation, AtomicResult } from "../../core/atomic/apply.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import type { Key } from "../../core/base/key.ts";
+import { NO_POSITION } from "../../core/base/roster.ts";
+import { majorityOf } from "../../core/layout/consistency.ts";
+import type { AckCounts } from "../../core/layout/quorum.ts";
+import type { Needs } from "../replica/context.ts";
+import type { Failure } from "../replica/requests.ts";
+import type { Waiting } from "../replica/sweeper.ts";
+import { type Route, routeOf } from "../routing/route.ts";
+
+export interface JobDeps extends Needs<"env" | "membership" | "sweeper"> {
+  /** The node is stopping, and its store may be closed. */
+  readonly isClosed: () => boolean;
+}
+
+/** After this many attempts that reached too few owners, a job fails without waiting for its deadline. */
+const SETBACKS_MAX = 3;
+
+export interface JobRequest {
+  readonly key: Key;
+  readonly operation: AtomicOperation;
+  readonly timeoutMs: number;
+  readonly isBulk: boolean;
+  /** How often it was passed on. */
+  readonly hops: number;
+}
+
+/** The result of a won round. */
+export interface Decided {
+  readonly status: "decided";
+  readonly result: AtomicResult;
+  readonly acks: AckCounts;
+}
+
+export type JobFailure =
+  | Extract<Failure, { readonly status: "quorum-not-reached" }>
+  | { readonly status: "disk-full"; readonly disk: string }
+  | { readonly status: "not-formed" | "overloaded" | "namespace-not-found" };
+
+export type JobOutcome = Decided | JobFailure;
+
+/** These results leave no receipt, so they say nothing about other attempts of the same write. */
+export function lacksReceipt({ status }: AtomicResult): boolean {
+  return (
+    status === "receipt-dropped" || status === "too-many-lanes" || status === "sequence-outdated"
+  );
+}
+
+export class Job implements Waiting {
+  position = NO_POSITION;
+  readonly request: JobRequest;
+  /** The deadline, monotonic. */
+  readonly dueMs: number;
+  readonly outcome: Promise<JobOutcome>;
+  /** Attempts whose effect is unknown: rounds that are running or were lost, and passes without a clear response. */
+  openAttempts = 0;
+  /** Attempts that reached too few owners. */
+  setbacks = 0;
+  /** The owners that it was passed to. Each is tried once before any is tried again. */
+  tried: readonly NodeId[] = [];
+  /** Of the last lost round. */
+  acks: AckCounts | null = null;
+  isOver = false;
+  readonly #r: JobDeps;
+  readonly #settle: PromiseWithResolvers<JobOutcome> = Promise.withResolvers();
+
+  constructor(r: JobDeps, request: JobRequest) {
+    this.#r = r;
+    this.request = request;
+    this.dueMs = r.env.clock.monotonicMs() + request.timeoutMs;
+    this.outcome = this.#settle.promise;
+    r.sweeper.add(this);
+  }
+
+  get isWrite(): boolean {
+    return "retry" in this.request.operation;
+  }
+
+  tick(): void {
+    this.giveUp();
+  }
+
+  /** Ends the job if its deadline has passed. A write that started later could undo what its client did next. */
+  isLive(nowMs: number): boolean {
+    if (nowMs >= this.dueMs || this.#r.isClosed()) this.giveUp();
+    return !this.isOver;
+  }
+
+  /** The key's owners under the current layout. Ends the job and returns null if there are none, or it is over. */
+  route(): Route | null {
+    if (!this.isLive(this.#r.env.clock.monotonicMs())) return null;
+    const layout = this.#r.membership.layout();
+    const isFormed = layout?.document.formed === true;
+    const route = isFormed ? routeOf(layout, this.request.key) : undefined;
+    if (route === undefined) this.fail({ status: isFormed ? "namespace-not-found" : "not-formed" });
+    return route ?? null;
+  }
+
+  /** REQUIRES: the attempt that has this result is no longer counted as open. */
+  decide(result: AtomicResult, acks: AckCounts): void {
+    if (this.#mayHaveEffect && lacksReceipt(result)) this.giveUp();
+    else this.#end({ status: "decided", result, acks });
+  }
+
+  /** Every failure but a missed quorum tells the client that nothing was stored, so it must be certain. */
+  fail(failure: JobFailure): void {
+    if (this.#mayHaveEffect) this.giveUp();
+    else this.#end(failure);
+  }
+
+  /** Counts an attempt that reached too few owners. A write that may have taken effect goes on, to find out. */
+  noteSetback(): void {
+    if (++this.setbacks >= SETBACKS_MAX && !this.#mayHaveEffect) this.giveUp();
+  }
+
+  giveUp(): void {
+    if (this.isOver) return;
+    const layout = this.#r.membership.layout();
+    const owners = layout === undefined ? undefined : routeOf(layout, this.request.key)?.owners;
+    this.#end({
+      status: "quorum-not-reached",
+      acks: this.acks ?? { primary: 0, fallback: 0, of: owners?.all.length ?? 0 },
+      needed: majorityOf(owners?.reads.length ?? 0),
+      indeterminate: this.#mayHaveEffect,
+    });
+  }
+
+  /** For a bug, or a failure of the disk. */
+  abort(error: unknown): void {
+    this.#leave();
+    this.#settle.reject(error);
+  }
+
+  get #mayHaveEffect(): boolean {
+    return this.openAttempts > 0 && this.isWrite;
+  }
+
+  #end(outcome: JobOutcome): void {
+    this.#leave();
+    this.#settle.resolve(outcome);
+  }
+
+  #leave(): void {
+    this.isOver = true;
+    this.#r.sweeper.delete(this);
+  }
+}

@@ -1,0 +1,107 @@
+/** Passes a job to another owner. Its lane makes that safe to repeat, so a slow owner is simply overtaken. */
+import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import { bytesToHex } from "../../core/base/bytes.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import { NO_POSITION } from "../../core/base/roster.ts";
+import type { Waiting } from "../replica/sweeper.ts";
+import type { Route } from "../routing/route.ts";
+import type { Job, JobOutcome } from "./job.ts";
+import { decodePassOutcome, encodePass, PASS } from "./pass-message.ts";
+import { type RoundDeps, seemsUp } from "./round.ts";
+
+/** The receiver may pass it on again, wait for a running round, take a term and write. */
+const PATIENCE_FACTOR = 4;
+
+export class Passing {
+  readonly #idPrefix: string;
+  readonly #reroute: (job: Job) => void;
+  #passes = 0;
+
+  /** `reroute` is called at most once for each pass: when it has failed, or takes too long. */
+  constructor(randomBytes: Uint8Array, reroute: (job: Job) => void) {
+    this.#idPrefix = bytesToHex(randomBytes);
+    this.#reroute = reroute;
+  }
+
+  pass(r: RoundDeps, job: Job, route: Route, node: NodeId): void {
+    const { key, operation, isBulk, hops } = job.request;
+    const fields = encodePass({
+      layoutVersion: route.layout.version,
+      key,
+      id: this.#idPrefix + (++this.#passes).toString(36),
+      hops: hops + 1,
+      insists: job.setbacks > 0,
+      isBulk,
+      operation,
+    });
+    const nowMs = r.env.clock.monotonicMs();
+    const timeoutMs = job.dueMs - nowMs;
+    const patienceMs = PATIENCE_FACTOR * r.patienceMs(node, timeoutMs / PATIENCE_FACTOR);
+    const waiting: Waiting = {
+      position: NO_POSITION,
+      dueMs: nowMs + patienceMs,
+      tick: () => moveOn(),
+    };
+    const moveOn = (): void => {
+      if (waiting.position === NO_POSITION) return;
+      r.sweeper.delete(waiting);
+      if (!job.isOver) this.#reroute(job);
+    };
+    r.sweeper.add(waiting);
+    r.counters.atomicPassed++;
+    job.openAttempts++;
+    job.tried = [...job.tried, node];
+    const options = { timeoutMs, lane: "direct", group: groupOf(r, job, route) } as const;
+    r.channel.send(node, PASS, fields, options).then(
+      (response) => {
+        responded(job, outcomeOf(response));
+        moveOn();
+      },
+      (error: unknown) => {
+        failed(r, job, route, error);
+        moveOn();
+      },
+    );
+  }
+}
+
+/** Null if it cannot be decoded. */
+function outcomeOf(response: WireFields): JobOutcome | null {
+  try {
+    return decodePassOutcome(response);
+  } catch (error) {
+    if (error instanceof PeerError) return null;
+    throw error;
+  }
+}
+
+function responded(job: Job, outcome: JobOutcome | null): void {
+  if (outcome === null) return;
+  if (outcome.status !== "quorum-not-reached" || !outcome.indeterminate) job.openAttempts--;
+  if (outcome.status === "decided") job.decide(outcome.result, outcome.acks);
+  else if (outcome.status === "disk-full" || outcome.status === "overloaded") job.fail(outcome);
+  else if (outcome.status === "quorum-not-reached") {
+    // That owner may be cut off from the others, so another one gets a try.
+    job.acks = outcome.acks;
+    job.noteSetback();
+  }
+}
+
+function failed(r: RoundDeps, job: Job, { layout }: Route, error: unknown): void {
+  if (!(error instanceof PeerError)) {
+    job.abort(error);
+    return;
+  }
+  if (error.outcome !== "timeout" && error.code !== "duplicate") job.openAttempts--;
+  if (error.code !== "stale_layout") return;
+  r.adoptRefusal(error.detail);
+  if (r.membership.layout() !== layout) job.tried = [];
+}
+
+/** Passes share an HTTP request if they will take about equally long: their owners are up, and in the same regions. */
+function groupOf(r: RoundDeps, job: Job, { layout, owners }: Route): string | undefined {
+  const areUp = owners.all.every((owner) => seemsUp(r, owner));
+  if (job.request.isBulk) return areUp ? "atomic" : "atomic-degraded";
+  if (!areUp) return job.request.key.id;
+  return `atomic ${owners.all.map((owner) => layout.regionOf(owner)).sort()}`;
+}

@@ -1,0 +1,187 @@
+/** Writes one key, a round at a time (rules 4 and 5 of docs/internals/atomic.md). It lives while the key has jobs. */
+import { applyOperations } from "../../core/atomic/apply.ts";
+import {
+  ballotOf,
+  promiseOf,
+  promiseRecord,
+  TERM_STEPS,
+  termOf,
+} from "../../core/atomic/columns.ts";
+import { assert } from "../../core/base/assert.ts";
+import type { Key } from "../../core/base/key.ts";
+import { ATOMIC_BATCH_MAX } from "../../core/base/limits.ts";
+import { encodeHead } from "../../core/records/record-codec.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import { sleep } from "../../env/worker.ts";
+import type { Route } from "../routing/route.ts";
+import { contentionMs, setbackMs } from "./backoff.ts";
+import { type Job, lacksReceipt } from "./job.ts";
+import { type LostRound, type Question, type RoundDeps, runRound } from "./round.ts";
+import type { Terms } from "./terms.ts";
+import { ownRow, reapedTerm } from "./vote.ts";
+
+export interface ProposerHost {
+  readonly single: RoundDeps;
+  /** For rounds that carry only operations of large batches. */
+  readonly bulk: RoundDeps;
+  readonly terms: Terms;
+  /** Decides again who runs the job. */
+  reroute(job: Job): void;
+  /** The proposer has no job left, and takes no more. */
+  ended(key: Key): void;
+}
+
+/** The state to continue from, and the ballot for the next one. */
+interface Footing {
+  readonly base: CausalRecord | null;
+  readonly ballot: number;
+}
+
+export class Proposer {
+  /** It has lost a round and waits, so it has no claim to new jobs. */
+  isResting = false;
+  readonly #host: ProposerHost;
+  readonly #r: RoundDeps;
+  readonly #key: Key;
+  #queue: Job[] = [];
+  /** The jobs of the running write round. */
+  #batch: Job[] = [];
+  /** The highest promise that a lost round has shown. */
+  #highestPromise = 0;
+  /** Rounds in a row that reached too few owners. */
+  #setbacks = 0;
+
+  constructor(host: ProposerHost, key: Key) {
+    this.#host = host;
+    this.#r = host.single;
+    this.#key = key;
+    // The first round takes all jobs that arrive together.
+    void Promise.resolve().then(() => this.#run());
+  }
+
+  add(job: Job): void {
+    this.#queue.push(job);
+  }
+
+  async #run(): Promise<void> {
+    try {
+      for (let route = this.#nextRoute(); route !== null; route = this.#nextRoute()) {
+        const footing = this.#heldFooting() ?? (await this.#prepare(route));
+        const lost = "status" in footing ? footing : await this.#write(footing);
+        if (lost !== null) await this.#rest(lost, route);
+      }
+    } catch (error) {
+      this.#host.terms.lost(this.#key, false);
+      for (const job of [...this.#batch, ...this.#queue]) job.abort(error);
+    }
+    this.#host.ended(this.#key);
+    for (const job of this.#queue) this.#host.reroute(job);
+  }
+
+  /** Drops the jobs that are over. Null if none is left, or this node may no longer write the key. */
+  #nextRoute(): Route | null {
+    const { env, may, membership, self } = this.#r;
+    const nowMs = env.clock.monotonicMs();
+    this.#queue = this.#queue.filter((job) => job.isLive(nowMs));
+    const route = this.#queue[0]?.route() ?? null;
+    if (route === null || !may.showRows || membership.refusesWrites()) return null;
+    return route.owners.reads.includes(self) ? route : null;
+  }
+
+  /** Null if this node does not hold the term, or has used up its steps. */
+  #heldFooting(): Footing | null {
+    const base = ownRow(this.#r, this.#key);
+    if (!this.#host.terms.isHeld(this.#key, base)) return null;
+    const ballot = ballotOf(base) + 1;
+    return ballot % TERM_STEPS === 0 ? null : { base, ballot };
+  }
+
+  /** Rule 4: takes a term. */
+  async #prepare(route: Route): Promise<Footing | LostRound> {
+    const r = this.#r;
+    const own = ownRow(r, this.#key);
+    const highest = Math.max(promiseOf(own), reapedTerm(r, route), this.#highestPromise);
+    const term = Math.max(Math.floor(r.clock.nowForExpiryMs()), highest + 1);
+    r.counters.atomicPrepares++;
+    const round = await this.#ask(this.#queue, route, promiseRecord(term), {
+      knownBallot: ballotOf(own),
+      choiceOf: ({ before }) => (before < term ? term : null),
+    });
+    if (round.status !== "won") return round;
+    const newest = round.votes.reduce((a, b) => (b.ballot > a.ballot ? b : a));
+    const base = newest.ballot === ballotOf(own) ? own : newest.record;
+    assert(ballotOf(base) === newest.ballot, "a vote must show a row that the proposer lacks");
+    return { base, ballot: term * TERM_STEPS };
+  }
+
+  /** Rule 5: applies the waiting jobs, and decides them if the round is won. */
+  async #write({ base, ballot }: Footing): Promise<LostRound | null> {
+    const { clock, counters, env } = this.#r;
+    const route = this.#nextRoute();
+    if (route === null) return null;
+    const batch = this.#queue.splice(0, ATOMIC_BATCH_MAX);
+    this.#batch = batch;
+    const { record, results } = applyOperations(
+      base,
+      batch.map(({ request }) => request.operation),
+      { hasher: env.hasher, ballot, nowMs: clock.nowForExpiryMs() },
+    );
+    const sent = ballotOf(record);
+    const attempted = batch.filter((_, i) => results[i] !== undefined && !lacksReceipt(results[i]));
+    for (const job of attempted) job.openAttempts++;
+    counters.atomicWrites++;
+    counters.atomicBatched += batch.length;
+    const round = await this.#ask(batch, route, record, {
+      knownBallot: null,
+      choiceOf: (vote) => (vote.ballot === sent && vote.promise === termOf(sent) ? sent : null),
+    });
+    this.#batch = [];
+    const isKnown = round.status === "won" || round.full.length === route.owners.all.length;
+    if (isKnown) for (const job of attempted) job.openAttempts--;
+    if (round.status !== "won") {
+      this.#queue = batch.concat(this.#queue);
+      return round;
+    }
+    this.#host.terms.won(this.#key, sent);
+    this.#setbacks = 0;
+    for (const [i, result] of results.entries()) batch[i]?.decide(result, round.acks);
+    return null;
+  }
+
+  #ask(
+    jobs: readonly Job[],
+    route: Route,
+    record: CausalRecord,
+    { knownBallot, choiceOf }: Pick<Question, "knownBallot" | "choiceOf">,
+  ): ReturnType<typeof runRound> {
+    const r = jobs.every(({ request }) => request.isBulk) ? this.#host.bulk : this.#r;
+    return runRound(r, {
+      key: this.#key,
+      route,
+      proposal: { record, head: encodeHead(record) },
+      knownBallot,
+      choiceOf,
+      deadlineMs: jobs.reduce((latestMs, { dueMs }) => Math.max(latestMs, dueMs), 0),
+      setbacks: this.#setbacks,
+    });
+  }
+
+  /** Gives up the term, waits, and then has each job routed again. */
+  async #rest(lost: LostRound, route: Route): Promise<void> {
+    const r = this.#r;
+    r.counters.atomicRoundsLost++;
+    this.#host.terms.lost(this.#key, lost.status === "outvoted");
+    this.#highestPromise = Math.max(this.#highestPromise, lost.highestPromise);
+    this.isResting = true;
+    for (const job of this.#queue) {
+      job.acks = lost.acks;
+      if (lost.status === "unavailable") job.noteSetback();
+      if (lost.status !== "disk-full") continue;
+      job.fail({ status: "disk-full", disk: lost.full.map((node) => `node ${node}`).join(", ") });
+    }
+    if (lost.status === "outvoted") await sleep(r.env.clock, contentionMs(r, route));
+    if (lost.status === "unavailable") await sleep(r.env.clock, setbackMs(this.#setbacks++));
+    for (const job of this.#queue.splice(0)) this.#host.reroute(job);
+    this.isResting = false;
+  }
+}

@@ -1,0 +1,258 @@
+/** One round: sends a vote message to all owners of a key, and waits until it is won or lost. */
+import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import type { Key } from "../../core/base/key.ts";
+import { ATOMIC_ROUND_MIN_MS } from "../../core/base/limits.ts";
+import { NO_POSITION } from "../../core/base/roster.ts";
+import { blockOf } from "../../core/layout/consistency.ts";
+import type { AckCounts } from "../../core/layout/quorum.ts";
+import { DiskFullError } from "../../env/disk.ts";
+import type { Needs } from "../replica/context.ts";
+import type { Waiting } from "../replica/sweeper.ts";
+import type { Route } from "../routing/route.ts";
+import { growthOf } from "./backoff.ts";
+import { castVote, durableVote, type Proposal, showRow, type Vote, type Voter } from "./vote.ts";
+import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
+import { type Choice, VoteTally } from "./vote-tally.ts";
+
+export type RoundDeps = Voter &
+  Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "membership" | "patienceMs"> &
+  Needs<"self" | "sweeper">;
+
+export interface Question {
+  readonly key: Key;
+  readonly route: Route;
+  /** Null for a get. */
+  readonly proposal: Proposal | null;
+  /** See VoteMessage. */
+  readonly knownBallot: number | null;
+  readonly choiceOf: (vote: Vote) => Choice;
+  /** Monotonic. No vote is sent or counted later. */
+  readonly deadlineMs: number;
+  /** How many rounds have just ended without enough responses. Each doubles the time that this one waits. */
+  readonly setbacks: number;
+}
+
+export interface WonRound {
+  readonly status: "won";
+  /** The yes votes. */
+  readonly votes: readonly Vote[];
+  readonly acks: AckCounts;
+}
+
+export interface LostRound {
+  /**
+   * `outvoted`: an owner said no. `new-layout`: this node has a newer layout now. `disk-full`: too many owners have no
+   * space. `unavailable`: too few responded, or count.
+   */
+  readonly status: "outvoted" | "new-layout" | "disk-full" | "unavailable";
+  readonly acks: AckCounts;
+  readonly highestPromise: number;
+  /** The owners whose disks are full. */
+  readonly full: readonly NodeId[];
+}
+
+export type RoundResult = WonRound | LostRound;
+
+/** This node's own vote is cast before this returns. */
+export function runRound(r: RoundDeps, question: Question): Promise<RoundResult> {
+  return new Promise((resolve, reject) => new Round(r, question, resolve, reject).start());
+}
+
+/** Whether a message to the node is likely to get a response. It is only an opinion, and never affects safety. */
+export function seemsUp(r: Needs<"isSilent" | "membership">, node: NodeId): boolean {
+  return r.membership.liveness(node) === "up" && !r.isSilent(node);
+}
+
+class Round implements Waiting {
+  position = NO_POSITION;
+  dueMs: number;
+  readonly #r: RoundDeps;
+  readonly #question: Question;
+  readonly #tally: VoteTally;
+  readonly #startedMs: number;
+  readonly #full: NodeId[] = [];
+  readonly #reject: (error: unknown) => void;
+  #resolve: ((result: RoundResult) => void) | null;
+
+  constructor(
+    r: RoundDeps,
+    question: Question,
+    resolve: (result: RoundResult) => void,
+    reject: (error: unknown) => void,
+  ) {
+    const { owners } = question.route;
+    this.#r = r;
+    this.#question = question;
+    this.#resolve = resolve;
+    this.#reject = reject;
+    this.#tally = new VoteTally(owners, r.actors.generationsOf(owners.all));
+    this.#startedMs = r.env.clock.monotonicMs();
+    this.dueMs = Math.min(question.deadlineMs, this.#startedMs + ATOMIC_ROUND_MIN_MS);
+  }
+
+  start(): void {
+    const { self, store, sweeper } = this.#r;
+    const { all } = this.#question.route.owners;
+    sweeper.add(this);
+    const isCommitting = all.includes(self) && this.#voteHere();
+    if (all.length === 1 && all[0] === self) return;
+    // The proposals of one commit batch leave together, and travel while the disk syncs.
+    if (isCommitting) void store.beforeCommit().then(() => this.#askPeers());
+    else this.#askPeers();
+  }
+
+  tick(nowMs: number): void {
+    this.dueMs = this.#endMs();
+    if (nowMs >= this.dueMs) this.#lose();
+  }
+
+  /** A lost message must not hold up the key's queue until the deadline, but a slow owner must get its time. */
+  #endMs(): number {
+    const { deadlineMs, setbacks } = this.#question;
+    const patienceMs = this.#patienceMs();
+    const waitMs = this.#isDoubtful() ? patienceMs : Math.max(ATOMIC_ROUND_MIN_MS, 2 * patienceMs);
+    return Math.min(deadlineMs, this.#startedMs + waitMs * growthOf(setbacks));
+  }
+
+  /** True if it has written to the open commit batch. */
+  #voteHere(): boolean {
+    const r = this.#r;
+    const { key, route, proposal } = this.#question;
+    if (!r.may.showRows) {
+      this.#failed(r.self, null);
+      return false;
+    }
+    try {
+      const cast = proposal === null ? null : castVote(r, key, route, proposal);
+      const vote = cast === null ? showRow(r, key, route) : durableVote(r, cast);
+      if (!(vote instanceof Promise)) this.#heard(r.self, vote);
+      else {
+        vote.then(
+          (durable) => this.#heard(r.self, durable),
+          (error: unknown) => this.#failedHere(error),
+        );
+      }
+      return cast !== null && r.store.isOpen(cast.sequence);
+    } catch (error) {
+      this.#failedHere(error);
+      return false;
+    }
+  }
+
+  #failedHere(error: unknown): void {
+    if (error instanceof DiskFullError) {
+      this.#r.counters.diskFull++;
+      this.#full.push(this.#r.self);
+      this.#failed(this.#r.self, null);
+      return;
+    }
+    this.#resolve = null;
+    this.#r.sweeper.delete(this);
+    this.#reject(error);
+  }
+
+  #askPeers(): void {
+    const { channel, env, self } = this.#r;
+    const { key, route, proposal, knownBallot, deadlineMs } = this.#question;
+    const options = { timeoutMs: deadlineMs - env.clock.monotonicMs(), lane: "batch" } as const;
+    // After a pause of the process the proposal could revive a key that was reaped meanwhile.
+    if (options.timeoutMs <= 0) return;
+    const { all } = route.owners;
+    const fields = encodeVoteMessage(route.layout.version, key, proposal, knownBallot);
+    for (const owner of all) {
+      if (owner === self) continue;
+      channel.send(owner, VOTE, fields, options).then(
+        (response) => {
+          if (this.#resolve === null) return;
+          let vote: Vote;
+          try {
+            vote = decodeVote(env.hasher, response, owner, all.length);
+          } catch (error) {
+            this.#failed(owner, error);
+            return;
+          }
+          this.#heard(owner, vote);
+        },
+        (error: unknown) => this.#failed(owner, error),
+      );
+    }
+    this.#evaluate();
+  }
+
+  #heard(node: NodeId, vote: Vote): void {
+    if (this.#resolve === null) return;
+    // After a pause of the process a response may be handled before the timer.
+    if (this.#r.env.clock.monotonicMs() > this.#question.deadlineMs) {
+      this.#lose();
+      return;
+    }
+    const choice = this.#question.choiceOf(vote);
+    this.#r.counters.actorsSuperseded += this.#tally.add(node, vote, choice);
+    const votes = choice === null ? null : this.#tally.winners(choice);
+    if (votes === null) this.#evaluate();
+    else this.#finish({ status: "won", votes, acks: this.#tally.acks() });
+  }
+
+  #failed(node: NodeId, error: unknown): void {
+    const code = error instanceof PeerError ? error.code : "";
+    if (error instanceof PeerError && code === "stale_layout") this.#r.adoptRefusal(error.detail);
+    if (this.#resolve === null) return;
+    if (code === "disk_full") this.#full.push(node);
+    this.#tally.fail(node);
+    if (code === "stale_layout") this.#lose();
+    else this.#evaluate();
+  }
+
+  /** Ends a round that cannot be won, and shortens one that probably will not be. */
+  #evaluate(): void {
+    if (this.#resolve === null || !this.#isDoubtful()) return;
+    const tally = this.#tally;
+    // Only the last response shows whether the disks of all owners are full, so that nothing was stored.
+    const isLost = this.#full.length > 0 ? tally.isComplete : !tally.canBeWon(() => true);
+    if (isLost || (tally.isDisputed && !this.#seemsWinnable())) {
+      this.#lose();
+      return;
+    }
+    this.dueMs = this.#endMs();
+    this.#r.sweeper.hasten(this);
+  }
+
+  #isDoubtful(): boolean {
+    return this.#tally.isDisputed || !this.#seemsWinnable();
+  }
+
+  #seemsWinnable(): boolean {
+    return this.#tally.canBeWon((node) => node === this.#r.self || seemsUp(this.#r, node));
+  }
+
+  #patienceMs(): number {
+    let mostMs = 0;
+    for (const owner of this.#question.route.owners.all) {
+      mostMs = Math.max(mostMs, this.#r.patienceMs(owner, Number.POSITIVE_INFINITY));
+    }
+    return mostMs;
+  }
+
+  #lose(): void {
+    const { highestPromise } = this.#tally;
+    const acks = this.#tally.acks();
+    this.#finish({ status: this.#whyLost(), acks, highestPromise, full: this.#full });
+  }
+
+  #whyLost(): LostRound["status"] {
+    const { layout, owners } = this.#question.route;
+    if (this.#r.membership.layout()?.version !== layout.version) return "new-layout";
+    const isBlocked = (set: readonly NodeId[]) =>
+      set.filter((owner) => this.#full.includes(owner)).length >= blockOf(set.length);
+    if (owners.writes.some(isBlocked)) return "disk-full";
+    return this.#tally.isDisputed ? "outvoted" : "unavailable";
+  }
+
+  #finish(result: RoundResult): void {
+    const resolve = this.#resolve;
+    this.#resolve = null;
+    this.#r.sweeper.delete(this);
+    resolve?.(result);
+  }
+}

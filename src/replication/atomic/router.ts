@@ -1,0 +1,108 @@
+/** Decides which node writes a job (rule 10 of docs/internals/atomic.md). Any choice is safe: this is about speed. */
+import type { NodeId } from "../../core/base/ids.ts";
+import type { Key } from "../../core/base/key.ts";
+import { sleep } from "../../env/worker.ts";
+import type { Needs } from "../replica/context.ts";
+import { nearestFirst, type Route } from "../routing/route.ts";
+import { setbackMs } from "./backoff.ts";
+import type { Job } from "./job.ts";
+import { Passing } from "./passing.ts";
+import { Proposer, type ProposerHost } from "./proposer.ts";
+import { type RoundDeps, seemsUp } from "./round.ts";
+import { Terms } from "./terms.ts";
+import { ownRow } from "./vote.ts";
+
+export type AtomicDeps = RoundDeps & Needs<"clockIsOff" | "region">;
+
+/** To an owner, and from there to the first owner. */
+const HOPS_MAX = 2;
+
+export class Router implements ProposerHost {
+  readonly single: AtomicDeps;
+  readonly bulk: AtomicDeps;
+  readonly terms: Terms;
+  /** By key id. */
+  readonly #proposers = new Map<string, Proposer>();
+  readonly #passing: Passing;
+
+  constructor(single: AtomicDeps, bulk: AtomicDeps) {
+    this.single = single;
+    this.bulk = bulk;
+    this.terms = new Terms(single);
+    this.#passing = new Passing(single.env.random.bytes(8), (job) => this.reroute(job));
+  }
+
+  /** A wrong clock would expire values early or late. */
+  get isFit(): boolean {
+    const r = this.single;
+    return r.may.coordinate && !r.clockIsOff();
+  }
+
+  reroute(job: Job): void {
+    try {
+      this.#route(job);
+    } catch (error) {
+      job.abort(error);
+    }
+  }
+
+  ended(key: Key): void {
+    this.#proposers.delete(key.id);
+  }
+
+  #route(job: Job): void {
+    const r = this.single;
+    const route = job.route();
+    if (route === null) return;
+    if (r.membership.refusesWrites()) {
+      job.fail({ status: "not-formed" });
+      return;
+    }
+    const writer = this.#writerOf(job, route);
+    if (writer === r.self) this.#proposerOf(job.request.key).add(job);
+    else if (writer === undefined) void this.#startOver(job);
+    else this.#passing.pass(job.request.isBulk ? this.bulk : r, job, route, writer);
+  }
+
+  /** Undefined if every owner has been tried. */
+  #writerOf({ request: { key, hops }, tried }: Job, route: Route): NodeId | undefined {
+    const r = this.single;
+    const { reads } = route.owners;
+    const mayWrite = reads.includes(r.self) && r.may.showRows;
+    if (hops >= HOPS_MAX) return mayWrite ? r.self : undefined;
+    if (mayWrite && this.isFit && this.#hasClaim(key)) return r.self;
+    const untried = reads.filter((owner) => owner !== r.self && !tried.includes(owner));
+    if (!mayWrite) {
+      const nearest = nearestFirst(r, route.layout, untried);
+      return nearest.find((owner) => seemsUp(r, owner)) ?? nearest[0];
+    }
+    const isWilling = (owner: NodeId): boolean =>
+      owner === r.self ? this.isFit : untried.includes(owner) && seemsUp(r, owner);
+    return reads.find(isWilling) ?? r.self;
+  }
+
+  /** This node holds the key's term or is taking it, or no other owner has written lately. */
+  #hasClaim(key: Key): boolean {
+    const proposer = this.#proposers.get(key.id);
+    if (proposer !== undefined && !proposer.isResting) return true;
+    const row = ownRow(this.single, key);
+    return this.terms.isHeld(key, row) || this.terms.isCold(key, row);
+  }
+
+  #proposerOf(key: Key): Proposer {
+    let proposer = this.#proposers.get(key.id);
+    if (proposer === undefined) {
+      proposer = new Proposer(this, key);
+      this.#proposers.set(key.id, proposer);
+    }
+    return proposer;
+  }
+
+  async #startOver(job: Job): Promise<void> {
+    job.noteSetback();
+    if (job.isOver) return;
+    await sleep(this.single.env.clock, setbackMs(job.setbacks - 1));
+    job.tried = [];
+    this.reroute(job);
+  }
+}

@@ -1,0 +1,45 @@
+/** What this node remembers of the terms that it has taken and lost. Forgetting one only costs a round trip. */
+import { ballotOf, promiseOf, termOf } from "../../core/atomic/columns.ts";
+import type { Key } from "../../core/base/key.ts";
+import { ATOMIC_COLD_MS, ATOMIC_TERMS_MAX } from "../../core/base/limits.ts";
+import { newestStamp } from "../../core/records/record.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import type { Needs } from "../replica/context.ts";
+import { RecentMap } from "./recent-map.ts";
+
+export class Terms {
+  readonly #r: Needs<"clock" | "env">;
+  /** By key id: the ballot of this node's last write, which was won. */
+  readonly #ballots = new RecentMap<number>(ATOMIC_TERMS_MAX);
+  /** By key id: when this node was last outvoted, monotonic. */
+  readonly #outvotedMs = new RecentMap<number>(ATOMIC_TERMS_MAX);
+
+  constructor(r: Needs<"clock" | "env">) {
+    this.#r = r;
+  }
+
+  /** Rule 5: the term lasts while this node's own row shows its last ballot and no higher promise. */
+  isHeld(key: Key, row: CausalRecord | null): boolean {
+    const ballot = this.#ballots.get(key.id);
+    if (ballot === undefined) return false;
+    return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);
+  }
+
+  won(key: Key, ballot: number): void {
+    this.#ballots.set(key.id, ballot);
+  }
+
+  /** Some owners may have accepted the lost round's ballot, so it must never carry another state. */
+  lost(key: Key, isOutvoted: boolean): void {
+    this.#ballots.delete(key.id);
+    if (isOutvoted) this.#outvotedMs.set(key.id, this.#r.env.clock.monotonicMs());
+  }
+
+  /** No other owner seems to be writing. A lost round shows that one is, even if its clock makes its stamps look old. */
+  isCold(key: Key, row: CausalRecord | null): boolean {
+    const { clock, env } = this.#r;
+    const outvotedMs = this.#outvotedMs.get(key.id) ?? Number.NEGATIVE_INFINITY;
+    if (env.clock.monotonicMs() - outvotedMs <= ATOMIC_COLD_MS) return false;
+    return row === null || clock.nowForExpiryMs() - termOf(newestStamp(row)) > ATOMIC_COLD_MS;
+  }
+}

@@ -1,0 +1,81 @@
+/** The peer message vote (docs/internals/protocol/atomic-messages.md). */
+import {
+  type MessageContext,
+  messageKind,
+  type WireFields,
+} from "../../cluster/peers/peer-channel.ts";
+import { readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+
+import type { Hasher } from "../../core/base/hasher.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import type { Key } from "../../core/base/key.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
+import { encodeBody, encodeHead } from "../../core/records/record-codec.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import {
+  type Addressed,
+  decodeAck,
+  decodeAddress,
+  decodeWireRecord,
+  decodeWrite,
+} from "../messages/data-messages.ts";
+import type { Proposal, Vote } from "./vote.ts";
+
+export const VOTE = messageKind(70, "vote", "nothing-stored");
+
+const NUMBER_MAX = Number.MAX_SAFE_INTEGER;
+
+export interface VoteMessage extends Addressed {
+  readonly proposal: Proposal | null;
+  /** The asker has the state of this ballot, and wants the row if it has another. Null: it never wants the row. */
+  readonly knownBallot: number | null;
+}
+
+export function encodeVoteMessage(
+  layoutVersion: number,
+  { namespace, text }: Key,
+  proposal: Proposal | null,
+  knownBallot: number | null,
+): WireFields {
+  if (proposal === null) return [layoutVersion, namespace, text, null, null, knownBallot];
+  return [layoutVersion, namespace, text, proposal.head, encodeBody(proposal.record), knownBallot];
+}
+
+/** @throws PeerError refused `bad_message` */
+export function decodeVoteMessage(
+  hasher: Hasher,
+  fields: WireFields,
+  { from }: MessageContext,
+): VoteMessage {
+  const knownBallot = fields[5] === null ? null : readInt(fields, 5, "knownBallot", 0, NUMBER_MAX);
+  const proposal = fields[3] === null ? null : decodeWrite(hasher, fields, from);
+  const { layoutVersion, key } = proposal ?? decodeAddress(hasher, fields);
+  return { layoutVersion, key, proposal, knownBallot };
+}
+
+export function encodeVote(vote: Vote, { proposal, knownBallot }: VoteMessage): WireFields {
+  const { before, ballot, promise, counts, generations, record } = vote;
+  const fields = [generations, before, ballot, promise, counts];
+  const isWanted = knownBallot !== null && ballot !== knownBallot && ballot > 0;
+  if (record === null || !isWanted) return fields;
+  // A get has no use for the receipts, which can be much larger than the value.
+  const shown = proposal === null ? dataOf(record) : record;
+  return [...fields, encodeHead(shown), encodeBody(shown)];
+}
+
+/** @throws PeerError refused `bad_message` */
+export function decodeVote(hasher: Hasher, fields: WireFields, from: NodeId, owners: number): Vote {
+  return {
+    generations: decodeAck(fields, owners),
+    before: readInt(fields, 1, "before", 0, NUMBER_MAX),
+    ballot: readInt(fields, 2, "ballot", 0, NUMBER_MAX),
+    promise: readInt(fields, 3, "promise", 0, NUMBER_MAX),
+    counts: readBoolean(fields, 4, "counts"),
+    record: fields[5] === undefined ? null : decodeRow(hasher, fields, from),
+  };
+}
+
+function decodeRow(hasher: Hasher, fields: WireFields, from: NodeId): CausalRecord {
+  const head = readBytes(fields, 5, "head", NUMBER_MAX);
+  return decodeWireRecord(hasher, head, readBytes(fields, 6, "body", NUMBER_MAX), from);
+}
