@@ -66,6 +66,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     "anti-entropy": DATA_PATH,
     recovery: DATA_PATH,
     put: [...DATA_PATH, "get"],
+    counters: ["bulk", "put", "replica"],
     bulk: [...DATA_PATH, "get", "put"],
     backup: [...DATA_PATH, "get", "put", "bulk"],
     reaping: [...DATA_PATH, "recovery"],

@@ -11,6 +11,7 @@ import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
 import { bulkPath, type RequestPath, singlePath } from "./bulk/bulk-path.ts";
 import { SingleRequests } from "./bulk/single-requests.ts";
 import { SliceScheduler } from "./bulk/slice-scheduler.ts";
+import { addToCounter, counterReader, deleteCounter } from "./counters/counter-requests.ts";
 import { explainKey } from "./get/explain.ts";
 import { isMissedQuorum, withGaps } from "./get/gap-failure.ts";
 import { listKeys } from "./get/list.ts";
@@ -79,13 +80,15 @@ export class Coordinator implements ReplicatedStore {
     this.#r.counters.gets++;
     if (request.namespace.kind === "atomic")
       return this.#onAtomic(request, (one) => this.atomic.get(one));
+    if (request.namespace.kind === "counters") return this.#quorumGet(request);
     return readHere(this.#r, request) ?? this.#quorumGet(request);
   }
 
   async #quorumGet(request: GetRequest): Promise<GetOutcome> {
     this.#running++;
     try {
-      const { gets } = this.#pathOf(request);
+      const path = this.#pathOf(request);
+      const gets = request.namespace.kind === "counters" ? counterReader(path) : path.gets;
       const outcome = await gets.get(request);
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
@@ -119,6 +122,7 @@ export class Coordinator implements ReplicatedStore {
 
   async change(request: ChangeRequest): Promise<ChangeOutcome> {
     if (this.#running >= COORDINATED_MAX) return { status: "overloaded" };
+    if (request.namespace.kind === "counters") return addToCounter(request, (put) => this.put(put));
     if (request.namespace.kind !== "atomic") return { status: "namespace-not-found" };
     this.#r.counters.puts++;
     return await this.#onAtomic(request, (one) => this.atomic.change(one));
@@ -156,6 +160,9 @@ export class Coordinator implements ReplicatedStore {
   }
 
   #put(request: PutRequest): Promise<PutOutcome> | PutOutcome {
+    if (request.namespace.kind === "counters" && request.addBy === undefined) {
+      return deleteCounter(this.#pathOf(request), request);
+    }
     const { r, putPath } = this.#pathOf(request);
     const plan = putPath.plan(request);
     if ("status" in plan) return plan;
@@ -201,7 +208,7 @@ export class Coordinator implements ReplicatedStore {
     this.#running++;
     this.#r.counters.lists++;
     try {
-      const reader = request.namespace.kind === "atomic" ? this.atomic : this.#single.reader;
+      const reader = this.#readerOf(request.namespace);
       const list = () => listKeys(this.#r, request, (get) => reader.get(get));
       const outcome = await list();
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
@@ -210,6 +217,11 @@ export class Coordinator implements ReplicatedStore {
     } finally {
       this.#running--;
     }
+  }
+
+  #readerOf({ kind }: NamespaceEntry): { get(request: GetRequest): Promise<GetOutcome> } {
+    if (kind === "counters") return counterReader(this.#single);
+    return kind === "atomic" ? this.atomic : this.#single.reader;
   }
 
   /** Loads the entries of a cluster backup. @throws as `loadEntries` */

@@ -91,7 +91,7 @@ export function writeOutcome(
   staleCache.evict(target.key);
   if (done.status !== "ok") return failedWrite(target, request, done);
   const { deleted, expiresAtMs } = request.content;
-  if (before === null || target.entry.kind !== undefined) {
+  if (before === null || target.entry.kind === "atomic" || done.stamp === 0) {
     return { kind: "written", target, deleted, done, session: before };
   }
   const context = done.context?.entries ?? null;
@@ -102,13 +102,18 @@ export function writeOutcome(
 
 /** As `writeOutcome`, for an add, a touch or a take. */
 export function changeOutcome(
-  { staleCache }: ServiceParts,
+  { sealer, staleCache }: ServiceParts,
   target: KeyTarget,
   before: Session | null,
   request: ChangeRequest,
   done: ChangeOutcome,
 ): ChangedOutcome {
   staleCache.evict(target.key);
+  if (before !== null && done.status === "added" && done.share !== undefined) {
+    const written = { ...done.share, deleted: false, expiresAtMs: done.expiresAtMs, context: null };
+    const session = afterWrite(before, target.key.hash, written, sealer.sessionNowMs());
+    return { kind: "changed", target, done, session };
+  }
   switch (done.status) {
     case "added":
     case "touched":

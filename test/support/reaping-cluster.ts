@@ -27,10 +27,15 @@ export class ReapingCluster extends ReplicationCluster {
   readonly reapers: ReapingNode[];
   readonly #workers: RunningWorker[];
 
-  constructor(nodes: number, copies = 3) {
+  constructor(
+    nodes: number,
+    copies = 3,
+    options: ConstructorParameters<typeof ReplicationCluster>[2] = {},
+  ) {
     super(
       Array.from({ length: nodes }, () => "eu"),
       copies,
+      options,
     );
     this.reapers = this.nodes.map((node) => this.#reaperOf(node));
     this.#workers = this.reapers.flatMap(({ workers, node }) =>

@@ -26,6 +26,7 @@ import type {
   PlacementPolicy,
 } from "../../src/core/layout/layout.ts";
 import { firstLayout, withMembers } from "../../src/core/layout/layout-rules.ts";
+import type { NamespaceKind } from "../../src/core/layout/namespace-kind.ts";
 import { HybridClock } from "../../src/core/records/clock.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { DeadlineEnv } from "../../src/env/env.ts";
@@ -131,6 +132,8 @@ export class ReplicationCluster {
       readonly hintBytesMax?: number;
       /** Overrides the default policy, which places copies anywhere. */
       readonly policy?: PlacementPolicy;
+      /** Of the only namespace. */
+      readonly kind?: NamespaceKind;
     } = {},
   ) {
     this.#rebuilding = options.rebuilding ?? [];
@@ -153,7 +156,9 @@ export class ReplicationCluster {
     });
     const changed = withMembers(one, rest, [], "a".repeat(64));
     if (changed.status === "invalid") throw new Error(changed.reason);
-    const layout = compileLayout(changed.status === "next" ? changed.document : one);
+    this.namespace = { ...this.namespace, ...options.kind };
+    const document = changed.status === "next" ? changed.document : one;
+    const layout = compileLayout({ ...document, namespaces: [this.namespace] });
     for (const member of members) this.nodes.push(this.#makeNode(member, layout));
   }
 

@@ -16,6 +16,8 @@ export const SUMMED_FILES = [MANIFEST_FILE, TOKENS_FILE, RECORDS_FILE] as const;
 
 export const SECRET = { secret: true } as const;
 export const BACKUP_VERSION = 1;
+/** For a backup with an atomic or counters namespace. An older `gyre restore` must refuse it before it writes. */
+export const BACKUP_VERSION_WITH_KINDS = 2;
 
 const count = z.int().min(0);
 const PLACEMENT = z.union([
@@ -29,6 +31,9 @@ export const NAMESPACE = z.looseObject({
   id: z.int(),
   policy: z.string(),
   placement: PLACEMENT,
+  /** Absent for a plain namespace. */
+  kind: z.enum(["atomic", "counters"]).exactOptional(),
+  windowSeconds: z.int().exactOptional(),
 });
 export type Namespace = z.infer<typeof NAMESPACE>;
 
@@ -37,7 +42,7 @@ export type Totals = z.infer<typeof TOTALS>;
 
 export const MANIFEST = z.object({
   gyre: z.literal("cluster backup"),
-  version: z.literal(BACKUP_VERSION),
+  version: z.literal([BACKUP_VERSION, BACKUP_VERSION_WITH_KINDS]),
   cluster: z.string(),
   startedAtMs: count,
   finishedAtMs: count,

@@ -7,6 +7,7 @@ import { isoTime } from "../kit/output.ts";
 import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
 import {
   BACKUP_VERSION,
+  BACKUP_VERSION_WITH_KINDS,
   hasFile,
   MANIFEST_FILE,
   type Manifest,
@@ -129,9 +130,10 @@ export class BackupOutput {
     const platform = this.#platform;
     const { cluster, startedAtMs, totals, gaps, sum } = this.state;
     await this.#readBack();
+    const hasKinds = catalog.namespaces.some(({ kind }) => kind !== undefined);
     const manifest: Manifest = {
       gyre: "cluster backup",
-      version: BACKUP_VERSION,
+      version: hasKinds ? BACKUP_VERSION_WITH_KINDS : BACKUP_VERSION,
       cluster,
       startedAtMs,
       finishedAtMs: Math.floor(platform.clock.wallMs()),

@@ -1,4 +1,5 @@
 /** Decides where each namespace of a backup goes, and under which placement policy, before anything is written. */
+import { isSameKind, kindText } from "../../core/layout/namespace-kind.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import { counted, shellWord } from "../kit/output.ts";
 import { type Placement, parsePlacement, placementText } from "../kit/placement.ts";
@@ -26,6 +27,12 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
   const planned = chosen(manifest, flags.namespace).map((source): Planned => {
     const name = flags.into ?? source.namespace.name;
     const existing = target.namespaces.find((namespace) => namespace.name === name);
+    if (existing !== undefined && !isSameKind(existing, source.namespace)) {
+      throw new CliError(
+        `The namespace ${name} of this cluster is ${kindText(existing)}, but the backup's is ${kindText(source.namespace)}. ` +
+          "Nothing was restored. Delete the namespace first, or restore under another name with --into",
+      );
+    }
     const given = mapped.get(source.namespace.policy);
     const policy = existing?.policy ?? given ?? unmapped(source.namespace, target);
     const placement = placementOf(policy, target);

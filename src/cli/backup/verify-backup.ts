@@ -8,6 +8,7 @@ import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
 import {
   BACKUP_VERSION,
+  BACKUP_VERSION_WITH_KINDS,
   hasFile,
   MANIFEST,
   MANIFEST_FILE,
@@ -79,7 +80,7 @@ export async function openBackup(platform: Platform, directory: string): Promise
   const tokens = TOKENS.safeParse(await read(TOKENS_FILE));
   if (!manifest.success || !tokens.success) {
     throw new CliError(
-      `${directory} is not a cluster backup of format ${BACKUP_VERSION}: use the version of Gyre that made it`,
+      `${directory} is not a cluster backup of format ${BACKUP_VERSION} or ${BACKUP_VERSION_WITH_KINDS}: use the version of Gyre that made it`,
     );
   }
   return { directory, manifest: manifest.data, ...tokens.data, recordsSum: sumOf(RECORDS_FILE) };

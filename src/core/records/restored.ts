@@ -3,7 +3,7 @@
  * tombstone is gone from all nodes. Only the reap horizon distinguishes that from a value that only the backup has.
  */
 import { covers } from "./context.ts";
-import { holds, isLive } from "./record.ts";
+import { holds, isLive, recordDescends } from "./record.ts";
 import type { CausalRecord, Sibling, Stamp } from "./version.ts";
 
 /** Another owner's report on the key, made after the restore. */
@@ -46,6 +46,20 @@ export function decideRestored(
   );
   if (siblings.length === 0) return { fate: "drop" };
   return { fate: "merge", record: { context: row.context, siblings } };
+}
+
+/**
+ * A counter is merged whole or not at all: a part of it would drop a share at an owner that lacks the next total. It is
+ * reaped only after its window, so a live share cannot have been reaped, and needs no quarantine.
+ */
+export function decideRestoredCounter(
+  row: CausalRecord,
+  reports: readonly OwnerReport[],
+  nowMs: number,
+): RestoredFate {
+  const isKnown = reports.some(({ record }) => record !== null && recordDescends(record, row));
+  const hasEnded = !row.siblings.some((sibling) => isLive(sibling, nowMs));
+  return isKnown || hasEnded ? { fate: "drop" } : { fate: "merge", record: row };
 }
 
 function knows({ record }: OwnerReport, sibling: Sibling): boolean {

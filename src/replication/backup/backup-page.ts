@@ -12,6 +12,8 @@ import {
   backupTombstone,
 } from "../../core/records/backup-entry.ts";
 import { resolve } from "../../core/records/conflict.ts";
+import { shownCounter } from "../../core/records/counter.ts";
+import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";
 import { EMPTY_RECORD, isLive, mergeRecords, recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -117,11 +119,18 @@ function merge(r: Deps, layout: ActiveLayout, window: Window) {
     }
     const record = copies.reduce((all, one) => mergeRecords(all, one.record ?? all), EMPTY_RECORD);
     if (key === null || !record.siblings.some((sibling) => isLive(sibling, nowMs))) continue;
-    merged.push({ key, copies, record });
+    const isCounter = layout.namespaceById(key.namespace)?.kind === "counters";
+    merged.push({ key, copies, record: isCounter ? summed(r, record) : record });
     bytes += recordBytes(record);
     if (bytes >= BACKUP_PAGE_BYTES) return { merged, gaps, end: { position, namespace, keyBytes } };
   }
   return { merged, gaps, end: window.end };
+}
+
+/** A counter is backed up as a get shows it. A deleted one has no sibling, and so gets no entry. */
+function summed({ env, clock }: Deps, record: CausalRecord): CausalRecord {
+  const siblings = shownCounter(env.hasher, record, counterTimeMs(clock, record, null));
+  return { context: siblings.map(({ dot }) => dot), siblings };
 }
 
 /** Only one owner has sent values, and it may have lacked the newest. */

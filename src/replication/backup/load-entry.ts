@@ -3,20 +3,19 @@
  * loading an entry again changes nothing, and two different values never share a dot.
  */
 import { concatBytes, utf8Encode } from "../../core/base/bytes.ts";
-import { actorIdFromBytes } from "../../core/base/ids.ts";
+import { type ActorId, actorIdFromBytes } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { BACKUP_LOAD_TIMEOUT_MS, STAMP_MAX } from "../../core/base/limits.ts";
 import { type BackupEntry, encodeBackupEntry } from "../../core/records/backup-entry.ts";
 import { highestOf, mergeContexts } from "../../core/records/context.ts";
+import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { EMPTY_RECORD, liveSiblings, newestStamp } from "../../core/records/record.ts";
-import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord, LargeValue, Sibling } from "../../core/records/version.ts";
 import type { Reader } from "../get/reader.ts";
-import { diskFull } from "../put/put-outcomes.ts";
-import { spread } from "../put/spread.ts";
+import { writeRecord } from "../put/write-record.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
-import { type PutPlan, putPlanOf } from "../routing/plan.ts";
+import { loadedCounter } from "./load-counter.ts";
 
 const STRICT_QUORUM = { consistency: { level: "quorum" }, sloppy: false } as const;
 
@@ -43,26 +42,23 @@ export async function loadEntry(
   const get = { key, namespace, conflict: "siblings", session: null, timeoutMs } as const;
   const found = await reader.get({ ...get, ...STRICT_QUORUM }, () => false);
   if (found.status !== "ok") return found;
-  const record = recordOf(r, given, found.record ?? EMPTY_RECORD);
-  const planNow = (): PutPlan | Failure =>
-    r.membership.refusesWrites()
-      ? { status: "not-formed" }
-      : putPlanOf(r, { key, ...STRICT_QUORUM });
-  const plan = planNow();
-  if ("status" in plan) return plan;
-  r.underWay.keep(record, deadlineMs);
-  const head = encodeHead(record);
-  if (plan.route.owners.all.includes(r.self)) {
-    try {
-      await r.store.whenDurable(r.replica.merge(key, record, head).sequence);
-    } catch (error) {
-      return diskFull(r.self, error);
-    }
-  }
-  const written = { record, head, sibling: record.siblings[0] as Sibling };
-  const spreading = { keptFor: null, deadlineMs, durable: null };
-  const { isWon, acks, needed } = await spread(r, key, written, plan, planNow, spreading);
-  return isWon ? null : { status: "quorum-not-reached", acks, needed, indeterminate: true };
+  const present = found.record ?? EMPTY_RECORD;
+  const { hasher } = r.env;
+  const record =
+    namespace.kind === "counters"
+      ? loadedCounter(
+          { ...given, hasher, namespace, actor: actorOf(r, given) },
+          present,
+          counterTimeMs(r.clock, present, null),
+        )
+      : recordOf(r, given, present);
+  const written = await writeRecord(r, { key, ...STRICT_QUORUM }, record, deadlineMs);
+  return written.status === "ok" ? null : written;
+}
+
+function actorOf({ env }: Replication, { restoreId, entry }: EntryToLoad): ActorId {
+  const seed = concatBytes(utf8Encode(`restore ${restoreId} `), encodeBackupEntry(entry));
+  return actorIdFromBytes(env.hasher.hash128(seed));
 }
 
 /**
@@ -70,14 +66,10 @@ export async function loadEntry(
  * newer than those: the epoch is then their new time in ms, from which a repeated load makes the same record. A live
  * value is never replaced. It becomes a sibling.
  */
-function recordOf(
-  r: Replication,
-  { restoreId, entry, values }: EntryToLoad,
-  present: CausalRecord,
-): CausalRecord {
+function recordOf(r: Replication, given: EntryToLoad, present: CausalRecord): CausalRecord {
   const { hasher } = r.env;
-  const seed = concatBytes(utf8Encode(`restore ${restoreId} `), encodeBackupEntry(entry));
-  const actor = actorIdFromBytes(hasher.hash128(seed));
+  const { entry, values } = given;
+  const actor = actorOf(r, given);
   const earlier = highestOf(present.context, actor);
   const isDeleted =
     earlier === null &&

@@ -10,6 +10,8 @@ import { LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ConsistencyLevel } from "../../core/layout/consistency.ts";
 import { resolve } from "../../core/records/conflict.ts";
+import { shownCounter } from "../../core/records/counter.ts";
+import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { mergeRecords } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import { demandOf, reaches, type SessionDemand } from "../../core/records/session.ts";
@@ -236,6 +238,11 @@ class Page {
       return this.#askAlone(key.text, demand, keys);
     }
     if (merged === null) return null;
+    if (namespace.kind === "counters") {
+      const atMs = counterTimeMs(this.#r.clock, merged, session);
+      pushListed(keys, key.text, shownCounter(this.#r.env.hasher, merged, atMs));
+      return null;
+    }
     const { chosen } = resolve({
       record: merged,
       responses,

@@ -147,6 +147,11 @@ const PUT = wireStruct({
   isBulk: plain((fields, at) => fields[at] === true),
 });
 
+/** An add to a counter appends its amount, and its outcome the sum. Older nodes cannot have such a namespace. */
+const ADD_AT = 21;
+const SUM_AT = 8;
+const integer = int(Number.MIN_SAFE_INTEGER);
+
 export function encodeForward(
   requestId: Uint8Array,
   layoutVersion: number,
@@ -154,7 +159,7 @@ export function encodeForward(
   asFallback: boolean,
 ): WireFields {
   const { key, content, context } = request;
-  return PUT.encode({
+  const fields = PUT.encode({
     layoutVersion,
     namespace: key.namespace,
     key: key.text,
@@ -177,6 +182,7 @@ export function encodeForward(
     asFallback,
     isBulk: request.isBulk === true,
   });
+  return request.addBy === undefined ? fields : [...fields, request.addBy];
 }
 
 /** `from`: the node that holds a large value. */
@@ -211,6 +217,7 @@ export function decodeForward(hasher: Hasher, fields: WireFields, from: NodeId):
     sloppy,
     session,
     isBulk: put.isBulk,
+    ...(fields.length > ADD_AT && { addBy: integer.read(fields, ADD_AT, "addBy") }),
   };
   return { requestId: put.requestId, layoutVersion, asFallback: put.asFallback, request };
 }
@@ -258,7 +265,9 @@ const DONE = wireStruct({
 export function encodeOutcome(outcome: PutOutcome): WireFields {
   if (outcome.status !== "ok") return [JSON.stringify(outcome)];
   const { entries = null, newestStamp = 0 } = outcome.context ?? {};
-  return DONE.encode({ ...outcome, context: entries, newestStamp });
+  const fields = DONE.encode({ ...outcome, context: entries, newestStamp });
+  const { sum } = outcome;
+  return sum === undefined ? fields : [...fields, sum.value, sum.expiresAtMs];
 }
 
 export function decodeOutcome(fields: WireFields): PutOutcome {
@@ -275,7 +284,10 @@ export function decodeOutcome(fields: WireFields): PutOutcome {
     etag,
   } = DONE.decode(fields);
   const context = entries === null ? null : { entries, newestStamp };
-  return { status, dot, stamp, context, liveSiblings, acks, etag };
+  const done = { status, dot, stamp, context, liveSiblings, acks, etag };
+  if (fields.length <= SUM_AT) return done;
+  const value = integer.read(fields, SUM_AT, "sum");
+  return { ...done, sum: { value, expiresAtMs: int(0).read(fields, SUM_AT + 1, "expiresAtMs") } };
 }
 
 const FAILURES: readonly string[] = [
@@ -288,6 +300,7 @@ const FAILURES: readonly string[] = [
   "too-many-siblings",
   "precondition-failed",
   "idempotency-mismatch",
+  "not-a-number",
   "count-above-policy",
   "count-above-owners",
 ];

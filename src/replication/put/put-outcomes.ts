@@ -1,8 +1,10 @@
 /** Builds the outcomes of a put from what its coordinator has written. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
+import { sumOf } from "../../core/records/counter.ts";
 import { etagOf } from "../../core/records/etag.ts";
 import { liveSiblings, newestStamp } from "../../core/records/record.ts";
+import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Failure, PutDone, PutRequest } from "../replica/requests.ts";
@@ -16,12 +18,20 @@ export function diskFull(node: NodeId, error: unknown): DiskFull {
   return { status: "disk-full", disk: `node ${node} (${error.message})` };
 }
 
+function addDone(record: CausalRecord, { dot, stamp }: Sibling, acks: AckCounts): PutDone {
+  // The add has replaced all that had expired. What is left counts, even if the window has ended since.
+  const { total = 0n, expiresAtMs = 0 } = sumOf(record, 0) ?? {};
+  const sum = { value: Number(total), expiresAtMs };
+  return { status: "ok", dot, stamp, context: null, liveSiblings: 1, acks, etag: "", sum };
+}
+
 export function putDone(
   r: Needs<"clock" | "env">,
-  { content }: PutRequest,
+  { content, addBy }: PutRequest,
   { record, sibling }: Written,
   acks: AckCounts,
 ): PutDone {
+  if (addBy !== undefined) return addDone(record, sibling, acks);
   // A context cannot say "my write, but not its siblings", so the client gets one only if there are no siblings.
   const alone = record.siblings.length === 1 && record.siblings[0] === sibling;
   const { dot, stamp, contentType, expiresAtMs } = sibling;

@@ -2,8 +2,10 @@
  * Runs a put at its coordinator: plan, check (put-check.ts), write, commit, and send to the other owners (spread.ts).
  * One synchronous step reads the row, assigns the dot and writes the row.
  */
+import { assert } from "../../core/base/assert.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { firstOwnerFor } from "../../core/layout/fallbacks.ts";
+import type { Add } from "../../core/records/counter.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import type { Reader } from "../get/reader.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
@@ -32,6 +34,12 @@ interface Step {
   readonly plan: PutPlan;
   /** Null while a read is needed to decide what may be written. */
   readonly put: CheckedPut | null;
+}
+
+function addOf({ addBy: by, namespace: { windowSeconds } }: PutRequest): Add | undefined {
+  if (by === undefined) return undefined;
+  assert(windowSeconds !== undefined, "only a counter takes an add as a put");
+  return { by, windowMs: windowSeconds * 1000 };
 }
 
 export class PutPath {
@@ -132,16 +140,23 @@ export class PutPath {
     if (keptFor !== null) this.#r.counters.fallbackCoordinations++;
     const { key, content, context, session, elsewhere } = request;
     const { needed: writeQuorum, sloppy } = plan;
-    const put = { key, content, context, session, elsewhere, writeQuorum, sloppy };
+    const add = addOf(request);
+    const put = { key, content, context, session, elsewhere, writeQuorum, sloppy, add };
     try {
       const written = this.#r.replica.coordinate(put, keptFor);
       if (written.status !== "written") return written;
       this.#r.underWay.keep(written.record, deadlineMs);
-      this.#siblings.check(request, written.record);
+      if (add === undefined) this.#siblings.check(request, written.record);
+      else this.#countAdd(written);
       return written;
     } catch (error) {
       return diskFull(this.#r.self, error);
     }
+  }
+
+  #countAdd({ sibling }: Written): void {
+    this.#r.counters.counterAdds++;
+    if (sibling.dot.counter === 1) this.#r.counters.counterShares++;
   }
 
   /**

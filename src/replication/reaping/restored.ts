@@ -18,7 +18,11 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import { mergeRecords } from "../../core/records/record.ts";
-import { decideRestored, type OwnerReport } from "../../core/records/restored.ts";
+import {
+  decideRestored,
+  decideRestoredCounter,
+  type OwnerReport,
+} from "../../core/records/restored.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
@@ -265,7 +269,9 @@ export class RestoredWorker implements Worker {
     reports: readonly OwnerReport[],
   ): number {
     const { store, replica, counters, env, clock, self } = this.#r;
-    const decided = decideRestored(row, reports, clock.nowForReapingMs());
+    const kind = this.#r.membership.layout()?.namespaceById(key.namespace)?.kind;
+    const decide = kind === "counters" ? decideRestoredCounter : decideRestored;
+    const decided = decide(row, reports, clock.nowForReapingMs());
     if (decided.fate === "drop") {
       counters.restoredDropped++;
       return 0;

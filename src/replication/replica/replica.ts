@@ -8,6 +8,8 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { RECORD_BYTES_MAX, SIBLINGS_MAX } from "../../core/base/limits.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
+import { type Add, nextShare } from "../../core/records/counter.ts";
+import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { decideDot, mintedAfterReplication } from "../../core/records/mint.ts";
 import {
   EMPTY_RECORD,
@@ -32,6 +34,8 @@ export interface CoordinatedPut
   readonly writeQuorum: number;
   /** Only for a retry: the record that a read has found, with the first attempt and all values. */
   readonly elsewhere?: CausalRecord | undefined;
+  /** Only for a counter: the put writes this node's share. */
+  readonly add?: Add | undefined;
 }
 
 export type CoordinatedOutcome =
@@ -47,7 +51,7 @@ export type CoordinatedOutcome =
       readonly restsOnDurable: boolean;
     }
   | { readonly status: "too-many-siblings"; readonly siblings: number }
-  | { readonly status: "idempotency-mismatch" };
+  | { readonly status: "idempotency-mismatch" | "not-a-number" };
 
 const NO_CONTEXT: Context = [];
 
@@ -112,11 +116,14 @@ export class Replica {
       put.session?.newestStamp ?? 0,
       local === null ? 0 : newestStamp(local),
     );
-    const sibling = this.#siblingOf(put, dot, stamp);
-    let record = putSibling(local, put.context?.entries ?? null, sibling);
+    const filled = put.add === undefined ? put : this.#withShare(put, put.add, local, dot);
+    if (filled === null) return { status: "not-a-number" };
+    const sibling = this.#siblingOf(filled, dot, stamp);
+    let record = putSibling(local, filled.context?.entries ?? null, sibling);
     if (fallbackFor === null && stored.state === "unknown")
       record = withRemains(record, stored.remains);
-    if (record.siblings.length > 1) {
+    // No client can merge the shares of a counter. They go with their window.
+    if (record.siblings.length > 1 && put.add === undefined) {
       const tooMany =
         record.siblings.length > SIBLINGS_MAX || recordBytes(record) > RECORD_BYTES_MAX;
       if (tooMany) return { status: "too-many-siblings", siblings: record.siblings.length };
@@ -169,6 +176,21 @@ export class Replica {
     if (stored.state === "unknown") this.#beforeOverwrite(key);
     const head = merged === incoming ? incomingHead : undefined;
     return { sequence: this.#store.write(key, merged, minted, head), changed: true };
+  }
+
+  /** Null if the sum would be out of range. */
+  #withShare(
+    put: CoordinatedPut,
+    add: Add,
+    local: CausalRecord | null,
+    dot: Dot,
+  ): CoordinatedPut | null {
+    const record = local ?? EMPTY_RECORD;
+    const share = nextShare(record, dot, add, counterTimeMs(this.#clock, record, put.session));
+    if (share === null) return null;
+    const { metadata, expiresAtMs, context: entries } = share;
+    const content = { ...put.content, metadata, expiresAtMs };
+    return { ...put, content, context: { entries, newestStamp: 0 } };
   }
 
   #siblingOf(put: CoordinatedPut, dot: Dot, stamp: Stamp): Sibling {

@@ -55,6 +55,8 @@ export interface PutRequest extends KeyRequest {
   readonly conflict: ConflictPolicy;
   /** Only for an atomic key, where it replaces `content.idempotencyKey`. */
   readonly retry?: RetryId;
+  /** Makes it an add to a counter, whose coordinator fills in the content. Only replication sets it. */
+  readonly addBy?: number;
 }
 
 /** An operation that depends on the key's value. Counters take only `add`, without bounds, expiry or conditions. */
@@ -106,6 +108,7 @@ export type GetOutcome = GetFound | Failure;
 export interface PutDone {
   readonly status: "ok";
   readonly dot: Dot;
+  /** 0 for the delete of an absent counter, which writes nothing. */
   readonly stamp: Stamp;
   /** Present only if the record as committed by this put had exactly one sibling, the new one. */
   readonly context: { readonly entries: Context; readonly newestStamp: Stamp } | null;
@@ -113,11 +116,19 @@ export interface PutDone {
   readonly liveSiblings: number;
   readonly acks: AckCounts;
   readonly etag: string;
+  /** Only after an add to a counter: the sum that its coordinator knows, and the end of the window. */
+  readonly sum?: { readonly value: number; readonly expiresAtMs: number };
 }
 
 export type PutOutcome = PutDone | Failure;
 
-export type ChangeOutcome = (ChangeResult & { readonly acks: AckCounts }) | Failure;
+export type ChangeOutcome =
+  | (ChangeResult & {
+      readonly acks: AckCounts;
+      /** What an add to a counter has written, for the session. */
+      readonly share?: Pick<Sibling, "dot" | "stamp">;
+    })
+  | Failure;
 
 export interface ListRequest {
   readonly namespace: NamespaceEntry;
