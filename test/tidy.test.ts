@@ -68,7 +68,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     put: [...DATA_PATH, "get"],
     counters: ["bulk", "put", "replica"],
     bulk: [...DATA_PATH, "get", "put"],
-    backup: [...DATA_PATH, "get", "put", "bulk"],
+    backup: [...DATA_PATH, "atomic", "get", "put", "bulk"],
     reaping: [...DATA_PATH, "recovery"],
     rebalance: [...DATA_PATH, "anti-entropy"],
   },

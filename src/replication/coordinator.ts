@@ -226,7 +226,7 @@ export class Coordinator implements ReplicatedStore {
 
   /** Loads the entries of a cluster backup. @throws as `loadEntries` */
   load(restoreId: string, stream: ByteStream): Promise<LoadOutcome> {
-    return loadEntries(this.#bulk, this.#slices, restoreId, stream);
+    return loadEntries({ ...this.#bulk, atomic: this.atomic }, this.#slices, restoreId, stream);
   }
 
   beginValue(key: Key): ValueWriter {

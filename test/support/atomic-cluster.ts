@@ -10,8 +10,7 @@ const ADD_ONE: Change = { op: "add", by: 1, min: null, max: null, expiresAtMs: 0
 
 export class AtomicCluster extends ReplicationCluster {
   constructor(nodes = 3, ...rest: Partial<Tail<ConstructorParameters<typeof ReplicationCluster>>>) {
-    super(new Array<string>(nodes).fill("eu"), ...rest);
-    this.namespace = { ...this.namespace, kind: "atomic" };
+    super(new Array<string>(nodes).fill("eu"), rest[0], { ...rest[1], kind: { kind: "atomic" } });
   }
 
   /** The indexes of KEY's owners in ring order, followed by those of the other nodes. */

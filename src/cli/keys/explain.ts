@@ -1,4 +1,5 @@
 import { keyTarget } from "../../client/wire.ts";
+import { TERM_STEPS } from "../../core/atomic/columns.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, getJson, JSON_ARG, namespaceOf } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
@@ -18,7 +19,15 @@ interface OwnerView {
   readonly region: string;
   readonly state: string;
   readonly siblings: readonly SiblingView[] | null;
+  readonly atomic?: AtomicView;
   readonly error?: string;
+}
+
+interface AtomicView {
+  readonly promise: number;
+  readonly ballot: number;
+  readonly revision: number;
+  readonly receipts: number | null;
 }
 
 interface SiblingView {
@@ -50,16 +59,19 @@ export function explainCommand(platform: Platform): Command {
 }
 
 function render(namespace: string, key: string, view: ExplainView): string {
-  const rows = view.owners.flatMap((owner) => ownerRows(owner));
+  const isAtomic = view.owners.some(({ atomic }) => atomic !== undefined);
+  const rows = isAtomic ? view.owners.map(atomicRow) : view.owners.flatMap(ownerRows);
+  const details = isAtomic ? ["REVISION", "BALLOT", "PROMISE", "RECEIPTS"] : ["WRITTEN", "DOT"];
   const short = (id: string): string => id.slice(0, 8);
+  const fallbacks = view.fallbacks.map(short).join(", then ") || "none, there is no other node";
   const silent = view.owners.filter((owner) => owner.siblings === null);
   return [
     `${JSON.stringify(key)} of namespace ${namespace}: ${verdict(view)} (partition ${view.partition})`,
     "",
-    table(["REPLICA", "REGION", "STATE", "HOLDS", "BYTES", "WRITTEN", "DOT"], rows),
+    table(["REPLICA", "REGION", "STATE", "HOLDS", "BYTES", ...details], rows),
     ...silent.map(({ id, error }) => `${short(id)} did not respond: ${error ?? "unknown reason"}`),
     ...view.hints.map((hint) => `${short(hint.at)} holds a hint for ${short(hint.for)}`),
-    `Fallbacks: ${view.fallbacks.map(short).join(", then ") || "none, there is no other node"}`,
+    `Fallbacks: ${isAtomic ? "none, only its replicas vote on an atomic key" : fallbacks}`,
     "",
   ].join("\n");
 }
@@ -78,6 +90,17 @@ function ownerRows(owner: OwnerView): string[][] {
   ]);
 }
 
+/** A ballot is shown as term.step, so that it can be compared with the promise, which is a term. */
+function atomicRow(owner: OwnerView): string[] {
+  const [row = []] = ownerRows(owner);
+  if (owner.atomic === undefined) return row;
+  const { revision, ballot, promise, receipts } = owner.atomic;
+  const [id = "", region = "", state = "", holds = "", bytes = ""] = row;
+  if (ballot === 0) return [id, region, state, holds, "", "", "", String(promise), ""];
+  const step = `${Math.floor(ballot / TERM_STEPS)}.${ballot % TERM_STEPS}`;
+  return [id, region, state, holds, bytes, `${revision}`, step, `${promise}`, `${receipts ?? "?"}`];
+}
+
 /** Summarizes what the replicas hold and whether they agree. */
 function verdict({ owners }: ExplainView): string {
   const responses = owners.flatMap(({ siblings }) => (siblings === null ? [] : [siblings]));
@@ -85,9 +108,10 @@ function verdict({ owners }: ExplainView): string {
   const [first] = responses;
   if (first === undefined) return responded;
   const states = new Set(responses.map((siblings) => siblings.map(({ dot }) => dot).join()));
-  return states.size === 1
-    ? `${contents(first)}; ${responded} and agree`
-    : `${responded} and differ: the next read repairs them`;
+  if (states.size === 1) return `${contents(first)}; ${responded} and agree`;
+  const isAtomic = owners.some(({ atomic }) => atomic !== undefined);
+  const repair = isAtomic ? "the next write or anti-entropy" : "the next read";
+  return `${responded} and differ: ${repair} repairs them`;
 }
 
 function contents(siblings: readonly SiblingView[]): string {

@@ -1,4 +1,5 @@
 /** The change function of CASPaxos (Rystsov 2018, section 2.2): applies a batch of operations to an atomic key. */
+
 import { assert } from "../base/assert.ts";
 import { byteString, utf8Encode } from "../base/bytes.ts";
 import type { Hasher } from "../base/hasher.ts";
@@ -20,6 +21,7 @@ import { Ledger, type LedgerRefusal } from "./ledger.ts";
 import type { Effect } from "./ledger-codec.ts";
 import type { AtomicRefusal, Change, ChangeResult, RetryId } from "./operations.ts";
 import { etagOfRevision, nextRevision } from "./revision.ts";
+import { TAKEN_CONTENT_TYPE } from "./sweep.ts";
 
 type Tags = { readonly any: true } | { readonly tags: readonly string[] };
 
@@ -32,8 +34,14 @@ export interface AtomicPut {
   readonly expiresAtMs: number;
 }
 
+/** A put from a backup. The key ends with at least this revision, and keeps a value that already has one. */
+export interface AtomicRestore extends Omit<AtomicPut, "op"> {
+  readonly op: "restore";
+  readonly revision: number;
+}
+
 export interface AtomicWrite {
-  readonly change: AtomicPut | { readonly op: "delete" } | Change;
+  readonly change: AtomicPut | AtomicRestore | { readonly op: "delete" } | Change;
   readonly ifMatch: Tags | null;
   readonly ifNoneMatch: Tags | null;
   /** The revision in the client's context, or 0 if it saw no value. Null without a context. */
@@ -98,7 +106,8 @@ export function applyOperations(
     return { record: withoutPromise(base), results };
   }
   const { bytes, expiresAtMs } = ledger.encode();
-  const content = contentOf(hasher, bytes, { contentType: "", metadata: "", expiresAtMs });
+  const contentType = ledger.hasTakenValue ? TAKEN_CONTENT_TYPE : "";
+  const content = contentOf(hasher, bytes, { contentType, metadata: "", expiresAtMs });
   return { record: ballotRecord(ballot, register.value, content), results };
 }
 
@@ -133,11 +142,11 @@ class Register {
       return { status: "precondition-failed", revision: old.deleted ? 0 : old.stamp };
     }
     switch (change.op) {
-      case "put": {
-        assert(change.value.length <= ATOMIC_VALUE_BYTES_MAX, "an atomic value must fit its limit");
-        const revision = this.#set(contentOf(this.#hasher, change.value, change));
-        return { status: "written", revision };
-      }
+      case "put":
+        return this.#put(change, 0);
+      case "restore":
+        if (old.deleted || old.stamp < change.revision) return this.#put(change, change.revision);
+        return { status: "written", revision: old.stamp };
       case "delete":
         return { status: "written", revision: this.#set(TOMBSTONE) };
       case "add":
@@ -154,6 +163,12 @@ class Register {
         return { status: "taken", revision, value: bytesOf(old), contentType, metadata };
       }
     }
+  }
+
+  #put(put: Omit<AtomicPut, "op">, revisionMin: number): Effect {
+    assert(put.value.length <= ATOMIC_VALUE_BYTES_MAX, "an atomic value must fit its limit");
+    const revision = this.#set(contentOf(this.#hasher, put.value, put), revisionMin);
+    return { status: "written", revision };
   }
 
   #add({ by, min, max, expiresAtMs }: Extract<Change, { op: "add" }>): Effect {
@@ -173,8 +188,9 @@ class Register {
   }
 
   /** Returns the new revision. */
-  #set(content: Content): number {
-    const revision = nextRevision(this.value.stamp, this.#nowMs, this.#ballot);
+  #set(content: Content, revisionMin = 0): number {
+    const next = nextRevision(this.value.stamp, this.#nowMs, this.#ballot);
+    const revision = Math.max(next, revisionMin);
     this.value = valueSibling(this.#ballot, revision, content);
     return revision;
   }

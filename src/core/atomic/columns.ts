@@ -36,6 +36,12 @@ export function promiseOf(row: CausalRecord | null): number {
   return Math.max(entryOf(row.context, ATOMIC_ACTOR, PROMISE_COLUMN), termOf(ballotOf(row)));
 }
 
+/** True when the row has accepted a value, and has since promised a higher term. */
+export function awaitsBallot(row: CausalRecord): boolean {
+  const ballot = ballotOf(row);
+  return ballot > 0 && promiseOf(row) > termOf(ballot);
+}
+
 /** The row's value or tombstone, whose stamp is the revision. Undefined if the row holds only a promise. */
 export function valueSiblingOf(row: CausalRecord | null): Sibling | undefined {
   return siblingIn(row, VALUE_COLUMN);

@@ -48,6 +48,19 @@ export class Ledger {
     return this.#isChanged;
   }
 
+  get size(): number {
+    return POOL_NAMES.reduce((sum, name) => sum + this.#pools[name].receipts.size, 0);
+  }
+
+  get hasTakenValue(): boolean {
+    for (const name of POOL_NAMES) {
+      for (const { effect } of this.#pools[name].receipts.values()) {
+        if (effect.status === "taken") return true;
+      }
+    }
+    return false;
+  }
+
   /** Calls `apply` and keeps its effect, unless the write has a receipt already or cannot get one. */
   once(retry: RetryId, apply: () => Effect): Effect | LedgerRefusal {
     const { lent, dated, pinned } = this.#pools;
@@ -75,10 +88,10 @@ export class Ledger {
     return effect;
   }
 
-  /** An issue time above this one is accepted, and is the last to be evicted. */
+  /** An issue time of 1 ms more is accepted and evicted last, whichever node writes next and whatever its clock. */
   get newestIssuedMs(): number {
     const { receipts, horizonMs } = this.#pools.dated;
-    let newestMs = Math.max(horizonMs, this.#nowMs);
+    let newestMs = Math.max(horizonMs, lastWrittenMs(this.#pools));
     for (const { issuedMs } of receipts.values()) if (issuedMs > newestMs) newestMs = issuedMs;
     return newestMs;
   }

@@ -136,8 +136,12 @@ export const RECEIPT_LIFE_MS = 120_000;
 export const RECEIPTS_MAX = 1024;
 /** Bytes of taken values that a key keeps for retries: one of the largest. More: retries of the oldest get 409. */
 export const TAKEN_BYTES_MAX = ATOMIC_VALUE_BYTES_MAX + METADATA_BYTES_MAX + CONTENT_TYPE_BYTES_MAX;
+/** Bytes of an expired ledger that stay in the row until its next write. Larger: the reaper removes the ledger. */
+export const LEDGER_KEPT_BYTES_MAX = 512;
 /** How far an issue time may lead the writing node's clock. Further: its receipt cannot be evicted, or 409. */
 export const ISSUED_AHEAD_MAX_MS = 5_000;
+/** The highest revision that a cluster backup may bring (the year 2112), so that later ones stay exact. Above: 400. */
+export const REVISION_RESTORED_MAX = 2 ** 52;
 /** Counter of a dot in an atomic record. It is a ballot, which is near the time in microseconds. */
 export const BALLOT_MAX = STAMP_MAX;
 

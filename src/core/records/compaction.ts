@@ -3,8 +3,10 @@
  * restarts keep adding more. An entry matters only while a copy of a sibling that it covers could still turn up. It can
  * be dropped once the reaper has proven that none can (replication/reaping/reaper.ts).
  */
+
 import type { ActorId } from "../base/ids.ts";
 import { CONTEXT_ENTRIES_COMPACT } from "../base/limits.ts";
+import { isAtomicRecord } from "./atomic-columns.ts";
 import type { CausalRecord } from "./version.ts";
 
 /**
@@ -22,7 +24,7 @@ export function compacted(
   inUse: ReadonlySet<ActorId>,
   entriesMax = CONTEXT_ENTRIES_COMPACT,
 ): CausalRecord {
-  if (record.context.length <= entriesMax) return record;
+  if (record.context.length <= entriesMax || isAtomicRecord(record)) return record;
   const highest = new Map<ActorId, number>();
   for (const { actor, epoch } of record.context) {
     if (inUse.has(actor)) highest.set(actor, Math.max(epoch, highest.get(actor) ?? 0));

@@ -1,3 +1,4 @@
+import { dataOf } from "./atomic-columns.ts";
 import { compareDots, covers, entryOf } from "./context.ts";
 import { holds, isLive, liveSiblings } from "./record.ts";
 import type { CausalRecord, Sibling } from "./version.ts";
@@ -31,7 +32,8 @@ export interface ResolveArgs {
  * would reappear whenever more replicas held an older value.
  */
 export function resolve(args: ResolveArgs): Resolution {
-  const { record, nowMs } = args;
+  const { nowMs } = args;
+  const record = dataOf(args.record);
   const alive = liveSiblings(record, nowMs);
   const deletedOrExpired = record.siblings.length - alive.length;
   const shown = withoutRepeats(alive);

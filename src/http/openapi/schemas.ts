@@ -153,7 +153,13 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         region: text,
         state,
         siblings: list({ dot: text, stamp: int, bytes: int, deleted: flag }).nullable(),
-        ...optional({ context: text, error: text }),
+        ...optional({
+          context: text,
+          atomic: z
+            .object({ promise: int, ballot: int, revision: int, receipts: int.nullable() })
+            .describe("The owner's consensus state, for an atomic key that it has a row of."),
+          error: text,
+        }),
       }),
       fallbacks: z.array(text),
       hints: list({ at: text, for: text }),

@@ -1,15 +1,18 @@
 /** The entry point for atomic keys: turns requests into jobs, and the outcomes of jobs into those of requests. */
-import type { AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
+
+import type { AtomicRestore, AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
 import { LaneLender } from "../../core/atomic/lanes.ts";
 import type { ChangeResult } from "../../core/atomic/operations.ts";
 import { assert } from "../../core/base/assert.ts";
 import { byteString } from "../../core/base/bytes.ts";
+import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { ATOMIC_ACTOR, VALUE_COLUMN } from "../../core/records/atomic-columns.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
+  Failure,
   GetOutcome,
   GetRequest,
   PutContent,
@@ -85,6 +88,14 @@ export class AtomicKeys {
     return result.status === "written" || result.status === "read" ? MISMATCH : result;
   }
 
+  /** Null once the key has the restored value or a later one. */
+  async restore(key: Key, change: AtomicRestore, timeoutMs: number): Promise<Failure | null> {
+    const unconditional = { ifMatch: null, ifNoneMatch: null, context: null };
+    const outcome = await this.#write({ key, timeoutMs, isBulk: true, ...unconditional }, change);
+    if (outcome.status !== "decided") return outcome;
+    return outcome.result.status === "written" ? null : { status: "overloaded" };
+  }
+
   /** Has an operation written, here or at another owner. */
   run(request: JobRequest): Promise<JobOutcome> {
     const job = new Job(this.#jobs, request);
@@ -98,7 +109,10 @@ export class AtomicKeys {
   }
 
   async #write(
-    request: Omit<PutRequest, "content">,
+    request: Pick<
+      PutRequest,
+      "key" | "ifMatch" | "ifNoneMatch" | "context" | "retry" | "timeoutMs" | "isBulk"
+    >,
     change: AtomicWrite["change"],
   ): Promise<JobOutcome> {
     const { key, ifMatch, ifNoneMatch, timeoutMs, isBulk = false } = request;

@@ -88,6 +88,7 @@ const write = nested(
       add: { by: signed, min: nullable(signed), max: nullable(signed), expiresAtMs: count },
       touch: { expiresAtMs: count },
       take: {},
+      restore: { ...content, expiresAtMs: count, revision: count },
     }),
     ifMatch: entityTags,
     ifNoneMatch: entityTags,

@@ -1,10 +1,12 @@
 /** One page of a cluster backup: the merged records of a window of the ring, and what may be missing from them. */
+
 import { base64UrlDecode, base64UrlEncode, byteString } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
 import { BACKUP_PAGE_BYTES, BACKUP_WINDOW_TIMEOUT_MS } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
 import {
   type BackupEntry,
   type BackupGap,
@@ -117,7 +119,8 @@ function merge(r: Deps, layout: ActiveLayout, window: Window) {
       const nodes = window.suspects(policy, partition, damaged);
       if (nodes !== null) gaps.push({ nodes, policy, key: key?.text ?? byteString(keyBytes) });
     }
-    const record = copies.reduce((all, one) => mergeRecords(all, one.record ?? all), EMPTY_RECORD);
+    const row = copies.reduce((all, one) => mergeRecords(all, one.record ?? all), EMPTY_RECORD);
+    const record = dataOf(row);
     if (key === null || !record.siblings.some((sibling) => isLive(sibling, nowMs))) continue;
     const isCounter = layout.namespaceById(key.namespace)?.kind === "counters";
     merged.push({ key, copies, record: isCounter ? summed(r, record) : record });
@@ -141,7 +144,7 @@ async function withValues(r: Deps, layout: ActiveLayout, one: Merged): Promise<M
   const deadlineMs = r.env.clock.monotonicMs() + BACKUP_WINDOW_TIMEOUT_MS;
   return {
     ...one,
-    record: await fetchValues(r, route, one.key, one.record, responses, deadlineMs),
+    record: dataOf(await fetchValues(r, route, one.key, one.record, responses, deadlineMs)),
   };
 }
 

@@ -1,4 +1,5 @@
 /** Loads a stream of backup entries, many at a time, in bounded memory. */
+
 import { FormatError } from "../../core/base/errors.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
@@ -19,18 +20,22 @@ import {
 import type { LargeValue } from "../../core/records/version.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";
+import type { AtomicKeys } from "../atomic/atomic-keys.ts";
 import type { RequestPath } from "../bulk/bulk-path.ts";
 import type { SliceScheduler } from "../bulk/slice-scheduler.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
+import { loadAtomic } from "./load-atomic.ts";
 import { type EntryToLoad, loadEntry } from "./load-entry.ts";
+
+type LoadPath = RequestPath & { readonly atomic: AtomicKeys };
 
 /** After a failure, any of the entries may have been loaded. */
 export type LoadOutcome = { readonly status: "ok"; readonly entries: number } | Failure;
 
 /** @throws FormatError for a malformed entry, DiskFullError, and whatever the stream throws. */
 export async function loadEntries(
-  path: RequestPath,
+  path: LoadPath,
   slices: SliceScheduler,
   restoreId: string,
   stream: ByteStream,
@@ -56,7 +61,7 @@ export async function loadEntries(
 
 /** Returns the first failure, after which no further entry starts. */
 async function loadGroup(
-  { r, reader }: RequestPath,
+  { r, reader, atomic }: LoadPath,
   slices: SliceScheduler,
   group: readonly EntryToLoad[],
 ): Promise<Failure | null> {
@@ -67,7 +72,9 @@ async function loadGroup(
     bytesOf: (index) => valueBytesOfEntry((group[index] as EntryToLoad).entry),
     start: async (index) => {
       if (failure !== null) return;
-      const failed = await loadEntry(r, reader, group[index] as EntryToLoad);
+      const given = group[index] as EntryToLoad;
+      const isAtomic = r.membership.layout()?.namespaceById(given.key.namespace)?.kind === "atomic";
+      const failed = await (isAtomic ? loadAtomic(atomic, given) : loadEntry(r, reader, given));
       failure ??= failed;
     },
     skip: () => {

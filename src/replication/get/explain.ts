@@ -1,10 +1,12 @@
 /** Explains where a key is stored: asks each owner for its record, and the fallbacks for undelivered hints. */
 
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { describeAtomic } from "../../core/atomic/describe.ts";
 import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { FALLBACK_READS_MAX } from "../../core/base/limits.ts";
+import { FALLBACK_READS_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord, Dot } from "../../core/records/version.ts";
 import {
   decodeReadResponse,
@@ -18,7 +20,7 @@ import type { Explanation, OwnerView } from "../replica/requests.ts";
 import { type Route, routeOf } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
-type Deps = LocalRead & Needs<"channel" | "hints" | "self">;
+type Deps = LocalRead & Needs<"channel" | "clock" | "hints" | "self">;
 
 const NOWHERE: Explanation = { partition: 0, owners: [], fallbacks: [], hints: [] };
 
@@ -29,6 +31,9 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
   if (route === undefined) return NOWHERE;
   const { partition } = route;
   const ids = route.owners.all;
+  // The receipts of an atomic key are in its record's body.
+  const isAtomic = layout.namespaceById(key.namespace)?.kind === "atomic";
+  const question = encodeRead(layout.version, key, isAtomic ? 2 * LARGE_VALUE_BYTES : 0);
   const ask = async (node: (typeof ids)[number]): Promise<OwnerView> => {
     const view = {
       id: node as string,
@@ -41,7 +46,7 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
           ? await localRead(r, key)
           : decodeReadResponse(
               r.env.hasher,
-              await r.channel.send(node, READ, encodeRead(layout.version, key, 0), {
+              await r.channel.send(node, READ, question, {
                 timeoutMs,
                 lane: "direct",
               }),
@@ -50,7 +55,7 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
       if (!response.counts && response.record === null) {
         return { ...view, siblings: null, error: "unknown: the row cannot be trusted" };
       }
-      return { ...view, ...describe(response.record) };
+      return { ...view, ...describe(response.record, r.clock.nowForExpiryMs()) };
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       return { ...view, siblings: null, error: `${error.code}: ${error.message}` };
@@ -102,8 +107,12 @@ async function hintsOf(
   return found.flat();
 }
 
-function describe(record: CausalRecord | null): Pick<OwnerView, "siblings" | "context"> {
-  if (record === null) return { siblings: [] };
+function describe(
+  row: CausalRecord | null,
+  nowMs: number,
+): Pick<OwnerView, "siblings" | "context" | "atomic"> {
+  if (row === null) return { siblings: [] };
+  const record = dataOf(row);
   return {
     siblings: record.siblings.map((sibling) => ({
       dot: dotText(sibling.dot),
@@ -112,6 +121,7 @@ function describe(record: CausalRecord | null): Pick<OwnerView, "siblings" | "co
       deleted: sibling.deleted,
     })),
     context: record.context.map(dotText).join(" "),
+    ...(isAtomicRecord(row) && { atomic: describeAtomic(row, nowMs) }),
   };
 }
 

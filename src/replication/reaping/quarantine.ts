@@ -5,6 +5,7 @@
 
 import { base64UrlDecode, base64UrlEncode } from "../../core/base/bytes.ts";
 import { QUARANTINE_PAGE_BYTES, QUARANTINE_PAGE_ROWS } from "../../core/base/limits.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
 import { bytesOfValue, largeValueOf } from "../../core/records/large-value.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { LargeValue } from "../../core/records/version.ts";
@@ -65,7 +66,7 @@ export function quarantinePage(
 }
 
 function shown(store: Pick<RecordStore, "values">, { key, record }: SideRecord): QuarantinedRow {
-  const siblings = record.siblings.map((sibling): QuarantinedSibling => {
+  const siblings = dataOf(record).siblings.map((sibling): QuarantinedSibling => {
     const { stamp, deleted, valueBytes, contentType, metadata, expiresAtMs } = sibling;
     const large = largeValueOf(sibling);
     const value = large === null ? bytesOfValue(sibling) : readerOf(store.values, large);

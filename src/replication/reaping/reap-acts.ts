@@ -1,11 +1,14 @@
 /** Applies a reap round's decision on one owner: deletes the record if it is unchanged, or compacts its context. */
 
+import { ledgerSweep } from "../../core/atomic/sweep.ts";
 import type { ActorId, NamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { compacted } from "../../core/records/compaction.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
+import { DiskFullError } from "../../env/disk.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import { keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
@@ -69,6 +72,31 @@ export function reapHere(
     counters.contextsCompacted++;
   }
   return { done, sequences };
+}
+
+/**
+ * Removes the expired ledger of an atomic key from this owner's row. True if it did. REQUIRES: the row is quiet, so
+ * that a fast clock cannot cut the life of a receipt short.
+ */
+export function sweepLedger(
+  { r }: Reaping,
+  layout: ActiveLayout,
+  row: PlacedRow,
+  record: CausalRecord,
+): boolean {
+  const sweep = isAtomicRecord(record) ? ledgerSweep(record, r.clock.nowForReapingMs()) : null;
+  const key = sweep === null ? null : keyOf(r, row.namespace, row.keyBytes);
+  if (sweep === null || key === null) return false;
+  if (routeOf(layout, key)?.owners.all.includes(r.self) !== true) return false;
+  // The merge must not overwrite a row whose values are damaged.
+  if (r.replica.read(key).state !== "record") return false;
+  try {
+    return r.replica.merge(key, sweep).changed;
+  } catch (error) {
+    // The walk must go on, because reaping frees space.
+    if (error instanceof DiskFullError) return false;
+    throw error;
+  }
 }
 
 export function valueBytesOf({ siblings }: CausalRecord): number {

@@ -36,6 +36,7 @@ import {
   type Reaping,
   reapHere,
   removeGone,
+  sweepLedger,
   valueBytesOf,
 } from "./reap-acts.ts";
 import { judge } from "./reap-judge.ts";
@@ -227,6 +228,7 @@ export class Reaper implements Worker {
     const nowMs = r.clock.nowForExpiryMs();
     const isDead = isReapable(record, nowMs, graceMs);
     if (!isDead) {
+      if (sweepLedger(this.#reaping, layout, row, record)) return null;
       const canBeShorter =
         actors !== null && compacted(record, actors, contextEntriesMax) !== record;
       if (!canBeShorter || !isSettled(record, nowMs, graceMs)) return null;

@@ -5,8 +5,10 @@
  *
  * The worker first moves all rows to a side table, in batches. It then makes passes over that table until it is empty.
  */
+
 import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
 import { readInt } from "../../cluster/peers/wire-read.ts";
+import { decideRestoredAtomic } from "../../core/atomic/restored.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
@@ -16,6 +18,7 @@ import {
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
+import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import { mergeRecords } from "../../core/records/record.ts";
 import {
@@ -270,7 +273,8 @@ export class RestoredWorker implements Worker {
   ): number {
     const { store, replica, counters, env, clock, self } = this.#r;
     const kind = this.#r.membership.layout()?.namespaceById(key.namespace)?.kind;
-    const decide = kind === "counters" ? decideRestoredCounter : decideRestored;
+    const ofNamespace = kind === "counters" ? decideRestoredCounter : decideRestored;
+    const decide = isAtomicRecord(row) ? decideRestoredAtomic : ofNamespace;
     const decided = decide(row, reports, clock.nowForReapingMs());
     if (decided.fate === "drop") {
       counters.restoredDropped++;

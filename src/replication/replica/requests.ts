@@ -1,5 +1,6 @@
 /** The typed requests that the service layer passes to replication, and their outcomes. */
 
+import type { AtomicView } from "../../core/atomic/describe.ts";
 import type { AtomicRefusal, Change, ChangeResult, RetryId } from "../../core/atomic/operations.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { Consistency, ConsistencyLevel } from "../../core/layout/consistency.ts";
@@ -176,6 +177,8 @@ export interface OwnerView {
       }[]
     | null;
   readonly context?: string;
+  /** Present if the owner has a row of an atomic key. `siblings` then holds only its value or tombstone. */
+  readonly atomic?: AtomicView;
   readonly error?: string;
 }
 

@@ -1,6 +1,8 @@
 /** Counts live keys. A deleted key keeps a row (a tombstone) until it is reaped. */
+
 import { compareBytes } from "../../core/base/bytes.ts";
 import { type Key, positionOf, RING_POSITIONS } from "../../core/base/key.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Disk, PositionCursor } from "../../env/disk.ts";
@@ -109,7 +111,7 @@ export class LiveCount {
 }
 
 function isDead(record: CausalRecord | null): boolean {
-  return record?.siblings.every(({ deleted }) => deleted) === true;
+  return record !== null && dataOf(record).siblings.every(({ deleted }) => deleted);
 }
 
 function wasDead(before: Exclude<Replaced, "unknown" | null>): boolean {

@@ -1,4 +1,6 @@
+import { awaitsBallot } from "../../core/atomic/columns.ts";
 import { type Key, positionOf } from "../../core/base/key.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
 import { hasTombstone } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DamagedRowError, type Disk, type Minted } from "../../env/disk.ts";
@@ -51,7 +53,7 @@ export class RowWriter {
     old: Replaced,
     checkRow: () => void,
   ): { readonly sequence: number; readonly isDurable: boolean } {
-    if (this.#disk.isTight === true && hasTombstone(row.record)) {
+    if (this.#disk.isTight === true && mayUseReserve(row.record)) {
       const put = (next: number): void => this.#put(key, next, row, old);
       return { sequence: this.#batch.writeAlone(key.id, put), isDurable: true };
     }
@@ -90,4 +92,9 @@ export class RowWriter {
     this.#disk.put(row, replaced);
     this.#changed(key, old, record);
   }
+}
+
+/** A delete frees space. That of an atomic key begins with a promise, which is no delete in any other row. */
+function mayUseReserve(record: CausalRecord): boolean {
+  return hasTombstone(dataOf(record)) || awaitsBallot(record);
 }

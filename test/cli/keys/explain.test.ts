@@ -47,3 +47,26 @@ test("the reason why a replica did not respond is below the table, not in it", a
     expect.stringMatching(/^11111111 .*: connect ECONNREFUSED$/),
   ]);
 });
+
+test("an atomic key is shown with each replica's revision, ballot, promise and receipts", async () => {
+  const platform = createFakePlatform();
+  const accepted = { promise: 1_767_225_600_000, ballot: WRITTEN + 7, revision: WRITTEN + 3 };
+  const promised = { promise: 1_767_225_600_009, ballot: 0, revision: 0 };
+  const owners = [
+    { siblings: [VALUE], atomic: { ...accepted, receipts: 2 } },
+    { siblings: [], atomic: { ...promised, receipts: 0 } },
+    { siblings: [] },
+  ].map((held, at) => ({ id: String(at).repeat(32), region: "eu", state: "up", ...held }));
+  platform.servers.set(ORIGIN, () =>
+    Promise.resolve(Response.json({ partition: 7, owners, fallbacks: ["f"], hints: [] })),
+  );
+  expect(await platform.run("explain", "k")).toBe(0);
+  expect(platform.outText().split("\n").slice(2, 8)).toEqual([
+    "REPLICA   REGION  STATE  HOLDS    BYTES  REVISION          BALLOT           PROMISE        RECEIPTS",
+    "00000000  eu      up     value    5 B    1767225600000003  1767225600000.7  1767225600000  2",
+    "11111111  eu      up     nothing                                            1767225600009",
+    "22222222  eu      up     nothing",
+    "",
+    "Fallbacks: none, only its replicas vote on an atomic key",
+  ]);
+});

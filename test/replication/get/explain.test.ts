@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { AtomicCluster, KEY } from "../../support/atomic-cluster.ts";
 import { done, HintCluster } from "../../support/hint-cluster.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
 
@@ -77,4 +78,19 @@ describe("local-quorum", () => {
     outside.drop = (_from, to) => (to === far ? "refuse" : "deliver");
     expect(await outside.get(2, text, local)).toMatchObject({ status: "ok", acks: { primary: 1 } });
   });
+});
+
+test("explain shows an atomic key's value, ballot, promise and receipts at each owner", async () => {
+  const cluster = new AtomicCluster(4);
+  const [first, , , other] = cluster.order;
+  const added = await cluster.change(first);
+  await cluster.pass(10);
+  const { coordinator } = cluster.node(other as number);
+  const { owners } = await cluster.settle(coordinator.explain(cluster.key(KEY), 1_000));
+  const revision = "revision" in added ? added.revision : 0;
+  const promise = owners[0]?.atomic?.promise ?? 0;
+  expect(Math.abs(promise - revision / 1000)).toBeLessThan(10);
+  const atomic = { promise, ballot: promise * 1000, revision, receipts: 1 };
+  const owner = { siblings: [{ bytes: 1, deleted: false, stamp: revision }], atomic };
+  expect(owners).toMatchObject([owner, owner, owner]);
 });

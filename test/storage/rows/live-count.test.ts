@@ -1,11 +1,15 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { join } from "node:path";
 import fc from "fast-check";
+import { promiseRecord } from "../../../src/core/atomic/columns.ts";
 import { bytesOfValue } from "../../../src/core/records/large-value.ts";
+import { mergeRecords } from "../../../src/core/records/record.ts";
+import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { openSqliteDisk } from "../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../src/storage/sqlite/sqlite-disk.ts";
 import { dotOf, siblingOf, tombstoneOf } from "../../support/arbitraries.ts";
+import { AtomicKey, putOf, writeOf } from "../../support/atomic-key.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
   systemDriver,
@@ -117,4 +121,19 @@ test("the number is exact after a crash without another count, and a released pr
   open();
   expect(bench.store.usage()).toMatchObject({ keys: 5, rows: 5 });
   expect(countAll()).toBe(2);
+});
+
+test("an atomic key counts by its value, whatever its ledger and promise", () => {
+  const key = new AtomicKey();
+  const promise = promiseRecord(key.nowMs + 1);
+  const countWith = (row: CausalRecord | null) => {
+    bench.store.write(bench.key("a"), mergeRecords(row ?? promise, promise), null);
+    bench.clock.endTurn();
+    return countAll();
+  };
+  expect(countWith(null)).toBe(0);
+  key.run(writeOf(putOf("v")));
+  expect(countWith(key.row)).toBe(1);
+  key.run(writeOf({ op: "delete" }));
+  expect(countWith(key.row)).toBe(0);
 });

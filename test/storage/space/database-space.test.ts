@@ -3,13 +3,18 @@ import { statSync } from "node:fs";
 import { join } from "node:path";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { createSystemRandom } from "../../../runtimes/system/system-random.ts";
+import type { AtomicWrite } from "../../../src/core/atomic/apply.ts";
+import { promiseRecord } from "../../../src/core/atomic/columns.ts";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
+import { mergeRecords } from "../../../src/core/records/record.ts";
+import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { type SqliteDriver, SqliteError, type SqliteStatement } from "../../../src/env/sqlite.ts";
 import { Reserve } from "../../../src/storage/space/reserve.ts";
 import { openSqliteDisk } from "../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../src/storage/sqlite/sqlite-disk.ts";
 import { tombstoneOf } from "../../support/arbitraries.ts";
+import { AtomicKey, putOf, writeOf } from "../../support/atomic-key.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
   systemDriver,
@@ -143,4 +148,31 @@ test("on a full disk deletes use the reserve, and puts only reuse free pages", a
   for (const name of ["e", "f", "g"]) write(name, value);
   clock.endTurn();
   expect(values("g")).toEqual([value]);
+});
+
+test("on a full disk an atomic key can be promised and deleted, but not created or put", () => {
+  while (!reserve.isWhole) disk.tidy(8);
+  const { store, clock, key } = storeOver(hasher, disk);
+  const atomic = new AtomicKey();
+  const rowAfter = (change: AtomicWrite["change"]): CausalRecord => {
+    atomic.run(writeOf(change));
+    return mergeRecords(atomic.row as CausalRecord, promiseRecord(atomic.nowMs));
+  };
+  const live = rowAfter(putOf("v"));
+  areOthersGreedy = true;
+  store.write(key("k"), live, null);
+  clock.endTurn();
+  expect(disk.isTight).toBe(true);
+  const usesReserve = (row: CausalRecord): boolean => {
+    store.settle();
+    try {
+      return store.isDurable(store.write(key("k"), row, null));
+    } catch (error) {
+      if (error instanceof DiskFullError) return false;
+      throw error;
+    }
+  };
+  const promise = promiseRecord(atomic.nowMs + 1);
+  const rows = [promise, live, mergeRecords(live, promise), rowAfter({ op: "delete" })];
+  expect(rows.map(usesReserve)).toEqual([false, false, true, true]);
 });
