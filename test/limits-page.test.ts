@@ -57,6 +57,10 @@ function constantIn(source: string, name: string): number {
 const FIGURES: Readonly<Record<string, string>> = {
   "key, in UTF-8": bytes(core.KEY_BYTES_MAX),
   value: bytes(core.VALUE_BYTES_MAX),
+  "value of an [atomic key](api.md#atomic-keys)": bytes(core.ATOMIC_VALUE_BYTES_MAX),
+  "amount or sum of an add, of either sign": count(Number.MAX_SAFE_INTEGER),
+  "idempotency keys that an atomic key remembers": count(core.RECEIPTS_MAX),
+  "the receipt of a write to an atomic key": time(core.RECEIPT_LIFE_MS),
   "metadata, as JSON": bytes(core.METADATA_BYTES_MAX),
   "content type": bytes(core.CONTENT_TYPE_BYTES_MAX),
   "concurrent values (siblings) of a key": count(core.SIBLINGS_MAX),

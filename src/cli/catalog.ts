@@ -33,6 +33,9 @@ const CATALOG: readonly (CommandEntry | GroupEntry)[] = [
     aliases: ["del", "rm"],
     load: async (to) => (await import("./keys/delete.ts")).deleteCommand(to),
   },
+  { name: "add", load: async (to) => (await import("./keys/change.ts")).addCommand(to) },
+  { name: "touch", load: async (to) => (await import("./keys/change.ts")).touchCommand(to) },
+  { name: "take", load: async (to) => (await import("./keys/change.ts")).takeCommand(to) },
   {
     name: "list",
     aliases: ["ls", "keys"],
@@ -173,6 +176,10 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   store: "put",
   remove: "delete",
   scan: "list",
+  incr: "add",
+  decr: "add",
+  expire: "touch",
+  getdel: "take",
 };
 
 const HELP_FLAGS: ReadonlySet<string> = new Set(["--help", "-h"]);

@@ -19,6 +19,7 @@ const listKeys = async (next) => {
   if ($("prefix").value !== "") query.set("prefix", $("prefix").value);
   if (next !== null) query.set("cursor", next);
   const serial = ++listSerial;
+  $("new").hidden = holdsCounters();
   if (next === null) $("more").hidden = true;
   const response = await request(at("/v1/keys/") + $("namespace").value + "?" + query);
   const page = response.ok ? await response.json() : null;
@@ -51,13 +52,19 @@ const listKeys = async (next) => {
   $("keys-note").textContent = body.rows.length === 0 ? "No keys here." : number(body.rows.length) + (body.rows.length === 1 ? " key" : " keys") + (cursor === null ? "" : " so far");
 };
 
+const labelOf = ({ name, kind = "plain", windowSeconds }) => {
+  if (kind === "plain") return name;
+  return name + " (" + kind + (kind === "counters" ? ", " + number(windowSeconds) + " s" : "") + ")";
+};
 const loadNamespaces = async () => {
   const serial = ++namespacesSerial;
   const response = await request(at("/v1/namespaces"));
-  const names = response.ok ? (await response.json()).namespaces.map((one) => one.name) : ["default"];
+  const namespaces = response.ok ? (await response.json()).namespaces : [{ name: "default" }];
   if (serial !== namespacesSerial) return;
+  const names = namespaces.map((one) => one.name);
+  counterNamespaces = namespaces.filter((one) => one.kind === "counters").map((one) => one.name);
   const chosen = $("namespace").value;
-  $("namespace").replaceChildren(...names.map((name) => new Option(name, name, false, name === chosen)));
+  $("namespace").replaceChildren(...namespaces.map((one) => new Option(labelOf(one), one.name, false, one.name === chosen)));
   if (chosen !== "" && !names.includes(chosen)) closeKey();
   await listKeys(null);
 };

@@ -45,14 +45,19 @@ const editKey = async (target, sibling) => {
     showError("This key already has a value: review it, then edit it.");
     return;
   }
-  if (present.context !== null) headers["gyre-context"] = present.context;
+  Object.assign(headers, headersOfSeen(present));
   if (sibling !== null && sibling.metadata !== null) headers["gyre-metadata"] = encodeURIComponent(sibling.metadata);
   const unchanged = sibling !== null && typed === before;
   const body = !unchanged ? typed : isWhole ? sibling.value : await wholeValue(url, sibling.etag);
   const response = await request(url + "&" + new URLSearchParams(lifetime), { method: "PUT", headers, body });
   showError(response.ok ? "" : await problemText(response));
-  if (response.ok) await showAgain(key, serial);
+  if (response.ok || response.status === 412) await showAgain(key, serial);
 };
+// A write replaces what was shown. To an atomic key that has changed since, it gets 412.
+const headersOfSeen = ({ context, siblings: [first] }) => ({
+  ...(context !== null && { "gyre-context": context }),
+  ...(first?.revision && { "if-match": first.etag }),
+});
 // Returns a Blob, which browsers keep on disk if it is large.
 const wholeValue = async (url, etag) => {
   const response = await request(url + "&conflict=siblings", { headers: { "if-match": etag }, cache: "no-store" });
@@ -67,12 +72,12 @@ const showAgain = async (key, serial) => {
 };
 
 const deleteKey = async () => {
-  const { key, context } = shown;
+  const { key } = shown;
+  const headers = headersOfSeen(shown);
   const url = kvUrl(key);
   const serial = keySerial;
   $("confirm-text").replaceChildren("Delete \\u201c", named(el("bdi"), key), "\\u201d from every region?");
   if ((await openDialog($("confirm"))) !== "yes") return;
-  const headers = context === null ? {} : { "gyre-context": context };
   const response = await request(url, { method: "DELETE", headers });
   showError(response.ok ? "" : await problemText(response));
   await showAgain(key, serial);

@@ -4,6 +4,8 @@ const PART_BYTES = 1048576;
 let shown = null;
 // A response that arrives after the next click is dropped: it may belong to another key or namespace.
 let keySerial = 0;
+let counterNamespaces = [];
+const holdsCounters = () => counterNamespaces.includes($("namespace").value);
 
 // The key goes in the query, because browsers normalize ".." in a path and nginx rejects %00 there.
 const kvUrl = (key) => at("/v1/kv/") + $("namespace").value + "?" + new URLSearchParams({ key });
@@ -33,6 +35,7 @@ const siblingOf = (headers, value) => {
     modified: headers.get("last-modified"),
     acks: headers.get("gyre-acks"),
     etag: headers.get("etag"),
+    revision: headers.get("gyre-revision"),
     dot: headers.get("gyre-dot"),
   };
 };
@@ -86,7 +89,7 @@ const showKey = async (key) => {
   shown = { key, ...found };
   const parts = [head];
   if (shown.siblings.length === 0) parts.push(el("p", "soft", "There is no value under this key any more."));
-  if (shown.siblings.length === 1) parts.push(...siblingView(shown.siblings[0]));
+  if (shown.siblings.length === 1) parts.push(...(holdsCounters() ? counterView : siblingView)(shown.siblings[0]));
   if (shown.siblings.length > 1) {
     parts.push(el("p", "", shown.siblings.length + " concurrent writes left siblings. Saving or deleting replaces all of them."));
     for (const sibling of shown.siblings) {
@@ -116,6 +119,7 @@ const actions = () => {
   const row = el("div", "row");
   const edit = el("button", "", shown.siblings.length === 0 ? "Put a value" : "Edit");
   edit.addEventListener("click", () => guarded(editKey)(shown, shown.siblings[0] ?? null));
+  edit.hidden = holdsCounters();
   const remove = el("button", "danger", "Delete");
   remove.addEventListener("click", guarded(deleteKey));
   remove.hidden = shown.siblings.length === 0;

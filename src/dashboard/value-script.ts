@@ -39,9 +39,14 @@ const siblingView = (sibling) => {
   if (sibling.modified) rows.push(["modified", when(Date.parse(sibling.modified) / 1000)]);
   if (sibling.expires !== null) rows.push(["expires", when(sibling.expires)]);
   if (sibling.metadata !== null) rows.push(["metadata", sibling.metadata]);
+  if (sibling.revision) rows.push(["revision", sibling.revision]);
   if (sibling.etag) rows.push(["etag", sibling.etag]);
   if (sibling.dot) rows.push(["dot", sibling.dot]);
   if (sibling.acks) rows.push(["answered by", acksText(sibling.acks)]);
   return [facts("facts", rows), ...preview(sibling)];
+};
+const counterView = ({ value, expires, acks }) => {
+  const rows = [["total", number(Number(asText(value)))], ["window ends", when(expires)], ["answered by", acksText(acks)]];
+  return [facts("facts", rows)];
 };
 `;

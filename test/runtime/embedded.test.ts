@@ -52,6 +52,25 @@ test("a mounted handler wants an access token unless the node is open, and the n
   expect((await node.fetch(new Request(url), context)).status).toBe(401);
 });
 
+test("an embedded node has atomic keys and counters", async () => {
+  const node = await started();
+  const kinds = {
+    exact: { kind: "atomic" },
+    hits: { kind: "counters", windowSeconds: 31_622_400 },
+  };
+  for (const [namespace, settings] of Object.entries(kinds)) {
+    await node.fetch(
+      ask(`/v1/namespaces/${namespace}`, { method: "PUT", body: JSON.stringify(settings) }),
+    );
+    expect((await node.client().add("k", 2, { namespace })).value).toBe(2);
+    const add = (init: RequestInit) =>
+      node.fetch(ask(`/v1/kv/${namespace}/k?add=3`, { method: "POST", ...init }));
+    expect((await add({ body: "1" })).status).toBe(400);
+    expect(await (await add({})).text()).toBe("5");
+  }
+  expect((await node.client().take("k", { namespace: "exact" }))?.text()).toBe("5");
+});
+
 const refusalOf = (options: NodeOptions): Promise<string> =>
   createNode(options).then(String, (error: Error) => error.message);
 

@@ -99,9 +99,10 @@ describe.skipIf("Bun" in globalThis || "Deno" in globalThis)("the fast path", ()
       get("/kv/a?r=1", "Connection: keep-alive\r\nA: b: c\r\n"),
       put(THREE),
       get("/kv/bytes"),
+      get("/kv/a?add=1", "Content-Length: 0\r\n").replace("GET", "POST"),
     ];
     const ways = await waysOf([...plain, get("/other"), get("/kv/a")]);
-    expect(ways.join(" ")).toBe("short short short long long long");
+    expect(ways.join(" ")).toBe("short short short short long long long");
   });
 
   test.each(["stream", "long", "latin", "throws"])(
@@ -120,6 +121,7 @@ describe.skipIf("Bun" in globalThis || "Deno" in globalThis)("the fast path", ()
     put(`${THREE}Expect: nothing\r\n`),
     put("", ""),
     `${get("/kv/a", THREE)}abc`,
+    `${get("/kv/a", THREE).replace("GET", "POST")}abc`,
     get("/kv/a", "Host: y\r\n"),
     get("/kv/a", "A: b\r\n c\r\n"),
     get("/kv/a", "A: b\nC: d\r\n"),

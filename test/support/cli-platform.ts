@@ -143,7 +143,8 @@ async function callServer(
   const { origin } = new URL(url);
   const server = servers.get(origin);
   if (server === undefined) throw connectionRefused(url);
-  const body = init.body instanceof Blob ? await init.body.arrayBuffer() : init.body;
+  const isRead = init.body instanceof Blob || init.body instanceof ReadableStream;
+  const body = isRead ? await new Response(init.body).arrayBuffer() : init.body;
   return await server({
     url,
     method: init.method ?? "GET",

@@ -27,6 +27,17 @@ export async function findTarget(client: GyreClient, namespace: string): Promise
   });
 }
 
+/** Passes if the kind cannot be read now: the store refuses each put to a counter too. @throws CliError */
+export async function refuseCounters(client: GyreClient, namespace: string): Promise<void> {
+  const target = `/v1/namespaces/${encodeURIComponent(namespace)}`;
+  const found = await getJson<{ readonly kind?: string }>(client, target).catch(() => null);
+  if (found?.kind !== "counters") return;
+  throw new CliError(
+    `Cannot import into the namespace ${namespace}: it holds counters, which take only adds. Nothing was stored. ` +
+      "Import into a plain or atomic namespace, or move counters with `gyre backup` and `gyre restore`",
+  );
+}
+
 /** Describes the difference, such as `the namespace a, not b`. Null if there is none. */
 export function differenceOf(before: BulkTarget, now: BulkTarget): string | null {
   if (before.namespace !== now.namespace)

@@ -17,7 +17,7 @@ import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "./bulk
 import { type BulkFormat, type ItemFault, type ParsedItem, parseItem } from "./bulk-item.ts";
 import { readItems } from "./bulk-read.ts";
 import { BulkSyntaxError } from "./bulk-source.ts";
-import { type BulkTarget, findTarget, isRetryable } from "./bulk-target.ts";
+import { type BulkTarget, findTarget, isRetryable, refuseCounters } from "./bulk-target.ts";
 import { type ImportJournal, NO_JOURNAL, openJournal } from "./import-journal.ts";
 import { createFaultReport, note, summarize } from "./import-report.ts";
 import { type ImportCounts, runImport } from "./import-run.ts";
@@ -151,15 +151,12 @@ async function openInput(
     : await platform.files.openRead(flags.file);
   const besideInput = isStdin ? null : `${flags.file}.gyre-import`;
   const journalPath = settings.isDryRun ? null : (flags.resume ?? besideInput);
+  const target = journalPath === null ? null : await waitForTarget(platform, flags, settings);
+  if (!settings.isDryRun) await refuseCounters(settings.client, namespaceOf(platform, flags));
   const journal =
-    journalPath === null
+    journalPath === null || target === null
       ? NO_JOURNAL
-      : await openJournal(
-          platform,
-          journalPath,
-          await waitForTarget(platform, flags, settings),
-          flags.resume !== undefined,
-        );
+      : await openJournal(platform, journalPath, target, flags.resume !== undefined);
   const sum = platform.sha256();
   const read: Input["read"] = { bytes: 0, items: 0, format: "ndjson" };
   const format = flags.format === undefined || flags.format === "auto" ? null : flags.format;

@@ -114,8 +114,15 @@ function forTerminal({ bytes, contentType }: GyreValue): string {
 async function printAsJson(platform: Platform, key: string, result: GetResult): Promise<ExitCode> {
   switch (result.status) {
     case "found": {
-      const { etag, context, siblings } = result;
-      await printJson(platform, { key, ...valueFields(result.value), etag, context, siblings });
+      const { etag, context, siblings, revision } = result;
+      await printJson(platform, {
+        key,
+        ...valueFields(result.value),
+        etag,
+        revision,
+        context,
+        siblings,
+      });
       return EXIT.done;
     }
     case "missing":
@@ -131,7 +138,7 @@ async function printAsJson(platform: Platform, key: string, result: GetResult): 
   }
 }
 
-function valueFields(value: GyreValue) {
+export function valueFields(value: GyreValue) {
   const text = textOrUndefined(value.bytes);
   return {
     ...(text === undefined ? { value_b64: toBase64(value.bytes) } : { value: text }),

@@ -1,4 +1,4 @@
-/** The flags and the idempotent write shared by `put` and single-key `delete`. */
+/** The flags of single-key writes, and the idempotent write shared by `put` and `delete`. */
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/errors.ts";
@@ -48,7 +48,18 @@ export interface WriteFlags {
   readonly session?: string | undefined;
 }
 
-/** Always sends an Idempotency-Key, so that the client can retry after a connection failure. */
+export function writeOptionsOf(flags: WriteFlags): WriteOptions {
+  return {
+    consistency: flags.consistency,
+    w: parseCount("--w", flags.w, 1, 1000),
+    context: flags.context,
+    ifMatch: flags["if-match"],
+    ifNoneMatch: flags["if-none-match"],
+    idempotencyKey: flags["idempotency-key"],
+  };
+}
+
+/** Sends an Idempotency-Key, so that the client can retry after a connection failure. */
 export async function write(
   platform: Platform,
   client: GyreClient,
@@ -57,19 +68,20 @@ export async function write(
 ): Promise<WriteResult> {
   const given = flags["idempotency-key"];
   const idempotencyKey = given ?? bytesToHex(platform.random.bytes(16));
-  const options = {
-    consistency: flags.consistency,
-    w: parseCount("--w", flags.w, 1, 1000),
-    context: flags.context,
-    ifMatch: flags["if-match"],
-    ifNoneMatch: flags["if-none-match"],
-    idempotencyKey,
-  };
+  const options = writeOptionsOf(flags);
+  let isKeyOurs = given === undefined;
+  const send = (session: GyreClient): Promise<WriteResult> =>
+    act(session, { ...options, idempotencyKey }).catch((error: unknown) => {
+      // Counters take no idempotency key. Asking for the namespace's kind first would slow every other write.
+      if (!(isKeyOurs && error instanceof GyreError && error.problem["kind"] === "counters"))
+        throw error;
+      isKeyOurs = false;
+      return act(session, options);
+    });
   try {
-    return await withSession(platform, client, flags.session, (session) => act(session, options));
+    return await withSession(platform, client, flags.session, send);
   } catch (error) {
-    const explained =
-      isIndeterminate(error) && given === undefined ? explainClientError(error) : undefined;
+    const explained = isIndeterminate(error) && isKeyOurs ? explainClientError(error) : undefined;
     if (explained === undefined) throw error;
     const { message, exitCode } = explained;
     const hint = `To retry it as the same write, add --idempotency-key ${idempotencyKey}`;

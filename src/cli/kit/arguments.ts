@@ -20,7 +20,7 @@ export function checkArguments(
       operands.push(...rawArgs.slice(i + 1));
       break;
     }
-    if (!arg.startsWith("-") || arg === "-") {
+    if (isOperand(arg, operandsOf(args)[operands.length]?.[1])) {
       operands.push(arg);
       continue;
     }
@@ -54,6 +54,12 @@ export function refuseFlags(
 ): void {
   const name = names.find((one) => given[one] !== undefined && given[one] !== false);
   if (name !== undefined) throw usageError(`--${name} ${why}`);
+}
+
+/** `next` is the operand that is due. One with the hint INTEGER may be negative. */
+function isOperand(arg: string, next: ArgDef | undefined): boolean {
+  if (!arg.startsWith("-") || arg === "-") return true;
+  return next?.valueHint === "INTEGER" && /^-\d/.test(arg);
 }
 
 function findFlag(

@@ -190,10 +190,11 @@ export class JsonCutter implements BatchCutter {
     return null;
   }
 
-  /** Only numbers in metadata must stay as written. Keeping them is slow, and most base64 seems to contain some. */
+  /** Only numbers in metadata and adds must stay as written. That is slow, and most base64 seems to contain some. */
   #fieldsOf(json: Uint8Array): BatchItem {
     const fields = asItem(parsed(json, JSON.parse), this.#taken);
-    return fields["metadata"] === undefined ? fields : asItem(parsed(json, exactly), this.#taken);
+    const isExact = fields["metadata"] !== undefined || fields["op"] === "add";
+    return isExact ? asItem(parsed(json, exactly), this.#taken) : fields;
   }
 
   #emit(operation: CutOperation): void {
