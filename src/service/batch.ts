@@ -14,7 +14,7 @@ import type {
   Options,
   ValueFields,
 } from "./inputs.ts";
-import { atomicPut, checkWrite, valueBytesMaxOf } from "./kinds.ts";
+import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
 import {
   type Changed,
   changeOutcome,
@@ -199,7 +199,8 @@ class BatchRun<Result> {
       }
       checkWrite(view, kind, operation);
       if (kind === "delete") return await this.#write(target, operation, null);
-      const needsDigest = (operation.idempotencyKey ?? null) !== null;
+      const needsDigest =
+        (operation.idempotencyKey ?? null) !== null || hasWriteId(view, operation);
       intake = new ValueIntake(this.#parts, target.key, valueBytesMaxOf(view), needsDigest);
       const { value = [] } = operation;
       const received =
@@ -274,7 +275,7 @@ class BatchRun<Result> {
     const request = changeRequest(parts, permit, target, head, fields);
     // A value that was taken must be delivered, even beyond the limit. So a take is refused before it starts, or never.
     if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
-    const done = await parts.store.change(request);
+    const done = await parts.resentAdds.change(request, fields);
     if (done.status === "taken") {
       this.#responseBytes +=
         RESULT_OVERHEAD_BYTES + source.valueCost(done.value.length) + 2 * done.metadata.length;

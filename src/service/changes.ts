@@ -36,6 +36,7 @@ export function changeRequest(
   const change = changeOf(parts, target, fields);
   const request = { ...head, context, ifMatch, ifNoneMatch, change };
   const bounds = change.op === "add" ? [change.by, change.min, change.max] : [];
+  if (target.entry.kind !== "atomic") return request;
   const retry = retryOf(parts.env, request, fields, [kind, ...bounds, expiryAsked(fields)]);
   return retry === null ? request : { ...request, retry };
 }

@@ -4,6 +4,7 @@ import type { NamespaceSettingsStore } from "../cluster/settings/namespace-setti
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
+import type { ResentAdds } from "./resent-adds.ts";
 import type { Sealer, TokenKeys } from "./sealer.ts";
 import type { StaleCache } from "./stale-cache.ts";
 
@@ -28,4 +29,5 @@ export interface ServiceDeps {
 export interface ServiceParts extends ServiceDeps {
   readonly sealer: Sealer;
   readonly staleCache: Pick<StaleCache, "get" | "evict">;
+  readonly resentAdds: Pick<ResentAdds, "change">;
 }

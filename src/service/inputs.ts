@@ -8,6 +8,7 @@
 import type { ConsistencyLevel } from "../core/layout/consistency.ts";
 import type { ConflictPolicy } from "../core/records/conflict.ts";
 import type { EntityTags } from "../replication/replica/requests.ts";
+import type { WriteId } from "./resent-adds.ts";
 import type { ReceivedValue, ValueIntake } from "./value-intake.ts";
 
 export interface Options {
@@ -40,6 +41,8 @@ export interface WriteFields {
   readonly sequence?: number | null;
   /** Atomic keys only: when the first attempt was sent, in ms since 1970. */
   readonly issuedMs?: number | null;
+  /** Allowed in every kind of namespace. On an atomic key it replaces the three fields above. */
+  readonly writeId?: WriteId | null;
 }
 
 /** A TTL of 0 means never. */

@@ -17,6 +17,11 @@ export function valueBytesMaxOf({ entry, settings }: NamespaceView): number {
   return Math.min(settings.valueBytesMax, ATOMIC_VALUE_BYTES_MAX);
 }
 
+/** Whether the write has an id that only an atomic key acts on. Its retries are then told apart by a digest. */
+export function hasWriteId({ entry }: NamespaceView, fields: WriteFields): boolean {
+  return entry.kind === "atomic" && (fields.writeId ?? null) !== null;
+}
+
 /** Refuses the operations and fields that the namespace's kind does not have. */
 export function checkWrite({ entry }: NamespaceView, kind: WriteKind, fields: ValueFields): void {
   if (entry.kind === "counters") checkCounterWrite(kind, fields);
@@ -81,7 +86,7 @@ export function atomicPut(env: Env, request: PutRequest, fields: ValueFields): P
 }
 
 /**
- * Null without an idempotency key. `asked` holds the operation and its arguments as the client gave them, so that a
+ * Null without a key or write id. `asked` holds the operation and its arguments as the client gave them, so that a
  * retry has the same digest at any time, on any node and through any interface.
  */
 export function retryOf(
@@ -90,11 +95,13 @@ export function retryOf(
   fields: WriteFields,
   asked: readonly unknown[],
 ): RetryId | null {
-  const lane = idempotencyDigest(env, fields);
+  const id = fields.writeId ?? null;
+  const lane = idempotencyDigest(env, id === null ? fields : { idempotencyKey: id.lane });
   if (lane === "") return null;
   const conditions = [context?.newestStamp ?? null, tagsAsked(ifMatch), tagsAsked(ifNoneMatch)];
   const digest = digest128(env, utf8Encode(JSON.stringify([...asked, ...conditions])));
-  return { lane, sequence: fields.sequence ?? 0, digest, issuedMs: fields.issuedMs ?? null };
+  const { sequence, issuedMs } = id ?? fields;
+  return { lane, sequence: sequence ?? 0, digest, issuedMs: issuedMs ?? null };
 }
 
 export function expiryAsked({ expiry }: Pick<ValueFields, "expiry">): string {

@@ -17,7 +17,7 @@ import { changeRequest, demandChanges } from "./changes.ts";
 import { contextAfter } from "./contexts.ts";
 import type { ServiceDeps, ServiceParts } from "./deps.ts";
 import type { ChangeInput, DeleteInput, KeyInput, ListInput, PutInput } from "./inputs.ts";
-import { atomicPut, checkWrite, valueBytesMaxOf } from "./kinds.ts";
+import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
 import { listPage, type Page } from "./list.ts";
 import { OperationMetrics } from "./metrics.ts";
 import {
@@ -32,6 +32,7 @@ import {
   writeOutcome,
 } from "./outcomes.ts";
 import { notFormed, type Refusal, refusalOf } from "./refusal.ts";
+import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
 import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
 import {
@@ -61,7 +62,7 @@ export class Service {
   constructor(deps: ServiceDeps) {
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
     const staleCache = new StaleCache(deps);
-    this.#parts = { ...deps, sealer, staleCache };
+    this.#parts = { ...deps, sealer, staleCache, resentAdds: new ResentAdds(deps.store) };
     this.sealer = sealer;
     this.staleCache = staleCache;
     this.metrics = new OperationMetrics(deps.env.clock);
@@ -137,7 +138,7 @@ export class Service {
         // Otherwise a large value would be written to disk first, and refused afterwards.
         const isLarge = (put.announcedBytes ?? 0) > LARGE_VALUE_BYTES;
         if (isLarge && parts.membership.refusesWrites()) throw notFormed();
-        const needsDigest = draft.idempotencyKey !== "";
+        const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
         intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
         content = draft.complete(await put.receive(intake));
         const { value } = content;
@@ -167,7 +168,7 @@ export class Service {
       const request = changeRequest(parts, permit, target, head, input);
       const finished = input.finish?.();
       if (finished !== undefined) await finished;
-      const done = await parts.store.change(request);
+      const done = await parts.resentAdds.change(request, input);
       return changeOutcome(parts, target, target.session, request, done);
     } catch (error) {
       return refused(error);

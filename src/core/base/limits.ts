@@ -134,6 +134,8 @@ export const RECEIPT_LIFE_MS = 120_000;
  * client's write without an issue time, 503 overloaded.
  */
 export const RECEIPTS_MAX = 1024;
+/** Counter adds whose write id a node remembers: 2 MB, or seconds of a busy node. More: it forgets the oldest. */
+export const RESENT_ADDS_MAX = 4096;
 /** Bytes of taken values that a key keeps for retries: one of the largest. More: retries of the oldest get 409. */
 export const TAKEN_BYTES_MAX = ATOMIC_VALUE_BYTES_MAX + METADATA_BYTES_MAX + CONTENT_TYPE_BYTES_MAX;
 /** Bytes of an expired ledger that stay in the row until its next write. Larger: the reaper removes the ledger. */

@@ -2,8 +2,10 @@
 import type { EntityTags } from "../../replication/replica/requests.ts";
 import type { BatchOperation, Expiry } from "../../service/inputs.ts";
 import { invalid } from "../../service/refusal.ts";
+import type { WriteId } from "../../service/resent-adds.ts";
 import { parseIfMatch, parseIfNoneMatch } from "../request/entity-tags.ts";
 import { parseExpiry } from "../request/options.ts";
+import { parseWriteId } from "../request/write-id.ts";
 import type { BatchForm } from "./batch-codec.ts";
 import type { BatchItem, CutOperation } from "./batch-cutter.ts";
 import { integerField, metadataOf, secondsField, textField } from "./batch-fields.ts";
@@ -43,19 +45,35 @@ function isKind(op: unknown): op is BatchOperation["kind"] {
   return typeof op === "string" && Object.hasOwn(FIELDS, op);
 }
 
+/** The Gyre-Write-Id of a batch, and how many operations each key has had so far. */
+export interface BatchWriteIds {
+  readonly header: string;
+  readonly counts: Map<string | null, number>;
+}
+
 export class HttpBatchOperation implements BatchOperation {
   readonly #form: BatchForm;
   readonly #item: BatchItem;
   readonly #longValue: CutOperation["longValue"];
+  readonly #writeId: string | null;
+  /** Operations on the same key before this one. */
+  readonly #earlier: number;
   readonly key: string | null;
   readonly valueBytes: number;
 
-  constructor(form: BatchForm, { fields, longValue, bytes }: CutOperation) {
+  constructor(
+    form: BatchForm,
+    { fields, longValue, bytes }: CutOperation,
+    ids: BatchWriteIds | null,
+  ) {
     this.#form = form;
     this.#item = fields;
     this.#longValue = longValue;
     this.valueBytes = fields["value"] === undefined ? 0 : bytes;
     this.key = typeof fields["key"] === "string" ? fields["key"] : null;
+    this.#writeId = ids?.header ?? null;
+    this.#earlier = ids?.counts.get(this.key) ?? 0;
+    ids?.counts.set(this.key, this.#earlier + 1);
   }
 
   /** Also refuses fields that this kind of operation does not have. */
@@ -99,6 +117,10 @@ export class HttpBatchOperation implements BatchOperation {
 
   get issuedMs(): number | null {
     return integerField(this.#item, "issued");
+  }
+
+  get writeId(): WriteId | null {
+    return parseWriteId(this.#writeId, this.#earlier);
   }
 
   get by(): number | null {

@@ -13,7 +13,14 @@ const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "ses
 const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
 const RANGE = ["range", "ifRange"];
 const LIST_RANGE = ["prefix", "start", "end", "reverse"];
-const WRITE_CONDITIONS = ["ifMatch", "ifNoneMatch", "idempotencyKey", "sequence", "issued"];
+const WRITE_CONDITIONS = [
+  "ifMatch",
+  "ifNoneMatch",
+  "idempotencyKey",
+  "sequence",
+  "issued",
+  "writeId",
+];
 const KEY_PATH = ["ns", "key"];
 const VALUE_HEADERS = [
   "ETag",
@@ -159,7 +166,7 @@ function keyPaths(): Json {
           "on one key run in order. Each result has the status of the equivalent single " +
           "request. Omit optional fields; null is not allowed. Also available as MessagePack " +
           "(application/msgpack), where values are bytes.",
-        parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session"],
+        parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session", "writeId"],
         body: json("BatchRequest"),
         responses: {
           200: response("A result for each operation, in order.", json("BatchAnswer"), [

@@ -91,6 +91,10 @@ export const PARAMETERS: Json = {
     "Atomic keys: a number that rises with each new write under one Idempotency-Key.",
     { ...INTEGER, minimum: 0 },
   ),
+  writeId: header(
+    "Gyre-Write-Id",
+    "`LANE.SEQUENCE.ISSUED`. On atomic keys it replaces Idempotency-Key, Gyre-Sequence and Gyre-Issued. Every kind of namespace accepts it.",
+  ),
   issued: header(
     "Gyre-Issued",
     "Atomic keys: when the first attempt under this Idempotency-Key was sent, in ms since 1970.",

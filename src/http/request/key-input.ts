@@ -4,6 +4,7 @@ import { METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
 import type { Expiry, KeyInput, Options, PutInput } from "../../service/inputs.ts";
 import { invalid } from "../../service/refusal.ts";
+import type { WriteId } from "../../service/resent-adds.ts";
 import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import { metadataTooLong } from "../../service/writes.ts";
 import { readValue } from "../body/value-body.ts";
@@ -13,6 +14,7 @@ import { isEncodedLonger, type KeyPath } from "./key-path.ts";
 import { parseExpiry, parseInteger, QueryOptions } from "./options.ts";
 import { SESSION_HEADER } from "./session.ts";
 import type { Query } from "./target.ts";
+import { parseWriteId, WRITE_ID_HEADER } from "./write-id.ts";
 
 export class HttpKeyInput implements KeyInput {
   protected readonly req: HttpRequest;
@@ -72,6 +74,10 @@ export class HttpWriteInput extends HttpKeyInput implements PutInput {
 
   get issuedMs(): number | null {
     return parseInteger("Gyre-Issued", this.req.headers.get("gyre-issued"));
+  }
+
+  get writeId(): WriteId | null {
+    return parseWriteId(this.req.headers.get(WRITE_ID_HEADER));
   }
 
   get contentType(): string | null {

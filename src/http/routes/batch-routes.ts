@@ -23,6 +23,7 @@ import { pathTail } from "../request/key-path.ts";
 import { QueryOptions } from "../request/options.ts";
 import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
+import { WRITE_ID_HEADER } from "../request/write-id.ts";
 import { servedContentType, siblingJson } from "../response/representation.ts";
 import type { HttpParts } from "./http-parts.ts";
 import type { GuardedRoute, Route } from "./route.ts";
@@ -63,7 +64,9 @@ async function batch(parts: HttpParts, req: HttpRequest, permit: Permit): Promis
 
 async function readOperations(req: HttpRequest, form: BatchForm) {
   const operations: BatchOperation[] = [];
-  const cutter = form.cutter((cut) => void operations.push(new HttpBatchOperation(form, cut)));
+  const header = req.headers.get(WRITE_ID_HEADER);
+  const ids = header === null ? null : { header, counts: new Map<string | null, number>() };
+  const cutter = form.cutter((cut) => void operations.push(new HttpBatchOperation(form, cut, ids)));
   const bytes = await cutBody(req, cutter);
   cutter.end();
   return { operations, bytes };

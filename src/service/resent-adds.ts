@@ -1,0 +1,53 @@
+/**
+ * A browser resends a request by itself when its connection dies, and a counter keeps no receipts. So the node that
+ * took an add remembers its write id for a while, and gives a second copy the outcome of the first.
+ */
+import { RESENT_ADDS_MAX } from "../core/base/limits.ts";
+import type {
+  ChangeOutcome,
+  ChangeRequest,
+  ReplicatedStore,
+} from "../replication/replica/requests.ts";
+
+/** What a client sends with each write, without knowing the namespace's kind. */
+export interface WriteId {
+  readonly lane: string;
+  readonly sequence: number;
+  readonly issuedMs: number;
+}
+
+export class ResentAdds {
+  readonly #store: ReplicatedStore;
+  /** Oldest first. */
+  readonly #outcomes = new Map<string, Promise<ChangeOutcome>>();
+
+  constructor(store: ReplicatedStore) {
+    this.#store = store;
+  }
+
+  /** Runs an add, touch or take, unless it is a copy of a counter add that may have counted. @throws Refusal */
+  async change(
+    request: ChangeRequest,
+    fields: { readonly writeId?: WriteId | null },
+  ): Promise<ChangeOutcome> {
+    const id = request.namespace.kind === "counters" ? (fields.writeId ?? null) : null;
+    if (id === null) return await this.#store.change(request);
+    const name = JSON.stringify([request.namespace.id, request.key.text, id, request.change]);
+    const known = this.#outcomes.get(name);
+    if (known !== undefined) return await known;
+    const outcome = Promise.resolve(this.#store.change(request));
+    this.#outcomes.set(name, outcome);
+    if (this.#outcomes.size > RESENT_ADDS_MAX)
+      this.#outcomes.delete(this.#outcomes.keys().next().value ?? "");
+    let mayCount = false;
+    try {
+      const done = await outcome;
+      mayCount =
+        done.status === "quorum-not-reached" ? done.indeterminate : done.status === "added";
+      return done;
+    } finally {
+      // The client retries a refused add under the same id.
+      if (!mayCount) this.#outcomes.delete(name);
+    }
+  }
+}
