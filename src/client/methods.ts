@@ -79,10 +79,12 @@ interface GetMode {
 }
 
 export class Client implements GyreClient {
+  readonly namespace: string;
   readonly #requester: Requester;
   readonly #defaults: Defaults;
 
   constructor(requester: Requester, defaults: Defaults) {
+    this.namespace = defaults.namespace;
     this.#requester = requester;
     this.#defaults = defaults;
   }
@@ -162,7 +164,7 @@ export class Client implements GyreClient {
   }
 
   #namespace({ namespace }: CallOptions): string {
-    return namespace ?? this.#defaults.namespace;
+    return namespace ?? this.namespace;
   }
 
   async put(
@@ -282,7 +284,7 @@ export class Client implements GyreClient {
     const request = batchRequest(namespace, operations, options);
     const writes = operations.filter((operation) => operation.op !== "get");
     for (const { key } of writes) written.add(namespace, key);
-    // One id serves all operations, because their keys differ. It would override a key of the caller's.
+    // One id serves all operations. It would override a key of the caller's.
     const needsId = writes.length > 0 && writes.every((each) => each.idempotencyKey === undefined);
     const response = await (needsId ? ids.send(this, namespace, request) : this.send(request));
     return readBatch(response, this.#defaults.numbers, operations);
@@ -308,7 +310,6 @@ export class Client implements GyreClient {
     return {
       client: this,
       pacer: this.#defaults.pacer,
-      namespace: this.#defaults.namespace,
       read: async (key, options) => {
         const response = await this.#get(key, options, { forUpdate: true });
         return [this.#parse(response, options), response];

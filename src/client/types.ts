@@ -45,6 +45,8 @@ export interface ClientOptions {
 export type Coalescer = (options: never) => unknown;
 
 export interface GyreClient {
+  /** The namespace of calls that name none. */
+  readonly namespace: string;
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */
   get(key: string, options: ConditionalReadOptions): Promise<GetResult | Unchanged>;
   /** Like all methods, rejects with GyreError or GyreConnectionError, and with TypeError for a wrong argument. */
@@ -72,7 +74,7 @@ export interface GyreClient {
   /** All keys in the range, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
   listPage(options?: ListOptions): Promise<ListPage>;
-  /** Up to 1000 operations on distinct keys. Each succeeds or fails on its own. Retries only gets and atomic keys. */
+  /** Up to 1000 operations, each with its own result. In a plain namespace their keys must differ. */
   batch(
     operations: readonly BatchOperation[],
     options?: BatchOptions,

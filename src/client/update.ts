@@ -23,8 +23,6 @@ const NO_EXPIRY = { ttl: undefined, expires: undefined };
 export interface Updater {
   readonly client: GyreClient;
   readonly pacer: Pacer;
-  /** The client's default. */
-  readonly namespace: string;
   /** A get that also returns its response. */
   read(key: string, options: ReadOptions): Promise<readonly [GetResult, HttpResponse]>;
 }
@@ -123,7 +121,7 @@ async function keptExpiry(
   // Nodes up to version 0.2.0 do not send the header.
   const defaultTtl =
     headers.get("gyre-default-ttl") ??
-    (await fetchNamespace(updater.client, options.namespace ?? updater.namespace, options))
+    (await fetchNamespace(updater.client, options.namespace ?? updater.client.namespace, options))
       .defaultTtlSeconds;
   return Number(defaultTtl) > 0 ? undefined : old.expires;
 }

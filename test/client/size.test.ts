@@ -31,3 +31,8 @@ test("coalescing adds less than 4 KiB", () => {
   const both = shippedBytes(`${CLIENT} export * from "./coalesce/coalesce.ts";`);
   expect(both - shippedBytes(CLIENT)).toBeLessThan(4 * 1024);
 });
+
+test.each(["lock", "rate-limit"])("gyre/client/%s adds less than 2.5 KiB", (name) => {
+  const both = shippedBytes(`${CLIENT} export * from "./coordination/${name}.ts";`);
+  expect(both - shippedBytes(CLIENT)).toBeLessThan(2.5 * 1024);
+});

@@ -38,7 +38,11 @@ const app = join(folder, "app");
 /** The declarations must keep the buffer type of a value's bytes, or `new Blob` does not compile. */
 const TYPED = `import { createClient, type GetResult, type GyreClient, GyreError } from "gyre/client";
 import { coalesce } from "gyre/client/coalesce";
+import { withLock } from "gyre/client/lock";
+import { createRateLimiter } from "gyre/client/rate-limit";
 const client: GyreClient = createClient({ endpoints: "http://127.0.0.1:7101", coalesce });
+export const fenced = (): Promise<number> => withLock(client, "job", ({ token }) => token);
+export const limiter = createRateLimiter(client, { algorithm: "local", limit: 20 });
 export const found = async (): Promise<GetResult> => await client.get("k", { consistency: "one" });
 export async function blobOf(key: string): Promise<Blob | undefined> {
   const got = await client.get(key);
@@ -92,6 +96,10 @@ test("reads, writes and reports errors", async () => {
   const coalescing = createClient({ endpoints, coalesce: require("gyre/client/coalesce").coalesce });
   const calls = [coalescing.getText("bytes"), coalescing.put("json", "", { ifNoneMatch: "*" }).catch((error) => error)];
   expect(await Promise.all(calls)).toEqual(["text", expect.any(GyreError)]);
+  const { tryLock, WrongKindError } = require("gyre/client/lock");
+  await expect(tryLock(client, "job")).rejects.toBeInstanceOf(WrongKindError);
+  const limiter = require("gyre/client/rate-limit").createRateLimiter(client, { algorithm: "local", limit: 1 });
+  await expect(limiter.limit("ann")).rejects.toBeInstanceOf(WrongKindError);
   const error = await createClient({ endpoints: closed }).put("k", "v").catch((error) => error);
   expect([error instanceof GyreConnectionError, error.maybeSent]).toEqual([true, false]);
 });
@@ -151,6 +159,8 @@ beforeAll(() => {
     join(app, "app.mjs"),
     `import { createClient } from "gyre/client";
 import { coalesce } from "gyre/client/coalesce";
+import "gyre/client/lock";
+import "gyre/client/rate-limit";
 const client = createClient({ endpoints: process.argv[2], coalesce });
 await client.put("from/the client", "read back");
 const got = await client.get("from/the client");

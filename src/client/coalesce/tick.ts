@@ -17,9 +17,13 @@ interface Globals {
  * `setImmediate` and `process` too, so only the runtime's name tells, and an unknown runtime counts as a Worker.
  */
 export function tickEndOf(globals: Globals): TickEnd {
-  const isServer = /^(?:Node\.js|Bun|Deno)\//.test(globals.navigator?.userAgent ?? "");
-  if (!isServer || globals.setImmediate === undefined) return afterMicrotasks;
+  if (!isServerRuntime(globals) || globals.setImmediate === undefined) return afterMicrotasks;
   return (end) => globals.setImmediate?.(end);
+}
+
+/** True where one caller may wait for the I/O of another. */
+export function isServerRuntime(globals: Globals): boolean {
+  return /^(?:Node\.js|Bun|Deno)\//.test(globals.navigator?.userAgent ?? "");
 }
 
 /** Never yields to the event loop. */

@@ -105,6 +105,8 @@ export interface Control {
 export const DEFAULT_TTL_SECONDS = 600;
 export const NAMESPACES = {
   sliding: { defaultTtlSeconds: DEFAULT_TTL_SECONDS },
+  atomic: { kind: "atomic" },
+  counters: { kind: "counters", windowSeconds: 86_400 },
   cached: { maxAgeSeconds: 600 },
   large: { valueBytesMax: 16 * 1024 * 1024 },
 } as const;

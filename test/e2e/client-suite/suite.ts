@@ -2,11 +2,18 @@
 import { COALESCE_CASES } from "./coalesce-cases.ts";
 import { type Cases, contextOf } from "./context.ts";
 import { FEATURE_CASES } from "./feature-cases.ts";
+import { KIND_CASES } from "./kind-cases.ts";
 import { LOSS_CASES } from "./loss-cases.ts";
 import type { Job, Outcome } from "./protocol.ts";
 import { STREAM_CASES } from "./stream-cases.ts";
 
-export const CASES: Cases = { ...FEATURE_CASES, ...STREAM_CASES, ...LOSS_CASES, ...COALESCE_CASES };
+export const CASES: Cases = {
+  ...FEATURE_CASES,
+  ...STREAM_CASES,
+  ...LOSS_CASES,
+  ...KIND_CASES,
+  ...COALESCE_CASES,
+};
 
 /** Shorter than the timeout of a test, so that the outcome of a case that hangs is not taken for that of the next. */
 const CASE_TIMEOUT_MS = 50_000;

@@ -1,0 +1,7 @@
+/** @throws RangeError unless the value is a whole number from `min` to `max`. */
+export function checkWhole(name: string, value: unknown, min: number, max: number): void {
+  if (Number.isInteger(value) && (value as number) >= min && (value as number) <= max) return;
+  throw new RangeError(
+    `Cannot use ${JSON.stringify(value)} as ${name}: want a whole number from ${min} to ${max}`,
+  );
+}
