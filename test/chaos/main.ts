@@ -12,7 +12,7 @@
  * Exit code 1 on any violation, and when a run had too few operations to prove anything.
  */
 import { execFileSync } from "node:child_process";
-import { rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -109,6 +109,11 @@ function commit(): string {
   }
 }
 
+/** The sections below the table are written by hand. */
+function sectionsOf(file: string): string {
+  return existsSync(file) ? (/\n## .*/s.exec(readFileSync(file, "utf8"))?.[0] ?? "") : "";
+}
+
 async function campaign(): Promise<boolean> {
   const seconds = values.seconds ?? 60;
   const file = values.results;
@@ -133,7 +138,7 @@ async function campaign(): Promise<boolean> {
   }
   const page = chaosPage(results, runtime);
   say(`\n${page}`);
-  if (values.docs !== undefined) writeFileSync(values.docs, page);
+  if (values.docs !== undefined) writeFileSync(values.docs, page + sectionsOf(values.docs));
   const added = results.slice(before);
   return (
     added.length > 0 && added.every((result) => result.violations.length === 0 && !result.isIdle)

@@ -244,7 +244,7 @@ function faultsOf(directory: string): readonly string[] {
 }
 
 /** Mulberry32. The seed decides the faults and their timing, but not how the processes react. */
-function generator(seed: number): () => number {
+export function generator(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
     state = (state + 0x6d2b79f5) >>> 0;
