@@ -214,8 +214,8 @@ const QUESTIONS: Readonly<Record<string, readonly [...path: string[], answer: st
     "TLS 1.3",
   ],
   "Can I count atomically?": [
-    "docs/guides/conditional-writes.md",
-    "docs/guides/conditional-writes.md#if-match-is-not-a-lock",
+    "docs/guides/atomic.md",
+    "docs/guides/atomic.md#which-kind-to-choose",
     "counter",
   ],
   "Is there a web interface?": ["docs/operations/dashboard.md", "http://127.0.0.1:7101/"],

@@ -188,7 +188,11 @@ const LEFT: Readonly<Record<string, readonly [string, string]>> = {
 };
 
 /** documented-programs.test.ts runs the programs of these pages. */
-const MANY_PROGRAMS = ["docs/guides/client.md", "docs/guides/use-it-from.md"];
+const MANY_PROGRAMS = [
+  "docs/guides/atomic.md",
+  "docs/guides/client.md",
+  "docs/guides/use-it-from.md",
+];
 
 /** Gives an embedded node its own cluster. In the shared one, it would remain as a member that is down. */
 async function nodeHere(program: string): Promise<string> {

@@ -1,4 +1,4 @@
-/** Runs the programs in docs/guides/client.md and docs/guides/use-it-from.md against a real node. */
+/** Runs the programs in docs/guides/client.md, docs/guides/atomic.md and docs/guides/use-it-from.md against a real node. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -16,9 +16,14 @@ import { ServeCluster } from "./serve-cluster.ts";
 setDefaultTimeout(120_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
-const CLIENT = join(ROOT, "src/client/client.ts");
-const COALESCE = join(ROOT, "src/client/coalesce/coalesce.ts");
-const NODE = join(ROOT, "runtimes/embedded.ts");
+/** Order matters: a name comes before those that are a prefix of it. */
+const ENTRY_POINTS = {
+  "gyre/client/coalesce": join(ROOT, "src/client/coalesce/coalesce.ts"),
+  "gyre/client/lock": join(ROOT, "src/client/coordination/lock.ts"),
+  "gyre/client/rate-limit": join(ROOT, "src/client/coordination/rate-limit.ts"),
+  "gyre/client": join(ROOT, "src/client/client.ts"),
+  gyre: join(ROOT, "runtimes/embedded.ts"),
+};
 const PINNED = join(ROOT, "node_modules/.bin");
 
 /** The program of each heading; the blocks of one heading are one program. */
@@ -36,6 +41,7 @@ function programsOf(page: string): ReadonlyMap<string, string> {
 const PROGRAMS = programsOf("docs/guides/use-it-from.md");
 /** The examples of this page build on each other, so they run as one program. */
 const MANUAL = [...programsOf("docs/guides/client.md").values()].join("\n");
+const ATOMIC = [...programsOf("docs/guides/atomic.md").values()].join("\n");
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-programs-"));
 /** Serves the web page that calls the node. */
@@ -73,8 +79,7 @@ function build(name: string, text: string): string {
     stdin: { contents, loader: "ts", resolveDir: ROOT },
     bundle: true,
     format: "esm",
-    // Order matters: each name is a prefix of the one before.
-    alias: { "gyre/client/coalesce": COALESCE, "gyre/client": CLIENT, gyre: NODE },
+    alias: ENTRY_POINTS,
     platform: "node",
     external: ["better-sqlite3"],
     outfile,
@@ -230,12 +235,22 @@ test("the examples of the client's manual run one after the other", () => {
   expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\n");
 });
 
+test("the examples of the guide to atomic keys run one after the other", async () => {
+  const kinds = { exact: { kind: "atomic" }, hits: { kind: "counters", windowSeconds: 60 } };
+  for (const [name, settings] of Object.entries(kinds))
+    await fetch(`${url}/v1/namespaces/${name}`, { method: "PUT", body: JSON.stringify(settings) });
+  const said = execFileSync(join(PINNED, "node"), [build("atomic", ATOMIC)], { encoding: "utf8" });
+  expect(said).toBe("only 2 left\nreleased in time: true\n4 990\nlogged in: false\n[ 'ann' ]\n");
+});
+
 test("all programs type-check", () => {
-  const files = [...PROGRAMS, ["manual", MANUAL] as const].map(([name, text], index) => {
-    const file = `${index}-${name.replaceAll(/\W/g, "-")}.ts`;
-    writeFileSync(join(directory, file), `${text}\nexport {};\n`);
-    return file;
-  });
+  const files = [...PROGRAMS, ["manual", MANUAL] as const, ["atomic", ATOMIC] as const].map(
+    ([name, text], index) => {
+      const file = `${index}-${name.replaceAll(/\W/g, "-")}.ts`;
+      writeFileSync(join(directory, file), `${text}\nexport {};\n`);
+      return file;
+    },
+  );
   const compilerOptions = {
     strict: true,
     noEmit: true,
@@ -246,7 +261,7 @@ test("all programs type-check", () => {
     module: "preserve",
     lib: ["ES2024", "DOM", "DOM.Iterable"],
     types: ["bun", "node"],
-    paths: { "gyre/client/coalesce": [COALESCE], "gyre/client": [CLIENT], gyre: [NODE] },
+    paths: Object.fromEntries(Object.entries(ENTRY_POINTS).map(([name, path]) => [name, [path]])),
   };
   writeFileSync(join(directory, "tsconfig.json"), JSON.stringify({ compilerOptions, files }));
   const compiler = join(ROOT, "node_modules/typescript/bin/tsc");

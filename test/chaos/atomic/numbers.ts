@@ -3,7 +3,8 @@ import { until } from "../../e2e/requests.ts";
 import { COUNTERS, type Scene, sleep, type Workload } from "./scene.ts";
 import { judgeNumbers } from "./verdicts.ts";
 
-const LANES = 96;
+/** At most; a short run has fewer. */
+const LANES = 256;
 const WORKERS = 8;
 const COUNTER_KEYS = 3;
 /** Hints and anti-entropy bring each node's share to the other owners within this time. */
@@ -28,7 +29,7 @@ export class UniqueNumbers implements Workload {
 
   /** Ends by itself. */
   run(): Promise<unknown> {
-    return Promise.all(Array.from({ length: LANES }, (_, lane) => this.#work(lane)));
+    return Promise.all(Array.from({ length: Math.min(LANES, Math.ceil(this.#count / 50)) }, (_, lane) => this.#work(lane)));
   }
 
   async check(): Promise<string> {
