@@ -16,7 +16,7 @@ export interface LoadOptions {
   readonly connections: number;
   readonly seconds: number;
   readonly warmupSeconds: number;
-  readonly method: "GET" | "PUT";
+  readonly method: Asked["method"];
   /** `{n}` in the path becomes a random number 0 .. keys-1. */
   readonly path: string;
   readonly keys: number;

@@ -110,7 +110,7 @@ function postToEtcd(port: number, path: string, body: object): Promise<Response>
   return fetch(`http://127.0.0.1:${port}/v3/${path}`, init);
 }
 
-async function isLeader(port: number): Promise<boolean> {
+export async function isLeader(port: number): Promise<boolean> {
   const response = await postToEtcd(port, "maintenance/status", {});
   const status = (await response.json()) as { leader: string; header: { member_id: string } };
   return status.leader === status.header.member_id;

@@ -5,7 +5,7 @@
  */
 
 export interface Asked {
-  readonly method: "GET" | "PUT";
+  readonly method: "GET" | "PUT" | "POST";
   /** Of the key; over HTTP the whole path. */
   readonly path: string;
   readonly body: string;
@@ -28,7 +28,7 @@ export interface Read {
   readonly reply?: Buffer;
 }
 
-export type WireName = "http" | "etcd" | "etcd-json" | "nats";
+export type WireName = "http" | "etcd" | "etcd-txn" | "etcd-increment" | "etcd-json" | "nats";
 
 /** `id` tells the connections of one server from each other. */
 export function openWire(name: WireName, host: string, id: number): Wire {
@@ -37,6 +37,10 @@ export function openWire(name: WireName, host: string, id: number): Wire {
       return httpWire(host);
     case "etcd":
       return etcdWire(host);
+    case "etcd-txn":
+      return etcdTxnWire(host);
+    case "etcd-increment":
+      return etcdIncrementWire(host);
     case "etcd-json":
       return etcdJsonWire(host);
     case "nats":
@@ -49,8 +53,8 @@ function httpWire(host: string): Wire {
     hello: Buffer.alloc(0),
     request({ method, path, body }) {
       const head = `${method} ${path} HTTP/1.1\r\nHost: ${host}\r\n`;
-      const length = method === "PUT" ? `Content-Length: ${body.length}\r\n` : "";
-      return Buffer.from(`${head}${length}\r\n${method === "PUT" ? body : ""}`, "latin1");
+      const length = method === "GET" ? "" : `Content-Length: ${body.length}\r\n`;
+      return Buffer.from(`${head}${length}\r\n${method === "GET" ? "" : body}`, "latin1");
     },
     read(data) {
       const headEnd = data.indexOf("\r\n\r\n");
@@ -120,6 +124,7 @@ function natsWire(id: number): Wire {
 /** Of HTTP/2 (RFC 9113, sections 4.1 and 6). */
 const FRAME = { data: 0, headers: 1, resetStream: 3, settings: 4, ping: 6, goAway: 7 } as const;
 const FRAME_HEAD_BYTES = 9;
+const GRPC_PREFIX_BYTES = 5;
 const END_STREAM = 1;
 const ACK = 1;
 const END_HEADERS = 4;
@@ -153,33 +158,106 @@ function grpcHeaders(host: string, path: string): Buffer {
   ]);
 }
 
+function varint(value: number): number[] {
+  return value < 128 ? [value] : [128 | (value % 128), ...varint(Math.floor(value / 128))];
+}
+
+/** A field of a protobuf message. */
+function field(number: number, value: number | string | readonly Buffer[]): Buffer {
+  if (typeof value === "number") return Buffer.from([number << 3, ...varint(value)]);
+  const bytes = typeof value === "string" ? Buffer.from(value, "latin1") : Buffer.concat(value);
+  return Buffer.concat([Buffer.from([(number << 3) | 2, ...varint(bytes.length)]), bytes]);
+}
+
+/** Follows field numbers into a protobuf message, to an integer. An absent field is 0. */
+function integerAt(message: Buffer, [wanted, ...rest]: readonly number[]): number {
+  let at = 0;
+  const next = (): number => {
+    const byte = message[at++] ?? 0;
+    return byte < 128 ? byte : byte - 128 + 128 * next();
+  };
+  while (at < message.length) {
+    const [tag, value] = [next(), next()];
+    const isNested = (tag & 7) === 2;
+    if (tag >> 3 === wanted) {
+      return isNested ? integerAt(message.subarray(at, at + value), rest) : value;
+    }
+    if (isNested) at += value;
+  }
+  return 0;
+}
+
 /** etcd's own protocol, gRPC over HTTP/2. Its JSON gateway would make the server call itself for each request. */
 function etcdWire(host: string): Wire {
-  const headers = {
-    PUT: grpcHeaders(host, "/etcdserverpb.KV/Put"),
-    GET: grpcHeaders(host, "/etcdserverpb.KV/Range"),
-  };
+  const put = grpcHeaders(host, "/etcdserverpb.KV/Put");
+  const range = grpcHeaders(host, "/etcdserverpb.KV/Range");
+  // Both messages have the key as field 1, a put the value as field 2 (rpc.proto).
+  return grpcWire(({ method, path, body }) =>
+    method === "PUT" ? [put, field(1, path), field(2, body)] : [range, field(1, path)],
+  );
+}
+
+/** Of a comparison in a transaction (rpc.proto). */
+const EQUAL = 0;
+const LESS = 2;
+
+/** The fields of a transaction that puts the value if the key's version compares so, and otherwise gets the key. */
+function transaction(key: string, relation: number, version: number, value: string): Buffer[] {
+  return [
+    field(1, [field(1, relation), field(3, key), field(4, version)]),
+    field(2, [field(2, [field(1, key), field(2, value)])]),
+    field(3, [field(1, [field(1, key)])]),
+  ];
+}
+
+/** Puts in transactions whose comparison always holds: compare-and-swap at its best. */
+function etcdTxnWire(host: string): Wire {
+  const headers = grpcHeaders(host, "/etcdserverpb.KV/Txn");
+  return grpcWire(({ path, body }) => [headers, ...transaction(path, LESS, 2 ** 40, body)]);
+}
+
+/**
+ * Increments one key by compare-and-swap. The number equals the key's version. A lost race counts as a failure, and
+ * returns the version for the next attempt, so that each attempt is one request.
+ */
+function etcdIncrementWire(host: string): Wire {
+  const headers = grpcHeaders(host, "/etcdserverpb.KV/Txn");
+  let version = 0;
+  return grpcWire(
+    ({ path }) => [headers, ...transaction(path, EQUAL, version, String(version + 1))],
+    (response) => {
+      const hasSucceeded = integerAt(response, [2]) === 1;
+      // responses, response_range, kvs, version
+      version = hasSucceeded ? version + 1 : integerAt(response, [3, 1, 2, 4]);
+      return hasSucceeded;
+    },
+  );
+}
+
+/** `call` gives the headers, followed by the fields of the message. */
+function grpcWire(
+  call: (asked: Asked) => readonly [Buffer, ...Buffer[]],
+  isSuccess: (response: Buffer) => boolean = () => true,
+): Wire {
   const window = Buffer.alloc(4);
   window.writeUInt32BE(LARGEST_WINDOW - 65_535);
   // Disable the dynamic header table. Responses can be classified without decoding their headers.
   const settings = frame(FRAME.settings, 0, 0, Buffer.from([0, 1, 0, 0, 0, 0]));
   let stream = -1;
-  let hasData = false;
+  let hasSucceeded = false;
   return {
     hello: Buffer.concat([
       Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
       ...[settings, frame(8, 0, 0, window)],
     ]),
-    request({ method, path, body }) {
+    request(asked) {
       stream += 2;
-      hasData = false;
-      // Both messages have the key as field 1, a put the value as field 2 (rpc.proto).
-      const key = Buffer.concat([Buffer.from([0x0a]), short(path)]);
-      const value = method === "PUT" ? [Buffer.from([0x12]), short(body)] : [];
-      const message = Buffer.concat([Buffer.alloc(5), key, ...value]);
-      message.writeUInt32BE(message.length - 5, 1);
+      hasSucceeded = false;
+      const [headers, ...fields] = call(asked);
+      const message = Buffer.concat([Buffer.alloc(GRPC_PREFIX_BYTES), ...fields]);
+      message.writeUInt32BE(message.length - GRPC_PREFIX_BYTES, 1);
       return Buffer.concat([
-        frame(FRAME.headers, END_HEADERS, stream, headers[method]),
+        frame(FRAME.headers, END_HEADERS, stream, headers),
         frame(FRAME.data, END_STREAM, stream, message),
       ]);
     },
@@ -190,11 +268,11 @@ function etcdWire(host: string): Wire {
       const [type, flags = 0] = [data[3], data[4]];
       switch (type) {
         case FRAME.data:
-          hasData = true;
+          hasSucceeded = isSuccess(data.subarray(FRAME_HEAD_BYTES + GRPC_PREFIX_BYTES, bytes));
           return { bytes };
         case FRAME.headers:
           // A failed gRPC call ends without a message.
-          return (flags & END_STREAM) === 0 ? { bytes } : { bytes, answered: hasData };
+          return (flags & END_STREAM) === 0 ? { bytes } : { bytes, answered: hasSucceeded };
         case FRAME.resetStream:
           return { bytes, answered: false };
         case FRAME.settings:

@@ -1,0 +1,183 @@
+/**
+ * Atomic keys and counters, beside etcd's compare-and-swap transactions over gRPC. Prints a Markdown table.
+ * docs/development/benchmarks.md says what each row measures.
+ *
+ *     npm run bench:atomic [-- --only regions,hot,many,counter] [--stores gyre] [--runtime bun]
+ */
+import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
+import { CliError } from "../src/cli/kit/errors.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
+import type { LoadOptions, LoadResult } from "./load.ts";
+import { etcd, findProgram, gyre } from "./peers-stores.ts";
+import { etcdInRegions, gyreInRegions, isLeader } from "./regions/stores.ts";
+import { runLoad, type Server, Workspace } from "./servers.ts";
+import { cpuMsOf, loadOn, median, row } from "./usual.ts";
+
+const GROUPS = ["regions", "counter", "hot", "many"] as const;
+
+const values = await readCommandLine({
+  name: "npm run bench:atomic --",
+  description: "Atomic keys and counters, beside etcd's transactions",
+  options: {
+    only: { type: "choices", of: GROUPS, default: GROUPS.join(), description: "Rows to measure" },
+    stores: { type: "choices", of: ["gyre", "etcd"], default: "gyre,etcd", description: "Stores" },
+    runtime: {
+      type: "choice",
+      of: ["node", "bun"],
+      default: "node",
+      description: "Gyre's runtime",
+    },
+    rtt: { type: "count", default: 80, description: "Round-trip time between regions, in ms" },
+    rounds: { type: "count", default: 3, description: "Measurements of each rate" },
+    seconds: { type: "count", default: 2, description: "Length of each measurement" },
+    warmup: { type: "count", default: 3, description: "Seconds of each load before the first" },
+    etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
+    port: { type: "count", default: 7500, description: "First of the 200 ports used" },
+  },
+});
+
+const NOT_MEASURED = "";
+/** So many that no key is drawn twice. */
+const ENDLESS_KEYS = 1e12;
+const CREATE_TRIES = 40;
+const ADD = { method: "POST", bodyBytes: 0 } as const;
+
+const workspace = new Workspace();
+const wants = (group: (typeof GROUPS)[number]): boolean => values.only.includes(group);
+const hasGyre = values.stores.includes("gyre");
+
+/** Retries, because a kind is refused until gossip has shown that every member supports it. */
+async function createNamespace([server]: readonly Server[], name: string, kind: object) {
+  const url = `http://127.0.0.1:${server?.port}/v1/namespaces/${name}`;
+  for (let tried = 1; server !== undefined; tried++) {
+    const headers = { "content-type": "application/json" };
+    const response = await fetch(url, { method: "PUT", headers, body: JSON.stringify(kind) });
+    const text = await response.text();
+    if (response.ok) return;
+    if (tried === CREATE_TRIES) throw new Error(`Cannot create namespace ${name}: ${text}`);
+    await pause(250);
+  }
+}
+
+/** The median duration of one client's requests, in round trips. */
+async function roundTrips(server: Server | undefined, load: Partial<LoadOptions>): Promise<string> {
+  if (server === undefined) return NOT_MEASURED;
+  const alone = { ...loadOn([server], "PUT", values.seconds), connections: 1, keys: 1 };
+  const { p50Ms, failures } = await runLoad({ ...alone, ...load });
+  return `${(p50Ms / values.rtt).toFixed(2)}${failures === 0 ? "" : `, ${failures} failed`}`;
+}
+
+async function acrossRegions(program: string | null): Promise<void> {
+  const { runtime, port, rtt } = values;
+  const ours = hasGyre ? (await gyreInRegions(workspace, runtime, port, rtt)).servers : [];
+  const theirs =
+    program === null || !wants("regions")
+      ? []
+      : (await etcdInRegions(workspace, program, port + 10, rtt)).servers;
+  await Promise.all([...ours, ...theirs].map((server) => server.start()));
+  const leads = await Promise.all(theirs.map((server) => isLeader(server.port)));
+  const follower = theirs[leads.indexOf(false)];
+  // Only the last node is behind its relay for all others.
+  const node = ours.at(-1);
+  if (wants("regions")) {
+    await createNamespace(ours.slice(-1), "atomic", { kind: "atomic" });
+    const path = "/v1/kv/atomic/key-{n}";
+    const cells = async (load: Partial<LoadOptions>, wire: NonNullable<LoadOptions["wire"]>) => [
+      await roundTrips(node, { ...load, path }),
+      await roundTrips(follower, { ...load, wire, path: `${wire}-{n}` }),
+    ];
+    const title = (what: string) => `round trips of ${rtt} ms: ${what}`;
+    row(title("write by the node that wrote last"), 1.3, ...(await cells({}, "etcd-increment")));
+    row(title("get"), 1.3, ...(await cells({ method: "GET" }, "etcd")));
+    row(title("first write of a key"), "", ...(await cells({ keys: ENDLESS_KEYS }, "etcd-txn")));
+  }
+  if (wants("counter")) {
+    await createNamespace(ours.slice(-1), "hits", { kind: "counters", windowSeconds: 60 });
+    const add = await roundTrips(node, { ...ADD, path: "/v1/kv/hits/key?add=1&consistency=one" });
+    row(`round trips of ${rtt} ms: counter add at \`consistency=one\``, 0, add, NOT_MEASURED);
+  }
+  await Promise.all([...ours, ...theirs].map((server) => server.kill()));
+}
+
+interface Rate {
+  readonly perSecond: number;
+  readonly failures: number;
+  /** The servers' processor time for each request. */
+  readonly cpuUs: number;
+}
+
+type Contender = readonly [servers: readonly Server[], load: Partial<LoadOptions>];
+
+/** Measures the loads in alternation, so that a slow phase of the machine hits all. Null without servers. */
+async function rates(...contenders: readonly Contender[]): Promise<(Rate | null)[]> {
+  const runs = contenders.map((): (LoadResult & { cpuUs: number })[] => []);
+  for (let round = 0; round < values.rounds; round++) {
+    for (const [i, [servers, load]] of contenders.entries()) {
+      if (servers.length === 0) continue;
+      const warmupSeconds = round === 0 ? values.warmup : 0.3;
+      const beforeMs = cpuMsOf(servers);
+      const options = { ...loadOn(servers, "PUT", values.seconds), warmupSeconds, ...load };
+      const result = await runLoad(options);
+      runs[i]?.push({ ...result, cpuUs: ((cpuMsOf(servers) - beforeMs) * 1000) / result.answered });
+    }
+  }
+  return runs.map((results) =>
+    results.length === 0
+      ? null
+      : {
+          perSecond: median(results.map(({ perSecond }) => perSecond)),
+          failures: results.reduce((sum, { failures }) => sum + failures, 0),
+          cpuUs: median(results.map(({ cpuUs }) => cpuUs)),
+        },
+  );
+}
+
+const whole = (figure: number): string => Math.round(figure).toLocaleString("en-US");
+
+/** `base`: what the rate is compared with. */
+function cell(rate: Rate | null | undefined, base?: Rate | null): string {
+  if (rate == null) return NOT_MEASURED;
+  const ratio = base == null ? "" : `**${(rate.perSecond / base.perSecond).toFixed(2)}**: `;
+  return `${ratio}${whole(rate.perSecond)}, ${whole(rate.failures)} failed, ${whole(rate.cpuUs)} us`;
+}
+
+async function onOneMachine(program: string | null): Promise<void> {
+  const port = values.port + 100;
+  const ours = hasGyre ? gyre(workspace, values.runtime, port).servers : [];
+  // A workspace of its own, because etcd's data directories have fixed names.
+  const theirs = program === null ? [] : (await etcd(new Workspace(), program, port + 10)).servers;
+  await Promise.all([...ours, ...theirs].map((server) => server.start()));
+  await createNamespace(ours, "atomic", { kind: "atomic" });
+  if (wants("hot")) {
+    const [add, swap] = await rates(
+      [ours, { ...ADD, path: "/v1/kv/atomic/hot?add=1" }],
+      [theirs, { wire: "etcd-increment", path: "hot" }],
+    );
+    row("one hot key: increments a second", "10 times etcd's", cell(add, swap), cell(swap));
+  }
+  if (wants("many")) {
+    const [plain, atomic, txn] = await rates(
+      [ours, {}],
+      [ours, { path: "/v1/kv/atomic/key-{n}" }],
+      [theirs, { wire: "etcd-txn", path: "key-{n}" }],
+    );
+    row("many keys: atomic puts a second", "0.5 of plain puts", cell(atomic, plain), cell(txn));
+    row("many keys: plain puts a second", "", cell(plain), NOT_MEASURED);
+  }
+}
+
+try {
+  const program = values.stores.includes("etcd") ? findProgram("etcd", values.etcd) : null;
+  console.log("A rate is followed by the failed requests, and the servers' CPU time for each request.\n");
+  row("", "goal", `Gyre on ${values.runtime === "node" ? "Node" : "Bun"}`, "etcd");
+  row("---", "---", "---", "---");
+  if (wants("regions") || wants("counter")) await acrossRegions(program);
+  if (wants("hot") || wants("many")) await onOneMachine(program);
+} catch (error) {
+  if (!(error instanceof CliError)) throw error;
+  console.error(error.message);
+  process.exit(error.exitCode);
+}
+// Also ends the servers and removes their data.
+process.exit(0);
