@@ -169,7 +169,9 @@ async function onOneMachine(program: string | null): Promise<void> {
 
 try {
   const program = values.stores.includes("etcd") ? findProgram("etcd", values.etcd) : null;
-  console.log("A rate is followed by the failed requests, and the servers' CPU time for each request.\n");
+  console.log(
+    "A rate is followed by the failed requests, and the servers' CPU time for each request.\n",
+  );
   row("", "goal", `Gyre on ${values.runtime === "node" ? "Node" : "Bun"}`, "etcd");
   row("---", "---", "---", "---");
   if (wants("regions") || wants("counter")) await acrossRegions(program);

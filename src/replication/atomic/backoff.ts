@@ -6,7 +6,7 @@ const ROUND_TRIP_MIN_MS = 1;
 /** One stalled owner must not make the others wait for long. */
 const ROUND_TRIP_MAX_MS = 400;
 const SETBACK_FIRST_MS = 25;
-const DOUBLINGS_MAX = 4;
+const DOUBLINGS_MAX = 3;
 
 /** A random time of up to two round trips, which lets one of two competing owners finish. */
 export function contentionMs(r: Needs<"env" | "membership" | "self">, { owners }: Route): number {

@@ -10,6 +10,7 @@ import {
 import { assert } from "../../core/base/assert.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_BATCH_MAX } from "../../core/base/limits.ts";
+import { mergeRecords } from "../../core/records/record.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { sleep } from "../../env/worker.ts";
@@ -105,6 +106,7 @@ export class Proposer {
     r.counters.atomicPrepares++;
     const round = await this.#ask(this.#queue, route, promiseRecord(term), {
       knownBallot: ballotOf(own),
+      isThrifty: this.#setbacks === 0,
       choiceOf: ({ before }) => (before < term ? term : null),
     });
     if (round.status !== "won") return round;
@@ -127,12 +129,15 @@ export class Proposer {
       { hasher: env.hasher, ballot, nowMs: clock.nowForExpiryMs() },
     );
     const sent = ballotOf(record);
+    // The owners that were not asked for the promise get it now, so that anti-entropy finds equal rows.
+    const promise = promiseRecord(termOf(sent));
     const attempted = batch.filter((_, i) => results[i] !== undefined && !lacksReceipt(results[i]));
     for (const job of attempted) job.openAttempts++;
     counters.atomicWrites++;
     counters.atomicBatched += batch.length;
-    const round = await this.#ask(batch, route, record, {
+    const round = await this.#ask(batch, route, mergeRecords(record, promise), {
       knownBallot: null,
+      isThrifty: false,
       choiceOf: (vote) => (vote.ballot === sent && vote.promise === termOf(sent) ? sent : null),
     });
     this.#batch = [];
@@ -152,7 +157,7 @@ export class Proposer {
     jobs: readonly Job[],
     route: Route,
     record: CausalRecord,
-    { knownBallot, choiceOf }: Pick<Question, "knownBallot" | "choiceOf">,
+    { knownBallot, choiceOf, isThrifty }: Pick<Question, "knownBallot" | "choiceOf" | "isThrifty">,
   ): ReturnType<typeof runRound> {
     const r = jobs.every(({ request }) => request.isBulk) ? this.#host.bulk : this.#r;
     return runRound(r, {
@@ -161,6 +166,7 @@ export class Proposer {
       proposal: { record, head: encodeHead(record) },
       knownBallot,
       choiceOf,
+      isThrifty,
       deadlineMs: jobs.reduce((latestMs, { dueMs }) => Math.max(latestMs, dueMs), 0),
       setbacks: this.#setbacks,
     });

@@ -36,6 +36,7 @@ export async function readInOneRound(r: RoundDeps & Needs<"clockIsOff">, job: Jo
       proposal: null,
       knownBallot,
       choiceOf,
+      isThrifty: false,
       deadlineMs: job.dueMs,
       setbacks: job.setbacks,
     });

@@ -1,15 +1,15 @@
-/** One round: sends a vote message to all owners of a key, and waits until it is won or lost. */
+/** One round: sends a vote message to the owners of a key, and waits until it is won or lost. */
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_ROUND_MIN_MS } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
-import { blockOf } from "../../core/layout/consistency.ts";
+import { blockOf, majorityOf } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
-import type { Route } from "../routing/route.ts";
+import { nearestFirst, type Route } from "../routing/route.ts";
 import { growthOf } from "./backoff.ts";
 import { castVote, durableVote, type Proposal, showRow, type Vote, type Voter } from "./vote.ts";
 import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
@@ -17,7 +17,7 @@ import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
   Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "membership" | "patienceMs"> &
-  Needs<"self" | "sweeper">;
+  Needs<"region" | "self" | "sweeper" | "usualMs">;
 
 export interface Question {
   readonly key: Key;
@@ -27,6 +27,8 @@ export interface Question {
   /** See VoteMessage. */
   readonly knownBallot: number | null;
   readonly choiceOf: (vote: Vote) => Choice;
+  /** Asks only the nearest majority at first, and the others if that is slow or not enough. */
+  readonly isThrifty: boolean;
   /** Monotonic. No vote is sent or counted later. */
   readonly deadlineMs: number;
   /** How many rounds have just ended without enough responses. Each doubles the time that this one waits. */
@@ -64,6 +66,10 @@ export function seemsUp(r: Needs<"isSilent" | "membership">, node: NodeId): bool
   return r.membership.liveness(node) === "up" && !r.isSilent(node);
 }
 
+/** A spare is asked after this many times the usual response time. */
+const SPARE_AFTER_FACTOR = 2;
+const NONE: readonly NodeId[] = [];
+
 class Round implements Waiting {
   position = NO_POSITION;
   dueMs: number;
@@ -72,6 +78,8 @@ class Round implements Waiting {
   readonly #tally: VoteTally;
   readonly #startedMs: number;
   readonly #full: NodeId[] = [];
+  /** The owners that a thrifty round has not asked yet. */
+  #spares: readonly NodeId[] = NONE;
   readonly #reject: (error: unknown) => void;
   #resolve: ((result: RoundResult) => void) | null;
 
@@ -103,6 +111,7 @@ class Round implements Waiting {
   }
 
   tick(nowMs: number): void {
+    this.#askSpares();
     this.dueMs = this.#endMs();
     if (nowMs >= this.dueMs) this.#lose();
   }
@@ -153,6 +162,27 @@ class Round implements Waiting {
   }
 
   #askPeers(): void {
+    const r = this.#r;
+    const { route, isThrifty } = this.#question;
+    const { all, writes } = route.owners;
+    if (isThrifty && writes.length === 1) {
+      const owners = nearestFirst(r, route.layout, all);
+      this.#spares = owners.splice(majorityOf(all.length));
+      const usualMs = owners.reduce((mostMs, owner) => Math.max(mostMs, r.usualMs(owner)), 0);
+      this.dueMs = Math.min(this.dueMs, r.env.clock.monotonicMs() + SPARE_AFTER_FACTOR * usualMs);
+      r.sweeper.hasten(this);
+      this.#ask(owners);
+    } else this.#ask(all);
+    this.#evaluate();
+  }
+
+  #askSpares(): void {
+    const spares = this.#spares;
+    this.#spares = NONE;
+    if (spares.length > 0) this.#ask(spares);
+  }
+
+  #ask(owners: readonly NodeId[]): void {
     const { channel, env, self } = this.#r;
     const { key, route, proposal, knownBallot, deadlineMs } = this.#question;
     const options = { timeoutMs: deadlineMs - env.clock.monotonicMs(), lane: "batch" } as const;
@@ -160,7 +190,7 @@ class Round implements Waiting {
     if (options.timeoutMs <= 0) return;
     const { all } = route.owners;
     const fields = encodeVoteMessage(route.layout.version, key, proposal, knownBallot);
-    for (const owner of all) {
+    for (const owner of owners) {
       if (owner === self) continue;
       channel.send(owner, VOTE, fields, options).then(
         (response) => {
@@ -177,7 +207,6 @@ class Round implements Waiting {
         (error: unknown) => this.#failed(owner, error),
       );
     }
-    this.#evaluate();
   }
 
   #heard(node: NodeId, vote: Vote): void {
@@ -208,6 +237,7 @@ class Round implements Waiting {
   #evaluate(): void {
     if (this.#resolve === null || !this.#isDoubtful()) return;
     const tally = this.#tally;
+    this.#askSpares();
     // Only the last response shows whether the disks of all owners are full, so that nothing was stored.
     const isLost = this.#full.length > 0 ? tally.isComplete : !tally.canBeWon(() => true);
     if (isLost || (tally.isDisputed && !this.#seemsWinnable())) {
@@ -223,7 +253,7 @@ class Round implements Waiting {
   }
 
   #seemsWinnable(): boolean {
-    return this.#tally.canBeWon((node) => node === this.#r.self || seemsUp(this.#r, node));
+    return this.#tally.canBeWon((node) => seemsUp(this.#r, node) && !this.#spares.includes(node));
   }
 
   #patienceMs(): number {

@@ -12,7 +12,7 @@ import { type RoundDeps, seemsUp } from "./round.ts";
 import { Terms } from "./terms.ts";
 import { ownRow } from "./vote.ts";
 
-export type AtomicDeps = RoundDeps & Needs<"clockIsOff" | "region">;
+export type AtomicDeps = RoundDeps & Needs<"clockIsOff">;
 
 /** To an owner, and from there to the first owner. */
 const HOPS_MAX = 2;

@@ -17,6 +17,19 @@ describe("the cost of an operation", () => {
     expect(await c.text(third)).toBe("2");
   });
 
+  test("only a majority is asked for a promise, and yet all owners end with the same row", async () => {
+    const c = new AtomicCluster();
+    await c.costOf(() => c.change(0));
+    expect(
+      c
+        .node(0)
+        .sent.map(({ to }) => to)
+        .sort(),
+    ).toEqual([1, 1, 2].map((at) => c.node(at).id));
+    const digests = c.nodes.map(({ store }) => String(store.digestOf(c.key(KEY))));
+    expect(new Set(digests).size).toBe(1);
+  });
+
   test("a busy key goes to its first owner, and a cold one to the owner that is asked", async () => {
     const c = new AtomicCluster();
     const [, second, third] = c.order;
