@@ -121,7 +121,7 @@ export const CONTEXT_ENTRIES_COMPACT = 32;
 export const ATOMIC_VALUE_BYTES_MAX = 64 * KIB;
 /** Operations on one atomic key that share a round. More wait for the next. */
 export const ATOMIC_BATCH_MAX = 1024;
-/** Atomic keys whose terms a node remembers. More: the older half is forgotten, and their next writes take two rounds. */
+/** Atomic keys whose terms a node remembers. More: the older half is forgotten, which costs each a round. */
 export const ATOMIC_TERMS_MAX = 131_072;
 /** An atomic key that was not written for this long goes to whichever owner is asked. Sooner: to its first owner. */
 export const ATOMIC_COLD_MS = 1_000;

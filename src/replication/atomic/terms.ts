@@ -35,7 +35,7 @@ export class Terms {
     if (isOutvoted) this.#outvotedMs.set(key.id, this.#r.env.clock.monotonicMs());
   }
 
-  /** No other owner seems to be writing. A lost round shows that one is, even if its clock makes its stamps look old. */
+  /** No other owner seems to be writing. A lost round shows that one is, even if its stamps look old. */
   isCold(key: Key, row: CausalRecord | null): boolean {
     const { clock, env } = this.#r;
     const outvotedMs = this.#outvotedMs.get(key.id) ?? Number.NEGATIVE_INFINITY;
