@@ -96,7 +96,7 @@ function atomicRow(owner: OwnerView): string[] {
   if (owner.atomic === undefined) return row;
   const { revision, ballot, promise, receipts } = owner.atomic;
   const [id = "", region = "", state = "", holds = "", bytes = ""] = row;
-  if (ballot === 0) return [id, region, state, holds, "", "", "", String(promise), ""];
+  if (ballot === 0) return [id, region, state, holds, "", "", "", `${promise || ""}`];
   const step = `${Math.floor(ballot / TERM_STEPS)}.${ballot % TERM_STEPS}`;
   return [id, region, state, holds, bytes, `${revision}`, step, `${promise}`, `${receipts ?? "?"}`];
 }

@@ -16,7 +16,7 @@ export interface AtomicView {
 }
 
 /** @throws FormatError if the ledger is malformed. */
-export function describeAtomic(row: CausalRecord, nowMs: number): AtomicView {
+export function describeAtomic(row: CausalRecord | null, nowMs: number): AtomicView {
   return {
     promise: promiseOf(row),
     ballot: ballotOf(row),
@@ -25,7 +25,7 @@ export function describeAtomic(row: CausalRecord, nowMs: number): AtomicView {
   };
 }
 
-function countReceipts(row: CausalRecord, nowMs: number): number | null {
+function countReceipts(row: CausalRecord | null, nowMs: number): number | null {
   const ledger = siblingIn(row, LEDGER_COLUMN);
   if (ledger === undefined || !isLive(ledger, nowMs)) return 0;
   return ledger.value instanceof Uint8Array ? new Ledger(ledger.value, nowMs).size : null;

@@ -157,7 +157,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
           context: text,
           atomic: z
             .object({ promise: int, ballot: int, revision: int, receipts: int.nullable() })
-            .describe("The owner's consensus state, for an atomic key that it has a row of."),
+            .describe("The owner's consensus state, for an atomic key."),
           error: text,
         }),
       }),

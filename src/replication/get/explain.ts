@@ -6,7 +6,7 @@ import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { FALLBACK_READS_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord, Dot } from "../../core/records/version.ts";
 import {
   decodeReadResponse,
@@ -55,13 +55,16 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
       if (!response.counts && response.record === null) {
         return { ...view, siblings: null, error: "unknown: the row cannot be trusted" };
       }
-      return { ...view, ...describe(response.record, r.clock.nowForExpiryMs()) };
+      const { record } = response;
+      if (!isAtomic) return { ...view, ...describe(record) };
+      const atomic = describeAtomic(record, r.clock.nowForExpiryMs());
+      return { ...view, ...describe(record === null ? null : dataOf(record)), atomic };
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       return { ...view, siblings: null, error: `${error.code}: ${error.message}` };
     }
   };
-  const fallbacks = fallbacksOf(route);
+  const fallbacks = isAtomic ? [] : fallbacksOf(route);
   // The first few of each owner, because an owner that is pinned to a region has fallbacks of its own.
   const asked = fallbacksOf(route, FALLBACK_READS_MAX);
   const [owners, hints] = await Promise.all([
@@ -107,12 +110,8 @@ async function hintsOf(
   return found.flat();
 }
 
-function describe(
-  row: CausalRecord | null,
-  nowMs: number,
-): Pick<OwnerView, "siblings" | "context" | "atomic"> {
-  if (row === null) return { siblings: [] };
-  const record = dataOf(row);
+function describe(record: CausalRecord | null): Pick<OwnerView, "siblings" | "context"> {
+  if (record === null) return { siblings: [] };
   return {
     siblings: record.siblings.map((sibling) => ({
       dot: dotText(sibling.dot),
@@ -121,7 +120,6 @@ function describe(
       deleted: sibling.deleted,
     })),
     context: record.context.map(dotText).join(" "),
-    ...(isAtomicRecord(row) && { atomic: describeAtomic(row, nowMs) }),
   };
 }
 

@@ -177,7 +177,7 @@ export interface OwnerView {
       }[]
     | null;
   readonly context?: string;
-  /** Present if the owner has a row of an atomic key. `siblings` then holds only its value or tombstone. */
+  /** Present for an atomic key. `siblings` then holds only its value or tombstone. */
   readonly atomic?: AtomicView;
   readonly error?: string;
 }

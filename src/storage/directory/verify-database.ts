@@ -3,6 +3,7 @@ import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { makeKey, positionOf } from "../../core/base/key.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
 import { largeValueOf, valueBytesOf } from "../../core/records/large-value.ts";
 import { decodeRecord, valuesIntact } from "../../core/records/record-codec.ts";
 import type { Sibling } from "../../core/records/version.ts";
@@ -256,15 +257,14 @@ class Verification {
     }
     try {
       const record = decodeRecord(parts.head, row["body"] as Uint8Array);
-      this.#figures.values += record.siblings.length;
+      this.#figures.values += dataOf(record).siblings.length;
       const known = makeKey(this.#parts.hasher, parseNamespaceId(namespace), utf8Decode(key));
       if (!valuesIntact(this.#parts.hasher, record)) this.#damagedRow(row, "a value is damaged");
       else if (positionOf(known.hash) !== position)
         this.#damagedRow(row, "its ring position is wrong");
       else {
-        for (const sibling of record.siblings) {
-          if (largeValueOf(sibling) !== null) this.#large.push({ row, sibling });
-        }
+        const large = record.siblings.filter((sibling) => largeValueOf(sibling) !== null);
+        for (const sibling of large) this.#large.push({ row, sibling });
       }
     } catch (error) {
       if (!(error instanceof FormatError || error instanceof TypeError)) throw error;

@@ -55,7 +55,7 @@ test("an atomic key is shown with each replica's revision, ballot, promise and r
   const owners = [
     { siblings: [VALUE], atomic: { ...accepted, receipts: 2 } },
     { siblings: [], atomic: { ...promised, receipts: 0 } },
-    { siblings: [] },
+    { siblings: [], atomic: { ...promised, promise: 0, receipts: 0 } },
   ].map((held, at) => ({ id: String(at).repeat(32), region: "eu", state: "up", ...held }));
   platform.servers.set(ORIGIN, () =>
     Promise.resolve(Response.json({ partition: 7, owners, fallbacks: ["f"], hints: [] })),

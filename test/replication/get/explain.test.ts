@@ -86,7 +86,8 @@ test("explain shows an atomic key's value, ballot, promise and receipts at each 
   const added = await cluster.change(first);
   await cluster.pass(10);
   const { coordinator } = cluster.node(other as number);
-  const { owners } = await cluster.settle(coordinator.explain(cluster.key(KEY), 1_000));
+  const { owners, fallbacks } = await cluster.settle(coordinator.explain(cluster.key(KEY), 1_000));
+  expect(fallbacks).toEqual([]);
   const revision = "revision" in added ? added.revision : 0;
   const promise = owners[0]?.atomic?.promise ?? 0;
   expect(Math.abs(promise - revision / 1000)).toBeLessThan(10);
