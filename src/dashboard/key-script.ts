@@ -146,7 +146,7 @@ const explainKey = async () => {
     const row = el("tr");
     const name = el("td", "mono");
     name.append(swatch(owner.id), owner.id.slice(0, 8));
-    const holds = owner.siblings === null ? owner.error : owner.siblings.map((one) => (one.deleted ? "tombstone" : bytes(one.bytes)) + " @ " + when(one.stamp / 1e6)).join("; ") || "nothing";
+    const holds = owner.siblings === null ? owner.error : owner.siblings.map((one) => (one.amount !== undefined ? (one.amount ?? "expired") : one.deleted ? "tombstone" : bytes(one.bytes)) + " @ " + when(one.stamp / 1e6)).join("; ") || "nothing";
     const { atomic } = owner;
     const votes = atomic === undefined ? "" : "; revision " + atomic.revision + ", ballot " + atomic.ballot + ", promise " + atomic.promise + ", receipts " + (atomic.receipts ?? "unknown");
     row.append(name, el("td", "", owner.region), el("td", "", owner.state), el("td", "", holds + votes));

@@ -9,3 +9,9 @@ export interface MetaStore {
 }
 
 export type MetaValues = ReadonlyMap<string, Uint8Array>;
+
+/**
+ * Set with the first layout that has an atomic or counters namespace, and never removed. Storing it raises the format
+ * of the database, so that an older program refuses the file instead of taking such rows for damage.
+ */
+export const HAS_KINDS_META = "has-kinds";

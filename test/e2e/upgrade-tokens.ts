@@ -21,7 +21,7 @@ interface Token {
 export class UpgradeTokens {
   readonly faults: string[] = [];
   readonly #cluster: ServeCluster;
-  readonly #admin: string;
+  readonly admin: string;
   readonly #valid: Token[] = [];
   readonly #revoked: Token[] = [];
 
@@ -34,7 +34,7 @@ export class UpgradeTokens {
 
   private constructor(cluster: ServeCluster, admin: string) {
     this.#cluster = cluster;
-    this.#admin = admin;
+    this.admin = admin;
   }
 
   /** Creates a token at this node for reading, listing and writing the namespace `default`. */
@@ -84,7 +84,7 @@ export class UpgradeTokens {
 
   /** Retries a 503: a node that has just restarted may not reach a majority of the voters yet. */
   #send(node: number, path: string, request: Asked, status: number) {
-    const headers = { authorization: `Bearer ${this.#admin}`, "content-type": "application/json" };
+    const headers = { authorization: `Bearer ${this.admin}`, "content-type": "application/json" };
     return until(`${request.method} ${path} at node ${node}`, async () => {
       const response = await ask(this.#cluster.node(node).url + path, { ...request, headers });
       if (response.status === status) return response;

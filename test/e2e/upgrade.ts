@@ -1,8 +1,9 @@
 /**
  * Upgrades a cluster of a released program to today's, node by node, while clients put, get, delete, batch and list. No acknowledged
  * write may be lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped.
- * If the release has access tokens, the clients use one, and more are created and revoked along the way. At the end a fourth node
- * joins and takes its share of the data. Downgrades are not tested.
+ * If the release has access tokens, the clients use one, and more are created and revoked along the way. Atomic and counters
+ * namespaces are refused until the last node is upgraded, and then work. At the end a fourth node joins and takes its share of the
+ * data, and the release must refuse a data directory.
  *
  *     npm run e2e:upgrade -- [--runtime node|bun|deno] [--from COMMIT]
  */
@@ -21,6 +22,7 @@ import {
 import { until } from "./requests.ts";
 import { changeOf, idOf, orderRing, ownersAt, setCopyRate, untilSettled } from "./ring-orders.ts";
 import { ServeCluster } from "./serve-cluster.ts";
+import { checkKinds, checkKindsRefused, checkOldProgramRefuses } from "./upgrade-kinds.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
 import { ALLOW_ANONYMOUS, hasTokens, UpgradeTokens } from "./upgrade-tokens.ts";
 
@@ -49,8 +51,9 @@ const STEPS: readonly Step[] = [
 export interface UpgradeOptions {
   readonly released: ReleasedProgram;
   readonly runtime: Runtime;
+  /** REQUIRES: they upgrade every node. */
   readonly steps?: readonly Step[];
-  /** Adds a fourth node at the end. REQUIRES: the steps upgrade every node. */
+  /** Adds a fourth node at the end. */
   readonly grows?: boolean;
   readonly say?: (line: string) => void;
 }
@@ -78,6 +81,9 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
     for (const { url } of cluster.nodes) load.add(url);
     const tokens = usesTokens ? await UpgradeTokens.create(program(0), cluster) : null;
     await load.start(await tokens?.issue(0));
+    const kindFaults: string[] = [];
+    const upgraded = new Set<number>();
+    const admin = tokens?.admin;
     for (const { node, by } of steps) {
       const faultsBefore = load.faults.length;
       await load.untilAnswered(RESPONSES_BETWEEN);
@@ -87,6 +93,9 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
         await cluster.restart(node);
       });
       await cluster.untilAllUp();
+      upgraded.add(node);
+      if (upgraded.size < NODES)
+        kindFaults.push(...(await checkKindsRefused(cluster, node, admin)));
       await tokens?.exchange(node, (node + 1) % NODES);
       await tokens?.check();
       await load.untilAnswered(RESPONSES_BETWEEN);
@@ -95,9 +104,11 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
           `being restarted so far, ${load.faults.length - faultsBefore} faults`,
       );
     }
+    kindFaults.push(...(await checkKinds(cluster, admin, 0)));
     if (options.grows === true) {
       const faultsBefore = load.faults.length;
       await grow(cluster, load);
+      kindFaults.push(...(await checkKinds(cluster, admin, NODES)));
       await load.untilAnswered(RESPONSES_BETWEEN);
       say?.(
         `${NODES + 1} nodes share the data: ${load.answered} responses so far, fallbacks counted for ` +
@@ -114,7 +125,9 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
       ...load.faults,
       ...(load.batched === 0 ? ["no item of a batch succeeded"] : []),
       ...(tokens?.faults ?? []),
+      ...kindFaults,
       ...(options.grows === true ? await faultsInFiles(cluster) : []),
+      ...(await checkOldProgramRefuses(cluster, released.command(runtime))),
     ];
     return { steps: steps.length, acknowledged: load.acknowledged, faults };
   } finally {

@@ -20,6 +20,7 @@ interface OwnerView {
   readonly state: string;
   readonly siblings: readonly SiblingView[] | null;
   readonly atomic?: AtomicView;
+  readonly counter?: { readonly sum: string | null };
   readonly error?: string;
 }
 
@@ -35,6 +36,8 @@ interface SiblingView {
   readonly stamp: number;
   readonly bytes: number;
   readonly deleted: boolean;
+  /** Only for a counter. */
+  readonly amount?: string | null;
 }
 
 export function explainCommand(platform: Platform): Command {
@@ -62,13 +65,14 @@ function render(namespace: string, key: string, view: ExplainView): string {
   const isAtomic = view.owners.some(({ atomic }) => atomic !== undefined);
   const rows = isAtomic ? view.owners.map(atomicRow) : view.owners.flatMap(ownerRows);
   const details = isAtomic ? ["REVISION", "BALLOT", "PROMISE", "RECEIPTS"] : ["WRITTEN", "DOT"];
+  const size = view.owners.some(({ counter }) => counter !== undefined) ? "AMOUNT" : "BYTES";
   const short = (id: string): string => id.slice(0, 8);
   const fallbacks = view.fallbacks.map(short).join(", then ") || "none, there is no other node";
   const silent = view.owners.filter((owner) => owner.siblings === null);
   return [
     `${JSON.stringify(key)} of namespace ${namespace}: ${verdict(view)} (partition ${view.partition})`,
     "",
-    table(["REPLICA", "REGION", "STATE", "HOLDS", "BYTES", ...details], rows),
+    table(["REPLICA", "REGION", "STATE", "HOLDS", size, ...details], rows),
     ...silent.map(({ id, error }) => `${short(id)} did not respond: ${error ?? "unknown reason"}`),
     ...view.hints.map((hint) => `${short(hint.at)} holds a hint for ${short(hint.for)}`),
     `Fallbacks: ${isAtomic ? "none, only its replicas vote on an atomic key" : fallbacks}`,
@@ -82,12 +86,16 @@ function ownerRows(owner: OwnerView): string[][] {
   if (owner.siblings.length === 0) return [[...who, "nothing"]];
   return owner.siblings.map((sibling, index) => [
     ...(index === 0 ? who : ["", "", ""]),
-    sibling.deleted ? "deleted" : "value",
-    sibling.deleted ? "" : humanBytes(sibling.bytes),
+    ...heldBy(sibling),
     // Stamps are microseconds since 1970.
     isoTime(sibling.stamp / 1000),
     sibling.dot,
   ]);
+}
+
+function heldBy({ deleted, bytes, amount }: SiblingView): string[] {
+  if (amount === undefined) return deleted ? ["deleted", ""] : ["value", humanBytes(bytes)];
+  return [deleted ? "deleted" : "share", amount ?? "expired"];
 }
 
 /** A ballot is shown as term.step, so that it can be compared with the promise, which is a term. */
@@ -108,10 +116,16 @@ function verdict({ owners }: ExplainView): string {
   const [first] = responses;
   if (first === undefined) return responded;
   const states = new Set(responses.map((siblings) => siblings.map(({ dot }) => dot).join()));
-  if (states.size === 1) return `${contents(first)}; ${responded} and agree`;
+  const sum = owners.find(({ counter }) => counter !== undefined)?.counter?.sum;
+  const held = sum === undefined ? contents(first) : sumText(sum);
+  if (states.size === 1) return `${held}; ${responded} and agree`;
   const isAtomic = owners.some(({ atomic }) => atomic !== undefined);
   const repair = isAtomic ? "the next write or anti-entropy" : "the next read";
   return `${responded} and differ: ${repair} repairs them`;
+}
+
+function sumText(sum: string | null): string {
+  return sum === null ? "deleted, or its window has ended" : `a counter at ${sum}`;
 }
 
 function contents(siblings: readonly SiblingView[]): string {

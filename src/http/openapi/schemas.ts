@@ -146,25 +146,41 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
       nodes: z.array(text),
       policies: z.record(text, z.object({ placement, owners: z.array(z.array(int)) })),
     }),
-    Explanation: z.object({
-      partition: int,
-      owners: list({
-        id: text,
-        region: text,
-        state,
-        siblings: list({ dot: text, stamp: int, bytes: int, deleted: flag }).nullable(),
-        ...optional({
-          context: text,
-          atomic: z
-            .object({ promise: int, ballot: int, revision: int, receipts: int.nullable() })
-            .describe("The owner's consensus state, for an atomic key."),
-          error: text,
-        }),
-      }),
-      fallbacks: z.array(text),
-      hints: list({ at: text, for: text }),
-    }),
+    Explanation: explanation(),
   };
+}
+
+function explanation({ text, int, flag } = primitives()) {
+  return z.object({
+    partition: int,
+    owners: list({
+      id: text,
+      region: text,
+      state: z.enum(["up", "suspect", "down"]),
+      siblings: list({
+        dot: text,
+        stamp: int,
+        bytes: int,
+        deleted: flag,
+        amount: text
+          .nullable()
+          .optional()
+          .describe("A counter's share, or its negative if `deleted`. Null after its window."),
+      }).nullable(),
+      ...optional({
+        context: text,
+        atomic: z
+          .object({ promise: int, ballot: int, revision: int, receipts: int.nullable() })
+          .describe("The owner's consensus state, for an atomic key."),
+        counter: z
+          .object({ sum: text.nullable() })
+          .describe("The owner's sum, for a counter that it has a row of."),
+        error: text,
+      }),
+    }),
+    fallbacks: z.array(text),
+    hints: list({ at: text, for: text }),
+  });
 }
 
 function rebalanceSchemas({ text, int, number, flag } = primitives()) {

@@ -7,6 +7,10 @@ import type { Key } from "../../core/base/key.ts";
 import { FALLBACK_READS_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
+import type { HybridClock } from "../../core/records/clock.ts";
+import { isMirror, sumOf } from "../../core/records/counter.ts";
+import { counterTimeMs } from "../../core/records/counter-time.ts";
+import { isLive } from "../../core/records/record.ts";
 import type { CausalRecord, Dot } from "../../core/records/version.ts";
 import {
   decodeReadResponse,
@@ -31,8 +35,9 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
   if (route === undefined) return NOWHERE;
   const { partition } = route;
   const ids = route.owners.all;
+  const kind = layout.namespaceById(key.namespace)?.kind;
   // The receipts of an atomic key are in its record's body.
-  const isAtomic = layout.namespaceById(key.namespace)?.kind === "atomic";
+  const isAtomic = kind === "atomic";
   const question = encodeRead(layout.version, key, isAtomic ? 2 * LARGE_VALUE_BYTES : 0);
   const ask = async (node: (typeof ids)[number]): Promise<OwnerView> => {
     const view = {
@@ -56,6 +61,9 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
         return { ...view, siblings: null, error: "unknown: the row cannot be trusted" };
       }
       const { record } = response;
+      if (kind === "counters" && record !== null) {
+        return { ...view, ...describeCounter(record, r.clock) };
+      }
       if (!isAtomic) return { ...view, ...describe(record) };
       const atomic = describeAtomic(record, r.clock.nowForExpiryMs());
       return { ...view, ...describe(record === null ? null : dataOf(record)), atomic };
@@ -120,6 +128,24 @@ function describe(record: CausalRecord | null): Pick<OwnerView, "siblings" | "co
       deleted: sibling.deleted,
     })),
     context: record.context.map(dotText).join(" "),
+  };
+}
+
+function describeCounter(
+  record: CausalRecord,
+  clock: HybridClock,
+): Pick<OwnerView, "siblings" | "context" | "counter"> {
+  const nowMs = counterTimeMs(clock, record, null);
+  return {
+    siblings: record.siblings.map((sibling) => ({
+      dot: dotText(sibling.dot),
+      stamp: sibling.stamp,
+      bytes: 0,
+      deleted: isMirror(sibling),
+      amount: isLive(sibling, nowMs) ? sibling.metadata : null,
+    })),
+    context: record.context.map(dotText).join(" "),
+    counter: { sum: sumOf(record, nowMs)?.total.toString() ?? null },
   };
 }
 

@@ -174,11 +174,15 @@ export interface OwnerView {
         readonly stamp: number;
         readonly bytes: number;
         readonly deleted: boolean;
+        /** Of a counter: the total of a share, or of a mirror if `deleted`. Null once its window has ended. */
+        readonly amount?: string | null;
       }[]
     | null;
   readonly context?: string;
   /** Present for an atomic key. `siblings` then holds only its value or tombstone. */
   readonly atomic?: AtomicView;
+  /** Present if the owner has a row of a counter. The sum is null if the key is absent there. */
+  readonly counter?: { readonly sum: string | null };
   readonly error?: string;
 }
 

@@ -6,6 +6,7 @@ import {
   type RestoredName,
   type SideRow,
 } from "../../env/disk.ts";
+import { HAS_KINDS_META } from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
 import { countIfSound } from "../repair/sqlite-count.ts";
@@ -15,6 +16,7 @@ import { LargeBodies } from "../tables/large-bodies.ts";
 import { LogPages } from "../tables/log-pages.ts";
 import { RestoredTables } from "../tables/restored-tables.ts";
 import { bytesOf, countedBytesOf, numberOf, packHead, unpackHead } from "../tables/row-bytes.ts";
+import { raiseFormat } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
 import { scanKeys, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
@@ -221,6 +223,7 @@ export class SqliteDisk implements Disk {
   getMeta: Disk["getMeta"] = (name) => this.#meta.get(name);
 
   setMeta(name: string, value: Uint8Array): void {
+    if (name === HAS_KINDS_META) this.#write(() => raiseFormat(this.#database));
     this.#write(() => this.#meta.set(name, value));
     this.#log.wrote(1, value.byteLength);
   }

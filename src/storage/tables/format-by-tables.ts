@@ -12,6 +12,7 @@ const STEPS: readonly (readonly string[])[] = [
   ["large_body sequence place body"],
   ["counter sum"],
   ["large_body bytes"],
+  ["counter kinds"],
 ];
 /** Added without a migration. */
 const OPTIONAL = "counter dead";

@@ -76,7 +76,10 @@ const MIGRATIONS: readonly string[] = [
   "ALTER TABLE large_body ADD COLUMN bytes INTEGER;",
 ];
 
-export const SCHEMA_VERSION = MIGRATIONS.length;
+/** The format of a database that has never had an atomic or counters namespace. */
+const PLAIN_VERSION = MIGRATIONS.length;
+/** The newest format. A database gets it only from `raiseFormat`. */
+export const SCHEMA_VERSION = PLAIN_VERSION + 1;
 /** The first released format. Read-only tools accept it without migrating. */
 const RELEASED_VERSION = 3;
 /** The tables that each migration creates. */
@@ -183,7 +186,7 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
   }
   if (version === 0 && expectData) throw new SqliteError("corrupt", "the database is empty");
   if (version > 0) assertTables(database, TABLES.slice(0, version).flat());
-  for (let step = version; step < SCHEMA_VERSION; step++) {
+  for (let step = version; step < PLAIN_VERSION; step++) {
     database.exec(`BEGIN IMMEDIATE;
       ${MIGRATIONS[step]};
       PRAGMA application_id=${APPLICATION_ID};
@@ -195,6 +198,16 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
     database.exec("ALTER TABLE counter ADD COLUMN dead BLOB");
   }
   return isRepaired;
+}
+
+/**
+ * Makes older programs refuse the database. The new column stays empty: without it they would take the new number for a
+ * flipped bit. REQUIRES an open transaction.
+ */
+export function raiseFormat(database: SqliteDatabase): void {
+  if (pragmaNumber(database, "user_version") === SCHEMA_VERSION) return;
+  database.exec(`ALTER TABLE main.counter ADD COLUMN kinds INTEGER;
+    PRAGMA main.user_version=${SCHEMA_VERSION}`);
 }
 
 function repairNumbers(database: SqliteDatabase): boolean {

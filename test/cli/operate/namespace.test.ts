@@ -104,6 +104,14 @@ describe("gyre namespace", () => {
     expect(platform.errText()).toContain("gyre cluster copies COPIES --policy default");
   });
 
+  test("create takes a kind, and --if-missing does not accept a namespace of another", async () => {
+    const create = (...flags: string[]) => platform.run("namespace", "create", "hits", ...flags);
+    const counters = ["--kind", "counters", "--window-seconds", "60"];
+    expect([await create(...counters), await create(...counters, "--if-missing")]).toEqual([0, 0]);
+    expect(await create("--kind", "atomic", "--if-missing")).toBe(1);
+    expect(platform.errText()).toContain("its kind is fixed: counters (60 s)");
+  });
+
   test("list prints a table, or the API's response with --json", async () => {
     await platform.run("namespace", "create", "shop", "--default-ttl-seconds", "60");
     expect(await platform.run("ns", "ls")).toBe(0);

@@ -56,6 +56,36 @@ describe("a namespace", () => {
     expect((await world.call("GET", "/v1/kv/default/a")).status).toBe(404);
   });
 
+  test("keeps its kind and window: the same are taken, others are 409 kind_fixed", async () => {
+    const hits = { kind: "counters", windowSeconds: 60 };
+    expect(await (await put("hits", hits)).json()).toMatchObject(hits);
+    for (const same of [hits, { kind: "counters" }, { strict: true }]) {
+      expect(await (await put("hits", same)).json()).toMatchObject(hits);
+    }
+    for (const other of [{ kind: "plain" }, { kind: "atomic" }, { windowSeconds: 61 }]) {
+      expect(await problemOf(await put("hits", other))).toMatchObject({ code: "kind_fixed" });
+    }
+    expect((await put("default", { kind: "atomic" })).status).toBe(409);
+  });
+
+  test.each([
+    [{ kind: "counters" }, 'use add in a namespace of the kind "atomic"'],
+    [{ kind: "counters", windowSeconds: 0.5 }, "a whole number"],
+    [{ kind: "atomic", windowSeconds: 60 }, "has windowSeconds"],
+    [{ kind: "atomic", consistency: "one" }, "Cannot set consistency"],
+    [{ kind: "counter" }, "plain, atomic or counters"],
+  ])("is not created with %j", async (body, advice) => {
+    const problem = await problemOf(await put("other", body));
+    expect(problem).toMatchObject({ status: 400, detail: expect.stringContaining(advice) });
+    expect((await world.call("GET", "/v1/namespaces/other")).status).toBe(404);
+  });
+
+  test("gets 409 members_too_old while a member does not support its kind", async () => {
+    world.createOutcome = { status: "members-too-old", reason: "Upgrade these" };
+    const problem = await problemOf(await put("locks", { kind: "atomic" }));
+    expect(problem).toMatchObject({ status: 409, code: "members_too_old" });
+  });
+
   test("is created with a policy by name or spelled out, and settings", async () => {
     const body = { policy: { regions: { eu: 3 } }, conflict: "latest", maxAgeSeconds: 5 };
     const created = await put("shop", body);

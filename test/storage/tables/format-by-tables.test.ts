@@ -1,6 +1,7 @@
 /** The header's application id and version identify the file and its format. The tables do so too. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
+import { HAS_KINDS_META } from "../../../src/env/meta-store.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -39,6 +40,26 @@ function execute(sql: string): void {
   database.exec(sql);
   database.close();
 }
+
+function storedFormat(): unknown {
+  const database = driver.open(join(path, "gyre.db"));
+  const row = database.prepare("PRAGMA user_version").get();
+  database.close();
+  return row?.["user_version"];
+}
+
+test("a database gets the next format with its first kind, and keeps it", () => {
+  const mark = ({ store, write }: StoreBench): void => {
+    store.meta.set(HAS_KINDS_META, new Uint8Array([1]));
+    write("k", "v");
+  };
+  run(({ write }) => write("plain", "v"));
+  expect(storedFormat()).toBe(FORMAT);
+  expect([run(mark), run(mark), storedFormat()]).toEqual([[], [], FORMAT + 1]);
+  execute(`PRAGMA user_version=${FORMAT}`);
+  expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
+  expect(storedFormat()).toBe(FORMAT + 1);
+});
 
 describe("a database with a flipped bit", () => {
   // Also those that make an older format of it, whose steps would run again, and none at all.
