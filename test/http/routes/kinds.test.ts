@@ -153,7 +153,10 @@ test("add and take need the right to read, and touch does not", async () => {
     const targets = [`${A}?add=1`, `${C}?add=1`, `${A}?take=true`, `${A}?touch=true&ttl=1`];
     const single = await Promise.all(targets.map((one) => world.call("POST", one, { headers })));
     const body = '{"ops":[{"op":"take","key":"k"}]}';
-    const batched = await world.call("POST", "/v1/batch/exact", { headers, body });
+    const batched = await world.call("POST", "/v1/batch/exact", {
+      headers: { ...headers, "content-type": "application/json" },
+      body,
+    });
     const { results } = (await batched.json()) as { results: { status: number }[] };
     return [...single, ...results].map(({ status }) => status);
   };
