@@ -1,4 +1,5 @@
 import type { ClusterConfig } from "../cluster/layout/cluster-options.ts";
+import type { ReceiptLimits } from "../core/atomic/ledger.ts";
 import {
   BATCH_BYTES_MAX,
   BODY_BYTES_PER_SECOND_MIN,
@@ -31,6 +32,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly messageLifeMs?: number;
   /** Larger contexts are compacted: CONTEXT_ENTRIES_COMPACT unless given. Only the simulator lowers it. */
   readonly contextEntriesMax?: number;
+  /** For the ledgers of atomic keys: RECEIPT_LIMITS unless given. Only the simulator lowers them. */
+  readonly receipts?: ReceiptLimits;
   /** The size of the data directory's disk, which bounds the hint budget. 0 or absent when unknown. */
   readonly diskBytes?: number;
   /** How long hints wait for their targets: HINT_AGE_MAX_MS unless given. Only the simulator shortens it. */

@@ -1,5 +1,6 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
+import { RECEIPT_LIMITS } from "../core/atomic/ledger.ts";
 import { type NodeId, parseRegionId } from "../core/base/ids.ts";
 import { HINT_AGE_MAX_MS, MESSAGE_LIFE_MS } from "../core/base/limits.ts";
 import { HybridClock } from "../core/records/clock.ts";
@@ -79,6 +80,7 @@ export function createReplication(parts: ReplicationParts): Replication {
     gaps,
     may: new Permissions({ rebuild, newShards, gaps, layout, store, mayBeCopy }),
     lifeMs: config.messageLifeMs ?? MESSAGE_LIFE_MS,
+    receipts: config.receipts ?? RECEIPT_LIMITS,
     reapHorizon: parts.reapHorizon,
     hints: new Hints({ store, clock, counters, bytesMax, ageMs }),
     actors: new ActorBook({

@@ -14,6 +14,8 @@ const RUNTIMES = [["node"], ["bun"], ["deno", "run", "-A"]];
 const SEEDS = [3, 66, 13];
 /** The `smoke` profile generates different scenarios. */
 const SMOKE_SEED = 8;
+/** It has an atomic key and a counter. */
+const ATOMIC_SEED = 5;
 
 function hashUnder(runtime: readonly string[], seed: number, profile: Profile): string {
   const [program = "", ...flags] = runtime;
@@ -37,6 +39,7 @@ describe("the simulator replays", () => {
     const runs: readonly (readonly [number, Profile])[] = [
       ...SEEDS.map((seed) => [seed, "full"] as const),
       [SMOKE_SEED, "smoke"],
+      [ATOMIC_SEED, "atomic"],
     ];
     for (const [seed, profile] of runs) {
       const hashes = RUNTIMES.map((runtime) => hashUnder(runtime, seed, profile));

@@ -11,7 +11,7 @@ import type { DiskRow } from "../../src/env/disk.ts";
 import { isHintSideTable } from "./holdings.ts";
 import type { KeyState } from "./key-state.ts";
 import type { Ledger } from "./ledger.ts";
-import { fewestCopies } from "./ring/owner-sets.ts";
+import { fewestCopies, setsDuring } from "./ring/owner-sets.ts";
 import { largeNamesOf, type SimNode } from "./sim-node.ts";
 import { majority } from "./terms.ts";
 
@@ -19,6 +19,10 @@ import { majority } from "./terms.ts";
 type VoterSets = readonly (readonly number[])[];
 
 export class FaultAtlas {
+  /** True if the node's copy of the key counts in quorums. */
+  isCounting: (node: number, key: KeyState) => boolean = () => false;
+  /** `node/key` of damaged copies of atomic keys and counters. They are repaired when they count again. */
+  readonly #uncounted = new Set<string>();
   readonly #ledger: Ledger;
   readonly #nodes: readonly SimNode[];
   readonly #fewestOwners: number;
@@ -52,7 +56,8 @@ export class FaultAtlas {
     return key.owners.some((owner) => {
       if (owner === node) return false;
       const contexts = this.#contextsAt(owner, key);
-      return ackedDots(key).some((dot) => !contexts.some((context) => covers(context, dot)));
+      const dots = key.kind === "plain" ? ackedDots(key) : this.#contextsAt(node, key).flat();
+      return dots.some((dot) => !contexts.some((context) => covers(context, dot)));
     });
   }
 
@@ -142,6 +147,7 @@ export class FaultAtlas {
   }
 
   #mark(node: number, key: KeyState): void {
+    if (key.kind !== "plain") this.#uncounted.add(`${node}/${key.name}`);
     const contexts = this.#contextsAt(node, key);
     const dots = this.#promisedDots(key).filter(
       (dot) => !contexts.some((context) => covers(context, dot)),
@@ -194,7 +200,38 @@ export class FaultAtlas {
     return covering.length < majority(key.owners.length);
   }
 
+  /**
+   * An atomic key may lose any minority of its copies, even the only one of a ballot. A counter must also keep every
+   * share, because any of them may have been acknowledged at `consistency=one`.
+   */
+  #isKindSurvivable(node: number, key: KeyState): boolean {
+    const others = [
+      ...new Set(setsDuring(key, { startMs: Number.POSITIVE_INFINITY }).flat()),
+    ].filter((index) => index !== node);
+    for (const index of others) {
+      const copyId = `${index}/${key.name}`;
+      if (this.#uncounted.has(copyId) && this.isCounting(index, key))
+        this.#uncounted.delete(copyId);
+    }
+    const whole = others.filter((index) => !this.#uncounted.has(`${index}/${key.name}`));
+    if (others.length - whole.length + 1 >= majority(fewestCopies(key))) return false;
+    if (key.kind === "atomic") return true;
+    const one = this.#nodes[node];
+    const rows = [one?.rowOf(key), ...(one?.disk.sideRows() ?? [])];
+    if (this.#ledger.rotten.has(`${node}/${key.name}`)) rows.shift();
+    const dots = rows.flatMap((row) =>
+      row !== undefined && this.#ledger.keyOf(row) === key ? decodeHead(row.head).context : [],
+    );
+    return (key.moves.at(-1)?.writes ?? [key.owners]).every((set) => {
+      const kept = set.flatMap((index) =>
+        whole.includes(index) ? this.#contextsAt(index, key) : [],
+      );
+      return dots.every((dot) => kept.some((context) => covers(context, dot)));
+    });
+  }
+
   #survivable(node: number, key: KeyState): boolean {
+    if (key.kind !== "plain") return this.#isKindSurvivable(node, key);
     const others = this.#nodes.map((one) => one.index).filter((index) => index !== node);
     const damaged = others.filter((index) => this.#isDamaged(index, key)).length;
     if (damaged + 1 > majority(fewestCopies(key)) - 1) return false;

@@ -1,5 +1,8 @@
 /** The phase before the faults: forms the cluster, creates its namespaces and finds each key's owners. */
+
+import type { NamespaceKind } from "../../src/core/layout/namespace-kind.ts";
 import { urlOf } from "./client-call.ts";
+import type { NamespaceOptions } from "./options.ts";
 import { peerUrlOf } from "./sim-network.ts";
 import type { World } from "./world.ts";
 
@@ -9,7 +12,13 @@ const NAMESPACE_LIMIT_MS = 30_000;
 export async function formCluster(world: World): Promise<void> {
   for (const node of world.present) world.boot(node.index);
   await untilReady(world, FORM_LIMIT_MS);
-  await makeNamespace(world);
+  const { namespace, kinds } = world.options;
+  if (namespace !== null) await makeNamespace(world, namespace);
+  if (kinds?.atomicKeys) await makeNamespace(world, { name: "atomic", kind: "atomic" });
+  if (kinds?.counterKeys) {
+    const { windowSeconds } = kinds;
+    await makeNamespace(world, { name: "counters", kind: "counters", windowSeconds });
+  }
   await learnOwners(world);
 }
 
@@ -69,10 +78,11 @@ async function askAndWait(
   return found;
 }
 
-/** Creates the second namespace, and waits until all nodes know it. */
-async function makeNamespace(world: World): Promise<void> {
-  const { namespace } = world.options;
-  if (namespace === null) return;
+/** Creates a namespace, and waits until all nodes know it. */
+async function makeNamespace(
+  world: World,
+  namespace: NamespaceOptions | ({ readonly name: string } & NamespaceKind),
+): Promise<void> {
   const { name, ...settings } = namespace;
   const path = `/v1/namespaces/${name}`;
   const body = JSON.stringify(settings);
@@ -84,7 +94,8 @@ async function makeNamespace(world: World): Promise<void> {
           ? await askAndWait(world, 0, path, { method: "PUT", body })
           : await askAndWait(world, node.index, path);
       const isKnown =
-        found["strict"] === settings.strict && found["conflict"] === settings.conflict;
+        !("strict" in settings) ||
+        (found["strict"] === settings.strict && found["conflict"] === settings.conflict);
       if (found.status < 300 && isKnown) {
         for (const key of world.ledger.keys.values()) {
           if (key.space === name) key.namespace = found["id"] as number;

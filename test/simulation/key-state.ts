@@ -1,5 +1,6 @@
 /** What the simulator knows about one key. */
 import { utf8Encode } from "../../src/core/base/bytes.ts";
+import type { KindName } from "../../src/core/layout/namespace-kind.ts";
 import { DotBook, type Mint } from "./checkers/dot-reuse.ts";
 import type { Report } from "./checkers/report.ts";
 import type { Op } from "./history.ts";
@@ -9,7 +10,16 @@ import type { OwnerSets } from "./ring/owner-sets.ts";
 /** The number of the namespace `default`. */
 const DEFAULT_NAMESPACE = 1;
 
+export interface Space {
+  readonly name: string;
+  readonly isStrict: boolean;
+  /** Plain by default. */
+  readonly kind?: KindName;
+}
+
 export interface KeyState {
+  /** The dots, acks and writes below are tracked only for plain keys. kinds/kind-book.ts tracks the others. */
+  readonly kind: KindName;
   /** Unique over all namespaces. */
   readonly name: string;
   readonly bytes: Uint8Array;
@@ -39,12 +49,9 @@ export interface KeyState {
   readonly mintsOf: Map<number, Mint[]>;
 }
 
-export function newKeyState(
-  name: string,
-  space: { readonly name: string; readonly isStrict: boolean },
-  report: Report,
-): KeyState {
+export function newKeyState(name: string, space: Space, report: Report): KeyState {
   return {
+    kind: space.kind ?? "plain",
     name,
     bytes: utf8Encode(name),
     space: space.name,

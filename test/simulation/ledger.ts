@@ -15,7 +15,7 @@ import type { Mint } from "./checkers/dot-reuse.ts";
 import type { Report } from "./checkers/report.ts";
 import { idOfValue, type Op } from "./history.ts";
 import { isHintSideTable, OWN_ROWS } from "./holdings.ts";
-import { type KeyState, newKeyState } from "./key-state.ts";
+import { type KeyState, newKeyState, type Space } from "./key-state.ts";
 import type { DiskObserver } from "./observed-disk.ts";
 
 const NO_NOTE = new Uint8Array();
@@ -28,6 +28,8 @@ interface Pending {
     readonly sideTable: string;
     readonly note: Uint8Array;
   }[];
+  /** Calls of `onKindCommitted`. */
+  readonly kindRows: (() => void)[];
   /** Rows that would be readable again after the commit. */
   readonly healed: string[];
 }
@@ -64,6 +66,9 @@ export class Ledger {
   ) => void)[] = [];
   /** Called for each new dot, before its past is recorded. */
   onMinted: (op: Op, key: KeyState, minted: Minted) => void = () => undefined;
+  /** Called for each committed record of a key that is not plain. `isMinted`: the node coordinated it. */
+  onKindCommitted: (node: number, key: KeyState, record: CausalRecord, isMinted: boolean) => void =
+    () => undefined;
   /** Called when a node deletes one of its own rows. */
   onRowDropped: (node: number, row: DiskRow) => void = () => undefined;
   /** Called when a node deletes a hint, and when it sets a meta row. */
@@ -90,7 +95,7 @@ export class Ledger {
     this.#count = parts.count;
   }
 
-  addKey(name: string, space: { readonly name: string; readonly isStrict: boolean }): KeyState {
+  addKey(name: string, space: Space): KeyState {
     const key = newKeyState(name, space, this.#report);
     this.keys.set(name, key);
     return key;
@@ -122,7 +127,7 @@ export class Ledger {
   hasUncommitted(node: number, what: "dot" | "row"): boolean {
     const pending = this.#pending.get(node);
     if (pending === undefined) return false;
-    return what === "row" || pending.mints.length > 0;
+    return what === "row" || pending.mints.length + pending.kindRows.length > 0;
   }
 
   observerFor(node: number): DiskObserver {
@@ -234,6 +239,7 @@ export class Ledger {
     const copyId = `${node}/${key.name}`;
     if (this.rotten.delete(copyId)) this.#pendingOf(node).healed.push(copyId);
     this.#count("row deleted");
+    if (key.kind !== "plain" && key.owners.includes(node)) this.#count(`${key.kind} row deleted`);
   }
 
   /** Identifies and checks the siblings of every record written to any disk. */
@@ -242,8 +248,13 @@ export class Ledger {
     const { node, sideTable, note } = site;
     this.onWrote(node, row);
     const pending = this.#pendingOf(node);
-    if (record.siblings.length > 1) this.#count("siblings");
     pending.contexts.push({ key, context: record.context, sideTable, note });
+    if (key.kind !== "plain") {
+      const isMinted = sideTable === OWN_ROWS && row.minted != null;
+      pending.kindRows.push(() => this.onKindCommitted(node, key, record, isMinted));
+      return;
+    }
+    if (record.siblings.length > 1) this.#count("siblings");
     for (const sibling of record.siblings) {
       const id = this.opOf(sibling);
       if (id < 0) {
@@ -367,6 +378,7 @@ export class Ledger {
     const pending = this.#pending.get(node);
     if (pending === undefined) return;
     this.#pending.delete(node);
+    for (const judge of pending.kindRows) judge();
     for (const { key, mint } of pending.mints) {
       key.dots.committed(mint);
       if (this.op(mint.op).status !== "fail") continue;
@@ -384,7 +396,7 @@ export class Ledger {
   #pendingOf(node: number): Pending {
     let pending = this.#pending.get(node);
     if (pending === undefined) {
-      pending = { mints: [], contexts: [], healed: [] };
+      pending = { mints: [], contexts: [], kindRows: [], healed: [] };
       this.#pending.set(node, pending);
     }
     return pending;

@@ -21,7 +21,8 @@ import { runSeed, type SeedResult } from "./run-seed.ts";
 import { runSeeds, serveSeeds } from "./seed-jobs.ts";
 import { addToTotals, digestOfCode, freshSeeds, nameOfTotal, readTotals } from "./totals.ts";
 
-const SMOKE_SEEDS = 40;
+/** A smoke run fills up the regression seeds of a profile to this many. */
+const SMOKE_SEEDS: Partial<Record<Profile, number>> = { full: 40, atomic: 30 };
 /** Results are saved in portions of this size, so an interrupted run with --table loses fewer seeds than this. */
 const PORTION_SEEDS = 200;
 
@@ -138,15 +139,19 @@ function showTotals(file: string): void {
   }
 }
 
+function withFresh(found: readonly number[], count: number): number[] {
+  const seeds = [...found];
+  for (let seed = 1; seeds.length < count; seed++) if (!seeds.includes(seed)) seeds.push(seed);
+  return seeds;
+}
+
 async function smoke(jobs: number): Promise<void> {
   const foundIn = (profile: Profile): number[] =>
     onceFailing.filter((entry) => (entry.profile ?? "full") === profile).map((entry) => entry.seed);
-  const full = foundIn("full");
-  for (let seed = 1; full.length < SMOKE_SEEDS; seed++) if (!full.includes(seed)) full.push(seed);
   let ran = 0;
   let failed = 0;
   for (const profile of PROFILES) {
-    const seeds = profile === "full" ? full : foundIn(profile);
+    const seeds = withFresh(foundIn(profile), SMOKE_SEEDS[profile] ?? 0);
     ran += seeds.length;
     failed += await many(seeds, profile, jobs);
   }

@@ -24,7 +24,7 @@ const SCHEDULES_MAIN = "test/simulation/directed/main.ts";
 
 export interface MutantVerdict {
   readonly mutation: Mutation;
-  /** How many seeds it took; null when none of them caught it. */
+  /** The seed that caught it; null when none did. */
   readonly seeds: number | null;
   readonly checker: string;
   /** The checker's message, or why the bug was not caught. */
@@ -119,7 +119,11 @@ const controls = new Map<string, Promise<Finding | null>>();
 /** A catch counts only if the same world passes without the bug. */
 async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Promise<MutantVerdict> {
   const missed = (text: string): MutantVerdict => ({ mutation, seeds: null, checker: "", text });
-  const found = await tree.with(mutation, (root) => search(root, mutation, 1, seedsMax));
+  const found = await tree.with(mutation, async (root) => {
+    const { seed } = mutation;
+    const recorded = seed === undefined ? null : await search(root, mutation, seed, seed);
+    return recorded ?? search(root, mutation, 1, seedsMax);
+  });
   if (found === null) return missed("no checker reported a violation");
   const { seed, checker, text } = found;
   if (NO_CHECKERS.has(checker)) return missed(text);

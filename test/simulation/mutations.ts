@@ -1,5 +1,7 @@
 import type { Mutation } from "./mutation.ts";
+import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
+import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
 import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RESPONSE_MUTATIONS } from "./mutations-responses.ts";
@@ -192,4 +194,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RING_MUTATIONS,
   ...SHARD_COPY_MUTATIONS,
   ...BACKUP_MUTATIONS,
+  ...ATOMIC_MUTATIONS,
+  ...COUNTER_MUTATIONS,
 ];

@@ -1,5 +1,7 @@
 /** The options of a world. They are drawn from its seed (draw-options.ts) and printed with every run. */
 
+import type { ReceiptLimits } from "../../src/core/atomic/ledger.ts";
+
 export interface NetworkOptions {
   /** The probabilities that a request is lost, that a response is lost, and that a request is duplicated. */
   readonly loseRequest: number;
@@ -108,6 +110,26 @@ export interface RingOptions {
   readonly stepCuts: number;
 }
 
+/** The clients use atomic keys and counters instead of plain keys. */
+export interface KindOptions {
+  readonly atomicKeys: number;
+  readonly counterKeys: number;
+  readonly windowSeconds: number;
+  readonly operations: number;
+  /** Weights on atomic keys: get, put, delete, add, touch, take. */
+  readonly mix: readonly number[];
+  /** Weights of a write's identity: a lane with sequences, its own idempotency key, that with `Gyre-Issued`, none. */
+  readonly retries: readonly number[];
+  /** The probability that an atomic write has a TTL. */
+  readonly expiring: number;
+  /** The probability that an operation on a counter is a delete. */
+  readonly deleting: number;
+  /** The probability that an operation cannot be passed to another owner, so that owners compete for the key. */
+  readonly refusePass: number;
+  /** Shrunk in some worlds, so that ledgers fill and receipts expire within a run. */
+  readonly receipts: ReceiptLimits;
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
@@ -125,6 +147,7 @@ export interface SimOptions {
   readonly safetyMs: number;
   /** How many cluster backups begin during the faults. None by default. */
   readonly backups?: number;
+  readonly kinds?: KindOptions;
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
   /** Null: no rebalancing. */

@@ -1,14 +1,16 @@
 /**
  * A profile selects the kind of world. `full` has everything but rebalancing, and in `ring` machines join and leave.
  * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds.
+ * `atomic` has small worlds with atomic keys and counters.
  */
+import { drawKinds } from "./draw-kinds.ts";
 import { drawOptions } from "./draw-options.ts";
 import { drawRing } from "./draw-ring.ts";
 import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import type { SimOptions } from "./options.ts";
 
-export type Profile = "full" | "smoke" | "ring" | "ring-smoke" | "backup";
+export type Profile = "full" | "smoke" | "ring" | "ring-smoke" | "backup" | "atomic";
 
 export const PROFILES = [
   "full",
@@ -16,6 +18,7 @@ export const PROFILES = [
   "ring",
   "ring-smoke",
   "backup",
+  "atomic",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -24,6 +27,7 @@ export function drawWorld(seed: number, profile: Profile): SimOptions {
   if (profile === "backup") {
     return { ...drawWorld(seed, seed % 3 === 0 ? "ring" : "full"), backups: BACKUPS };
   }
+  if (profile === "atomic") return drawKinds(seed);
   if (profile === "ring") return drawRing(seed);
   if (profile === "ring-smoke") return drawRingSmoke(seed);
   return profile === "full" ? drawOptions(seed) : drawSmoke(seed);

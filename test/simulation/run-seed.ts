@@ -9,6 +9,7 @@ import { judgeValueFiles } from "./checkers/value-files.ts";
 import { Faults } from "./faults/faults.ts";
 import { formCluster } from "./forming.ts";
 import { heal } from "./healing.ts";
+import { judgeKinds } from "./kinds/judge-kinds.ts";
 import type { SimOptions } from "./options.ts";
 import { drawWorld, type Profile } from "./profile.ts";
 import { Backups } from "./workload/backups.ts";
@@ -42,14 +43,18 @@ export async function runSeed(
     world.violate("run", String(error));
   }
   for (const node of world.nodes) if (node.alive) world.countStates(node.index);
+  const others = world.kinds.totals;
   return {
     seed,
     options: world.options,
     hash: world.trace.hash(),
     events: world.trace.events,
     virtualMs: world.nowMs,
-    operations: world.ledger.ops.length,
-    acknowledged: [...world.ledger.keys.values()].reduce((sum, key) => sum + key.acked.length, 0),
+    operations: world.ledger.ops.length + others.operations,
+    acknowledged: [...world.ledger.keys.values()].reduce(
+      (sum, key) => sum + key.acked.length,
+      others.acknowledged,
+    ),
     counts: Object.fromEntries(world.counts),
     violations: world.violations,
     trace: world.trace.lines ?? [],
@@ -73,10 +78,12 @@ async function run(world: World): Promise<void> {
   await clock.runUntil(isDone, 60_000, "every operation has ended");
   if (world.violations.length > 0) return;
   await heal(world, workload, faults);
+  if (workload.kinds !== null) await judgeKinds(world, workload.kinds);
   if (world.violations.length > 0) return;
   if (backups.open > 0)
     await clock.runUntil(() => backups.open === 0, 60_000, "every backup is complete");
   judgeStrayRows(world);
+  if (workload.kinds !== null) return;
   judgeFinalState(world);
   await judgeCaches(world, workload);
   await judgeStartCounts(world);

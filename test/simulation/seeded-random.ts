@@ -24,6 +24,8 @@ const SALTS = {
   backups: 0x297a2d39,
   "stale reads": 0x4cf5ad43,
   "levels of lists": 0x52dce729,
+  "options of kinds": 0x38495ab5,
+  "clients of kinds": 0x6c8e9cf5,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

@@ -84,6 +84,8 @@ export function peerUrlOf(index: number): string {
 }
 
 export class SimNetwork {
+  /** During the faults, these requests get no connection. */
+  refuses: (request: PeerRequest) => boolean = () => false;
   readonly #parts: NetworkParts;
   /** How many faults at once cut a link. */
   readonly #cut = new Map<string, number>();
@@ -172,6 +174,10 @@ export class SimNetwork {
     call.timeout = clock.after(request.timeoutMs, () =>
       this.#fail(call, true, "no answer in time"),
     );
+    if (this.#faulty && this.refuses(request)) {
+      clock.after(0, () => this.#fail(call, false, "connection refused"));
+      return;
+    }
     const lost =
       this.#isCut(from.index, to) ||
       this.#closed.has(to) ||

@@ -13,6 +13,8 @@ import type { Ledger } from "./ledger.ts";
 import type { SimNode } from "./sim-node.ts";
 
 export class WeakOwners {
+  /** Called instead for a key that is not plain. */
+  onKindWeakened: (key: KeyState) => void = () => undefined;
   readonly #ledger: Ledger;
   readonly #nodes: readonly SimNode[];
   readonly #nowMs: () => number;
@@ -31,6 +33,7 @@ export class WeakOwners {
   /** Marks the owner as weak if its row lacks a write that it had. Returns true if it does. */
   weaken(node: number, key: KeyState): boolean {
     if (!key.owners.includes(node)) return false;
+    if (key.kind !== "plain") this.onKindWeakened(key);
     this.#recheck(node, key);
     this.passOn(key);
     return key.weakOwners.has(node);

@@ -21,6 +21,7 @@ import type { Violation } from "./checkers/report.ts";
 import { takeScans } from "./checkers/scan-responses.ts";
 import { Custodian } from "./custodian.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
+import { KindBook } from "./kinds/kind-book.ts";
 import { Ledger } from "./ledger.ts";
 import { observedDisk } from "./observed-disk.ts";
 import { fewestOwners, type SimOptions } from "./options.ts";
@@ -57,6 +58,7 @@ export class World {
   readonly losses: Losses;
   readonly setBacks: SetBacks;
   readonly weakOwners: WeakOwners;
+  readonly kinds: KindBook;
   readonly violations: Violation[] = [];
   /** Faults injected and states reached, by name. */
   readonly counts = new Map<string, number>();
@@ -124,6 +126,8 @@ export class World {
         return process?.alive === true ? process.node?.ownResponse(key) : undefined;
       },
     });
+    this.atlas.isCounting = (index, key) => this.losses.isCounting(index, key);
+    this.kinds = new KindBook(this);
     this.ring = options.ring === null ? null : this.#followRing();
     this.network = new SimNetwork({
       clock: this.clock,
@@ -351,6 +355,7 @@ export class World {
       antiEntropyIntervalMs: options.antiEntropyIntervalMs,
       ...(options.scrubIntervalMs > 0 ? { scrubIntervalMs: options.scrubIntervalMs } : {}),
       ...options.reaping,
+      ...(options.kinds === undefined ? {} : { receipts: options.kinds.receipts }),
       ...ringConfig(options),
       diskBytes: options.diskBytes,
       ...(options.hintAgeMs > 0 ? { hintAgeMs: options.hintAgeMs } : {}),

@@ -10,6 +10,7 @@ import {
   refusalWhenFull,
   type WireFields,
 } from "../../src/cluster/peers/peer-channel.ts";
+import { RECEIPT_LIMITS } from "../../src/core/atomic/ledger.ts";
 import {
   type NodeId,
   parseClusterId,
@@ -289,6 +290,7 @@ export class ReplicationCluster {
         mayBeCopy: () => this.unsure.has(member.id),
       }),
       lifeMs: MESSAGE_LIFE_MS,
+      receipts: RECEIPT_LIMITS,
       reapHorizon: () => this.reapHorizon,
       hints: new Hints({
         store,

@@ -17,7 +17,7 @@ import {
   valueSiblingOf,
   withoutPromise,
 } from "./columns.ts";
-import { Ledger, type LedgerRefusal } from "./ledger.ts";
+import { Ledger, type LedgerRefusal, type ReceiptLimits } from "./ledger.ts";
 import type { Effect } from "./ledger-codec.ts";
 import type { AtomicRefusal, Change, ChangeResult, RetryId } from "./operations.ts";
 import { etagOfRevision, nextRevision } from "./revision.ts";
@@ -83,7 +83,12 @@ export interface Proposal {
 export function applyOperations(
   base: CausalRecord | null,
   operations: readonly AtomicOperation[],
-  args: { readonly hasher: Hasher; readonly ballot: number; readonly nowMs: number },
+  args: {
+    readonly hasher: Hasher;
+    readonly ballot: number;
+    readonly nowMs: number;
+    readonly receipts?: ReceiptLimits;
+  },
 ): Proposal {
   const { hasher, ballot } = args;
   const nowMs = Math.floor(args.nowMs);
@@ -92,7 +97,7 @@ export function applyOperations(
   const register = new Register(before, hasher, ballot, nowMs);
   const receipts = siblingIn(base, LEDGER_COLUMN);
   const hasReceipts = receipts !== undefined && isLive(receipts, nowMs);
-  const ledger = new Ledger(hasReceipts ? bytesOf(receipts) : null, nowMs);
+  const ledger = new Ledger(hasReceipts ? bytesOf(receipts) : null, nowMs, args.receipts);
   const results = operations.map((operation): AtomicResult => {
     register.expire();
     if (!("retry" in operation)) return { status: "read", value: register.value };

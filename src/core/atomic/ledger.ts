@@ -30,17 +30,27 @@ export type LedgerRefusal =
   | { readonly status: "sequence-outdated" | "idempotency-mismatch" | "too-many-lanes" }
   | { readonly status: "receipt-dropped"; readonly horizonMs: number };
 
+export interface ReceiptLimits {
+  readonly lifeMs: number;
+  /** For each pool. */
+  readonly max: number;
+}
+
+export const RECEIPT_LIMITS: ReceiptLimits = { lifeMs: RECEIPT_LIFE_MS, max: RECEIPTS_MAX };
+
 /** A working copy, for one batch at one time. */
 export class Ledger {
   readonly #pools: Pools;
   readonly #nowMs: number;
+  readonly #limits: ReceiptLimits;
   #isChanged = false;
 
   /** Leaves out what has expired. @throws FormatError */
-  constructor(bytes: Uint8Array | null, nowMs: number) {
+  constructor(bytes: Uint8Array | null, nowMs: number, limits = RECEIPT_LIMITS) {
+    this.#limits = limits;
     this.#pools = bytes === null ? emptyPools() : decodeLedger(bytes);
     this.#nowMs = nowMs;
-    for (const name of POOL_NAMES) dropUntil(this.#pools[name], nowMs - RECEIPT_LIFE_MS);
+    for (const name of POOL_NAMES) dropUntil(this.#pools[name], nowMs - this.#limits.lifeMs);
   }
 
   /** True once a receipt was added. */
@@ -80,7 +90,7 @@ export class Ledger {
     // Eviction must shut out the lane's earlier writes too, even if the client's clock went back.
     const issuedMs = pool === pinned ? 0 : Math.max(retry.issuedMs ?? 0, last?.issuedMs ?? 0);
     home.receipts.delete(lane);
-    if (pool.receipts.size >= RECEIPTS_MAX) this.#evictOldest(pool);
+    if (pool.receipts.size >= this.#limits.max) this.#evictOldest(pool);
     const { sequence } = retry;
     pool.receipts.set(lane, { sequence, digest, atMs: this.#nowMs, issuedMs, effect });
     if (effect.status === "taken") this.#boundTakenValues(effect);
@@ -98,7 +108,7 @@ export class Ledger {
 
   /** The bytes, and when their last receipt expires. */
   encode(): { readonly bytes: Uint8Array; readonly expiresAtMs: number } {
-    const expiresAtMs = lastWrittenMs(this.#pools) + RECEIPT_LIFE_MS;
+    const expiresAtMs = lastWrittenMs(this.#pools) + this.#limits.lifeMs;
     return { bytes: encodeLedger(this.#pools), expiresAtMs };
   }
 
@@ -113,13 +123,13 @@ export class Ledger {
     // A pinned lane stays pinned: no horizon could shut out its earlier writes.
     if (home === pinned) return pinned;
     if (issuedMs === null) {
-      return pinned.receipts.size < RECEIPTS_MAX ? pinned : { status: "too-many-lanes" };
+      return pinned.receipts.size < this.#limits.max ? pinned : { status: "too-many-lanes" };
     }
     const isFarAhead =
       issuedMs > this.#nowMs + ISSUED_AHEAD_MAX_MS && issuedMs > this.newestIssuedMs + 1;
     if (!isFarAhead) return dated;
     // Evicting this receipt would move the horizon past every correct clock.
-    return pinned.receipts.size < RECEIPTS_MAX / 2 ? pinned : this.#dropped();
+    return pinned.receipts.size < this.#limits.max / 2 ? pinned : this.#dropped();
   }
 
   /** Names more than the horizon, which on a busy key has moved on by the time that the client sends again. */

@@ -126,7 +126,7 @@ export class Proposer {
     const { record, results } = applyOperations(
       base,
       batch.map(({ request }) => request.operation),
-      { hasher: env.hasher, ballot, nowMs: clock.nowForExpiryMs() },
+      { hasher: env.hasher, ballot, nowMs: clock.nowForExpiryMs(), receipts: this.#r.receipts },
     );
     const sent = ballotOf(record);
     // The owners that were not asked for the promise get it now, so that anti-entropy finds equal rows.

@@ -17,7 +17,7 @@ import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
   Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "membership" | "patienceMs"> &
-  Needs<"region" | "self" | "sweeper" | "usualMs">;
+  Needs<"receipts" | "region" | "self" | "sweeper" | "usualMs">;
 
 export interface Question {
   readonly key: Key;

@@ -2,6 +2,7 @@
 
 import type { Membership } from "../../cluster/members/membership.ts";
 import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
+import type { ReceiptLimits } from "../../core/atomic/ledger.ts";
 import type { NodeId, PartitionId, RegionId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
@@ -45,6 +46,7 @@ export interface Replication {
   readonly lifeMs: number;
   /** The highest stamp that was reaped in the shard; 0 for none (reaping/horizons.ts). */
   readonly reapHorizon: (policy: string, partition: PartitionId) => Stamp;
+  readonly receipts: ReceiptLimits;
   readonly hints: Hints;
   /** Large values that are read, sent or fetched now. */
   readonly underWay: ValuesUnderWay;

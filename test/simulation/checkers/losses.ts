@@ -106,6 +106,11 @@ export class Losses {
       );
   }
 
+  /** True if the node runs, and its copy of the key counts in quorums. */
+  isCounting(node: number, key: KeyState): boolean {
+    return this.#counted(node, key) !== null;
+  }
+
   /** The context of the owner's own read response. Null if it does not count or is not available yet. */
   #counted(index: number, key: KeyState): Context | null {
     // Reading a corrupt row would reveal the damage and trigger its repair early.

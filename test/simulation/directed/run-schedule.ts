@@ -4,8 +4,10 @@ import { judgeFinalState } from "../checkers/final-state.ts";
 import { Faults } from "../faults/faults.ts";
 import { formCluster } from "../forming.ts";
 import { heal } from "../healing.ts";
+import { judgeKinds } from "../kinds/judge-kinds.ts";
 import { Workload } from "../workload/workload.ts";
 import { World } from "../world.ts";
+import { ATOMIC_SCHEDULES } from "./atomic.ts";
 import { BACKUP_SCHEDULES } from "./backups.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
@@ -24,6 +26,7 @@ export const SCHEDULES = [
   ...CLOCK_SCHEDULES,
   ...BACKUP_SCHEDULES,
   ...SLICE_SCHEDULES,
+  ...ATOMIC_SCHEDULES,
 ] as const;
 
 export type ScheduleName = (typeof SCHEDULES)[number]["name"];
@@ -55,7 +58,8 @@ async function play(world: World, schedule: Schedule): Promise<void> {
   const faults = new Faults(world, workload);
   faults.stop();
   await heal(world, workload, faults);
-  if (world.violations.length === 0) judgeFinalState(world);
+  if (workload.kinds !== null) await judgeKinds(world, workload.kinds);
+  else if (world.violations.length === 0) judgeFinalState(world);
 }
 
 /** Prints a line for each, and returns how many have failed. */

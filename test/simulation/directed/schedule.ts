@@ -36,6 +36,17 @@ export const WORKLOAD: SimOptions["workload"] = {
   deletedTwice: 0,
 };
 
+export const NETWORK: SimOptions["network"] = {
+  loseRequest: 0,
+  loseResponse: 0,
+  duplicate: 0,
+  nearMs: 1,
+  farMs: [],
+  jitter: 1,
+  slowOneIn: 0,
+  turnMs: 0,
+};
+
 /** A world with one key and no random faults. The seed decides delays and the nodes' own random choices. */
 export function worldOf({ world = {} }: Schedule, seed: number): SimOptions {
   const { nodes = 5 } = world;
@@ -60,16 +71,7 @@ export function worldOf({ world = {} }: Schedule, seed: number): SimOptions {
     reaping: null,
     namespace: null,
     ring: { ...RING, founders: nodes },
-    network: {
-      loseRequest: 0,
-      loseResponse: 0,
-      duplicate: 0,
-      nearMs: 1,
-      farMs: [],
-      jitter: 1,
-      slowOneIn: 0,
-      turnMs: 0,
-    },
+    network: NETWORK,
     faults: CALM,
     workload: WORKLOAD,
     ...world,

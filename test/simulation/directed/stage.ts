@@ -12,9 +12,12 @@ import {
 } from "../../../src/cluster/rebalance/control.ts";
 import { REBALANCE_ACTS } from "../../../src/cluster/rebalance/proposal.ts";
 import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
+import type { KeyRequest } from "../../support/linearizability.ts";
 import type { KeyResponse } from "../client-call.ts";
+import { markRestored } from "../faults/restore-faults.ts";
 import type { KeyState } from "../key-state.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
+import type { DiskImage } from "../sim-disk.ts";
 import { neededOf, STRICT_READ, type Terms } from "../terms.ts";
 import type { Workload } from "../workload/workload.ts";
 import type { WriteCall } from "../workload/writes.ts";
@@ -204,6 +207,28 @@ export class Stage {
     return this.#begin((onResponse) => this.#workload.read({ ...call, onResponse }));
   }
 
+  /** Returns a function that waits for the response. REQUIRES: the key is atomic. */
+  beginAtomic(node: number, request: KeyRequest): () => Promise<boolean> {
+    const { key } = this;
+    return this.#begin((onResponse) =>
+      this.#workload.kinds?.askAtomic(request, { key, node, onResponse }),
+    );
+  }
+
+  /** Strict puts, each as soon as the previous one is answered. */
+  async writeInTurn(node: number, count: number): Promise<void> {
+    const call = { key: this.key, node, known: null, terms: this.#termsOf(STRICT_READ) };
+    let answered = 0;
+    const next = (): void => {
+      const onResponse = (): void => {
+        if (++answered < count) next();
+      };
+      this.#workload.write({ kind: "put", ...call, onResponse });
+    };
+    next();
+    await this.until("all puts are answered", () => answered === count);
+  }
+
   /** Strict gets of the keys, in one slice of a batch. */
   async readInSlice(node: number, keys: readonly KeyState[]): Promise<void> {
     const ops = this.#workload.readInSlice(node, keys, this.#termsOf(STRICT_READ));
@@ -218,6 +243,15 @@ export class Stage {
   loseDatabase(index: number): void {
     this.#wipe(index);
     this.world.node(index).forgotten = true;
+    this.world.boot(index);
+  }
+
+  /** The node starts again from a backup. */
+  restore(index: number, image: DiskImage): void {
+    const node = this.world.node(index);
+    this.world.crash(index);
+    node.disk.putBack(image);
+    markRestored(node);
     this.world.boot(index);
   }
 

@@ -3,7 +3,7 @@
  * returns at about the time when the others try to reap. An absence is a crash, an isolated node, or a cut between two
  * nodes.
  */
-import { ACTIVE_SHARE, PERIODS } from "../workload/workload.ts";
+import { ACTIVE_SHARE, PERIODS } from "../workload/periods.ts";
 import type { FaultKit } from "./fault-kit.ts";
 import { type Cut, cutDuring, pairOf } from "./network-faults.ts";
 

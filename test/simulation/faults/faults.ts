@@ -6,7 +6,7 @@ import type { World } from "../world.ts";
 import { absences } from "./absence.ts";
 import { cutPower, fillDisk, forgetRow, loseDatabase } from "./disk-faults.ts";
 import { FaultKit } from "./fault-kit.ts";
-import { flap, partition, slowNode } from "./network-faults.ts";
+import { flap, partition, refusePasses, slowNode } from "./network-faults.ts";
 import { crash, jumpClock, stall } from "./process-faults.ts";
 import { loseNewest, restoreBackup, rollBack, takeBackup } from "./restore-faults.ts";
 
@@ -44,6 +44,7 @@ export class Faults {
     kit.repeat(faults.stallMs, () => stall(kit));
     kit.repeat(faults.clockJumpMs, () => jumpClock(kit));
     absences(kit);
+    refusePasses(kit);
     this.stepCuts.start();
     this.operator.start();
   }

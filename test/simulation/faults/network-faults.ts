@@ -1,4 +1,7 @@
 /** Links that are cut, flapping or slow. */
+import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
+import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+import { MESSAGES } from "../../support/peer-messages.ts";
 import type { PartitionShape } from "../options.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { FaultKit } from "./fault-kit.ts";
@@ -112,4 +115,16 @@ export function slowNode(kit: FaultKit): void {
   kit.trace(`slow ${node.index} ${factor}`);
   world.network.slow(node.index, factor);
   kit.later(random.integer(500, 3_000), () => world.network.slow(node.index, 1));
+}
+
+/** Keeps nodes from passing atomic operations on. Otherwise one owner would write nearly all of them, without rivals. */
+export function refusePasses({ world, other }: FaultKit): void {
+  const chance = world.options.kinds?.refusePass ?? 0;
+  if (chance === 0) return;
+  world.network.refuses = ({ path, body }) => {
+    const isPass = path === MESSAGES_PATH && decodeRequest(body).flat[0] === MESSAGES.pass.id;
+    if (!isPass || !other.chance(chance)) return false;
+    world.count("atomic pass refused");
+    return true;
+  };
 }

@@ -85,20 +85,22 @@ function goBack(
   // The next start takes a new actor that no peer knows, so to the peers this is a power cut.
   const isPowerCut = !isKnown && kit.world.options.durability === "process";
   if (isPowerCut) for (const key of keys) kit.world.weakOwners.weaken(node.index, key);
-  if (isKnown) {
-    node.disk.mark({
-      [ACTOR_META]: null,
-      [REBUILDING_META]: new Uint8Array([1]),
-      [RESTORED_META]: new Uint8Array([RESTORED_MARK]),
-    });
-    node.forgotten = true;
-    // Restored rows do not count as copies until they are checked.
-    node.disk.holdRestored();
-  }
+  if (isKnown) markRestored(node);
   atlas.lostDatabase(node.index, keys);
   if (isKnown || isPowerCut) setBacks.noticed(node.index);
   else setBacks.wentBack(node);
   goOn(kit, node);
+}
+
+export function markRestored(node: SimNode): void {
+  node.disk.mark({
+    [ACTOR_META]: null,
+    [REBUILDING_META]: new Uint8Array([1]),
+    [RESTORED_META]: new Uint8Array([RESTORED_MARK]),
+  });
+  node.forgotten = true;
+  // Restored rows do not count as copies until they are checked.
+  node.disk.holdRestored();
 }
 
 /** A node with a backup, whose disk may be lost. */

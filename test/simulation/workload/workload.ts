@@ -2,32 +2,33 @@
 
 import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
+import { KindClients } from "../kinds/kind-clients.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
 import { majority, readTerms, STRICT_READ, type Terms } from "../terms.ts";
 import type { World } from "../world.ts";
 import { batch, readInSlice } from "./batches.ts";
 import type { Client } from "./client.ts";
 import { Desk } from "./desk.ts";
+import { ACTIVE_SHARE, PERIODS } from "./periods.ts";
 import { scheduleRaces } from "./races.ts";
 import { list, type ReadCall, read } from "./reads.ts";
 import { maybePoll } from "./stale-reads.ts";
 import { type WriteCall, write, writeConditionally } from "./writes.ts";
 
-/** Reaping worlds divide the workload into this many periods. */
-export const PERIODS = 3;
-/** Clients are active for this share of each period, and idle for the rest. */
-export const ACTIVE_SHARE = 0.25;
 /** The longest gap between the two deletes of a key that is deleted twice. */
 const TWICE_WITHIN_MS = 300;
 
 export class Workload {
+  /** In worlds with atomic keys and counters, it sends all operations. */
+  readonly kinds: KindClients | null;
   readonly #world: World;
   readonly #desk: Desk;
 
   constructor(world: World) {
     this.#world = world;
     this.#desk = new Desk(world);
-    const { workload, namespace } = world.options;
+    const { workload, namespace, kinds } = world.options;
+    this.kinds = kinds === undefined ? null : new KindClients(world, kinds);
     for (let i = 0; i < workload.keys; i++) {
       // Every other key is in the second namespace, if there is one.
       const second = namespace !== null && i % 2 === 1 ? namespace : null;
@@ -38,16 +39,18 @@ export class Workload {
 
   /** Operations that have been neither answered nor given up. */
   get open(): number {
-    return this.#desk.calls.open;
+    return this.kinds?.open ?? this.#desk.calls.open;
   }
 
   /** Stops the scheduled operations. `read` and `write` still work. */
   stop(): void {
     this.#desk.stopped = true;
+    if (this.kinds !== null) this.kinds.stopped = true;
   }
 
   read(call: ReadCall): void {
-    read(this.#desk, call);
+    if (this.kinds !== null) this.kinds.ask("get", call);
+    else read(this.#desk, call);
   }
 
   readInSlice(node: number, keys: readonly KeyState[], terms: Terms): readonly Op[] {
@@ -55,7 +58,8 @@ export class Workload {
   }
 
   write(call: Omit<WriteCall, "client">): void {
-    write(this.#desk, { ...call, client: this.#desk.random.pick(this.#desk.clients) });
+    if (this.kinds !== null) this.kinds.ask(call.kind, call);
+    else write(this.#desk, { ...call, client: this.#desk.random.pick(this.#desk.clients) });
   }
 
   /**
@@ -63,6 +67,10 @@ export class Workload {
    * not reaped while its key is in use.
    */
   schedule(durationMs: number): void {
+    if (this.kinds !== null) {
+      this.kinds.schedule(durationMs);
+      return;
+    }
     const { random } = this.#desk;
     const { options, clock } = this.#world;
     scheduleRaces(this.#desk, durationMs);
@@ -88,7 +96,7 @@ export class Workload {
         this.#world.clock.after(this.#desk.random.between(0, withinMs), () => {
           if (this.#desk.stopped || !this.#world.node(node).alive) return;
           const needed = majority(copiesOf(key));
-          read(this.#desk, { key, node, terms: { query: STRICT_READ, needed, strict: true } });
+          this.read({ key, node, terms: { query: STRICT_READ, needed, strict: true } });
         });
       }
     }

@@ -1,0 +1,186 @@
+/** One operation on an atomic key, with its retries through other nodes. All their responses must agree. */
+import type { KeyRequest, KeyResult } from "../../support/linearizability.ts";
+import type { KeyState } from "../key-state.ts";
+import type { SeededRandom } from "../seeded-random.ts";
+import type { World } from "../world.ts";
+import {
+  type Attempts,
+  type HttpCall,
+  hadNoEffect,
+  isUnavailable,
+  type Reply,
+} from "./attempts.ts";
+import type { AtomicOp } from "./kind-history.ts";
+
+/** What the clients of all keys share. */
+export interface CallParts {
+  readonly world: World;
+  readonly attempts: Attempts;
+  readonly random: SeededRandom;
+  readonly pickNode: () => number;
+  /** Runs `act` later. The operation counts as open until then. */
+  readonly later: (delayMs: number, act: () => void) => void;
+}
+
+export interface AtomicPlan {
+  readonly key: KeyState;
+  readonly op: AtomicOp;
+  /** Its condition and its idempotency key. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** For `Gyre-Issued`. Null without the header. */
+  readonly issuedMs: number | null;
+  readonly attemptsMax: number;
+  /** Called once, with the last response if there was one. */
+  readonly onEnd: (reply: Reply | null) => void;
+}
+
+/** The share of retries that the network delays, maybe until after the client's next write. */
+const DELAYED = 0.15;
+/** The share of answered writes that are sent once more, as if the response had been lost. */
+const REPEATED = 0.2;
+const DELAY_MAX_MS = 600;
+
+export class AtomicCall {
+  readonly #parts: CallParts;
+  readonly #plan: AtomicPlan;
+  #issuedMs: number | null;
+  #sent = 0;
+  /** Attempts that may have taken effect. */
+  #unsure = 0;
+
+  constructor(parts: CallParts, plan: AtomicPlan) {
+    this.#parts = parts;
+    this.#plan = plan;
+    this.#issuedMs = plan.issuedMs;
+  }
+
+  attempt(node: number): void {
+    const { random, later, attempts, world } = this.#parts;
+    const number = ++this.#sent;
+    const isLast = number >= this.#plan.attemptsMax;
+    this.#unsure++;
+    if (number > 1 && random.chance(DELAYED)) {
+      later(random.between(0, DELAY_MAX_MS), () => this.#send(node, number));
+    } else this.#send(node, number);
+    // An impatient client retries while its first attempt still runs.
+    const patienceMs = isLast ? attempts.limitMs : random.pick([30, 150, 500]);
+    world.clock.after(patienceMs, () => this.#moveOn(number, null));
+  }
+
+  #moveOn(number: number, reply: Reply | null): void {
+    if (this.#plan.op.status !== "pending" || number !== this.#sent) return;
+    if (number < this.#plan.attemptsMax) this.attempt(this.#parts.pickNode());
+    else this.#end(this.#unsure > 0 ? "info" : "fail", reply);
+  }
+
+  #end(status: AtomicOp["status"], reply: Reply | null): void {
+    const { op, onEnd } = this.#plan;
+    op.status = status;
+    if (status === "info" && op.request.op !== "get")
+      this.#parts.world.count("atomic write unanswered");
+    op.ended = this.#parts.world.kinds.wallMs;
+    onEnd(reply);
+  }
+
+  #send(node: number, number: number): void {
+    const { key, op } = this.#plan;
+    const headers = { ...this.#plan.headers };
+    if (this.#issuedMs !== null) headers["gyre-issued"] = String(this.#issuedMs);
+    // A retry is safe for half of a receipt's life.
+    const untilMs = op.began + (this.#parts.world.options.kinds?.receipts.lifeMs ?? 0) / 2;
+    const call = { ...callOf(op), headers, untilMs };
+    this.#parts.attempts.send(op.id, key, node, call, (reply) => this.#replied(number, reply));
+  }
+
+  #replied(number: number, reply: Reply): void {
+    const { world, pickNode, random } = this.#parts;
+    const { op, key, headers } = this.#plan;
+    const { code = "", horizonMs } = reply.problem;
+    const result = resultOf(op.request, reply);
+    if (result !== null) {
+      this.#answered(result, reply);
+      return;
+    }
+    world.count(`atomic refused ${code}`);
+    if (code === "receipt_dropped" && this.#issuedMs !== null && horizonMs !== undefined) {
+      if (op.status !== "pending") return;
+      if (this.#unsure > 1) this.#end("info", reply);
+      else {
+        world.count("atomic write issued again above the horizon");
+        this.#unsure = 0;
+        this.#issuedMs = horizonMs + 1;
+        this.attempt(pickNode());
+      }
+    } else if (isUnavailable(reply)) {
+      if (hadNoEffect(reply)) this.#unsure--;
+      world.clock.after(random.between(0, 50), () => this.#moveOn(number, reply));
+    } else if (
+      code !== "idempotency_mismatch" ||
+      op.status === "pending" ||
+      !headers["gyre-sequence"]
+    ) {
+      world.violate("honest-responses", `op ${op.id} of ${key.name} got ${reply.body}`);
+    }
+  }
+
+  #answered(result: KeyResult, reply: Reply): void {
+    const { world, random, later, pickNode } = this.#parts;
+    const { op, key, headers } = this.#plan;
+    if (op.result !== null) {
+      if (op.request.op === "get") return;
+      world.count("atomic write answered again");
+      const [first, second] = [JSON.stringify(op.result), JSON.stringify(result)];
+      if (first !== second) {
+        const text = `op ${op.id} of ${key.name} got ${first}, then ${second}`;
+        world.kinds.contradictions.push({ key, atMs: world.kinds.wallMs, text });
+      }
+      return;
+    }
+    // The client has given up, and ignores it.
+    if (op.status !== "pending") return;
+    op.result = result;
+    world.count(`atomic ${op.request.op} ${result.status}`);
+    if (this.#sent > 1) world.count("atomic operation answered after a retry");
+    if (key.moves.at(-1)?.writes.length === 2) world.count("atomic operation in a round");
+    if (headers["idempotency-key"] !== undefined && random.chance(REPEATED)) {
+      later(random.between(0, DELAY_MAX_MS), () => this.#send(pickNode(), 0));
+    }
+    this.#end("ok", reply);
+  }
+}
+
+function callOf({ request, ttlMs }: AtomicOp): Omit<HttpCall, "headers"> {
+  const ttl = ttlMs > 0 ? [`ttl=${ttlMs / 1_000}`] : [];
+  switch (request.op) {
+    case "get":
+      return { method: "GET", query: [] };
+    case "put":
+      return { method: "PUT", query: ttl, body: request.value };
+    case "delete":
+      return { method: "DELETE", query: [] };
+    case "take":
+      return { method: "POST", query: ["take=true"] };
+    case "touch":
+      return { method: "POST", query: ["touch=true", `ttl=${ttlMs / 1_000}`] };
+    case "add": {
+      const bounds = (["min", "max"] as const).flatMap((name) =>
+        request[name] === undefined ? [] : [`${name}=${request[name]}`],
+      );
+      return { method: "POST", query: [`add=${request.by}`, ...bounds, ...ttl] };
+    }
+  }
+}
+
+/** Null if the response is no result of the operation. */
+function resultOf({ op }: KeyRequest, { response, body, problem }: Reply): KeyResult | null {
+  if (response.ok) {
+    const revision = Number(response.headers.get("gyre-revision"));
+    const hasValue = op === "get" || op === "take" || op === "add";
+    return hasValue ? { status: "ok", revision, value: body } : { status: "ok", revision };
+  }
+  if (problem.code === "not_found") return { status: "absent" };
+  if (problem.code === "not_a_number") return { status: "not-a-number" };
+  if (problem.code !== "precondition_failed") return null;
+  if (problem.reason !== "out_of_range") return { status: "refused" };
+  return { status: "out-of-range", value: String(problem.value) };
+}

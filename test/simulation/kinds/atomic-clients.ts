@@ -1,0 +1,144 @@
+/** Draws the operations on atomic keys: their arguments, their conditions, and how they are retried. */
+import type { Condition, KeyRequest } from "../../support/linearizability.ts";
+import type { KeyState } from "../key-state.ts";
+import type { KindOptions } from "../options.ts";
+import { AtomicCall, type AtomicPlan, type CallParts } from "./atomic-call.ts";
+import type { Reply } from "./attempts.ts";
+import type { AtomicOp } from "./kind-history.ts";
+
+/** In the order of `KindOptions.mix`. */
+const OPERATIONS = ["get", "put", "delete", "add", "touch", "take"] as const;
+const ATTEMPTS_MAX = 4;
+
+/** What a response showed of a value. */
+interface Seen {
+  readonly revision: number;
+  readonly etag: string;
+  readonly context: string;
+  readonly number: number;
+}
+
+type Retries = Pick<AtomicPlan, "headers" | "issuedMs" | "attemptsMax"> & {
+  readonly release?: () => void;
+};
+
+export class AtomicClients {
+  readonly #parts: CallParts;
+  readonly #options: KindOptions;
+  readonly #seen = new Map<KeyState, Seen[]>();
+  /** Long-lived clients that have no operation open. */
+  readonly #idleLanes: string[] = [];
+
+  constructor(parts: CallParts, options: KindOptions) {
+    this.#parts = parts;
+    this.#options = options;
+  }
+
+  startRandom(id: number, key: KeyState, node: number, onEnd: AtomicPlan["onEnd"]): void {
+    const { random } = this.#parts;
+    const name = OPERATIONS[random.weighted(this.#options.mix)] ?? "get";
+    const isConditional = name !== "get" && random.chance(name === "put" ? 0.6 : 0.2);
+    const [condition, asked] = isConditional ? this.#drawCondition(key) : [undefined, {}];
+    const request = { ...this.#drawRequest(id, key, name), ...(condition && { condition }) };
+    const hasTtl = ["put", "add", "touch"].includes(name) && random.chance(this.#options.expiring);
+    const ttlMs = hasTtl ? 1_000 * random.integer(1, 2) : 0;
+    const { headers, release, ...retries } = this.#drawRetries(id, name === "get");
+    this.#start(node, {
+      key,
+      op: this.#begin(id, key, request, ttlMs),
+      headers: { ...asked, ...headers },
+      ...retries,
+      onEnd: (reply) => {
+        release?.();
+        onEnd(reply);
+      },
+    });
+  }
+
+  /** One attempt, without an idempotency key. REQUIRES: no condition but `absent`. */
+  startPlain(
+    id: number,
+    {
+      key,
+      node,
+      request,
+      ttlSeconds,
+    }: { key: KeyState; node: number; request: KeyRequest; ttlSeconds: number },
+    onEnd: AtomicPlan["onEnd"],
+  ): void {
+    const op = this.#begin(id, key, request, 1_000 * ttlSeconds);
+    const isCreate = "condition" in request && request.condition === "absent";
+    const headers = isCreate ? { "if-none-match": "*" } : {};
+    this.#start(node, { key, op, headers, issuedMs: null, attemptsMax: 1, onEnd });
+  }
+
+  #begin(id: number, key: KeyState, request: KeyRequest, ttlMs: number): AtomicOp {
+    const { kinds } = this.#parts.world;
+    const began = kinds.wallMs;
+    const op: AtomicOp = { id, request, ttlMs, began, ended: 0, status: "pending", result: null };
+    kinds.atomic.get(key)?.push(op);
+    return op;
+  }
+
+  #start(node: number, plan: AtomicPlan): void {
+    const onEnd = (reply: Reply | null): void => {
+      if (reply !== null) this.#remember(plan, reply);
+      plan.onEnd(reply);
+    };
+    new AtomicCall(this.#parts, { ...plan, onEnd }).attempt(node);
+  }
+
+  #remember({ key, op: { request, result } }: AtomicPlan, { response }: Reply): void {
+    const etag = response.headers.get("etag");
+    const context = response.headers.get("gyre-context");
+    if (result?.revision === undefined || etag === null || context === null) return;
+    const number = Number(request.op === "put" ? request.value : result.value) || 0;
+    const seen = { revision: result.revision, etag, context, number };
+    this.#seen.set(key, [seen, ...(this.#seen.get(key) ?? []).slice(0, 1)]);
+  }
+
+  /** Values and amounts differ, so that a result tells which writes it holds. */
+  #drawRequest(id: number, key: KeyState, op: KeyRequest["op"]): KeyRequest {
+    const { random } = this.#parts;
+    if (op === "put") return { op, value: random.chance(0.9) ? numberOf(id) : `text ${id}` };
+    if (op !== "add") return { op };
+    const by = (random.chance(0.2) ? -1 : 1) * random.integer(1, 9_999);
+    if (random.chance(0.7)) return { op, by };
+    const bound = (this.#seen.get(key)?.[0]?.number ?? 0) + by + random.integer(-1, 1);
+    return by > 0 ? { op, by, max: bound } : { op, by, min: bound };
+  }
+
+  #drawCondition(key: KeyState): [Condition, Record<string, string>] {
+    const { random } = this.#parts;
+    const seen = this.#seen.get(key)?.[random.chance(0.8) ? 0 : 1];
+    if (random.chance(0.1)) return ["present", { "if-match": "*" }];
+    if (seen === undefined || random.chance(0.3)) return ["absent", { "if-none-match": "*" }];
+    const { revision, etag, context } = seen;
+    return [{ revision }, random.chance(0.6) ? { "if-match": etag } : { "gyre-context": context }];
+  }
+
+  #drawRetries(id: number, isGet: boolean): Retries {
+    const { random, world } = this.#parts;
+    if (isGet) return { headers: {}, issuedMs: null, attemptsMax: 2 };
+    const own = { headers: { "idempotency-key": `op-${id}` }, attemptsMax: ATTEMPTS_MAX };
+    switch (random.weighted(this.#options.retries)) {
+      case 0: {
+        const lane = this.#idleLanes.shift() ?? `lane-${id}`;
+        const headers = { "idempotency-key": lane, "gyre-sequence": String(id + 1) };
+        return { ...own, headers, issuedMs: null, release: () => this.#idleLanes.push(lane) };
+      }
+      case 1:
+        return { ...own, issuedMs: null };
+      case 2: {
+        const wrongByMs = random.pick([0, 0, 0, 500, 5_000]) * random.between(-1, 1);
+        return { ...own, issuedMs: Math.floor(world.kinds.wallMs + wrongByMs) };
+      }
+      default:
+        return { headers: {}, issuedMs: null, attemptsMax: 1 };
+    }
+  }
+}
+
+export function numberOf(id: number): string {
+  return String((id + 1) * 1_000_000);
+}

@@ -1,0 +1,97 @@
+/** The ground truth about atomic keys and counters: their histories, what the disks have committed, and the clocks. */
+import type { CausalRecord, Sibling } from "../../../src/core/records/version.ts";
+import type { Clock } from "../../../src/env/clock.ts";
+import { judgeShares } from "../checkers/counter-shares.ts";
+import type { KeyState } from "../key-state.ts";
+import type { Ledger } from "../ledger.ts";
+import type { SimOptions } from "../options.ts";
+import type { SimNode } from "../sim-node.ts";
+import type { WeakOwners } from "../weak-owners.ts";
+import type { AtomicOp, CounterOp } from "./kind-history.ts";
+
+/** The part of the world that this module needs. */
+interface World {
+  readonly options: SimOptions;
+  readonly clock: Clock;
+  readonly nowMs: number;
+  readonly nodes: readonly SimNode[];
+  readonly ledger: Ledger;
+  readonly weakOwners: WeakOwners;
+  violate(checker: string, text: string): void;
+}
+
+/** A margin for rounding. */
+const STEPS_MS = 10;
+
+export class KindBook {
+  readonly atomic = new Map<KeyState, AtomicOp[]>();
+  readonly counters = new Map<KeyState, CounterOp[]>();
+  /** When an owner first counted in quorums after a loss that no node can detect (weak-owners.ts). */
+  readonly weakSince = new Map<KeyState, number>();
+  /** Writes that got two different results. */
+  readonly contradictions: { key: KeyState; atMs: number; text: string }[] = [];
+  readonly #world: World;
+  /** By key and dot: the first sibling that was committed under it. */
+  readonly #identities = new Map<string, string>();
+
+  constructor(world: World) {
+    this.#world = world;
+    world.ledger.onKindCommitted = (node, key, record, isMinted) => {
+      this.#judgeDots(node, key, record);
+      const ops = this.counters.get(key);
+      if (ops === undefined) return;
+      judgeShares((checker, text) => world.violate(checker, text), ops, {
+        where: `${key.name} at node ${node}`,
+        record,
+        isMinted,
+        wallMs: this.wallMs,
+        clockErrorMs: this.clockErrorMs,
+        windowMs: 1_000 * (world.options.kinds?.windowSeconds ?? 0),
+      });
+    };
+    world.weakOwners.onKindWeakened = (key) => {
+      if (!this.weakSince.has(key)) this.weakSince.set(key, this.wallMs);
+    };
+  }
+
+  /** The true time. */
+  get wallMs(): number {
+    return this.#world.clock.wallMs();
+  }
+
+  /** The most that any node's clock has been wrong so far. */
+  get clockErrorMs(): number {
+    const { options, nodes, nowMs } = this.#world;
+    const jumpedMs = Math.max(...nodes.map(({ farthestMs }) => farthestMs));
+    return options.skewMs + (options.driftPpm * nowMs) / 1_000_000 + jumpedMs + STEPS_MS;
+  }
+
+  get totals(): { readonly operations: number; readonly acknowledged: number } {
+    const [atomic, counters] = [
+      [...this.atomic.values()].flat(),
+      [...this.counters.values()].flat(),
+    ];
+    const acknowledged =
+      atomic.filter(({ request, result }) => request.op !== "get" && result?.status === "ok")
+        .length + counters.filter(({ kind, status }) => kind !== "get" && status === "ok").length;
+    return { operations: atomic.length + counters.length, acknowledged };
+  }
+
+  /** One ballot has one value and one ledger, and one dot of a counter has one total. */
+  #judgeDots(node: number, key: KeyState, record: CausalRecord): void {
+    if (key.kind === "atomic" && this.weakSince.has(key)) return;
+    for (const sibling of record.siblings) {
+      const { actor, epoch, counter } = sibling.dot;
+      const name = `${key.name} ${actor}/${epoch}/${counter}`;
+      const identity = identityOf(sibling);
+      const first = this.#identities.get(name) ?? identity;
+      this.#identities.set(name, first);
+      if (first === identity) continue;
+      this.#world.violate("dot-reuse", `one dot, two values: ${name}, committed at node ${node}`);
+    }
+  }
+}
+
+function identityOf({ stamp, deleted, valueHash, metadata, expiresAtMs }: Sibling): string {
+  return `${stamp} ${deleted} ${valueHash.hi}.${valueHash.lo} ${metadata} ${expiresAtMs}`;
+}

@@ -1,0 +1,47 @@
+/** Each rule of counters (docs/internals/counters.md), left out once. */
+import type { Mutation } from "./mutation.ts";
+
+const COUNTER = "src/core/records/counter.ts";
+
+const BUGS: readonly Mutation[] = [
+  {
+    name: "a new epoch continues the total of the old one",
+    file: COUNTER,
+    find: "const own = siblingIn(local, dot);",
+    replace: `const own = local.siblings.findLast((one) => one.dot.actor === dot.actor);
+      if (own !== undefined) dot = { ...own.dot, counter: own.dot.counter + 1 };`,
+  },
+  {
+    name: "a share carries its total into the next window",
+    file: COUNTER,
+    find: "BigInt(continued?.metadata ?? 0)",
+    replace: "BigInt(own?.metadata ?? 0)",
+  },
+  {
+    name: "an add keeps the shares of ended windows",
+    file: COUNTER,
+    find: "let context = expiredDots(local, nowMs);",
+    replace: "let context = [];",
+  },
+  {
+    name: "a delete replaces the shares and writes no mirrors",
+    file: COUNTER,
+    find: "return mergeRecords(whole, { context: mirrors.map(({ dot }) => dot), siblings: mirrors });",
+    replace:
+      "return mergeRecords({ ...whole, siblings: [] }, { context: mirrors.map(({ dot }) => dot), siblings: mirrors });",
+  },
+  {
+    name: "a delete mirrors what one owner holds",
+    file: "src/replication/counters/counter-requests.ts",
+    find: "const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;",
+    replace: `const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;
+      const whole = reader;
+      reader = { get: (asked, wants) => whole.get({ ...asked, consistency: { level: "one" } }, wants) };`,
+  },
+];
+
+export const COUNTER_MUTATIONS: readonly Mutation[] = BUGS.map((bug) => ({
+  ...bug,
+  name: `counters: ${bug.name}`,
+  profile: "atomic",
+}));
