@@ -25,6 +25,8 @@ export class Scene {
   readonly urls: readonly string[];
   readonly random: () => number;
   readonly violations: Violation[] = [];
+  /** How often each error has reached a workload. */
+  readonly errors = new Map<string, number>();
   isRunning = true;
 
   constructor(urls: readonly string[], random: () => number) {
@@ -80,6 +82,8 @@ export class Scene {
 
   /** Whether a write that failed may have taken effect. Reports an error that no fault explains. */
   isUncertain(key: string, error: unknown): boolean {
+    const name = error instanceof GyreError ? error.code : "no response";
+    this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
     if (error instanceof GyreConnectionError) return error.maybeSent;
     const isFault =
       error instanceof GyreError && (error.status > 500 || error.code === "receipt_dropped");

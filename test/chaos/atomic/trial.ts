@@ -48,5 +48,6 @@ export async function runTrial({
   }
   const lines: string[] = [];
   for (const workload of [numbers, ...others]) lines.push(await workload.check());
+  lines.push(`errors: ${[...scene.errors].map(([name, count]) => `${count} ${name}`).join(", ")}`);
   return { lines, violations: scene.violations, histories: registers.histories };
 }
