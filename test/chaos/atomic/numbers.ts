@@ -1,10 +1,12 @@
 /** Adds to atomic keys and to counters. */
+import { Agent, type OutgoingHttpHeaders, request } from "node:http";
 import { until } from "../../e2e/requests.ts";
-import { COUNTERS, type Scene, sleep, type Workload } from "./scene.ts";
+import { ATOMIC, COUNTERS, type Scene, sleep, type Workload } from "./scene.ts";
 import { judgeNumbers } from "./verdicts.ts";
 
 /** At most; a short run has fewer. */
 const LANES = 256;
+const ADD_TIMEOUT_MS = 3_000;
 const WORKERS = 8;
 const COUNTER_KEYS = 3;
 /** Hints and anti-entropy bring each node's share to the other owners within this time. */
@@ -15,6 +17,7 @@ export class UniqueNumbers implements Workload {
   readonly #scene: Scene;
   readonly #count: number;
   readonly #numbers: number[] = [];
+  readonly #agent = new Agent({ keepAlive: true });
   #begun = 0;
   #repeated = 0;
 
@@ -33,6 +36,7 @@ export class UniqueNumbers implements Workload {
   }
 
   async check(): Promise<string> {
+    this.#agent.destroy();
     const total = Number(await this.#scene.client(0).getText("invoice"));
     for (const text of judgeNumbers(this.#numbers, 0, total))
       this.#scene.report("unique numbers", "invoice", text);
@@ -40,23 +44,44 @@ export class UniqueNumbers implements Workload {
   }
 
   async #work(lane: number): Promise<void> {
-    const client = this.#scene.client(lane);
+    const { urls } = this.#scene;
+    let node = lane;
     for (let sequence = 1; this.#begun < this.#count; sequence++) {
       this.#begun++;
+      const headers = { "idempotency-key": `lane-${lane}`, "gyre-sequence": sequence };
+      // Now and then back to the first node, or all lanes would end up at those that never failed.
+      if (sequence % 20 === 0) node = lane;
       while (this.#scene.isRunning) {
-        try {
-          this.#numbers.push(
-            (await client.add("invoice", 1, { idempotencyKey: `lane-${lane}`, sequence })).value,
-          );
+        const { status, body } = await post(`${urls[node % urls.length]}/v1/kv/${ATOMIC}/invoice?add=1`, headers, this.#agent);
+        if (status === 200) {
+          this.#numbers.push(Number(body));
           break;
-        } catch (error) {
-          this.#scene.isUncertain("invoice", error);
-          this.#repeated++;
-          await sleep(200);
         }
+        // A node that has come back empty does not know the namespace yet.
+        if (status <= 500 && status !== 0 && status !== 404) this.#scene.report("bug", "invoice", `${status} ${body}`);
+        this.#repeated++;
+        node++;
+        await sleep(200);
       }
     }
   }
+}
+
+/** Status 0 means no response. With Node's fetch, the sender would need more CPU than the six nodes. */
+function post(url: string, headers: OutgoingHttpHeaders, agent: Agent): Promise<{ readonly status: number; readonly body: string }> {
+  return new Promise((resolve) => {
+    const sent = request(url, { method: "POST", headers, agent, timeout: ADD_TIMEOUT_MS }, (response) => {
+      let body = "";
+      response.on("data", (chunk) => {
+        body += chunk;
+      });
+      response.on("end", () => resolve({ status: response.statusCode ?? 0, body }));
+      response.on("error", () => resolve({ status: 0, body: "" }));
+    });
+    sent.on("timeout", () => sent.destroy(new Error("timed out")));
+    sent.on("error", () => resolve({ status: 0, body: "" }));
+    sent.end();
+  });
 }
 
 /** Adds that only the client repeats, under its own write ids. */

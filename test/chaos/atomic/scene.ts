@@ -1,4 +1,4 @@
-/** What the workloads on atomic keys and counters share. They use the real client, retries and failover included. */
+/** What the workloads on atomic keys and counters share. Most use the real client, retries and failover included. */
 import {
   createClient,
   type GyreClient,
