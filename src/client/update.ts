@@ -68,8 +68,10 @@ export async function updateKey<Given, Next>(
   const conflict = format.conflict ?? (resolve ? "siblings" : options.conflict);
   const leftMs = pacer.countdown(options.timeoutMs);
   const call = () => ({ namespace, signal, consistency, timeoutMs: leftMs() });
-  // On an atomic key the context is a condition. A condition of the caller's own would fail again.
-  const mayLose = ifUnchanged || (write.ifMatch ?? write.ifNoneMatch) === undefined;
+  // On an atomic key the context is a condition. The caller's own condition would fail again, and the
+  // caller's idempotency key is used up by a refusal.
+  const mayLose =
+    ifUnchanged || (write.ifMatch ?? write.ifNoneMatch ?? write.idempotencyKey) === undefined;
   /** A refusal of the write that may only mean that the value which was read has expired since. */
   let refused: { readonly etag: string; readonly error: unknown } | undefined;
   for (let attempt = 0; ; attempt++) {

@@ -32,7 +32,11 @@ export class UniqueNumbers implements Workload {
 
   /** Ends by itself. */
   run(): Promise<unknown> {
-    return Promise.all(Array.from({ length: Math.min(LANES, Math.ceil(this.#count / 50)) }, (_, lane) => this.#work(lane)));
+    return Promise.all(
+      Array.from({ length: Math.min(LANES, Math.ceil(this.#count / 50)) }, (_, lane) =>
+        this.#work(lane),
+      ),
+    );
   }
 
   async check(): Promise<string> {
@@ -52,13 +56,18 @@ export class UniqueNumbers implements Workload {
       // Now and then back to the first node, or all lanes would end up at those that never failed.
       if (sequence % 20 === 0) node = lane;
       while (this.#scene.isRunning) {
-        const { status, body } = await post(`${urls[node % urls.length]}/v1/kv/${ATOMIC}/invoice?add=1`, headers, this.#agent);
+        const { status, body } = await post(
+          `${urls[node % urls.length]}/v1/kv/${ATOMIC}/invoice?add=1`,
+          headers,
+          this.#agent,
+        );
         if (status === 200) {
           this.#numbers.push(Number(body));
           break;
         }
         // A node that has come back empty does not know the namespace yet.
-        if (status <= 500 && status !== 0 && status !== 404) this.#scene.report("bug", "invoice", `${status} ${body}`);
+        if (status <= 500 && status !== 0 && status !== 404)
+          this.#scene.report("bug", "invoice", `${status} ${body}`);
         this.#repeated++;
         node++;
         await sleep(200);
@@ -68,16 +77,24 @@ export class UniqueNumbers implements Workload {
 }
 
 /** Status 0 means no response. With Node's fetch, the sender would need more CPU than the six nodes. */
-function post(url: string, headers: OutgoingHttpHeaders, agent: Agent): Promise<{ readonly status: number; readonly body: string }> {
+function post(
+  url: string,
+  headers: OutgoingHttpHeaders,
+  agent: Agent,
+): Promise<{ readonly status: number; readonly body: string }> {
   return new Promise((resolve) => {
-    const sent = request(url, { method: "POST", headers, agent, timeout: ADD_TIMEOUT_MS }, (response) => {
-      let body = "";
-      response.on("data", (chunk) => {
-        body += chunk;
-      });
-      response.on("end", () => resolve({ status: response.statusCode ?? 0, body }));
-      response.on("error", () => resolve({ status: 0, body: "" }));
-    });
+    const sent = request(
+      url,
+      { method: "POST", headers, agent, timeout: ADD_TIMEOUT_MS },
+      (response) => {
+        let body = "";
+        response.on("data", (chunk) => {
+          body += chunk;
+        });
+        response.on("end", () => resolve({ status: response.statusCode ?? 0, body }));
+        response.on("error", () => resolve({ status: 0, body: "" }));
+      },
+    );
     sent.on("timeout", () => sent.destroy(new Error("timed out")));
     sent.on("error", () => resolve({ status: 0, body: "" }));
     sent.end();
