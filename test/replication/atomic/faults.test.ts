@@ -166,10 +166,36 @@ describe("a term", () => {
     const c = new AtomicCluster();
     c.reapHorizon = (Math.floor(c.clock.wallMs()) + 3_600_000) * TERM_STEPS;
     const put = await c.put(0, "reaped", "v");
+    expect(c.total("atomicRoundsLost")).toBe(0);
     expect(put.status === "ok" && put.stamp > c.reapHorizon).toBe(true);
     c.reapHorizon = STAMP_MAX;
     expect(await c.change(0)).toMatchObject(added(1));
   });
+});
+
+test("a term lies above a reap horizon that only the other owners know", async () => {
+  const c = new AtomicCluster();
+  const horizon = (Math.floor(c.clock.wallMs()) + 3_600_000) * TERM_STEPS;
+  for (const at of [1, 2]) Object.assign(c.node(at).replication, { reapHorizon: () => horizon });
+  const put = await c.put(0, KEY, "v");
+  expect(put.status === "ok" && put.stamp > horizon).toBe(true);
+});
+
+test("a vote counts only once its row is durable", async () => {
+  const c = new AtomicCluster();
+  await c.costOf(() => c.change(0));
+  for (const at of [0, 1]) c.node(at).store.autoCommit = false;
+  expect(await c.change(0)).toMatchObject(UNKNOWN);
+});
+
+test("a get writes before it shows a value that has a higher promise", async () => {
+  const c = new AtomicCluster();
+  const [first] = c.order;
+  await c.costOf(() => c.change(first));
+  const promise = promiseRecord(Math.floor(c.clock.wallMs()) + 1);
+  for (const { replication } of c.nodes) replication.replica.merge(c.key(KEY), promise);
+  expect(await c.costOf(() => c.text(first))).toBe("1 reads, 1 prepares, 1 writes");
+  expect(await c.costOf(() => c.text(first))).toBe("1 reads");
 });
 
 test("a stopping node starts no further round", async () => {
