@@ -76,7 +76,8 @@ export async function checkOldProgramRefuses(
   [program, ...words]: readonly [string, ...string[]],
 ): Promise<string[]> {
   await cluster.node(0).stop();
-  const listeners = ["--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0"];
+  const client = new URL(cluster.node(0).url).host;
+  const listeners = ["--listen", client, "--peer-listen", new URL(cluster.peerUrlOf(0)).host];
   const argv = [...words, "serve", "--data", cluster.dataOf(0), ...listeners];
   const run = spawnSync(program, argv, { encoding: "utf8", timeout: REFUSAL_MS });
   const said = run.stdout + run.stderr;

@@ -189,12 +189,15 @@ describe("a delete writes mirrors", () => {
 
   test("fallbacks alone neither delete nor report a deleted key", async () => {
     const { cluster, k, a, b, c, others } = await start();
-    await k.add(a, 5);
     cluster.leave(b, c);
+    await k.add(a, 5);
     await k.delete(a);
     cluster.leave(a);
-    expect(await k.get(others[0])).toBe("quorum-not-reached");
-    expect(await k.delete(others[0])).toBe("quorum-not-reached");
+    expect(cluster.hints("k")).toHaveLength(2);
+    for (const node of others) {
+      expect(await k.get(node, ONE)).toBe("quorum-not-reached");
+      expect(await k.delete(node, ONE)).toBe("quorum-not-reached");
+    }
   });
 
   test("a sum of 0 is present, a deleted key is not, and lists agree", async () => {
