@@ -26,10 +26,12 @@ const BUGS: readonly Mutation[] = [
   {
     name: "a rebuilding owner copies rows without their promises",
     schedule: "promise-rebuilt",
-    file: "src/replication/recovery/recovery-scan.ts",
-    find: "return (await mergeShown(r, { key, record: response.record, diesMs }))",
-    replace: `const { withoutPromise } = await import("../../core/atomic/columns.ts");
-      return (await mergeShown(r, { key, record: withoutPromise(response.record), diesMs }))`,
+    file: "src/replication/rebalance/take-rows.ts",
+    find: "r.replica.merge(key, record, head);",
+    replace: `r.replica.merge(key, {
+      context: record.context.slice(0, 2),
+      siblings: record.siblings.slice(0, 2),
+    });`,
   },
   {
     name: "a write needs only the owners that serve reads",
