@@ -66,9 +66,13 @@ export class Ledger {
   ) => void)[] = [];
   /** Called for each new dot, before its past is recorded. */
   onMinted: (op: Op, key: KeyState, minted: Minted) => void = () => undefined;
-  /** Called for each committed record of a key that is not plain. `isMinted`: the node coordinated it. */
-  onKindCommitted: (node: number, key: KeyState, record: CausalRecord, isMinted: boolean) => void =
-    () => undefined;
+  /** Called for each committed record of a key that is not plain. `minted` is the node's own last dot. */
+  onKindCommitted: (
+    node: number,
+    key: KeyState,
+    record: CausalRecord,
+    minted: DiskRow["minted"],
+  ) => void = () => undefined;
   /** Called when a node deletes one of its own rows. */
   onRowDropped: (node: number, row: DiskRow) => void = () => undefined;
   /** Called when a node deletes a hint, and when it sets a meta row. */
@@ -250,8 +254,8 @@ export class Ledger {
     const pending = this.#pendingOf(node);
     pending.contexts.push({ key, context: record.context, sideTable, note });
     if (key.kind !== "plain") {
-      const isMinted = sideTable === OWN_ROWS && row.minted != null;
-      pending.kindRows.push(() => this.onKindCommitted(node, key, record, isMinted));
+      const minted = sideTable === OWN_ROWS ? row.minted : null;
+      pending.kindRows.push(() => this.onKindCommitted(node, key, record, minted));
       return;
     }
     if (record.siblings.length > 1) this.#count("siblings");

@@ -32,6 +32,13 @@ const BUGS: readonly Mutation[] = [
       context: record.context.slice(0, 2),
       siblings: record.siblings.slice(0, 2),
     });`,
+    also: [
+      {
+        file: "src/replication/recovery/recovery-scan.ts",
+        find: "if (mergeRecords(local, head) === local) {",
+        replace: "if (local.siblings.length > 0) {",
+      },
+    ],
   },
   {
     name: "a write needs only the owners that serve reads",
@@ -42,6 +49,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a rebuilding owner counts in rounds",
+    seed: 4,
     file: TALLY,
     find: "isYes(voter) && voter.vote?.counts !== false",
     replace: "isYes(voter)",
@@ -55,6 +63,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a term is promised twice",
+    schedule: "same-term",
     file: PROPOSER,
     find: "({ before }) => (before < term ? term : null)",
     replace: "({ before, ballot }) => (before <= term && ballot < term * TERM_STEPS ? term : null)",
@@ -75,6 +84,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a term outlasts a newer row at its holder",
+    seed: 2,
     file: "src/replication/atomic/terms.ts",
     find: "return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);",
     replace: "return row !== null;",
@@ -102,6 +112,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a new term gives the value a new revision",
+    seed: 1,
     file: "src/core/atomic/columns.ts",
     find: "valueSibling(ballot, value.stamp, value)",
     replace: "valueSibling(ballot, Math.max(ballot, value.stamp + 1), value)",
@@ -115,24 +126,28 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a retry is applied again",
+    seed: 1,
     file: LEDGER,
     find: "last.sequence >= retry.sequence",
     replace: "last.sequence > retry.sequence",
   },
   {
     name: "a failed condition leaves no receipt",
+    schedule: "refusal-repeated",
     file: LEDGER,
     find: "const effect = apply();",
     replace: 'const effect = apply(); if (effect.status === "precondition-failed") return effect;',
   },
   {
     name: "a write with an outdated sequence is applied",
+    seed: 1,
     file: LEDGER,
     find: "last.sequence >= retry.sequence",
     replace: "last.sequence === retry.sequence",
   },
   {
     name: "an evicted receipt leaves no horizon",
+    seed: 16,
     file: LEDGER,
     find: "if (issuedMs !== null && isBehindHorizon(dated, issuedMs)) return this.#dropped();",
     replace: "",

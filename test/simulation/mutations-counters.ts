@@ -6,6 +6,7 @@ const COUNTER = "src/core/records/counter.ts";
 const BUGS: readonly Mutation[] = [
   {
     name: "a new epoch continues the total of the old one",
+    seed: 43,
     file: COUNTER,
     find: "const own = siblingIn(local, dot);",
     replace: `const own = local.siblings.findLast((one) => one.dot.actor === dot.actor);
@@ -13,25 +14,35 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a share carries its total into the next window",
+    seed: 7,
     file: COUNTER,
     find: "BigInt(continued?.metadata ?? 0)",
     replace: "BigInt(own?.metadata ?? 0)",
   },
   {
     name: "an add keeps the shares of ended windows",
+    seed: 8,
     file: COUNTER,
     find: "let context = expiredDots(local, nowMs);",
     replace: "let context = [];",
   },
   {
     name: "a delete replaces the shares and writes no mirrors",
+    schedule: "add-after-missed-delete",
     file: COUNTER,
     find: "return mergeRecords(whole, { context: mirrors.map(({ dot }) => dot), siblings: mirrors });",
-    replace:
-      "return mergeRecords({ ...whole, siblings: [] }, { context: mirrors.map(({ dot }) => dot), siblings: mirrors });",
+    replace: "return { ...whole, siblings: [] };",
+    also: [
+      {
+        file: "src/replication/counters/counter-requests.ts",
+        find: "record.siblings.filter(isMirror)",
+        replace: "[...seen.siblings]",
+      },
+    ],
   },
   {
     name: "a delete mirrors what one owner holds",
+    schedule: "delete-after-missed-add",
     file: "src/replication/counters/counter-requests.ts",
     find: "const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;",
     replace: `const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;

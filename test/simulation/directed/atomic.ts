@@ -1,4 +1,4 @@
-/** Schedules about atomic keys. No operation is passed on, so each node writes what it is asked to. */
+/** Schedules about atomic keys and counters. No operation is passed on: each node writes what it is asked to. */
 import { TERM_STEPS } from "../../../src/core/atomic/columns.ts";
 import { RECEIPT_LIMITS } from "../../../src/core/atomic/ledger.ts";
 import { CALM } from "../draw-ring.ts";
@@ -35,6 +35,12 @@ const REAPING_WORLD: Partial<SimOptions> = {
   requestTimeoutMs: 400,
   reaping: { messageLifeMs: 500, graceMs: 1_000, contextEntriesMax: 32 },
   kinds: { ...KINDS, receipts: { ...RECEIPT_LIMITS, lifeMs: 2_000 } },
+};
+
+const COUNTER_WORLD: Partial<SimOptions> = {
+  ...WORLD,
+  requestTimeoutMs: 1_000,
+  kinds: { ...KINDS, atomicKeys: 0, counterKeys: 1, windowSeconds: 86_400 },
 };
 
 /** A round waits four times as long as the slowest recent response took. */
@@ -140,6 +146,7 @@ export const ATOMIC_SCHEDULES = [
     async play(stage) {
       await begin(stage);
       stage.traffic.lose(votes(B, A));
+      stage.traffic.lose(votes(A, C));
       await stage.write([B]);
       await stage.beginRead(A)();
       await stage.write([A]);
@@ -348,6 +355,66 @@ export const ATOMIC_SCHEDULES = [
       deaf.lift();
       await stage.write([A]);
       await stage.beginRead(C)();
+    },
+  },
+  {
+    // The last term is ahead of all clocks, so B and C both ask A for the very next one.
+    name: "same-term",
+    owners: [A, B, C],
+    world: WORLD,
+    async play(stage) {
+      const { traffic, world } = stage;
+      world.node(A).jump(4_000);
+      await begin(stage);
+      world.node(A).jump(-4_000);
+      traffic.lose(votes(B, C));
+      traffic.lose(votes(C, B));
+      const slow = traffic.hold(responses(B, A));
+      const written = stage.beginWrite([B]);
+      await stage.until("A has promised", () => slow.met() > 0);
+      await stage.write([C]);
+      slow.lift();
+      await written();
+    },
+  },
+  {
+    // A refused write is sent again when its condition holds.
+    name: "refusal-repeated",
+    owners: [A, B, C],
+    world: WORLD,
+    async play(stage) {
+      await begin(stage);
+      const repeat = await stage.writeRepeatably(A, {
+        op: "put",
+        value: "lock",
+        condition: "absent",
+      });
+      await stage.write([A], STRICT_READ, "delete");
+      repeat();
+      await stage.allow(undefined, 100);
+    },
+  },
+  {
+    // A misses the delete of a counter, so its next add carries the deleted total.
+    name: "add-after-missed-delete",
+    owners: [A, B, C],
+    world: COUNTER_WORLD,
+    async play(stage) {
+      await stage.write([A, B, C]);
+      await stage.write([B, C], STRICT_READ, "delete");
+      await stage.write([A, B]);
+      await stage.read([B, C]);
+    },
+  },
+  {
+    // A deletes a counter whose add it has missed.
+    name: "delete-after-missed-add",
+    owners: [A, B, C],
+    world: COUNTER_WORLD,
+    async play(stage) {
+      await stage.write([B, C]);
+      await stage.write([A, B], STRICT_READ, "delete");
+      await stage.read([B, C]);
     },
   },
 ] as const satisfies readonly Schedule[];

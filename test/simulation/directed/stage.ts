@@ -52,7 +52,7 @@ export class Stage {
   constructor(world: World, workload: Workload) {
     this.world = world;
     this.#workload = workload;
-    this.key = world.ledger.key("key-0");
+    this.key = world.ledger.key(world.options.kinds?.counterKeys ? "counter-0" : "key-0");
     const watch = new LayoutWatch(world);
     this.traffic = new Traffic(
       (message) => watch.judge(message),
@@ -213,6 +213,17 @@ export class Stage {
     return this.#begin((onResponse) =>
       this.#workload.kinds?.askAtomic(request, { key, node, onResponse }),
     );
+  }
+
+  /** Sends a write under an idempotency key. Returns a function that sends it again. */
+  async writeRepeatably(node: number, request: KeyRequest): Promise<() => void> {
+    let repeat = (): void => undefined;
+    await this.#begin((onResponse) => {
+      const asked = { key: this.key, node, onResponse, isKeyed: true };
+      const call = this.#workload.kinds?.askAtomic(request, asked);
+      repeat = () => call?.repeat(node);
+    })();
+    return repeat;
   }
 
   /** Strict puts, each as soon as the previous one is answered. */

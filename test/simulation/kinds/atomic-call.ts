@@ -67,6 +67,11 @@ export class AtomicCall {
     world.clock.after(patienceMs, () => this.#moveOn(number, null));
   }
 
+  /** Sends an answered write again. */
+  repeat(node: number): void {
+    this.#send(node, 0);
+  }
+
   #moveOn(number: number, reply: Reply | null): void {
     if (this.#plan.op.status !== "pending" || number !== this.#sent) return;
     if (number < this.#plan.attemptsMax) this.attempt(this.#parts.pickNode());
@@ -143,7 +148,7 @@ export class AtomicCall {
     if (this.#sent > 1) world.count("atomic operation answered after a retry");
     if (key.moves.at(-1)?.writes.length === 2) world.count("atomic operation in a round");
     if (headers["idempotency-key"] !== undefined && random.chance(REPEATED)) {
-      later(random.between(0, DELAY_MAX_MS), () => this.#send(pickNode(), 0));
+      later(random.between(0, DELAY_MAX_MS), () => this.repeat(pickNode()));
     }
     this.#end("ok", reply);
   }

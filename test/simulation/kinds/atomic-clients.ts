@@ -18,6 +18,14 @@ interface Seen {
   readonly number: number;
 }
 
+export interface PlainCall {
+  readonly key: KeyState;
+  readonly node: number;
+  readonly ttlSeconds?: number | undefined;
+  /** It has an idempotency key. */
+  readonly isKeyed?: boolean;
+}
+
 type Retries = Pick<AtomicPlan, "headers" | "issuedMs" | "attemptsMax"> & {
   readonly release?: () => void;
 };
@@ -55,21 +63,18 @@ export class AtomicClients {
     });
   }
 
-  /** One attempt, without an idempotency key. REQUIRES: no condition but `absent`. */
+  /** One attempt. REQUIRES: no condition but `absent`. */
   startPlain(
     id: number,
-    {
-      key,
-      node,
-      request,
-      ttlSeconds,
-    }: { key: KeyState; node: number; request: KeyRequest; ttlSeconds: number },
+    request: KeyRequest,
+    call: PlainCall,
     onEnd: AtomicPlan["onEnd"],
-  ): void {
+  ): AtomicCall {
+    const { key, node, ttlSeconds = 0, isKeyed = false } = call;
     const op = this.#begin(id, key, request, 1_000 * ttlSeconds);
-    const isCreate = "condition" in request && request.condition === "absent";
-    const headers = isCreate ? { "if-none-match": "*" } : {};
-    this.#start(node, { key, op, headers, issuedMs: null, attemptsMax: 1, onEnd });
+    const headers: Record<string, string> = isKeyed ? { "idempotency-key": `op-${id}` } : {};
+    if ("condition" in request) headers["if-none-match"] = "*";
+    return this.#start(node, { key, op, headers, issuedMs: null, attemptsMax: 1, onEnd });
   }
 
   #begin(id: number, key: KeyState, request: KeyRequest, ttlMs: number): AtomicOp {
@@ -80,12 +85,14 @@ export class AtomicClients {
     return op;
   }
 
-  #start(node: number, plan: AtomicPlan): void {
+  #start(node: number, plan: AtomicPlan): AtomicCall {
     const onEnd = (reply: Reply | null): void => {
       if (reply !== null) this.#remember(plan, reply);
       plan.onEnd(reply);
     };
-    new AtomicCall(this.#parts, { ...plan, onEnd }).attempt(node);
+    const call = new AtomicCall(this.#parts, { ...plan, onEnd });
+    call.attempt(node);
+    return call;
   }
 
   #remember({ key, op: { request, result } }: AtomicPlan, { response }: Reply): void {

@@ -36,14 +36,14 @@ export class KindBook {
 
   constructor(world: World) {
     this.#world = world;
-    world.ledger.onKindCommitted = (node, key, record, isMinted) => {
+    world.ledger.onKindCommitted = (node, key, record, minted) => {
       this.#judgeDots(node, key, record);
       const ops = this.counters.get(key);
       if (ops === undefined) return;
       judgeShares((checker, text) => world.violate(checker, text), ops, {
         where: `${key.name} at node ${node}`,
         record,
-        isMinted,
+        minted,
         wallMs: this.wallMs,
         clockErrorMs: this.clockErrorMs,
         windowMs: 1_000 * (world.options.kinds?.windowSeconds ?? 0),

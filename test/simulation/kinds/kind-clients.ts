@@ -7,17 +7,14 @@ import { streamOf } from "../seeded-random.ts";
 import { STRICT_READ, type Terms } from "../terms.ts";
 import { ACTIVE_SHARE, PERIODS } from "../workload/periods.ts";
 import type { World } from "../world.ts";
-import type { CallParts } from "./atomic-call.ts";
-import { AtomicClients, numberOf } from "./atomic-clients.ts";
+import type { AtomicCall, CallParts } from "./atomic-call.ts";
+import { AtomicClients, numberOf, type PlainCall } from "./atomic-clients.ts";
 import { Attempts, type Reply } from "./attempts.ts";
 import { callCounter } from "./counter-clients.ts";
 
 /** An operation that a fault, a schedule or the healing asks for. */
-interface Asked {
-  readonly key: KeyState;
-  readonly node: number;
+interface Asked extends PlainCall {
   readonly terms?: Terms;
-  readonly ttlSeconds?: number | undefined;
   readonly onResponse?: ((response: KeyResponse | null) => void) | undefined;
 }
 
@@ -105,12 +102,8 @@ export class KindClients {
     callCounter(this.#parts, this.begun++, call, this.#onEnd(asked.onResponse));
   }
 
-  askAtomic(request: KeyRequest, { key, node, ttlSeconds = 0, onResponse }: Asked): void {
-    this.#atomic.startPlain(
-      this.begun++,
-      { key, node, request, ttlSeconds },
-      this.#onEnd(onResponse),
-    );
+  askAtomic(request: KeyRequest, asked: Asked): AtomicCall {
+    return this.#atomic.startPlain(this.begun++, request, asked, this.#onEnd(asked.onResponse));
   }
 
   #onEnd(onResponse?: Asked["onResponse"]): (reply: Reply | null) => void {
