@@ -15,7 +15,7 @@ const SEEDS = [3, 66, 13];
 /** The `smoke` profile generates different scenarios. */
 const SMOKE_SEED = 8;
 /** It has an atomic key and a counter. */
-const ATOMIC_SEED = 5;
+const ATOMIC_SEED = 7;
 
 function hashUnder(runtime: readonly string[], seed: number, profile: Profile): string {
   const [program = "", ...flags] = runtime;
