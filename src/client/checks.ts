@@ -32,6 +32,12 @@ export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== "function") throw wrongType(name, value, "a function");
 }
 
+/** Undefined passes. */
+export function checkType(name: string, value: unknown, type: "string" | "number"): void {
+  if (value !== undefined && (typeof value !== type || Number.isNaN(value)))
+    throw wrongType(name, value, `a ${type}`);
+}
+
 export function checkTimeout(timeoutMs: unknown): void {
   if (timeoutMs === undefined || timeoutMs === null) return;
   if (Number.isNaN(timeoutMs)) throw new TypeError("Cannot use NaN as timeoutMs");

@@ -5,15 +5,17 @@ import { checkTimeout, wrongType } from "./checks.ts";
 import type { ClientWorld } from "./http.ts";
 import { Client } from "./methods.ts";
 import { createRequester } from "./request.ts";
+import { onAbort } from "./signals.ts";
 import type { ClientOptions, GyreClient } from "./types.ts";
 import { WriteIds } from "./write-ids.ts";
 import { DEFAULT_TIMEOUT_MS } from "./writes.ts";
 
 // biome-ignore lint/performance/noBarrelFile: the entry point of gyre/client, whose users can import no other file.
-export { GyreConnectionError, GyreError, GyreHeaderError } from "./errors.ts";
+export { GyreConnectionError, GyreError, GyreHeaderError, GyreMirrorError } from "./errors.ts";
 // HttpAnswer is the released name.
 export type { HttpRequest, HttpResponse, HttpResponse as HttpAnswer } from "./http.ts";
 export type * from "./types.ts";
+export type * from "./watch/types.ts";
 
 const DEFAULT_RETRIES = 3;
 /** The longest timer that runtimes support. A longer one would fire at once. */
@@ -28,7 +30,7 @@ export function createClient(options: ClientOptions): GyreClient {
   const create = (options.coalesce || createRequester) as typeof createRequester;
   if (typeof create !== "function")
     throw wrongType("coalesce", create, "the export of gyre/client/coalesce");
-  const requester = create({
+  const transport = {
     endpoints: [options.endpoints].flat(),
     timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
     retries: options.retries ?? DEFAULT_RETRIES,
@@ -37,12 +39,14 @@ export function createClient(options: ClientOptions): GyreClient {
       ...options.headers,
     },
     world: { ...systemWorld(), ...options.world },
-  });
+  };
+  const requester = create(transport);
   const namespace = options.namespace ?? "default";
   const ids = new WriteIds(requester);
   if (options.atomic) ids.atomic.add(namespace);
   return new Client(requester, {
     namespace,
+    transport,
     ids,
     numbers: options.numbers ?? "value",
     hasTimeout: options.timeoutMs !== undefined,
@@ -55,7 +59,14 @@ function systemWorld(): ClientWorld {
   return {
     fetch: (url, init) => fetch(url, init),
     nowMs: () => performance.now(),
-    sleep: (delayMs) => new Promise((resolve) => setTimeout(resolve, delayMs)),
+    sleep: (delayMs, signal) =>
+      new Promise((resolve) => {
+        const timer = setTimeout(() => {
+          stopSignal();
+          resolve();
+        }, delayMs);
+        const stopSignal = onAbort(signal, () => clearTimeout(timer));
+      }),
     timeout: (delayMs) => AbortSignal.timeout(Math.min(delayMs, TIMEOUT_MS_MAX)),
     chance: () => (crypto.getRandomValues(new Uint32Array(1))[0] ?? 0) / 2 ** 32,
   };

@@ -67,6 +67,25 @@ export class GyreHeaderError extends TypeError {
   override readonly name = "GyreHeaderError";
 }
 
+/** A mirror cannot give a correct result. */
+export class GyreMirrorError extends Error {
+  override readonly name = "GyreMirrorError";
+  /**
+   * `stale`: older than `maxStaleMs`, until it catches up. `value_too_large`: the value is above 256 KiB.
+   * `outside_prefix`: the key lacks the prefix. `full`: it outgrew `maxBytes`. `closed`: closed, or ended by `cause`.
+   */
+  readonly code: "stale" | "value_too_large" | "outside_prefix" | "full" | "closed";
+
+  constructor(
+    code: GyreMirrorError["code"],
+    message: string,
+    options?: { readonly cause?: unknown },
+  ) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
 /** No response arrived: the connection was refused, broke or timed out. */
 export class GyreConnectionError extends Error {
   override readonly name = "GyreConnectionError";

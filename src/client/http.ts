@@ -6,7 +6,8 @@ export interface ClientWorld {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
   /** Monotonic milliseconds. */
   readonly nowMs: () => number;
-  readonly sleep: (delayMs: number) => Promise<void>;
+  /** An abort of `signal` should clear the timer. The promise then need not settle. */
+  readonly sleep: (delayMs: number, signal?: AbortSignal) => Promise<void>;
   /** Aborts with a TimeoutError after the delay, like AbortSignal.timeout. */
   readonly timeout: (delayMs: number) => AbortSignal;
   /** A random number, 0 <= x < 1. */

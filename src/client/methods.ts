@@ -3,9 +3,9 @@ import type { KeptNumbers } from "../core/base/json-numbers.ts";
 import type { WrittenKeys } from "./caching.ts";
 import { checkDelete, checkFunction, checkList, checkWrite, wrongType } from "./checks.ts";
 import type { HttpResponse } from "./http.ts";
-import { pagesOf } from "./pages.ts";
+import { listRequest, pagesOf } from "./pages.ts";
 import { batchRequest, type ChangeQuery, changeRequest } from "./posts.ts";
-import type { Pacer, Requester } from "./request.ts";
+import type { Pacer, Requester, RequesterOptions } from "./request.ts";
 import {
   liveValues,
   readBatch,
@@ -50,13 +50,15 @@ import type {
 } from "./types.ts";
 import { BYTES, json, type Updater, updateKey } from "./update.ts";
 import { isStream, type Outgoing, Upload } from "./upload.ts";
+import { openMirror } from "./watch/mirror.ts";
+import type { GyreMirror, MirrorOptions, WatchEvent, WatchOptions } from "./watch/types.ts";
+import { type WatchContext, watch } from "./watch/watch.ts";
 import {
   type ByteStream,
   type Bytes,
   encodeMetadata,
   hasTag,
   keyPath,
-  namespacePath,
   toBytes,
   withQuery,
 } from "./wire.ts";
@@ -67,6 +69,7 @@ interface Defaults {
   readonly namespace: string;
   readonly numbers: KeptNumbers;
   readonly hasTimeout: boolean;
+  readonly transport: RequesterOptions;
   readonly pacer: Pacer;
   readonly written: WrittenKeys;
   readonly ids: WriteIds;
@@ -246,33 +249,26 @@ export class Client implements GyreClient {
 
   async listPage(options: ListOptions = {}): Promise<ListPage> {
     checkList(options);
-    const { prefix, start, end, reverse, limit, cursor, conflict, consistency } = options;
-    const { timeoutMs, signal } = options;
-    const base = namespacePath("keys", this.#namespace(options));
-    const target = withQuery(base, {
-      prefix,
-      start,
-      end,
-      reverse,
-      limit,
-      cursor,
-      conflict,
-      consistency,
-    });
-    const response = await this.send({
-      method: "GET",
-      target,
-      repeatable: true,
-      accept: [200],
-      timeoutMs,
-      signal,
-    });
+    const response = await this.send(listRequest(this.#namespace(options), options));
     return readJson(response, this.#defaults.numbers, "keys") as ListPage;
   }
 
   async *list(options: ListOptions = {}): AsyncGenerator<ListedKey, void, void> {
     const pages = pagesOf(options, (wanted) => this.listPage(wanted));
     for await (const { keys } of pages) yield* keys;
+  }
+
+  watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
+    return watch(this.#watchContext(), options);
+  }
+
+  mirror(prefix: string, options: MirrorOptions = {}): Promise<GyreMirror> {
+    return openMirror(this.#watchContext(), prefix, options);
+  }
+
+  #watchContext(): WatchContext {
+    const { transport, namespace, numbers } = this.#defaults;
+    return { ...transport, namespace, numbers };
   }
 
   async batch(

@@ -1,5 +1,15 @@
 import { GyreError } from "./errors.ts";
+import type { HttpRequest } from "./http.ts";
 import type { ListOptions, ListPage } from "./types.ts";
+import { namespacePath, withQuery } from "./wire.ts";
+
+export function listRequest(namespace: string, options: ListOptions): HttpRequest {
+  const { prefix, start, end, reverse, limit, cursor, conflict, consistency } = options;
+  const query = { prefix, start, end, reverse, limit, cursor, conflict, consistency };
+  const target = withQuery(namespacePath("keys", namespace), query);
+  const { timeoutMs, signal } = options;
+  return { method: "GET", target, repeatable: true, accept: [200], timeoutMs, signal };
+}
 
 /** Yields all pages, each key once. If a cursor expires under a slow consumer, resumes from the last key. */
 export async function* pagesOf(

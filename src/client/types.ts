@@ -1,7 +1,11 @@
 /** The client's public types. Options have the same names as in the HTTP API. */
 import type { KeptNumbers } from "../core/base/json-numbers.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
-import type { ByteStream, Bytes } from "./wire.ts";
+import type { GyreValue, Readable } from "./value.ts";
+import type { GyreMirror, MirrorOptions, WatchEvent, WatchOptions } from "./watch/types.ts";
+import type { ByteStream } from "./wire.ts";
+
+export type { GyreValue };
 
 export interface ClientOptions {
   /**
@@ -74,6 +78,13 @@ export interface GyreClient {
   /** All keys in the range, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
   listPage(options?: ListOptions): Promise<ListPage>;
+  /**
+   * Yields the latest state of each key that changes, until `break` or `signal` ends it. Reconnects and fails over by
+   * itself. Throws if it cannot start, or if the request is refused for good (400, 401, 403, 404).
+   */
+  watch(options?: WatchOptions): AsyncGenerator<WatchEvent, void, void>;
+  /** A live local copy of the keys with this prefix. Resolves once it is complete. Close it when done. */
+  mirror(prefix: string, options?: MirrorOptions): Promise<GyreMirror>;
   /** Up to 1000 operations, each with its own result. In a plain namespace their keys must differ. */
   batch(
     operations: readonly BatchOperation[],
@@ -235,23 +246,6 @@ export interface UpdateOptions extends PutOptions {
    * Programs that update a key through the same server then lose no updates. Needs a quorum. It is not a counter.
    */
   readonly ifUnchanged?: boolean | undefined;
-}
-
-interface Readable {
-  /** Decodes the value as UTF-8. */
-  text(): string;
-  /** The type T is not checked. @throws SyntaxError if the value is not JSON. */
-  json<T = unknown>(): T;
-}
-
-/** One live value. */
-export interface GyreValue extends Readable {
-  readonly bytes: Bytes;
-  readonly contentType: string;
-  /** Undefined if there is none. */
-  readonly metadata: unknown;
-  /** Unix seconds; null for never. */
-  readonly expires: number | null;
 }
 
 export type GetResult =

@@ -1,0 +1,18 @@
+import type { Bytes } from "./wire.ts";
+
+export interface Readable {
+  /** Decodes the value as UTF-8. */
+  text(): string;
+  /** The type T is not checked. @throws SyntaxError if the value is not JSON. */
+  json<T = unknown>(): T;
+}
+
+/** One live value. */
+export interface GyreValue extends Readable {
+  readonly bytes: Bytes;
+  readonly contentType: string;
+  /** Undefined if there is none. */
+  readonly metadata: unknown;
+  /** Unix seconds; null for never. */
+  readonly expires: number | null;
+}

@@ -1,0 +1,131 @@
+/** One connection of a watch: sends the request, and turns the stream into events. */
+import { type KeptNumbers, parseJson } from "../../core/base/json-numbers.ts";
+import { exchange } from "../attempt.ts";
+import { Value } from "../content.ts";
+import { GyreConnectionError, GyreError } from "../errors.ts";
+import type { ClientWorld, HttpResponse } from "../http.ts";
+import { errorOf, type RequesterOptions } from "../request.ts";
+import { onAbort } from "../signals.ts";
+import { fromBase64 } from "../wire.ts";
+import { createEventParser, type EventFields } from "./event-parser.ts";
+import type { WatchEvent, WatchPut } from "./types.ts";
+
+/** If the two clocks drift further apart, the machine has slept or its clock was set. */
+const CLOCK_JUMP_MS = 1_000;
+
+export interface Connection extends RequesterOptions {
+  readonly endpoint: string;
+  readonly target: string;
+  readonly lastEventId: string | undefined;
+  readonly numbers: KeptNumbers;
+  /** How long the server may send nothing. */
+  readonly silenceMs: number;
+  readonly signal: AbortSignal;
+}
+
+interface Origin {
+  readonly response: HttpResponse;
+  /** When the request was sent, by each clock. */
+  readonly timeMs: number;
+  readonly monotonicMs: number;
+}
+
+/**
+ * Ends when the server closes the stream, when `signal` aborts, or when the request's time is no longer of use.
+ * @throws GyreError for a refusal or an `end` event, GyreConnectionError for a broken or silent stream.
+ */
+export async function* connect(connection: Connection): AsyncGenerator<WatchEvent, void, void> {
+  const { world, endpoint, target, lastEventId, silenceMs, signal } = connection;
+  const sent = { timeMs: Date.now(), monotonicMs: world.nowMs() };
+  const headers = {
+    accept: "text/event-stream",
+    ...(lastEventId && { "last-event-id": lastEventId }),
+  };
+  const response = await exchange(
+    world,
+    { method: "GET", target, headers, repeatable: true, streamed: true, accept: [200], signal },
+    { ...connection, leftMs: Math.min(connection.timeoutMs, silenceMs), othersLeft: 0 },
+  );
+  const reader = response.stream?.getReader();
+  const cancel = (): void => void reader?.cancel().catch(() => undefined);
+  // The fetch of an embedded node does not end a body when its request is aborted.
+  const stopSignal = onAbort(signal, cancel);
+  try {
+    if (!(reader && response.headers.get("content-type")?.startsWith(headers.accept)))
+      throw errorOf(response);
+    const parse = createEventParser();
+    const origin = { response, ...sent };
+    for (;;) {
+      const { done, value } = await within(world, silenceMs, reader.read());
+      if (done) return;
+      for (const fields of parse(value)) {
+        const event = readEvent(fields, origin, connection.numbers);
+        const jumpMs = Date.now() - sent.timeMs - (world.nowMs() - sent.monotonicMs);
+        if (event?.type === "sync" && Math.abs(jumpMs) > CLOCK_JUMP_MS) {
+          // Only a new request can date a sync again. One of the clocks is wrong, so take the earlier reading.
+          const { timeMs, monotonicMs } = event;
+          const times = {
+            timeMs: timeMs + Math.min(0, jumpMs),
+            monotonicMs: monotonicMs - Math.max(0, jumpMs),
+          };
+          yield { ...event, ...times };
+          return;
+        }
+        if (event) yield event;
+      }
+    }
+  } catch (cause) {
+    if (cause instanceof GyreError || cause instanceof GyreConnectionError) throw cause;
+    throw new GyreConnectionError(endpoint, { cause });
+  } finally {
+    stopSignal();
+    cancel();
+  }
+}
+
+/** The timer runs only during a read, so a slow consumer does not look like a silent server. */
+function within<T>(world: ClientWorld, delayMs: number, read: Promise<T>): Promise<T> {
+  const timer = new AbortController();
+  return new Promise<T>((resolve, reject) => {
+    read.then(resolve, reject);
+    world
+      .sleep(delayMs, timer.signal)
+      .then(() => reject(new Error("the stream is silent")), reject);
+  }).finally(() => timer.abort(null));
+}
+
+/** Undefined for an event of a later version. */
+function readEvent(
+  fields: EventFields,
+  { response, timeMs, monotonicMs }: Origin,
+  numbers: KeptNumbers,
+): WatchEvent | undefined {
+  const type = fields.get("event");
+  const read = <T>(): T => parseJson(fields.get("data") ?? "", numbers) as T;
+  switch (type) {
+    case "put": {
+      const { value, ...put } = read<Omit<WatchPut, "value"> & { readonly value?: string }>();
+      if (value === undefined) return { ...put, type };
+      const { contentType, metadata, expiration: expires = null } = put;
+      const bytes = fromBase64(value);
+      return { ...put, type, value: new Value({ bytes, contentType, metadata, expires }) };
+    }
+    case "delete":
+      return { ...read<{ readonly key: string }>(), type };
+    case "reset":
+      return { type };
+    case "sync": {
+      // Counted from the request: the time of arrival would hide how long the event was under way.
+      const atMs = Number(read<{ readonly atMs: number }>().atMs);
+      const id = fields.get("id");
+      if (!id || Number.isNaN(atMs)) throw new SyntaxError("a sync lacks its id or time");
+      return { type, id, timeMs: timeMs + atMs, monotonicMs: monotonicMs + atMs };
+    }
+    case "end": {
+      const problem = read<Readonly<Record<string, unknown>>>();
+      throw new GyreError({ ...response, status: Number(problem["status"] ?? 503) }, problem);
+    }
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,244 @@
+/** A local copy of a key range, kept current by a watch. */
+import { checkCall, checkFunction, checkList, checkType, wrongType } from "../checks.ts";
+import { GyreMirrorError } from "../errors.ts";
+import { onAbort, unlessAborted } from "../signals.ts";
+import type { GyreValue } from "../types.ts";
+import { MirroredValue } from "./mirrored-value.ts";
+import type { GyreMirror, MirrorOptions, WatchEvent, WatchPut } from "./types.ts";
+import { type WatchContext, watch } from "./watch.ts";
+
+const MIRROR_BYTES_DEFAULT = 64 * 1024 * 1024;
+/** Roughly what the objects of one key take, so that many small keys reach the bound too. */
+const ENTRY_OVERHEAD_BYTES = 512;
+
+interface Entry {
+  /** Undefined if the value is too large for the stream. */
+  readonly value: GyreValue | undefined;
+  readonly etag: string;
+  readonly expiresMs: number | undefined;
+  readonly bytes: number;
+}
+
+/** Resolves at the first `sync`. */
+export async function openMirror(
+  context: WatchContext,
+  prefix: string,
+  options: MirrorOptions,
+): Promise<GyreMirror> {
+  if (typeof prefix !== "string") throw wrongType("prefix", prefix, "a string");
+  checkList(options);
+  checkCall(options);
+  for (const name of ["maxStaleMs", "maxBytes"] as const) {
+    checkType(name, options[name], "number");
+    if (!((options[name] ?? 1) > 0))
+      throw new TypeError(`Cannot use ${options[name]} as ${name}: want a number above 0`);
+  }
+  const mirror = new Mirror(context, prefix, options);
+  try {
+    await mirror.reaches(-Number.MAX_VALUE);
+  } catch (error) {
+    await mirror.closed;
+    throw options.signal?.reason ?? error;
+  }
+  return mirror;
+}
+
+class Mirror implements GyreMirror {
+  readonly closed: Promise<void>;
+  readonly #prefix: string;
+  readonly #nowMs: () => number;
+  readonly #maxStaleMs: number | undefined;
+  readonly #maxBytes: number;
+  readonly #stop = new AbortController();
+  readonly #listeners = new Set<(key: string) => void>();
+  /** Called after each `sync`, and at the end. */
+  readonly #waiters = new Set<() => void>();
+  #ended: GyreMirrorError | undefined;
+  /** What reads see. */
+  #entries = new Map<string, Entry>();
+  /** What events change. From a `reset` to the next `sync` it is a map of its own. */
+  #incoming = this.#entries;
+  #incomingBytes = 0;
+  #timeMs = Number.NEGATIVE_INFINITY;
+  #monotonicMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: WatchContext, prefix: string, options: MirrorOptions) {
+    this.#prefix = prefix;
+    this.#nowMs = context.world.nowMs;
+    this.#maxStaleMs = options.maxStaleMs;
+    this.#maxBytes = options.maxBytes ?? MIRROR_BYTES_DEFAULT;
+    const { namespace, beat, retries, onRetry } = options;
+    const events = watch(context, {
+      namespace,
+      beat,
+      retries,
+      onRetry,
+      prefix,
+      signal: this.#stop.signal,
+      state: true,
+      values: true,
+      expiries: false,
+    });
+    this.closed = this.#follow(events).finally(onAbort(options.signal, () => this.close()));
+    // Reads report the failure too, so a program need not handle this promise.
+    this.closed.catch(() => undefined);
+  }
+
+  get(key: string): GyreValue | undefined {
+    this.#checkUsable();
+    const entry = this.#entries.get(key);
+    if (entry === undefined) {
+      if (typeof key !== "string") throw wrongType("a key", key, "a string");
+      if (key.startsWith(this.#prefix)) return undefined;
+      throw this.#error("outside_prefix", `does not cover the key ${JSON.stringify(key)}`);
+    }
+    if (hasExpired(entry)) return undefined;
+    if (entry.value) return entry.value;
+    const detail = `lacks the value of ${JSON.stringify(key)}, which is above 256 KiB: use client.get`;
+    throw this.#error("value_too_large", detail);
+  }
+
+  getText(key: string): string | undefined {
+    return this.get(key)?.text();
+  }
+
+  getJson<T>(key: string): T | undefined {
+    return this.get(key)?.json();
+  }
+
+  keys(): string[] {
+    this.#checkUsable();
+    return [...this.#entries].filter(([, entry]) => !hasExpired(entry)).map(([key]) => key);
+  }
+
+  /** By both clocks: the monotonic one stands still while the machine sleeps, and the other can be set back. */
+  get ageMs(): number {
+    return Math.max(0, this.#nowMs() - this.#monotonicMs, Date.now() - this.#timeMs);
+  }
+
+  onChange(listener: (key: string) => void): () => void {
+    checkFunction("listener", listener);
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  async synced(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    checkCall(options);
+    await this.reaches(this.#nowMs(), options.signal);
+  }
+
+  /** Resolves at the next `sync` that names a later time. */
+  async reaches(monotonicMs: number, signal?: AbortSignal): Promise<void> {
+    let check = (): void => undefined;
+    const reached = new Promise<void>((resolve, reject) => {
+      check = () => {
+        if (this.#ended) reject(this.#ended);
+        else if (this.#monotonicMs > monotonicMs) resolve();
+      };
+    });
+    this.#waiters.add(check);
+    if (this.#ended) check();
+    try {
+      await unlessAborted(reached, signal);
+    } finally {
+      this.#waiters.delete(check);
+    }
+  }
+
+  close(): void {
+    this.#end("is closed");
+  }
+
+  #end(detail: string, options?: ErrorOptions): void {
+    this.#ended ??= this.#error("closed", detail, options);
+    this.#stop.abort();
+    this.#entries.clear();
+    this.#incoming.clear();
+    for (const check of this.#waiters) check();
+  }
+
+  /** Each read checks for itself, because no timer fires in a frozen process. */
+  #checkUsable(): void {
+    if (this.#ended) throw this.#ended;
+    if (this.#maxStaleMs === undefined || this.ageMs <= this.#maxStaleMs) return;
+    const detail = `is ${Math.ceil(this.ageMs)} ms old, and maxStaleMs is ${this.#maxStaleMs}`;
+    throw this.#error("stale", detail);
+  }
+
+  #error(code: GyreMirrorError["code"], detail: string, options?: ErrorOptions): GyreMirrorError {
+    const message = `The mirror of ${JSON.stringify(this.#prefix)} ${detail}`;
+    return new GyreMirrorError(code, message, options);
+  }
+
+  async #follow(events: AsyncIterable<WatchEvent>): Promise<void> {
+    try {
+      for await (const event of events) if (!this.#ended) this.#apply(event);
+    } catch (cause) {
+      this.#end(`has ended: ${(cause as Error | undefined)?.message}`, { cause });
+      throw cause;
+    }
+  }
+
+  #apply(event: WatchEvent): void {
+    if (event.type === "reset") {
+      this.#incoming = new Map();
+      this.#incomingBytes = 0;
+    } else if (event.type === "sync") {
+      this.#monotonicMs = event.monotonicMs;
+      this.#timeMs = event.timeMs;
+      this.#publish();
+      for (const check of this.#waiters) check();
+    } else this.#set(event.key, event.type === "put" ? this.#entryOf(event) : undefined);
+  }
+
+  /** A repeat keeps its entry, and with it the parsed value. */
+  #entryOf({ key, etag, value, expiration, metadata }: WatchPut): Entry | undefined {
+    const expiresMs = expiration === undefined ? undefined : expiration * 1000;
+    const known = this.#entries.get(key);
+    if (known && known.etag === etag && known.expiresMs === expiresMs) return known;
+    const textBytes = 2 * (key.length + (JSON.stringify(metadata)?.length ?? 0));
+    const bytes = ENTRY_OVERHEAD_BYTES + textBytes + (value?.bytes.length ?? 0);
+    const entry = { value: value && new MirroredValue(value), etag, expiresMs, bytes };
+    return hasExpired(entry) ? undefined : entry;
+  }
+
+  #set(key: string, entry: Entry | undefined): void {
+    const before = this.#incoming.get(key);
+    if (entry === before) return;
+    this.#incomingBytes += (entry?.bytes ?? 0) - (before?.bytes ?? 0);
+    if (this.#incomingBytes > this.#maxBytes) {
+      const detail = `needs more than ${this.#maxBytes} bytes: narrow the prefix, or raise maxBytes`;
+      throw this.#error("full", detail);
+    }
+    if (entry) this.#incoming.set(key, entry);
+    else this.#incoming.delete(key);
+    if (this.#incoming === this.#entries) this.#notify(key);
+  }
+
+  /** Drops what has expired, and replaces all entries at once if there was a `reset`. */
+  #publish(): void {
+    for (const [key, entry] of this.#incoming) if (hasExpired(entry)) this.#set(key, undefined);
+    const before = this.#entries;
+    if (before === this.#incoming) return;
+    this.#entries = this.#incoming;
+    for (const key of new Set([...before.keys(), ...this.#entries.keys()]))
+      if (before.get(key) !== this.#entries.get(key)) this.#notify(key);
+  }
+
+  #notify(key: string): void {
+    for (const listener of [...this.#listeners]) {
+      try {
+        if (!this.#ended) listener(key);
+      } catch (error) {
+        // As in an EventTarget: the error is uncaught, and stops neither the mirror nor other listeners.
+        queueMicrotask(() => {
+          throw error;
+        });
+      }
+    }
+  }
+}
+
+function hasExpired({ expiresMs }: Entry): boolean {
+  return expiresMs !== undefined && expiresMs <= Date.now();
+}

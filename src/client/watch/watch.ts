@@ -1,0 +1,142 @@
+/** A watch that outlives its connections: it resumes from the last `sync`, at whichever server works. */
+import type { KeptNumbers } from "../../core/base/json-numbers.ts";
+import { checkCall, checkFunction, checkList, checkType } from "../checks.ts";
+import { createEndpoints } from "../endpoints.ts";
+import { GyreConnectionError, GyreError } from "../errors.ts";
+import type { RequesterOptions } from "../request.ts";
+import { onAbort, unlessAborted } from "../signals.ts";
+import { namespacePath, withQuery } from "../wire.ts";
+import { connect } from "./connection.ts";
+import type { WatchEvent, WatchOptions } from "./types.ts";
+
+/** The server's default. */
+const BEAT_SECONDS = 5;
+const SILENT_BEATS_MAX = 3;
+/** Base and cap of the pause before a reconnect. Full jitter spreads out the watchers of a node that has failed. */
+const RECONNECT_BASE_MS = 250;
+const RECONNECT_CAP_MS = 5_000;
+
+export interface WatchContext extends RequesterOptions {
+  readonly namespace: string;
+  readonly numbers: KeptNumbers;
+}
+
+type Events = AsyncGenerator<WatchEvent, void, void>;
+type Failure = GyreError | GyreConnectionError;
+
+export function watch(context: WatchContext, options: WatchOptions): Events {
+  const stop = new AbortController();
+  const events = untilStopped(context, options, stop);
+  const finish = events.return.bind(events);
+  // A generator's own `return` would wait behind a pending `next`, which is for ever while no server is up.
+  events.return = (value) => {
+    stop.abort();
+    return finish(value);
+  };
+  return events;
+}
+
+async function* untilStopped(
+  context: WatchContext,
+  options: WatchOptions,
+  stop: AbortController,
+): Events {
+  checkList(options);
+  checkCall(options);
+  checkType("key", options.key, "string");
+  checkType("lastEventId", options.lastEventId, "string");
+  checkType("retries", options.retries, "number");
+  if (options.onRetry) checkFunction("onRetry", options.onRetry);
+  const stopSignal = onAbort(options.signal, () => stop.abort());
+  try {
+    for await (const event of reconnecting(context, options, stop.signal)) {
+      if (stop.signal.aborted) return;
+      yield event;
+    }
+  } catch (error) {
+    if (!stop.signal.aborted) throw error;
+  } finally {
+    stopSignal();
+  }
+}
+
+async function* reconnecting(
+  context: WatchContext,
+  options: WatchOptions,
+  signal: AbortSignal,
+): Events {
+  const { world } = context;
+  const { prefix, key, state, values, beat, expiries } = options;
+  const path = namespacePath("watch", options.namespace ?? context.namespace);
+  const target = withQuery(path, { prefix, key, state, values, beat, expiries });
+  const silenceMs = (Math.max(1, Number(beat)) || BEAT_SECONDS) * SILENT_BEATS_MAX * 1000;
+  // Not the client's cool-downs: a server that cannot watch may serve all other requests well.
+  const endpoints = [...new Set(createEndpoints(context.endpoints, world.nowMs).order(true))];
+  let attemptsLeft = Math.max(endpoints.length, (options.retries ?? context.retries) + 1);
+  let { lastEventId } = options;
+  let hasYielded = false;
+  /** The servers that failed in this round, and the number of rounds, since the last progress. */
+  const failed = new Map<string, Failure>();
+  let rounds = 0;
+  for (;;) {
+    const endpoint = endpoints.find((each) => !failed.has(each)) as string;
+    const sentMs = world.nowMs();
+    let hasProgressed = false;
+    // Without an id the server starts from now, and cannot know that this leaves a gap.
+    let hasGap = hasYielded && !lastEventId && !state;
+    let pauseMs = 0;
+    try {
+      const connection = { ...context, endpoint, target, lastEventId, silenceMs, signal };
+      for await (const event of connect(connection)) {
+        if (hasGap) yield { type: "reset" };
+        hasGap = false;
+        if (event.type === "reset") lastEventId = undefined;
+        if (event.type === "sync") {
+          lastEventId = event.id;
+          attemptsLeft = Number.POSITIVE_INFINITY;
+          // A node that is cut off can only name a time before the request.
+          hasProgressed ||= event.monotonicMs >= sentMs;
+        }
+        if (hasProgressed) {
+          failed.clear();
+          rounds = 0;
+        }
+        hasYielded = true;
+        yield event;
+      }
+      if (!hasProgressed) throw new GyreConnectionError(endpoint, { cause: "the stream ended" });
+    } catch (error) {
+      if (signal.aborted || !isTransient(error)) throw error;
+      failed.set(endpoint, error);
+      const failures = [...failed.values()];
+      if (--attemptsLeft <= 0 && failed.size === endpoints.length) throw finalError(failures);
+      options.onRetry?.(error);
+      if (failed.size === endpoints.length) {
+        pauseMs = Math.min(RECONNECT_CAP_MS, ...failures.map(retryAfterMs));
+        failed.clear();
+        rounds++;
+      }
+    }
+    pauseMs += world.chance() * Math.min(RECONNECT_CAP_MS, RECONNECT_BASE_MS * 2 ** rounds);
+    await unlessAborted(world.sleep(pauseMs, signal), signal);
+  }
+}
+
+/** A server without the route counts too: during an upgrade the next one may have it, also behind the same proxy. */
+function isTransient(error: unknown): error is Failure {
+  if (!(error instanceof GyreError)) return error instanceof GyreConnectionError;
+  return error.wrongAddress || error.status >= 500 || [408, 429].includes(error.status);
+}
+
+function retryAfterMs(error: Failure): number {
+  return error instanceof GyreError ? (error.retryAfterSeconds ?? 0) * 1000 : 0;
+}
+
+/** A missing route is the cause only if every server lacks it. */
+function finalError(failures: readonly Failure[]): Failure {
+  const other = failures.find((each) => !(each instanceof GyreError && each.wrongAddress));
+  if (other) return other;
+  const [first] = failures as [GyreError];
+  first.message = `Cannot watch at ${failures.map((each) => each.endpoint).join(", ")}: no such route. Upgrade the nodes, or check the address`;
+  return first;
+}
