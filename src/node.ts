@@ -3,8 +3,8 @@
 import { Cluster } from "./cluster/cluster.ts";
 import { Keyring } from "./cluster/peers/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
-import { createPeerServer } from "./cluster/peers/peer-server.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
+import type { TrafficPoll } from "./cluster/traffic.ts";
 import { assert } from "./core/base/assert.ts";
 import type { ClusterId, NodeId } from "./core/base/ids.ts";
 import type { Key } from "./core/base/key.ts";
@@ -28,6 +28,7 @@ import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
 import { nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
+import { createPeerListener } from "./node/node-peer-listener.ts";
 import { readiness } from "./node/node-readiness.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
@@ -128,6 +129,7 @@ export function createNode(options: NodeOptions): GyreNode {
     keyring: new Keyring(env.crypto, config.secrets),
     cluster: new Late(),
     dataPlane: new Late(),
+    service: new Late(),
   };
   const store = openStore(base);
   const client = createPeerClient(base);
@@ -146,8 +148,8 @@ export function createNode(options: NodeOptions): GyreNode {
       isStopping: () => stopping,
     }),
   );
-  const peer = createPeerListener(base, cluster, plane);
-  const app = createHttpApp(base, store, client, plane);
+  const { peer, traffic } = createPeerListener(base, client, plane);
+  const app = createHttpApp(base, store, client, plane, traffic);
   let background: RunningWorker[] = [];
   return {
     nodeId: data.nodeId,
@@ -189,6 +191,7 @@ interface Base extends NodeOptions {
   readonly keyring: Keyring;
   readonly cluster: Late<Cluster>;
   readonly dataPlane: Late<DataPlane>;
+  readonly service: Late<Service>;
 }
 
 function openStore({ config, env, data, keyring, cluster }: Base): Store {
@@ -259,19 +262,13 @@ function createMembership(
   return cluster;
 }
 
-function createPeerListener(base: Base, cluster: Cluster, { handlers, replication }: DataPlane) {
-  return createPeerServer({
-    env: base.wakeful,
-    self: base.data.nodeId,
-    clusterId: () => cluster.clusterId(),
-    keyring: base.keyring,
-    handlers: [...cluster.handlers, ...handlers],
-    messageLifeMs: base.lifeMs,
-    onDiskFull: () => replication.counters.diskFull++,
-  });
-}
-
-function createHttpApp(options: Base, store: Store, client: PeerClient, plane: DataPlane): HttpApp {
+function createHttpApp(
+  options: Base,
+  store: Store,
+  client: PeerClient,
+  plane: DataPlane,
+  traffic: TrafficPoll,
+): HttpApp {
   const { replication, coordinator, reaping, antiEntropy, trees, rebalance } = plane;
   const cluster = options.cluster.get();
   const { config, env, data, keyring } = options;
@@ -294,7 +291,8 @@ function createHttpApp(options: Base, store: Store, client: PeerClient, plane: D
   });
   return createApp({
     ...shared,
-    service,
+    service: options.service.set(service),
+    traffic: () => traffic.ofMembers(),
     rebalancer: cluster.rebalancer,
     access: cluster.access,
     config,

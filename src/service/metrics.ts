@@ -1,4 +1,5 @@
 /** Request counts and latencies by operation, shared by all interfaces. */
+import type { RequestTotals } from "../cluster/traffic.ts";
 import type { Metric } from "../core/base/metrics.ts";
 import type { Clock } from "../env/clock.ts";
 
@@ -43,6 +44,19 @@ export class OperationMetrics {
     while (bucket < BOUNDS_SECONDS.length && seconds > (BOUNDS_SECONDS[bucket] as number)) bucket++;
     const buckets = this.#buckets[index] as Float64Array;
     buckets[bucket] = (buckets[bucket] ?? 0) + 1;
+  }
+
+  totals(): RequestTotals {
+    const operations = OPERATIONS.map((name, index) => ({
+      name,
+      clientErrors: this.#requests[index * CLASSES + 4] ?? 0,
+      serverErrors: this.#requests[index * CLASSES + 5] ?? 0,
+      buckets: Array.from(this.#buckets[index] ?? []),
+    }));
+    return {
+      boundsMs: BOUNDS_SECONDS.map((seconds) => seconds * 1000),
+      operations: operations.filter(({ buckets }) => buckets.some((count) => count > 0)),
+    };
   }
 
   collect(): readonly Metric[] {

@@ -95,6 +95,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   },
   "DELETE /v1/namespaces/{ns}": { target: "/v1/namespaces/other", status: 204, open: [] },
   "GET /v1/cluster": { target: "/v1/cluster", status: 200, open: ["metrics"] },
+  "GET /v1/cluster/traffic": { target: "/v1/cluster/traffic", status: 200, open: ["metrics"] },
   "GET /v1/cluster/ring": { target: "/v1/cluster/ring", status: 200, open: ["metrics"] },
   "GET /v1/cluster/explain/{ns}/{key}": {
     ...{ target: `/v1/cluster/explain/default/${KEY}`, status: 200, open: ["readOnly"] },

@@ -231,6 +231,13 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     acceptGaps: () => Promise.resolve(null),
     ready: () => world.readiness,
     counters: [() => world.metrics],
+    traffic: () => {
+      const own = { incarnation: 4, uptimeMs: env.clock.monotonicMs(), roundTrips: [] };
+      return Promise.resolve([
+        { id: NODE_A, region: "eu", status: "ok", ...own, ...service.metrics.totals() },
+        { id: NODE_B, region: "us", status: "unreachable" },
+      ]);
+    },
     backup: options.backup ?? null,
     clusterBackup: {
       syncAll: () => Promise.resolve([]),

@@ -12,6 +12,7 @@ import { type MessageKind, PROBE } from "../../src/cluster/peers/peer-channel.ts
 import { RING } from "../../src/cluster/rebalance/proposal.ts";
 import { PROPOSE } from "../../src/cluster/settings/namespaces.ts";
 import { SETTINGS } from "../../src/cluster/settings/settings-store.ts";
+import { TRAFFIC } from "../../src/cluster/traffic.ts";
 import {
   TREE_PULL,
   TREE_PUSH,
@@ -82,6 +83,7 @@ export const MESSAGES = {
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
   pass: PASS,
+  traffic: TRAFFIC,
 } as const;
 
 export type MessageName = keyof typeof MESSAGES;

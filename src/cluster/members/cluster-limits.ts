@@ -34,6 +34,11 @@ export const UNREACHABLE_PROBES = 4;
 /** How often to check for overdue members and expired suspicions. */
 export const SUSPICION_TICK_MS = 250;
 
+/** A member that takes longer to report its traffic is shown as unreachable. Below the dashboard's polling interval. */
+export const TRAFFIC_TIMEOUT_MS = 1_500;
+/** A traffic report with more operations or latency buckets is ignored. */
+export const TRAFFIC_ITEMS_MAX = 64;
+
 /** Larger encoded layouts are refused. 16 policies of 16,384 partitions fit easily. */
 export const LAYOUT_BYTES_MAX = 8 * 1024 * 1024;
 /** Long enough for a busy disk's fsync, short enough to proceed without a dead voter. */

@@ -3,6 +3,7 @@ import type { ClientAccess } from "../../cluster/access/client-access.ts";
 import type { Membership } from "../../cluster/members/membership.ts";
 import type { RebalanceControl } from "../../cluster/rebalance/control.ts";
 import type { NamespaceSettingsStore } from "../../cluster/settings/namespace-settings.ts";
+import type { MemberTraffic } from "../../cluster/traffic.ts";
 import type { MetricSource } from "../../core/base/metrics.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { Env } from "../../env/env.ts";
@@ -58,6 +59,8 @@ export interface HttpDeps {
   readonly nodeInfo: () => NodeInfo;
   readonly ready: () => { readonly ready: boolean; readonly reason?: string };
   readonly counters: readonly MetricSource[];
+  /** Asks every member. Never rejects. */
+  readonly traffic: () => Promise<readonly MemberTraffic[]>;
   /** Writes a backup to this node's disk; null for a node without one. The manifest is returned to the client as is. */
   readonly backup: (() => Promise<{ readonly path: string; readonly manifest: object }>) | null;
   readonly clusterBackup: ClusterBackup;

@@ -198,6 +198,7 @@ function clusterPaths(): Json {
   return {
     "/v1/cluster": read("getCluster", "Members and layout", "Cluster"),
     "/v1/cluster/ring": read("getRing", "The owners of each partition", "Ring"),
+    "/v1/cluster/traffic": read("getTraffic", "Requests and round trips of each member", "Traffic"),
     "/v1/cluster/explain/{ns}/{key}": read(
       "explainKey",
       "Where a key lives and why",

@@ -146,8 +146,32 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
       nodes: z.array(text),
       policies: z.record(text, z.object({ placement, owners: z.array(z.array(int)) })),
     }),
+    Traffic: traffic(),
     Explanation: explanation(),
   };
+}
+
+function traffic({ text, int, number } = primitives()) {
+  const operation = {
+    name: text,
+    clientErrors: int,
+    serverErrors: int,
+    buckets: z.array(int).describe("Requests by latency: up to each of boundsMs, then the rest."),
+  };
+  return z.object({
+    nodes: list({
+      id: text,
+      region: text,
+      status: z.enum(["ok", "unreachable", "too-old"]).describe("Only ok has the other fields."),
+      ...optional({
+        incarnation: int,
+        uptimeMs: int,
+        boundsMs: z.array(number),
+        operations: list(operation).describe("Totals since the node started."),
+        roundTrips: list({ region: text, ms: number }),
+      }),
+    }),
+  });
 }
 
 function explanation({ text, int, flag } = primitives()) {

@@ -1,4 +1,4 @@
-/** `/v1/cluster`: the members, the ring, and the replicas of one key. */
+/** `/v1/cluster`: the members, the ring, their traffic, and the replicas of one key. */
 import type { MemberStatus } from "../../cluster/members/membership.ts";
 import type { Permit } from "../../core/access/permit.ts";
 import type { NodeId } from "../../core/base/ids.ts";
@@ -30,6 +30,7 @@ export class ClusterRoutes {
     return [
       get("", "metrics", (req) => this.#cluster(req)),
       get("/ring", "metrics", (req) => this.#ring(req)),
+      get("/traffic", "metrics", (req) => this.#traffic(req)),
       get("/explain/{ns}/{key}", "read", (req, permit) => this.#explain(req, permit)),
     ];
   }
@@ -101,6 +102,11 @@ export class ClusterRoutes {
       nodes,
       policies,
     });
+  }
+
+  async #traffic(req: HttpRequest): Promise<Response> {
+    parseQuery(req.query, []);
+    return jsonResponse(req, 200, { nodes: await this.#parts.deps.traffic() });
   }
 
   async #explain(req: HttpRequest, permit: Permit): Promise<Response> {

@@ -56,6 +56,7 @@ const OPS = [
 test.each([
   ["GET", "/v1/cluster", "Cluster", null],
   ["GET", "/v1/cluster/ring", "Ring", null],
+  ["GET", "/v1/cluster/traffic", "Traffic", null],
   ["GET", "/v1/cluster/change", "Change", null],
   ["GET", "/v1/namespaces", "Namespaces", null],
   ["GET", "/v1/tokens", "Tokens", null],
