@@ -170,6 +170,7 @@ export function createNode(options: NodeOptions): GyreNode {
     stop: async () => {
       stopping = true;
       plane.antiEntropy.stop();
+      await plane.watchSources.close();
       await Promise.all(background.map((worker) => worker.stop()));
       await cluster.stop();
       await plane.coordinator.idle();

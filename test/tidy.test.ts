@@ -69,6 +69,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     counters: ["bulk", "put", "replica"],
     bulk: [...DATA_PATH, "get", "put"],
     backup: [...DATA_PATH, "atomic", "get", "put", "bulk"],
+    watch: [...DATA_PATH, "atomic", "get", "put"],
     reaping: [...DATA_PATH, "recovery"],
     rebalance: [...DATA_PATH, "anti-entropy"],
   },

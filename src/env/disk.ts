@@ -47,6 +47,10 @@ export interface DiskScan {
   readonly end: Uint8Array | null;
   readonly reverse: boolean;
   readonly limit: number;
+  /** Only rows with a higher sequence. Not with `reverse`. */
+  readonly afterSequence?: number;
+  /** Leaves out this many rows at the beginning. Not with `reverse`. */
+  readonly skip?: number;
 }
 
 /** The row after which a scan in position order resumes. */

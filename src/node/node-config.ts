@@ -34,6 +34,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly contextEntriesMax?: number;
   /** For the ledgers of atomic keys: RECEIPT_LIMITS unless given. Only the simulator lowers them. */
   readonly receipts?: ReceiptLimits;
+  /** Replaces CHANGES_RING_KEYS, so that a test can overflow the ring. */
+  readonly changesRingKeys?: number;
   /** The size of the data directory's disk, which bounds the hint budget. 0 or absent when unknown. */
   readonly diskBytes?: number;
   /** How long hints wait for their targets: HINT_AGE_MAX_MS unless given. Only the simulator shortens it. */

@@ -11,6 +11,7 @@ import { treeWorker } from "../replication/anti-entropy/tree-worker.ts";
 import { treeWorld } from "../replication/anti-entropy/tree-world.ts";
 import { windowHandlers } from "../replication/backup/read-window.ts";
 import { Coordinator } from "../replication/coordinator.ts";
+import { DataGuard } from "../replication/data-guard.ts";
 import { handoffWorker } from "../replication/handoff/handoff.ts";
 import { PeerService } from "../replication/peer-service.ts";
 import type { Horizons } from "../replication/reaping/horizons.ts";
@@ -24,6 +25,7 @@ import { GapCheck } from "../replication/recovery/gap-check.ts";
 import { recoveryWorker } from "../replication/recovery/recovery.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { noteUnreadable } from "../replication/replica/rows.ts";
+import { WatchService } from "../replication/watch-service.ts";
 import { RowDigester } from "../storage/contract/row-digest.ts";
 import { spaceWorker } from "../storage/space-worker.ts";
 import { Trees } from "../storage/trees/trees.ts";
@@ -40,6 +42,7 @@ export interface DataPlane {
   readonly trees: Trees;
   readonly antiEntropy: AntiEntropy;
   readonly rebalance: RebalanceWorker;
+  readonly watchSources: WatchService;
   readonly handlers: MessageHandlers;
   workers(): readonly Worker[];
 }
@@ -68,6 +71,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const { syncHorizons } = reaping;
   const coordinator = new Coordinator(r);
   const service = new PeerService(r, coordinator, () => cluster.encodedLayout());
+  const watchSources = createWatchSources(parts, r, coordinator);
   const { key, keyId } = parts.keyring.active("row-digest");
   const trees = createTrees(r, key);
   const antiEntropy = new AntiEntropy({
@@ -80,18 +84,12 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   });
   const { figures } = antiEntropy;
   const scrub = scrubWorker({ r, trees, figures, intervalMs: config.scrubIntervalMs });
-  const bytesPerSecond = config.copyBytesPerSecond;
-  const transfer = createShardTransfer({
-    r,
-    trees,
-    keyId,
-    isStopping,
-    bytesPerSecond,
-    syncHorizons,
-  });
+  const copying = { isStopping, bytesPerSecond: config.copyBytesPerSecond, syncHorizons };
+  const transfer = createShardTransfer({ r, trees, keyId, ...copying });
   const gapCheck = new GapCheck(r, transfer.mayHaveOrphans);
   const handlers = [
     ...service.handlers(),
+    ...watchSources.handlers(),
     ...reaping.handlers,
     ...gapCheck.handlers(),
     ...new ActorsSeen(store.meta, awakeClock).handlers(),
@@ -122,9 +120,19 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     trees,
     antiEntropy,
     rebalance: transfer.worker,
+    watchSources,
     handlers,
     workers,
   };
+}
+
+function createWatchSources(
+  { cluster, config }: DataPlaneParts,
+  r: Replication,
+  { atomic }: Coordinator,
+): WatchService {
+  const guard = new DataGuard(r, () => cluster.encodedLayout());
+  return new WatchService(r, atomic, guard, config.changesRingKeys);
 }
 
 function createTrees(r: Replication, digestKey: Uint8Array): Trees {

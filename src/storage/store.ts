@@ -16,7 +16,7 @@ import type { Worker } from "../env/worker.ts";
 import { Actor } from "./actor.ts";
 import type { LargeValues } from "./contract/large-values.ts";
 import { EPOCH_LEASE_META } from "./contract/meta-names.ts";
-import type { RecordStore, RowWatcher, StoredRecord } from "./contract/record-store.ts";
+import type { RecordStore, StoredRecord } from "./contract/record-store.ts";
 import { digestToBytes, RowDigester } from "./contract/row-digest.ts";
 import { metaStoreOf } from "./meta-store-of.ts";
 import { BrokenPages } from "./repair/broken-pages.ts";
@@ -25,7 +25,7 @@ import { LiveCount } from "./rows/live-count.ts";
 import { RecordCache } from "./rows/record-cache.ts";
 import { RestoredRows } from "./rows/restored-rows.ts";
 import { RowChanges } from "./rows/row-changes.ts";
-import { type FoundRecord, type ReplacedRow, RowReader } from "./rows/row-reader.ts";
+import { type FoundRecord, type Replaced, RowReader, recordIn } from "./rows/row-reader.ts";
 import { type RowChanged, RowWriter } from "./rows/row-writer.ts";
 import { SideRows } from "./rows/side-rows.ts";
 import type { StoreCounters, StoreOptions, StoreUsage } from "./store-options.ts";
@@ -193,6 +193,7 @@ export class Store implements RecordStore {
     const row = { record, minted, head, body, valueBytes };
     const { sequence, isDurable } = this.#writer.write(key, row, old, () => this.checkRow(key));
     const digest = this.#changes.wrote(key, old, head, isDurable);
+    this.#changes.listener?.(key, sequence, recordIn(old), record);
     const encodedBytes = head.length + (valueBytes ?? body.length);
     const found = { state: "record", record, minted, sequence, encodedBytes, digest } as const;
     this.#cache.add(key.id, found, row);
@@ -266,9 +267,11 @@ export class Store implements RecordStore {
     return found.state === "record" ? digestToBytes(this.#changes.digestOf(key, found)) : null;
   }
 
-  watchRows(watcher: RowWatcher): void {
-    this.#changes.watch(watcher);
-  }
+  watchRows: RecordStore["watchRows"] = (watcher) => this.#changes.watch(watcher);
+
+  listenToWrites: RecordStore["listenToWrites"] = (listener) => {
+    this.#changes.listener = listener;
+  };
 
   watchSideRows: RecordStore["watchSideRows"] = (watcher) => this.#sideRows.watch(watcher);
 
@@ -338,7 +341,7 @@ export class Store implements RecordStore {
   }
 
   /** The row that a write of the key replaces. Needs no disk read if the key was just read. */
-  #replaced(key: Key): FoundRecord | ReplacedRow | null | "unknown" {
+  #replaced(key: Key): Replaced {
     const cached = this.#cache.peek(key.id);
     if (cached !== undefined) return cached;
     return this.#absentId === key.id ? null : this.#reader.head(key);

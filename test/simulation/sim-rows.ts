@@ -85,9 +85,12 @@ export class SimRows {
     const keys = this.#keys.get(range.namespace) ?? [];
     const from = lowerBound(keys, range.start);
     const to = range.end === null ? keys.length : Math.max(from, lowerBound(keys, range.end));
-    const found = range.reverse
-      ? keys.slice(Math.max(from, to - range.limit), to).reverse()
-      : keys.slice(from, Math.min(to, from + range.limit));
+    const { afterSequence = -1, skip = 0, limit } = range;
+    const isAbove = (key: (typeof keys)[number]): boolean =>
+      (this.#rows.get(rowId(range.namespace, key)) as DiskRow).sequence > afterSequence;
+    const inRange = keys.slice(from, to);
+    const wanted = afterSequence < 0 ? inRange : inRange.filter(isAbove);
+    const found = (range.reverse ? wanted.reverse() : wanted).slice(skip, skip + limit);
     return found.map((key) => {
       const { body: _, ...head } = this.#rows.get(rowId(range.namespace, key)) as DiskRow;
       return head;

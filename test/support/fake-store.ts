@@ -109,6 +109,7 @@ export class FakeStore implements RecordStore {
     const sequence = ++this.#sequence;
     const row = { key, record, minted, sequence };
     this.#tell(key, this.rows.get(key.id), row);
+    this.#listener?.(key, sequence, this.rows.get(key.id)?.record ?? null, record);
     this.rows.set(key.id, row);
     this.#clock.endOfTurn(() => {
       if (this.autoCommit) this.commit();
@@ -201,8 +202,10 @@ export class FakeStore implements RecordStore {
       .filter(({ key }) => compareBytes(key.bytes, request.start) >= 0)
       .filter(({ key }) => request.end === null || compareBytes(key.bytes, request.end) < 0)
       .sort((a, b) => compareBytes(a.key.bytes, b.key.bytes) * direction)
+      .filter(({ sequence }) => sequence > (request.afterSequence ?? -1))
+      .slice(request.skip ?? 0)
       .slice(0, request.limit)
-      .map(({ key, record }) =>
+      .map(({ key, record, sequence }) =>
         this.unreadable.has(key.id)
           ? ({ state: "unknown", keyBytes: key.bytes } as const)
           : ({
@@ -210,6 +213,7 @@ export class FakeStore implements RecordStore {
               keyBytes: key.bytes,
               record: withoutValues(record),
               head: encodeHead(record),
+              sequence,
             } as const),
       );
     const inRange = new Set(rows.map((row) => byteString(row.keyBytes)));
@@ -332,6 +336,12 @@ export class FakeStore implements RecordStore {
   watchRows(watcher: RowWatcher): void {
     this.#watchers.push(watcher);
   }
+
+  #listener: Parameters<RecordStore["listenToWrites"]>[0] = null;
+
+  listenToWrites: RecordStore["listenToWrites"] = (listener) => {
+    this.#listener = listener;
+  };
 
   #tell(key: Key, before: Row | undefined, after: Row | undefined): void {
     const digest = (row: Row | undefined) => (row === undefined ? null : digestOfRow(row));

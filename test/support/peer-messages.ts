@@ -38,6 +38,8 @@ import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messag
 import { INTRODUCE } from "../../src/replication/recovery/introduction.ts";
 import { PIECE } from "../../src/replication/values/piece-messages.ts";
 import { PUSH, PUSH_ABORT } from "../../src/replication/values/push-messages.ts";
+import { CHANGES } from "../../src/replication/watch/changes-message.ts";
+import { CONFIRM } from "../../src/replication/watch/confirm-message.ts";
 
 export const MESSAGES = {
   write: WRITE,
@@ -83,6 +85,8 @@ export const MESSAGES = {
   manyHeldRows: MANY_HELD_ROWS,
   vote: VOTE,
   pass: PASS,
+  changes: CHANGES,
+  confirm: CONFIRM,
   traffic: TRAFFIC,
 } as const;
 

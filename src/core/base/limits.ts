@@ -430,6 +430,25 @@ export const SCAN_SLICE_ROWS = 256;
  */
 export const SCAN_RESPONSE_BYTES_MAX = 16 * MIB;
 
+/** Recent writes whose keys a watched node keeps in memory. An asker who is further behind costs a scan. */
+export const CHANGES_RING_KEYS = 65_536;
+/** A node stops noting its writes this long after the last question for changes. */
+export const CHANGES_RING_IDLE_MS = 60_000;
+/** Questions for changes that one node has open, long polls included. More are refused, and asked again. */
+export const CHANGES_QUESTIONS_MAX = 1024;
+/** Key ranges in one question. A node with more watchers asks for wider ranges. */
+export const CHANGES_RANGES_MAX = 256;
+/** The longest poll. It must end well within the life of a message. */
+export const CHANGES_WAIT_MAX_MS = 5_000;
+/** Rows in one page of changes. */
+export const CHANGES_PAGE_ROWS_MAX = 1024;
+/** A page ends early once its heads take this much memory. */
+export const CHANGES_PAGE_BYTES = MIB;
+/** Rows that SQLite filters by sequence before the scan yields to the event loop: a millisecond or two. */
+export const CHANGES_SCAN_SLICE_ROWS = 4096;
+/** Slices after which a page ends, even without rows, so that a scan of any size meets its timeout. */
+export const CHANGES_SCAN_SLICES_MAX = 64;
+
 assert(COUNTER_MAX + 1 <= Number.MAX_SAFE_INTEGER, "counters must stay exact");
 assert(
   REQUEST_TIMEOUT_MAX_MS * 100 < MESSAGE_LIFE_MS * MESSAGE_AGE_PERCENT,

@@ -127,7 +127,7 @@ function heldBy(responses: readonly (CausalRecord | null)[], sibling: Sibling): 
 }
 
 /** Orders by stamp, then by dot, so that every reader chooses the same sibling. */
-function newestOf(siblings: readonly Sibling[]): Sibling | undefined {
+export function newestOf(siblings: readonly Sibling[]): Sibling | undefined {
   let newest: Sibling | undefined;
   for (const sibling of siblings)
     if (newest === undefined || isNewer(sibling, newest)) newest = sibling;

@@ -47,12 +47,7 @@ export class AtomicKeys {
   }
 
   async get({ key, timeoutMs, isBulk = false }: GetRequest): Promise<GetOutcome> {
-    const job = new Job(this.#jobs, { key, operation: GET, timeoutMs, isBulk, hops: 0 });
-    void readInOneRound(isBulk ? this.#router.bulk : this.#r, job).then(
-      () => this.#router.reroute(job),
-      (error: unknown) => job.abort(error),
-    );
-    const outcome = await job.outcome;
+    const outcome = await this.value({ key, operation: GET, timeoutMs, isBulk, hops: 0 });
     if (outcome.status !== "decided") {
       if (outcome.status === "quorum-not-reached") this.#r.counters.getsWithoutQuorum++;
       return outcome;
@@ -69,6 +64,16 @@ export class AtomicKeys {
       deletedSiblings: Number(value.deleted && isKnown),
       acks,
     };
+  }
+
+  /** Runs a get: in one round if it can, or else like a write. */
+  value(request: JobRequest): Promise<JobOutcome> {
+    const job = new Job(this.#jobs, request);
+    void readInOneRound(request.isBulk ? this.#router.bulk : this.#r, job).then(
+      () => this.#router.reroute(job),
+      (error: unknown) => job.abort(error),
+    );
+    return job.outcome;
   }
 
   /** REQUIRES: the value has at most ATOMIC_VALUE_BYTES_MAX. */

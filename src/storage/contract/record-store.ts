@@ -32,6 +32,10 @@ export interface ScanRequest {
   readonly end: Uint8Array | null;
   readonly reverse: boolean;
   readonly limit: number;
+  /** Only rows with a higher sequence. Not with `reverse`. */
+  readonly afterSequence?: number;
+  /** Leaves out this many rows at the beginning. Not with `reverse`. */
+  readonly skip?: number;
 }
 
 /** A row's record without values (each sibling's `value` is null); `unknown` rows are reported, never skipped. */
@@ -41,6 +45,7 @@ export type ScannedRow =
       readonly keyBytes: Uint8Array;
       readonly record: CausalRecord;
       readonly head: Uint8Array;
+      readonly sequence: number;
     }
   | { readonly state: "unknown"; readonly keyBytes: Uint8Array };
 
@@ -105,6 +110,14 @@ export interface RowWatcher {
   /** The row was replaced or deleted, and its previous content was unreadable. */
   lost(key: Key): void;
 }
+
+/** Called before the write is durable, and not for its rollback. `before` is null unless that record was cached. */
+export type WriteListener = (
+  key: Key,
+  sequence: number,
+  before: CausalRecord | null,
+  record: CausalRecord,
+) => void;
 
 export interface RecordStore {
   /** The actor for this start's dots. No other start and no copy of the database shares it. */
@@ -203,6 +216,8 @@ export interface RecordStore {
   /** A 16-byte keyed digest of (namespace, key, head). Null if there is no readable record. */
   digestOf(key: Key): Uint8Array | null;
   watchRows(watcher: RowWatcher): void;
+  /** Sets or removes the one listener. Every row gets its sequence in `write`, so it misses none. */
+  listenToWrites(listener: WriteListener | null): void;
   /** `watcher` is called for each side row that is written or dropped, before the change is durable. */
   watchSideRows(watcher: (name: RowName) => void): void;
   /** True while rows of a restored backup still have to be moved to the side table `restored`. */

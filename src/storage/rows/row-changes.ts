@@ -1,6 +1,6 @@
 import type { Key } from "../../core/base/key.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
-import type { RowWatcher } from "../contract/record-store.ts";
+import type { RowWatcher, WriteListener } from "../contract/record-store.ts";
 import type { RowDigest, RowDigester } from "../contract/row-digest.ts";
 import type { FoundRecord, Replaced, ReplacedRow } from "./row-reader.ts";
 
@@ -12,6 +12,7 @@ interface Change {
 
 /** Notifies watchers of each row change. On a rollback, it reports the batch's changes again in reverse. */
 export class RowChanges {
+  listener: WriteListener | null = null;
   readonly #digester: RowDigester;
   readonly #watchers: RowWatcher[] = [];
   readonly #open: Change[] = [];

@@ -53,6 +53,11 @@ export interface ReplacedRow {
 /** The row that a write replaces: null if there is none, `unknown` if it is unreadable. */
 export type Replaced = FoundRecord | ReplacedRow | null | "unknown";
 
+/** Null unless the replaced row came from the cache. */
+export function recordIn(old: Replaced): CausalRecord | null {
+  return old !== null && old !== "unknown" && "record" in old ? old.record : null;
+}
+
 /** Reads rows and verifies each one, because SQLite has no checksums in its main file. */
 export class RowReader {
   /** Reads that found a damaged row. */
@@ -254,7 +259,8 @@ export class RowReader {
   #trusted(row: DiskRowHead): ScannedRow {
     if (this.#checksum.matches(row)) {
       try {
-        return { state: "record", keyBytes: row.key, record: decodeHead(row.head), head: row.head };
+        const { key: keyBytes, head, sequence } = row;
+        return { state: "record", keyBytes, record: decodeHead(head), head, sequence };
       } catch (error) {
         this.#logger.error("row-undecodable", { namespace: row.namespace, reason: String(error) });
       }

@@ -7,6 +7,9 @@ import type { Statements } from "./statements.ts";
 const NO_BYTES = new Uint8Array(0);
 
 export function scanKeys(statements: Statements, range: DiskScan): DiskRowHead[] {
+  if (range.afterSequence !== undefined || range.skip !== undefined) {
+    return scanAbove(statements, range);
+  }
   const statement = statements.scan[
     (range.reverse ? 2 : 0) + (range.end === null ? 0 : 1)
   ] as SqliteStatement;
@@ -15,6 +18,16 @@ export function scanKeys(statements: Statements, range: DiskScan): DiskRowHead[]
       ? statement.all(range.namespace, range.start, range.limit)
       : statement.all(range.namespace, range.start, range.end, range.limit);
   return rows.map((row) => rowHead(range.namespace, row));
+}
+
+function scanAbove(statements: Statements, range: DiskScan): DiskRowHead[] {
+  const { namespace, start, end, limit, afterSequence = -1, skip = 0 } = range;
+  const [open, bounded] = statements.scanAbove as [SqliteStatement, SqliteStatement];
+  const rows =
+    end === null
+      ? open.all(namespace, start, afterSequence, limit, skip)
+      : bounded.all(namespace, start, end, afterSequence, limit, skip);
+  return rows.map((row) => rowHead(namespace, row));
 }
 
 /** @throws SqliteError "disordered" if the index and the table disagree. */

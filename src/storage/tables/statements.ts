@@ -13,6 +13,8 @@ export interface Statements {
   readonly delete: SqliteStatement;
   /** Forwards open, forwards bounded, backwards open, backwards bounded. */
   readonly scan: readonly SqliteStatement[];
+  /** Forwards, above a sequence and with an offset: open and bounded. */
+  readonly scanAbove: readonly SqliteStatement[];
   /** From the start of a position range, and after a row. */
   readonly scanPositions: readonly SqliteStatement[];
   /** Whether the next index entry after a row agrees with the table. */
@@ -35,6 +37,11 @@ export interface Statements {
 
 const SIDE_ROW_COLUMNS = `namespace, key, shelf, place, sequence, note, head, ${bodyIn("aside")} AS body`;
 const SIDE_ROW_BYTES = `length(head) - ${LOCAL_BYTES} + ${bodyBytesIn("aside")} + length(note)`;
+
+function scanAboveSql(end: string): string {
+  return `SELECT key, place, sequence, head FROM record
+    WHERE namespace = ? AND key >= ?${end} AND sequence > ? ORDER BY key LIMIT ? OFFSET ?`;
+}
 
 export function prepareStatements(database: SqliteDatabase): Statements {
   const scan = (end: string, order: string): SqliteStatement =>
@@ -78,6 +85,7 @@ export function prepareStatements(database: SqliteDatabase): Statements {
       scan("", "DESC"),
       scan(" AND key < ?", "DESC"),
     ],
+    scanAbove: ["", " AND key < ?"].map((end) => database.prepare(scanAboveSql(end))),
     scanPositions: [
       scanPositions("named.place >= ?"),
       scanPositions("(named.place, named.namespace, named.key) > (?, ?, ?)"),

@@ -1,0 +1,113 @@
+/** Both ends of the peer messages of watch: asks sources and owners for this node's watchers, and responds to peers. */
+import { type MessageHandlers, PeerError, type WireFields } from "../cluster/peers/peer-channel.ts";
+import type { NodeId } from "../core/base/ids.ts";
+import { SqliteError } from "../env/sqlite.ts";
+import type { AtomicKeys } from "./atomic/atomic-keys.ts";
+import { showRow } from "./atomic/vote.ts";
+import { type DataGuard, notReady } from "./data-guard.ts";
+import { decodeRead } from "./messages/data-messages.ts";
+import type { Replication } from "./replica/context.ts";
+import { ChangeSource } from "./watch/changes.ts";
+import {
+  CHANGES,
+  type ChangesPage,
+  type ChangesQuestion,
+  decodeChanges,
+  decodeChangesPage,
+  encodeChanges,
+  encodeChangesPage,
+} from "./watch/changes-message.ts";
+import { CONFIRM, encodeHeldRow } from "./watch/confirm-message.ts";
+import { confirmAtomic } from "./watch/confirmed-atomic.ts";
+import {
+  CONFIRM_TIMEOUT_MS,
+  ConfirmedReader,
+  type ConfirmRequest,
+} from "./watch/confirmed-read.ts";
+import type { KeyState } from "./watch/key-state.ts";
+import type { WatchSources } from "./watch/sources.ts";
+
+export class WatchService implements WatchSources {
+  readonly #r: Replication;
+  readonly #atomic: AtomicKeys;
+  readonly #guard: DataGuard;
+  readonly #source: ChangeSource;
+  readonly #reader: ConfirmedReader;
+  #isClosed = false;
+
+  /** `ringKeys` replaces CHANGES_RING_KEYS in tests. */
+  constructor(r: Replication, atomic: AtomicKeys, guard: DataGuard, ringKeys?: number) {
+    this.#r = r;
+    this.#atomic = atomic;
+    this.#guard = guard;
+    this.#source = new ChangeSource(r, ringKeys);
+    this.#reader = new ConfirmedReader(r);
+  }
+
+  handlers(): MessageHandlers {
+    return [
+      [
+        CHANGES,
+        (fields, { from }) => this.#page(decodeChanges(fields), from).then(encodeChangesPage),
+      ],
+      [CONFIRM, (fields, { from }) => this.#showRow(fields, from)],
+    ];
+  }
+
+  async changes(node: NodeId, question: ChangesQuestion): Promise<ChangesPage | null> {
+    const { channel, env, self } = this.#r;
+    if (this.#isClosed) return null;
+    try {
+      if (node === self) return await this.#page(question, self);
+      const options = { timeoutMs: question.waitMs + CONFIRM_TIMEOUT_MS, lane: "direct" } as const;
+      const fields = await channel.send(node, CHANGES, encodeChanges(question), options);
+      return decodeChangesPage(env.hasher, fields, question);
+    } catch (error) {
+      if (!(error instanceof PeerError)) throw error;
+      if (error.code === "stale_layout" && node !== self) this.#r.adoptRefusal(error.detail);
+      return null;
+    }
+  }
+
+  confirm(request: ConfirmRequest): Promise<KeyState | null> {
+    if (request.namespace.kind !== "atomic") return this.#reader.read(request);
+    return this.#isClosed ? Promise.resolve(null) : confirmAtomic(this.#r, this.#atomic, request);
+  }
+
+  /** Ends the long polls at this node, and lets no further work begin. */
+  close(): Promise<void> {
+    this.#isClosed = true;
+    this.#source.close();
+    return this.#reader.close();
+  }
+
+  async #page(question: ChangesQuestion, from: NodeId): Promise<ChangesPage> {
+    const admit = (): Promise<void> | null => {
+      this.#guard.refuseIfCopy();
+      return this.#guard.admit(question.layoutVersion, from, question.ranges[0]?.namespace);
+    };
+    await admit();
+    try {
+      const page = await this.#source.page(question);
+      // A shard may have moved away during the wait or the scan, and its rows with it.
+      await admit();
+      return page;
+    } catch (error) {
+      if (!(error instanceof SqliteError) || error.kind === "other") throw error;
+      this.#r.env.logger.warn("own-scan-failed", { error: error.message });
+      throw notReady("a page of the database is unreadable");
+    }
+  }
+
+  #showRow(fields: WireFields, from: NodeId): WireFields | Promise<WireFields> {
+    const message = decodeRead(this.#r.env.hasher, fields);
+    const { layoutVersion, key } = message;
+    const fetching = this.#guard.admit(layoutVersion, from, key.namespace);
+    if (fetching !== null) return fetching.then(() => this.#showRow(fields, from));
+    this.#guard.refuseIfCopy();
+    this.#r.counters.replicaReads++;
+    const row = showRow(this.#r, key, this.#guard.owner(key));
+    if (row instanceof Promise) return row.then((durable) => encodeHeldRow(durable, message));
+    return encodeHeldRow(row, message);
+  }
+}

@@ -1,0 +1,161 @@
+/** Collects the rows of one page of changes, by key or by a scan (rules 1, 2 and 14 of docs/internals/watch.md). */
+import { valueSiblingOf } from "../../core/atomic/columns.ts";
+import { compareBytes, keyAfter } from "../../core/base/bytes.ts";
+import {
+  CHANGES_PAGE_BYTES,
+  CHANGES_SCAN_SLICE_ROWS,
+  CHANGES_SCAN_SLICES_MAX,
+  SCAN_SLICE_ROWS,
+} from "../../core/base/limits.ts";
+import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
+import { recordBytes, withoutValues } from "../../core/records/record.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import type { RowName, ScannedRow } from "../../storage/contract/record-store.ts";
+import type { Needs } from "../replica/context.ts";
+import { committed, keyOf } from "../replica/rows.ts";
+import type { ChangedRow, ChangesQuestion, ExpiryWindow } from "./changes-message.ts";
+import { endOf, nameOf, type SortKey, type Span } from "./changes-spans.ts";
+
+type Deps = Needs<"env" | "rebuild" | "store">;
+
+interface Slice {
+  readonly rows: readonly ScannedRow[];
+  /** The last key that the slice covers; null if it reaches the end of its span. */
+  readonly last: Uint8Array | null;
+}
+
+export class PageRows {
+  readonly rows: ChangedRow[] = [];
+  last: RowName | null = null;
+  nextExpiryMs = Number.POSITIVE_INFINITY;
+  readonly #r: Deps;
+  readonly #question: ChangesQuestion;
+  #bytes = 0;
+  /** Rows that the scan has gone through, as a share of one slice. */
+  #work = 0;
+
+  constructor(r: Deps, question: ChangesQuestion) {
+    this.#r = r;
+    this.#question = question;
+  }
+
+  /** Reads the rows of these keys, which are in order. The caller waits until they are durable. */
+  read(keys: readonly SortKey[]): this {
+    for (const [at, sortKey] of keys.entries()) {
+      const name = nameOf(sortKey);
+      this.#addStored(name);
+      const isFull = at + 1 >= this.#question.limit || this.#isFull;
+      if (!isFull || at === keys.length - 1) continue;
+      this.last = name;
+      break;
+    }
+    return this;
+  }
+
+  /** Scans for durable rows above the sequence. Calls `pause` between slices. @throws SqliteError */
+  async scan(spans: readonly Span[], after: number, pause: () => Promise<void>): Promise<void> {
+    let slices = 0;
+    for (const span of spans) {
+      const { namespace, bytes } = nameOf(span.start);
+      const end = endOf(span);
+      for (let start = bytes; ; ) {
+        if (this.#work >= 1) {
+          this.#work = 0;
+          slices++;
+          await pause();
+        }
+        const slice = await committed(this.#r, () => this.#slice(namespace, start, end, after));
+        for (const row of slice.rows) {
+          this.#addScanned(namespace, row);
+          if (!this.#isFull) continue;
+          this.last = { namespace, bytes: row.keyBytes };
+          return;
+        }
+        if (slice.last === null) break;
+        if (slices + 1 >= CHANGES_SCAN_SLICES_MAX) {
+          this.last = { namespace, bytes: slice.last };
+          return;
+        }
+        start = keyAfter(slice.last);
+      }
+    }
+  }
+
+  get #isFull(): boolean {
+    return this.rows.length >= this.#question.limit || this.#bytes >= CHANGES_PAGE_BYTES;
+  }
+
+  #slice(namespace: number, start: Uint8Array, end: Uint8Array | null, after: number): Slice {
+    const { store } = this.#r;
+    const range = { namespace, start, end, reverse: false };
+    const limit = Math.min(SCAN_SLICE_ROWS, this.#question.limit);
+    // The size of a span is unknown until it is scanned, so a short one is counted as a sixteenth of a slice.
+    this.#work += 1 / 16;
+    const { window } = this.#question;
+    if (window !== null) {
+      // An expiry is inside the head, where SQL cannot filter by it.
+      const { rows } = store.scan({ ...range, limit: SCAN_SLICE_ROWS });
+      const last = this.#lastOf(rows, SCAN_SLICE_ROWS);
+      return { rows: rows.filter((row) => this.#isDue(row, window) || isAbove(row, after)), last };
+    }
+    const [bound] = store.scan({ ...range, skip: CHANGES_SCAN_SLICE_ROWS - 1, limit: 1 }).rows;
+    const sliceEnd = bound === undefined ? end : keyAfter(bound.keyBytes);
+    const { rows } = store.scan({ ...range, end: sliceEnd, afterSequence: after, limit });
+    const last = this.#lastOf(rows, limit) ?? bound?.keyBytes ?? null;
+    if (bound !== undefined) this.#work = 1;
+    // A damaged key may be out of order, and must not turn the scan back.
+    return { rows, last: last !== null && compareBytes(last, start) < 0 ? start : last };
+  }
+
+  /** The last key of a full slice. */
+  #lastOf(rows: readonly ScannedRow[], limit: number): Uint8Array | null {
+    this.#work += rows.length / SCAN_SLICE_ROWS;
+    return rows[limit - 1]?.keyBytes ?? null;
+  }
+
+  /** Whether the row expires in the window. Notes its later expiries. */
+  #isDue(row: ScannedRow, { fromMs, toMs }: ExpiryWindow): boolean {
+    const expiries = row.state === "record" ? expiriesOf(row.record) : [];
+    this.nextExpiryMs = Math.min(this.nextExpiryMs, ...expiries.filter((atMs) => atMs > toMs));
+    return expiries.some((atMs) => atMs >= fromMs && atMs <= toMs);
+  }
+
+  #addStored({ namespace, bytes }: RowName): void {
+    const key = keyOf(this.#r, namespace, bytes);
+    if (key === null) return;
+    const stored = this.#r.store.peek(key);
+    // Its write was rolled back, or the row has been removed since.
+    if (stored.state === "absent") return;
+    this.#add({ key, head: stored.state === "record" ? withoutValues(stored.record) : null });
+  }
+
+  #addScanned(namespace: number, row: ScannedRow): void {
+    const key = keyOf(this.#r, namespace, row.keyBytes);
+    if (key !== null) this.#add({ key, head: row.state === "record" ? row.record : null });
+  }
+
+  #add(row: ChangedRow): void {
+    const { key, head } = row;
+    if (head === null) this.#r.rebuild.noteUnreadable(key);
+    else if (hasNoRevision(head)) return;
+    else this.#bytes += head.siblings.reduce((sum, one) => sum - one.valueBytes, recordBytes(head));
+    this.rows.push(row);
+  }
+}
+
+/** The sequence of an unreadable row is unknown. */
+function isAbove(row: ScannedRow, after: number): boolean {
+  return row.state === "unknown" || row.sequence > after;
+}
+
+/** When the record's values expire. The receipts of an atomic key are not among them. */
+export function expiriesOf(record: CausalRecord): number[] {
+  return dataOf(record)
+    .siblings.filter(({ deleted, expiresAtMs }) => !deleted && expiresAtMs !== 0)
+    .map(({ expiresAtMs }) => expiresAtMs);
+}
+
+/** An atomic key that was never written may still have a promise, or the receipt of a refused write. */
+export function hasNoRevision(record: CausalRecord): boolean {
+  return isAtomicRecord(record) && (valueSiblingOf(record)?.stamp ?? 0) === 0;
+}

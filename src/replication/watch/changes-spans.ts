@@ -1,0 +1,64 @@
+/** The keys that a question for changes is about, in a form that is cheap to compare. */
+import { byteString, bytesFromByteString } from "../../core/base/bytes.ts";
+import type { RowName } from "../../storage/contract/record-store.ts";
+import type { ChangesQuestion } from "./changes-message.ts";
+
+/** A row's namespace in two characters, then one character for each byte of its key. Sorts like `compareNames`. */
+export type SortKey = string;
+
+/** Follows every key of a namespace, because it is above any byte. */
+const END = "\u0100";
+
+/** Part of one namespace. `end` is exclusive. */
+export interface Span {
+  readonly start: SortKey;
+  readonly end: SortKey;
+}
+
+export function sortKeyOf({ namespace, bytes }: RowName): SortKey {
+  return String.fromCharCode(namespace >>> 16, namespace & 0xffff) + byteString(bytes);
+}
+
+export function nameOf(key: SortKey): RowName {
+  const namespace = key.charCodeAt(0) * 0x10000 + key.charCodeAt(1);
+  return { namespace, bytes: bytesFromByteString(key.slice(2)) };
+}
+
+/** The end of a span as a scan takes it. */
+export function endOf({ end }: Span): Uint8Array | null {
+  return end.slice(2) === END ? null : nameOf(end).bytes;
+}
+
+/** The question's ranges after its `afterKey`: in order, disjoint and not empty. */
+export function spansOf({ ranges, afterKey }: ChangesQuestion): Span[] {
+  const first = afterKey === null ? "" : `${sortKeyOf(afterKey)}\0`;
+  const asked = ranges.map(({ namespace, start, end }) => {
+    const from = sortKeyOf({ namespace, bytes: start });
+    const hasBegun = from < first;
+    return {
+      start: hasBegun ? first : from,
+      end: end === null ? from.slice(0, 2) + END : sortKeyOf({ namespace, bytes: end }),
+    };
+  });
+  const spans: { start: SortKey; end: SortKey }[] = [];
+  for (const span of asked.sort((a, b) => Number(a.start > b.start) - Number(a.start < b.start))) {
+    if (span.start >= span.end) continue;
+    const previous = spans.at(-1);
+    if (previous === undefined || previous.end < span.start) spans.push(span);
+    else if (previous.end < span.end) previous.end = span.end;
+  }
+  return spans;
+}
+
+export function isInSpans(spans: readonly Span[], key: SortKey): boolean {
+  let low = 0;
+  let high = spans.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const { start, end } = spans[middle] as Span;
+    if (key < start) high = middle;
+    else if (key >= end) low = middle + 1;
+    else return true;
+  }
+  return false;
+}

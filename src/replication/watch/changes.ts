@@ -1,0 +1,183 @@
+/**
+ * The source of changes on a storage node (rules 1 to 3 of docs/internals/watch.md). It names the keys whose rows were
+ * written above a sequence, and remembers no asker.
+ */
+import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { valueSiblingOf } from "../../core/atomic/columns.ts";
+import {
+  CHANGES_QUESTIONS_MAX,
+  CHANGES_RING_IDLE_MS,
+  CHANGES_RING_KEYS,
+} from "../../core/base/limits.ts";
+import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import type { Timer } from "../../env/clock.ts";
+import type { WriteListener } from "../../storage/contract/record-store.ts";
+import type { Needs } from "../replica/context.ts";
+import { committed } from "../replica/rows.ts";
+import type { ChangesPage, ChangesQuestion, SourcePosition } from "./changes-message.ts";
+import { ChangesRing } from "./changes-ring.ts";
+import { hasNoRevision, PageRows } from "./changes-rows.ts";
+import { isInSpans, type Span, sortKeyOf, spansOf } from "./changes-spans.ts";
+import { isSameRevision } from "./key-state.ts";
+
+type Deps = Needs<"env" | "may" | "rebuild" | "store">;
+
+/** A question that waits for a write. */
+interface Poll {
+  readonly spans: readonly Span[];
+  wake(): void;
+}
+
+export class ChangeSource {
+  readonly #r: Deps;
+  readonly #ringKeys: number;
+  readonly #polls = new Set<Poll>();
+  /** Null while nobody asks. */
+  #ring: ChangesRing | null = null;
+  #idleTimer: Timer | null = null;
+  #askedMs = 0;
+  #running = 0;
+  #isClosed = false;
+
+  constructor(r: Deps, ringKeys: number = CHANGES_RING_KEYS) {
+    this.#r = r;
+    this.#ringKeys = ringKeys;
+  }
+
+  /** @throws PeerError refused `overloaded` or `not_ready`; SqliteError when pages cannot be read. */
+  async page(question: ChangesQuestion): Promise<ChangesPage> {
+    this.#refuseIfClosed();
+    if (this.#running >= CHANGES_QUESTIONS_MAX) {
+      throw new PeerError("refused", "overloaded", "This node has too many questions for changes");
+    }
+    this.#running++;
+    try {
+      return await this.#answer(question);
+    } finally {
+      this.#running--;
+    }
+  }
+
+  /** Refuses the questions that wait, and all later ones. Call it before the store closes. */
+  close(): void {
+    this.#isClosed = true;
+    this.#dropRing();
+    for (const poll of this.#polls) poll.wake();
+  }
+
+  async #answer(question: ChangesQuestion): Promise<ChangesPage> {
+    const { env, store } = this.#r;
+    const arrivedMs = env.clock.monotonicMs();
+    const ring = this.#keepRing(arrivedMs);
+    const spans = spansOf(question);
+    // Rule 3: the position that "now" stands for must not be rolled back either.
+    const now = await committed(this.#r, () => this.#position());
+    const after = sequenceAfter(question.after, now);
+    const hasNothing = (): boolean =>
+      ring.reaches(after)
+        ? ring.keysAfter(after, spans, 1).length === 0
+        : after >= store.lastSequence();
+    if (question.waitMs > 0 && question.window === null && hasNothing()) {
+      await this.#wait(spans, question.waitMs);
+      // The write that ended the wait shares its commit with others, which belong in the same page.
+      await committed(this.#r, () => this.#refuseIfClosed());
+    }
+    const page = await committed(this.#r, () => {
+      this.#refuseIfClosed();
+      const found = new PageRows(this.#r, question);
+      const isRead = question.window === null && ring.reaches(after);
+      if (isRead) found.read(ring.keysAfter(after, spans, question.limit + 1));
+      const waitedMs = Math.floor(env.clock.monotonicMs() - arrivedMs);
+      return { ...this.#position(), found, isRead, waitedMs, was: this.#isRebuilding(question) };
+    });
+    let isRebuilding = page.was;
+    if (!page.isRead) {
+      await page.found.scan(spans, after, async () => {
+        await new Promise<void>((resolve) => env.clock.endOfTurn(resolve));
+        this.#refuseIfClosed();
+        isRebuilding ||= this.#isRebuilding(question);
+      });
+    }
+    if (store.databaseId !== now.database) throw notReady("its database has been replaced");
+    const { database, sequence, waitedMs, found } = page;
+    const { rows, last, nextExpiryMs } = found;
+    const isWhole = after === 0;
+    return { database, sequence, isWhole, isRebuilding, waitedMs, rows, last, nextExpiryMs };
+  }
+
+  #position(): SourcePosition {
+    return { database: this.#r.store.databaseId, sequence: this.#r.store.lastSequence() };
+  }
+
+  #isRebuilding({ ranges }: ChangesQuestion): boolean {
+    const { may } = this.#r;
+    return !may.countForScans || ranges.some(({ namespace }) => !may.countForNamespace(namespace));
+  }
+
+  #wait(spans: readonly Span[], waitMs: number): Promise<void> {
+    this.#refuseIfClosed();
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        this.#polls.delete(poll);
+        resolve();
+      };
+      const poll = { spans, wake };
+      const timer = this.#r.env.clock.after(waitMs, wake);
+      this.#polls.add(poll);
+    });
+  }
+
+  readonly #wrote: WriteListener = (key, sequence, before, record) => {
+    if (isOnlyConsensus(before, record)) return;
+    const sortKey = sortKeyOf(key);
+    this.#ring?.add(sortKey, sequence);
+    for (const poll of this.#polls) if (isInSpans(poll.spans, sortKey)) poll.wake();
+  };
+
+  /** Rule 2: the ring exists only while questions come. */
+  #keepRing(nowMs: number): ChangesRing {
+    this.#askedMs = nowMs;
+    if (this.#ring !== null) return this.#ring;
+    this.#ring = new ChangesRing(this.#ringKeys, this.#r.store.lastSequence());
+    this.#r.store.listenToWrites(this.#wrote);
+    this.#dropRingIfIdle();
+    return this.#ring;
+  }
+
+  readonly #dropRingIfIdle = (): void => {
+    const { clock } = this.#r.env;
+    // A question that is still running relies on the ring, even after a long pause of the process.
+    const idleMs = this.#running > 0 ? 0 : clock.monotonicMs() - this.#askedMs;
+    if (idleMs >= CHANGES_RING_IDLE_MS) this.#dropRing();
+    else this.#idleTimer = clock.after(CHANGES_RING_IDLE_MS - idleMs, this.#dropRingIfIdle);
+  };
+
+  #dropRing(): void {
+    this.#idleTimer?.cancel();
+    this.#ring = null;
+    this.#r.store.listenToWrites(null);
+  }
+
+  #refuseIfClosed(): void {
+    if (this.#isClosed) throw notReady("it is stopping");
+  }
+}
+
+/** Rule 3: only a position of this database says what the asker has. One in its future shows that it was set back. */
+function sequenceAfter(asked: ChangesQuestion["after"], now: SourcePosition): number {
+  if (asked === "now") return now.sequence;
+  if (asked === null || asked.database !== now.database) return 0;
+  return asked.sequence <= now.sequence ? asked.sequence : 0;
+}
+
+/** The write changes an atomic key's promise, ballot or receipts, and leaves its value as it was. */
+function isOnlyConsensus(before: CausalRecord | null, record: CausalRecord): boolean {
+  if (!isAtomicRecord(record)) return false;
+  return hasNoRevision(record) || isSameRevision(valueSiblingOf(before), valueSiblingOf(record));
+}
+
+function notReady(reason: string): PeerError {
+  return new PeerError("refused", "not_ready", `This node cannot list changes: ${reason}`);
+}

@@ -1,0 +1,34 @@
+/** The peer message `confirm`: a read of an owner's own row, whose response counts like an ack. */
+import { messageKind, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { Hasher } from "../../core/base/hasher.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import type { Vote } from "../atomic/vote.ts";
+import {
+  decodeAck,
+  decodeReadResponse,
+  encodeAck,
+  encodeReadResponse,
+  type ReadMessage,
+} from "../messages/data-messages.ts";
+
+/** Its fields are those of `read`. */
+export const CONFIRM = messageKind(78, "confirm", "nothing-stored");
+
+/** A durable row. Hints are left out, because they do not stay with the owner. */
+export type HeldRow = Pick<Vote, "record" | "counts" | "generations">;
+
+export function encodeHeldRow(row: HeldRow, message: ReadMessage): WireFields {
+  return [...encodeAck(row.generations), ...encodeReadResponse(row, message)];
+}
+
+/** @throws PeerError refused `bad_message` */
+export function decodeHeldRow(
+  hasher: Hasher,
+  fields: WireFields,
+  asked: { readonly node: NodeId; readonly owners: number; readonly known: CausalRecord | null },
+): HeldRow {
+  const generations = decodeAck(fields, asked.owners);
+  const { record, counts } = decodeReadResponse(hasher, fields.slice(1), asked.node, asked.known);
+  return { record, counts, generations };
+}
