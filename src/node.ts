@@ -96,6 +96,8 @@ export interface GyreNode {
   readonly removed: Promise<void>;
   /** Tells all peers to route around this node, which keeps serving them until `stop`. False if it has none. */
   announceStop(): Promise<boolean>;
+  /** Ends every watch with 503, and refuses new ones. `stop` does it too. */
+  endWatches(): void;
   /** Ends background work, then commits and closes the store. Requests under way should have ended before. */
   stop(): Promise<void>;
   /** Resolves when the background work caused by requests so far (read repair) has ended. */
@@ -167,8 +169,10 @@ export function createNode(options: NodeOptions): GyreNode {
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
     announceStop: () => cluster.announceStop(),
+    endWatches: () => plane.hub.stop(),
     stop: async () => {
       stopping = true;
+      plane.hub.stop();
       plane.antiEntropy.stop();
       await plane.watchSources.close();
       await Promise.all(background.map((worker) => worker.stop()));
@@ -285,6 +289,7 @@ function createHttpApp(
   const service = new Service({
     ...shared,
     store: coordinator,
+    watches: plane.hub,
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
     confirmedWallMs: () => cluster.confirmedWallMs(),
@@ -301,6 +306,7 @@ function createHttpApp(
       nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance }),
       () => antiEntropyMetrics(antiEntropy.figures, trees),
       () => peerTlsMetrics(options.tls),
+      () => plane.hub.collect(),
     ],
     nodeInfo: () => ({
       version: VERSION,

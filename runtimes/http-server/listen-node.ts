@@ -45,7 +45,8 @@ interface Exchange {
   readonly incoming: IncomingMessage;
   readonly outgoing: ServerResponse;
 }
-const CONNECTIONS_MAX = 8_192;
+/** Leaves room for requests beside the most watchers that a node takes. */
+const CONNECTIONS_MAX = 16_384;
 /** Peers close idle connections after 30 s. A server that closed first could race with their next request. */
 const KEEP_ALIVE_MS = 65_000;
 

@@ -18,7 +18,7 @@ import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
-import { expectFilesForStart, watchOpenFiles } from "../system/open-files.ts";
+import { expectFilesForStart, longConnectionsMax, watchOpenFiles } from "../system/open-files.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -93,7 +93,7 @@ export async function runNode(
     const secrets = readSecrets(config, files, data.ownSecret);
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const node = createNode({
-      config: { ...config.node, secrets, diskBytes: freeSpaceAt(dataDirectory).bytes },
+      config: { ...config.node, secrets, ...limitsOfMachine(dataDirectory) },
       env: { ...env, transport: withWan(transport) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
@@ -145,6 +145,10 @@ export async function runNode(
   }
 }
 
+function limitsOfMachine(dataDirectory: string) {
+  return { diskBytes: freeSpaceAt(dataDirectory).bytes, longConnectionsMax: longConnectionsMax() };
+}
+
 interface Served {
   readonly node: GyreNode;
   readonly fetch: ClientFetch;
@@ -175,6 +179,8 @@ async function* listeners(
       },
     });
   }
+  // A stream never ends by itself, so the listener would wait for its whole grace period.
+  yield { stop: () => node.endWatches() };
   if (config.healthListen !== null) {
     yield await listening("health checks", config.healthListen, {
       listen: listenHealth,

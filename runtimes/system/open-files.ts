@@ -32,6 +32,12 @@ export function clientConnectionsMax(limit: number | null = LIMIT): number {
   return Math.floor(Math.max(limit - reserved, limit * RESERVED.share));
 }
 
+/** How many of those connections may stay busy for good, as watches do. The rest is reserved for requests. */
+export function longConnectionsMax(limit: number | null = LIMIT): number {
+  const all = clientConnectionsMax(limit);
+  return all - Math.min(RESERVED.max, Math.ceil(all * RESERVED.share));
+}
+
 /** Turns EMFILE and ENFILE into an OpenFilesError, and returns any other error unchanged. */
 export function nameOpenFiles(cause: unknown): unknown {
   const { code, message } = (cause ?? {}) as {

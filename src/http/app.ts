@@ -23,7 +23,7 @@ import {
   respondPlainly,
   thrownResponse,
 } from "./message/http-request.ts";
-import { BATCH_PREFIX, KEYS_PREFIX, KV_PREFIX } from "./message/paths.ts";
+import { BATCH_PREFIX, KEYS_PREFIX, KV_PREFIX, WATCH_PREFIX } from "./message/paths.ts";
 import { HttpProblem } from "./message/problem.ts";
 import { UploadBudget } from "./message/upload-budget.ts";
 import { targetOf } from "./request/target.ts";
@@ -42,6 +42,7 @@ import { quarantineRoute } from "./routes/quarantine-route.ts";
 import { RebalanceRoutes } from "./routes/rebalance-routes.ts";
 import type { Route } from "./routes/route.ts";
 import { TokenRoutes } from "./routes/token-routes.ts";
+import { watchRoute } from "./routes/watch-route.ts";
 
 export interface HttpApp {
   /**
@@ -66,6 +67,7 @@ export function createApp(given: HttpDeps): HttpApp {
   const routes = [
     ...kv.routes(),
     listRoute(parts),
+    watchRoute(parts),
     batchRoute(parts),
     ...new NamespaceRoutes(parts).routes(),
     ...new ClusterRoutes(parts).routes(),
@@ -99,6 +101,7 @@ export function createApp(given: HttpDeps): HttpApp {
 /** Requests that match no route count too, under the operation that they were meant for. */
 function routedOperation(path: string): Operation {
   if (path.startsWith(KEYS_PREFIX)) return "list";
+  if (path.startsWith(WATCH_PREFIX)) return "watch";
   return path.startsWith(BATCH_PREFIX) ? "batch" : "other";
 }
 

@@ -6,6 +6,7 @@ import {
   BODY_BYTES_UNTIMED,
   REQUEST_TIMEOUT_MAX_MS,
 } from "../core/base/limits.ts";
+import type { WatchLimits } from "../replication/watch/hub-parts.ts";
 
 /** As in package.json; a test holds them together. A constant, because single binaries carry no package.json. */
 export const VERSION = "0.2.0";
@@ -38,6 +39,10 @@ export interface NodeConfig extends ClusterConfig {
   readonly changesRingKeys?: number;
   /** The size of the data directory's disk, which bounds the hint budget. 0 or absent when unknown. */
   readonly diskBytes?: number;
+  /** Replaces some of WATCH_LIMITS. Only tests and the simulator lower them. */
+  readonly watch?: Partial<WatchLimits>;
+  /** Lowers WATCHERS_MAX, where the process may open few files. */
+  readonly longConnectionsMax?: number;
   /** How long hints wait for their targets: HINT_AGE_MAX_MS unless given. Only the simulator shortens it. */
   readonly hintAgeMs?: number;
   /** ANTI_ENTROPY_INTERVAL_MS unless given. */

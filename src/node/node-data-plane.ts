@@ -25,6 +25,8 @@ import { GapCheck } from "../replication/recovery/gap-check.ts";
 import { recoveryWorker } from "../replication/recovery/recovery.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { noteUnreadable } from "../replication/replica/rows.ts";
+import { Hub } from "../replication/watch/hub.ts";
+import { WATCH_LIMITS } from "../replication/watch/hub-parts.ts";
 import { WatchService } from "../replication/watch-service.ts";
 import { RowDigester } from "../storage/contract/row-digest.ts";
 import { spaceWorker } from "../storage/space-worker.ts";
@@ -43,6 +45,7 @@ export interface DataPlane {
   readonly antiEntropy: AntiEntropy;
   readonly rebalance: RebalanceWorker;
   readonly watchSources: WatchService;
+  readonly hub: Hub;
   readonly handlers: MessageHandlers;
   workers(): readonly Worker[];
 }
@@ -121,6 +124,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     antiEntropy,
     rebalance: transfer.worker,
     watchSources,
+    hub: createHub(parts, r, watchSources),
     handlers,
     workers,
   };
@@ -133,6 +137,19 @@ function createWatchSources(
 ): WatchService {
   const guard = new DataGuard(r, () => cluster.encodedLayout());
   return new WatchService(r, atomic, guard, config.changesRingKeys);
+}
+
+function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService): Hub {
+  const { config, cluster } = parts;
+  const watchers = Math.min(WATCH_LIMITS.watchers, config.longConnectionsMax ?? Infinity);
+  return new Hub({
+    r,
+    clock: parts.awakeClock,
+    sources,
+    conflictOf: (namespace) => cluster.settings.get(namespace).conflict,
+    graceMs: config.graceMs ?? GRACE_DEFAULT_MS,
+    limits: { ...WATCH_LIMITS, watchers, ...config.watch },
+  });
 }
 
 function createTrees(r: Replication, digestKey: Uint8Array): Trees {

@@ -4,6 +4,7 @@ import type { NamespaceSettingsStore } from "../cluster/settings/namespace-setti
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
+import type { Watches } from "../replication/watch/events.ts";
 import type { ResentAdds } from "./resent-adds.ts";
 import type { Sealer, TokenKeys } from "./sealer.ts";
 import type { StaleCache } from "./stale-cache.ts";
@@ -11,6 +12,7 @@ import type { StaleCache } from "./stale-cache.ts";
 export interface ServiceDeps {
   readonly env: Env;
   readonly store: ReplicatedStore;
+  readonly watches: Watches;
   readonly membership: Pick<Membership, "layout" | "lacksNamespaces" | "refusesWrites">;
   readonly settings: Pick<NamespaceSettingsStore, "get">;
   readonly keyring: TokenKeys;

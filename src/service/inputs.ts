@@ -92,6 +92,23 @@ export interface ListInput extends NamespaceInput {
   readonly cursor?: string | null;
 }
 
+export interface WatchInput {
+  readonly namespace: string;
+  /** At most one of these two. With neither, the whole namespace is watched. */
+  readonly prefix?: string | null;
+  readonly key?: string | null;
+  /** Begin with a reset and every key. */
+  readonly state?: boolean | null;
+  readonly values?: boolean | null;
+  /** False if the reader judges expiry itself. */
+  readonly expiries?: boolean | null;
+  readonly beatSeconds?: number | null;
+  /** The id of the last mark that the reader has seen. */
+  readonly lastEventId?: string | null;
+  /** When the request arrived, by the monotonic clock. */
+  readonly startedMs: number;
+}
+
 export interface BatchOperation extends ValueFields, Omit<ChangeFields, "kind"> {
   readonly kind: "get" | "put" | "delete" | ChangeFields["kind"];
   /** Null if the client gave none. Must not throw. */

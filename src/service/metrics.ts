@@ -11,6 +11,7 @@ const OPERATIONS = [
   "touch",
   "take",
   "list",
+  "watch",
   "batch",
   "other",
 ] as const;

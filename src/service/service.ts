@@ -16,7 +16,14 @@ import { type BatchDone, type BatchInput, runBatch } from "./batch.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
 import { contextAfter } from "./contexts.ts";
 import type { ServiceDeps, ServiceParts } from "./deps.ts";
-import type { ChangeInput, DeleteInput, KeyInput, ListInput, PutInput } from "./inputs.ts";
+import type {
+  ChangeInput,
+  DeleteInput,
+  KeyInput,
+  ListInput,
+  PutInput,
+  WatchInput,
+} from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
 import { listPage, type Page } from "./list.ts";
 import { OperationMetrics } from "./metrics.ts";
@@ -45,6 +52,7 @@ import {
   termsOf,
 } from "./targets.ts";
 import { ValueIntake } from "./value-intake.ts";
+import { prepareWatch, type Watch } from "./watch.ts";
 import { contextOf, PutDraft, timeoutForBytesMs, tombstone } from "./writes.ts";
 
 /** A stored value: bytes in memory, or a reader for a large one. */
@@ -182,6 +190,10 @@ export class Service {
 
   list(permit: Permit, input: ListInput): Promise<Page | Refusal> {
     return listPage(this.#parts, permit, input).catch(refused);
+  }
+
+  watch(permit: Permit, input: WatchInput): Promise<Watch | Refusal> {
+    return prepareWatch(this.#parts, permit, input).catch(refused);
   }
 
   batch<Result>(permit: Permit, input: BatchInput<Result>): Promise<BatchDone<Result> | Refusal> {

@@ -78,6 +78,9 @@ const ROWS: Readonly<Record<string, Row>> = {
   "GET /v1/keys/{ns}": {
     ...{ target: `/v1/keys/default?prefix=${PREFIX}`, status: 200, open: ["listOnly"] },
   },
+  "GET /v1/watch/{ns}": {
+    ...{ target: `/v1/watch/default?prefix=${PREFIX}`, status: 200, open: ["listOnly"] },
+  },
   // The item's status for a token of another prefix is tested below.
   "POST /v1/batch/{ns}": {
     ...{ target: "/v1/batch/default", body: BATCH, status: 200 },

@@ -1,6 +1,7 @@
 /** Whole nodes in virtual time, with a delay between regions, for tests that count round trips and commits. */
 import { TransportError } from "../../src/env/transport.ts";
 import { sleep } from "../../src/env/worker.ts";
+import type { NodeConfig } from "../../src/node/node-config.ts";
 import { seededRandom } from "./cluster-world.ts";
 import { LiveCluster } from "./live-cluster.ts";
 import { VirtualClock } from "./virtual-clock.ts";
@@ -25,18 +26,22 @@ export class DistantCluster {
   readonly silent = new Set<number>();
   readonly live: LiveCluster;
 
-  static async start(regions: readonly string[], roundTripMs: number): Promise<DistantCluster> {
-    const cluster = new DistantCluster(regions, roundTripMs);
+  static async start(
+    regions: readonly string[],
+    roundTripMs: number,
+    config: Partial<NodeConfig> = {},
+  ): Promise<DistantCluster> {
+    const cluster = new DistantCluster(regions, roundTripMs, config);
     await cluster.settle(cluster.live.ready());
     await cluster.pass(10_000);
     return cluster;
   }
 
-  constructor(regions: readonly string[], roundTripMs: number) {
+  constructor(regions: readonly string[], roundTripMs: number, config: Partial<NodeConfig> = {}) {
     this.live = new LiveCluster(7070, regions, {
       clock: this.clock,
       random: (index) => seededRandom(index + 1),
-      config: { requestTimeoutMs: 5_000, gossipIntervalMs: 1_000 },
+      config: { requestTimeoutMs: 5_000, gossipIntervalMs: 1_000, ...config },
       carry: async (from, to, timeoutMs, deliver) => {
         if (this.silent.has(from) || this.silent.has(to)) {
           await sleep(this.clock, timeoutMs);

@@ -191,7 +191,9 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
   };
   const clocks = { confirmedWallMs: () => env.clock.wallMs(), isClockUnsure: () => false };
   const limits = { requestTimeoutMs: 5000, staleCacheBytes: options.staleCacheBytes ?? 2 ** 24 };
-  const service = new Service({ ...shared, store, ...limits, ...clocks });
+  const ignore = (): void => undefined;
+  const watches = { open: () => ({ whenReady: ignore, take: () => [], close: ignore }) };
+  const service = new Service({ ...shared, store, watches, ...limits, ...clocks });
   const app = createApp({
     ...shared,
     service,

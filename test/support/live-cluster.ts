@@ -9,6 +9,7 @@ import type { Clock } from "../../src/env/clock.ts";
 import type { Random } from "../../src/env/random.ts";
 import { type Transport, TransportError } from "../../src/env/transport.ts";
 import { sleep } from "../../src/env/worker.ts";
+import type { NodeConfig } from "../../src/node/node-config.ts";
 import { createNode, type GyreNode } from "../../src/node.ts";
 import { SimDisk } from "../simulation/sim-disk.ts";
 import { SimValueFiles } from "../simulation/sim-value-files.ts";
@@ -28,7 +29,7 @@ function ignore(): void {
 interface Surroundings {
   readonly clock: Clock;
   readonly random: (index: number) => Random;
-  readonly config?: { readonly requestTimeoutMs: number; readonly gossipIntervalMs: number };
+  readonly config?: Partial<NodeConfig>;
   /** The network between two nodes. */
   readonly carry: <Response>(
     from: number,

@@ -418,6 +418,22 @@ export const STALE_CACHE_BYTES_DEFAULT = 32 * MIB;
 export const STALE_SECONDS_MAX = 86_400;
 /** Gets, puts and lists that one node coordinates concurrently. More: an immediate 503 overloaded. */
 export const COORDINATED_MAX = 16_384;
+/** Watchers of one node. More: 503 overloaded. */
+export const WATCHERS_MAX = 10_000;
+/** Events that wait for one reader. Beyond it the watcher falls behind, and catches up at its reader's pace. */
+export const WATCH_QUEUE_BYTES = 256 * KIB;
+/** The same for all readers, with a shared event counted once. More: the fullest streams end. */
+export const WATCH_QUEUES_BYTES_MAX = 64 * MIB;
+/** Seconds between the marks of a watch. */
+export const WATCH_BEAT_SECONDS_DEFAULT = 5;
+/** The longest `beat=`, which is below the idle timeouts of common proxies. More: 400. */
+export const WATCH_BEAT_SECONDS_MAX = 30;
+/** How long a watch may fail to make a mark. Then it ends, so that its reader tries another node. */
+export const WATCH_STALL_MS = 10_000;
+/** The life of a watch's connection, which bounds the drift between the clocks of node and reader. Then it ends. */
+export const WATCH_LIFE_MS = 3_600_000;
+/** Positions in the id of a mark, so that it fits a header of 8 KiB. Further nodes repeat their keys on a resume. */
+export const WATCH_ID_POSITIONS_MAX = 384;
 /** Ids of forwarded requests that are kept so that a duplicate is not executed again. More: the oldest is evicted. */
 export const FORWARDS_REMEMBERED_MAX = 8192;
 /** Concurrent read repairs. More: the repair is left to the next read of the key. */

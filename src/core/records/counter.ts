@@ -3,7 +3,7 @@
  * running total of its adds in the current window. A delete writes a *mirror* of each share, with the negative total.
  * The number is the sibling's metadata and its value is empty, so the head of a record is enough to read a counter.
  */
-import { utf8Encode } from "../base/bytes.ts";
+import { byteString, utf8Encode } from "../base/bytes.ts";
 import type { Hasher } from "../base/hasher.ts";
 import { type ActorId, actorIdFromBytes } from "../base/ids.ts";
 import { compareDots, withDot } from "./context.ts";
@@ -63,6 +63,11 @@ export function shownCounter(hasher: Hasher, record: CausalRecord, nowMs: number
   const valueHash = hasher.hash64(value);
   const text = { value, valueBytes: value.length, valueHash, contentType: "text/plain" };
   return [{ ...share, ...text, metadata: "" }];
+}
+
+/** A counter has no version, so its ETag is its total and the end of its window. Takes what `shownCounter` returns. */
+export function etagOfCounter({ value, expiresAtMs }: Sibling): string {
+  return `"${byteString(value as Uint8Array)}@${expiresAtMs}"`;
 }
 
 /** A share that no put has made. */

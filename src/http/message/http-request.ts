@@ -212,10 +212,15 @@ export function problemResponse(
   moreHeaders: HeaderRecord = {},
 ): Response {
   const problem = problemOf(cause);
-  const { status, title } = PROBLEM_CODES[problem.code];
   const headers = plainHeaders(req, "application/problem+json");
   Object.assign(headers, problem.headers, moreHeaders);
-  const body = {
+  const body = `${JSON.stringify(problemDocument(req, problem))}\n`;
+  return respond(req, problem.status, headers, body);
+}
+
+export function problemDocument(req: HttpRequest, problem: HttpProblem): object {
+  const { status, title } = PROBLEM_CODES[problem.code];
+  return {
     type: `/docs#${problem.code}`,
     title,
     status,
@@ -224,18 +229,20 @@ export function problemResponse(
     requestId: req.requestId,
     ...problem.extra,
   };
-  return respond(req, status, headers, `${JSON.stringify(body)}\n`);
 }
 
-/** Renders a thrown error. An unexpected one is a bug: its stack goes to the log, never to the client. */
 export function thrownResponse(req: HttpRequest, error: unknown): Response {
+  return problemResponse(req, problemOfThrown(req, error));
+}
+
+/** An unexpected error is a bug: its stack goes to the log, never to the client. */
+export function problemOfThrown(req: HttpRequest, error: unknown): HttpProblem {
   const known = error instanceof HttpProblem ? error : refusalOf(error);
-  if (known !== null) return problemResponse(req, known);
+  if (known !== null) return problemOf(known);
   req.env.logger.error("request-failed", {
     requestId: req.requestId,
     method: req.method,
     error: error instanceof Error ? (error.stack ?? error.message) : String(error),
   });
-  const detail = "The node hit a bug and logged it under this requestId";
-  return problemResponse(req, new HttpProblem("internal", detail));
+  return new HttpProblem("internal", "The node hit a bug and logged it under this requestId");
 }

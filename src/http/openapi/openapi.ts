@@ -7,6 +7,7 @@ import { clusterBackupPaths, namespacePaths, rebalancePaths, tokenPaths } from "
 import { type Json, json, operation, ref, response } from "./operation.ts";
 import { HEADERS, PARAMETERS } from "./parameters.ts";
 import { jsonSchemas } from "./schemas.ts";
+import { watchPaths } from "./watch-paths.ts";
 
 const READ_TERMS = ["keyOption", "consistency", "r", "sloppy", "conflict", "stale", "session"];
 const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "session"];
@@ -277,6 +278,7 @@ export function openApiDocument(version: string): Json {
     security: [{ clientToken: [] }],
     paths: {
       ...keyPaths(),
+      ...watchPaths(),
       ...namespacePaths(),
       ...clusterPaths(),
       ...rebalancePaths(),

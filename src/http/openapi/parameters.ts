@@ -1,5 +1,10 @@
 /** Parameters and headers of /openapi.json. */
-import { LIST_LIMIT_MAX, STALE_SECONDS_MAX } from "../../core/base/limits.ts";
+import {
+  LIST_LIMIT_MAX,
+  STALE_SECONDS_MAX,
+  WATCH_BEAT_SECONDS_DEFAULT,
+  WATCH_BEAT_SECONDS_MAX,
+} from "../../core/base/limits.ts";
 import { CONFLICTS, LEVELS } from "./admin-bodies.ts";
 import type { Json } from "./operation.ts";
 
@@ -60,6 +65,16 @@ export const PARAMETERS: Json = {
   reverse: query("reverse", "From the last key to the first.", BOOLEAN),
   limit: query("limit", "Maximum keys per page.", { ...COUNT, maximum: LIST_LIMIT_MAX }),
   cursor: query("cursor", "From the previous page, with the same prefix, start, end and reverse."),
+  watchKey: query("key", "Only this key. Not with prefix."),
+  state: query("state", "Begin with `reset` and every key.", BOOLEAN),
+  values: query("values", "Include values of up to 256 KiB, in base64.", BOOLEAN),
+  beat: query("beat", "Seconds between `sync` events.", {
+    ...COUNT,
+    maximum: WATCH_BEAT_SECONDS_MAX,
+    default: WATCH_BEAT_SECONDS_DEFAULT,
+  }),
+  expiries: query("expiries", "Send `delete` when a value expires.", { ...BOOLEAN, default: true }),
+  lastEventId: header("Last-Event-ID", "The id of the last `sync` event, to resume from there."),
   backupCursor: query("cursor", "From the first line of the previous page."),
   restore: {
     ...query("restore", "Random, and the same throughout a restore.", matching("^[0-9a-f]{32}$")),

@@ -8,8 +8,8 @@ import { Memo } from "../../core/base/memo.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
+import { etagOfCounter } from "../../core/records/counter.ts";
 import { etagOf, type RepresentationKind } from "../../core/records/etag.ts";
-import { bytesOfValue } from "../../core/records/large-value.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import { dotText } from "../../replication/get/explain.ts";
 import type { ValueSource } from "../../service/service.ts";
@@ -72,11 +72,11 @@ export class Representations {
     return head;
   }
 
-  /** The ETag of a key's only value. A counter has no version, so its tag is its total and the end of its window. */
+  /** The ETag of a key's only value. */
   valueTagOf(sibling: Sibling, kind: NamespaceEntry["kind"]): string {
     if (kind === undefined) return this.etagOf("value", [sibling]);
     if (kind === "atomic") return etagOfRevision(sibling.stamp);
-    return `"${byteString(bytesOfValue(sibling))}@${sibling.expiresAtMs}"`;
+    return etagOfCounter(sibling);
   }
 
   /** REQUIRES: at least one sibling. Must agree with replication/replica/precondition.ts. */

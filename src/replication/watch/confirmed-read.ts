@@ -6,7 +6,12 @@ import type { Key } from "../../core/base/key.ts";
 import { LARGE_VALUE_BYTES, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import { type ConflictPolicy, newestOf, resolve } from "../../core/records/conflict.ts";
-import { isMirror, shownCounter, withEmptyValues } from "../../core/records/counter.ts";
+import {
+  etagOfCounter,
+  isMirror,
+  shownCounter,
+  withEmptyValues,
+} from "../../core/records/counter.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import { equalRecords, isLive, withoutValues } from "../../core/records/record.ts";
@@ -144,7 +149,10 @@ export class ConfirmedReader {
     const { chosen, live } = isCounter
       ? { chosen: shownCounter(env.hasher, record, nowMs), live: 1 }
       : resolve({ record, responses: [], owners: 0, policy, nowMs });
-    const etag = presentEtag(env.hasher, { record, chosen, liveSiblings: live });
+    const etag =
+      isCounter && chosen[0] !== undefined
+        ? etagOfCounter(chosen[0])
+        : presentEtag(env.hasher, { record, chosen, liveSiblings: live });
     const newest = newestOf(etag === null ? record.siblings : chosen);
     const hasExpired = newest !== undefined && !newest.deleted && !isLive(newest, nowMs);
     return {

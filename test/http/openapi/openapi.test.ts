@@ -11,6 +11,7 @@ import {
   PUT_OPTIONS,
 } from "../../../src/http/routes/kv-routes.ts";
 import { LIST_OPTIONS } from "../../../src/http/routes/list-routes.ts";
+import { WATCH_OPTIONS } from "../../../src/http/routes/watch-route.ts";
 import { createHttpWorld } from "../../support/http-world.ts";
 
 const document = JSON.parse(JSON.stringify(openApiDocument("1.2.3"))) as Json;
@@ -55,6 +56,7 @@ describe("/openapi.json", () => {
       [key, "post", POST_OPTIONS],
       [key, "delete", DELETE_OPTIONS],
       ["/v1/keys/{ns}", "get", LIST_OPTIONS],
+      ["/v1/watch/{ns}", "get", WATCH_OPTIONS],
       ["/v1/batch/{ns}", "post", BATCH_OPTIONS],
     ] as const;
     for (const [path, verb, options] of taken) {

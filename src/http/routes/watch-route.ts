@@ -1,0 +1,136 @@
+/** `GET /v1/watch/{ns}`: the changes of a key or a prefix, as server-sent events. */
+import type { Permit } from "../../core/access/permit.ts";
+import type { WatchHandle } from "../../replication/watch/events.ts";
+import type { WatchInput } from "../../service/inputs.ts";
+import type { Watch } from "../../service/watch.ts";
+import type { Auth } from "../auth/auth.ts";
+import {
+  type HttpRequest,
+  plainHeaders,
+  problemDocument,
+  problemOfThrown,
+  problemResponse,
+} from "../message/http-request.ts";
+import { WATCH_PREFIX } from "../message/paths.ts";
+import { pathTail } from "../request/key-path.ts";
+import { parseBoolean, parseInteger } from "../request/options.ts";
+import { parseQuery } from "../request/target.ts";
+import { bytesOfEvents, COMMENT, endEvent } from "../response/watch-events.ts";
+import type { HttpParts } from "./http-parts.ts";
+import type { GuardedRoute, Route } from "./route.ts";
+
+export const WATCH_OPTIONS = ["prefix", "key", "state", "values", "beat", "expiries"] as const;
+
+/** A connection that has taken nothing for this long would not take `end` either, and would delay a stop. */
+const STUCK_MS = 1_000;
+
+type Controller = ReadableStreamDefaultController<Uint8Array>;
+
+export function watchRoute({ deps, auth }: HttpParts): Route {
+  const handler: GuardedRoute["handler"] = async (req, permit) => {
+    const watch = await deps.service.watch(permit, watchInput(req));
+    if (watch.kind === "refused") return problemResponse(req, watch);
+    const headers = plainHeaders(req, "text/event-stream");
+    // Tells nginx and its relatives to pass each event on at once.
+    headers["x-accel-buffering"] = "no";
+    if (req.method === "HEAD") return req.respond(200, headers, null);
+    const source = new WatchStream(req, auth, watch);
+    // With a mark of 0 the runtimes stop pulling for a reader that has stopped reading.
+    return req.respond(200, headers, new ReadableStream(source, { highWaterMark: 0 }));
+  };
+  return { method: "GET", path: "/v1/watch/{ns}", access: "any-token", handler };
+}
+
+function watchInput(req: HttpRequest): WatchInput {
+  const query = parseQuery(req.query, WATCH_OPTIONS);
+  return {
+    namespace: pathTail(req, WATCH_PREFIX),
+    prefix: query.get("prefix") ?? null,
+    key: query.get("key") ?? null,
+    state: parseBoolean(query, "state"),
+    values: parseBoolean(query, "values"),
+    expiries: parseBoolean(query, "expiries"),
+    beatSeconds: parseInteger("beat", query.get("beat")),
+    lastEventId: req.headers.get("last-event-id"),
+    startedMs: req.startedMs,
+  };
+}
+
+/** The underlying source of one response's stream. */
+class WatchStream {
+  readonly #req: HttpRequest;
+  readonly #auth: Auth;
+  readonly #watch: Watch;
+  readonly #handle: WatchHandle;
+  /** Null once the stream is over. */
+  #controller: Controller | null = null;
+  /** When the last write began; null once the connection has asked for more. */
+  #writingSinceMs: number | null = null;
+
+  /** @throws Refusal */
+  constructor(req: HttpRequest, auth: Auth, watch: Watch) {
+    this.#req = req;
+    this.#auth = auth;
+    this.#watch = watch;
+    this.#handle = watch.open(this.#end);
+  }
+
+  start(controller: Controller): void {
+    this.#controller = controller;
+    // Some servers and proxies hold the headers back until the body begins.
+    controller.enqueue(COMMENT);
+    // Without a network, nothing else connects the caller's signal with the body.
+    if (!this.#req.isHost) return;
+    const { signal } = this.#req.raw;
+    const abort = (): void => this.#release()?.error(signal.reason);
+    if (signal.aborted) abort();
+    else signal.addEventListener("abort", abort, { once: true });
+  }
+
+  pull(): void {
+    this.#writingSinceMs = null;
+    this.#handle.whenReady(this.#authenticate);
+  }
+
+  cancel(): void {
+    this.#release();
+  }
+
+  /** Before every write: the token may have expired or been revoked, or the cluster may have got its first one. */
+  readonly #authenticate = (): void => {
+    try {
+      const permit = this.#auth.enter(this.#req, "any-token");
+      if (permit instanceof Promise) permit.then((late) => this.#write(late)).catch(this.#end);
+      else this.#write(permit);
+    } catch (error) {
+      this.#end(error);
+    }
+  };
+
+  #write(permit: Permit): void {
+    this.#watch.authorize(permit);
+    this.#writingSinceMs = this.#req.env.clock.monotonicMs();
+    this.#controller?.enqueue(bytesOfEvents(this.#handle.take()));
+  }
+
+  readonly #end = (cause: unknown): void => {
+    const controller = this.#release();
+    if (controller === null) return;
+    const req = this.#req;
+    const nowMs = req.env.clock.monotonicMs();
+    if (req.breakOff !== null && nowMs - (this.#writingSinceMs ?? nowMs) >= STUCK_MS) {
+      req.breakOff();
+      return;
+    }
+    if (cause !== null)
+      controller.enqueue(endEvent(problemDocument(req, problemOfThrown(req, cause))));
+    controller.close();
+  };
+
+  #release(): Controller | null {
+    const controller = this.#controller;
+    this.#controller = null;
+    this.#handle.close();
+    return controller;
+  }
+}

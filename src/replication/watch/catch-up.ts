@@ -1,0 +1,68 @@
+/** One watcher's own pass, at the pace of its reader (rule 11 of docs/internals/watch.md). */
+import type { HubParts } from "./hub-parts.ts";
+import type { Outbox } from "./outbox.ts";
+import type { NamedKey, Pass } from "./pass.ts";
+import type { Listener, Teller } from "./teller.ts";
+
+/** The most keys that are read together. A queue may exceed its limit by one such batch. */
+const BATCH_KEYS = 64;
+
+export interface CatchUp {
+  readonly hub: HubParts;
+  readonly teller: Teller;
+  readonly listener: Listener;
+  readonly outbox: Outbox;
+  readonly pass: Pass;
+  /** The watcher was closed or reset. */
+  readonly isVoid: () => boolean;
+}
+
+/** Resolves with the time that the pass has worked, without waiting for its turn, its reader or a silent source. */
+export async function catchUp(run: CatchUp): Promise<number> {
+  const { hub, outbox, pass } = run;
+  let busyMs = 0;
+  const page = async (): Promise<void> => {
+    const [startMs, legs] = [hub.clock.monotonicMs(), pass.legs.length];
+    if (!run.isVoid()) await tellPage(run, await pass.nextPage());
+    if (pass.legs.length === legs) busyMs += hub.clock.monotonicMs() - startMs;
+  };
+  while (!pass.isDone && !run.isVoid()) {
+    await outbox.untilSpace();
+    await hub.inTurn(
+      pass.legs.map(({ source }) => source),
+      page,
+    );
+  }
+  return busyMs;
+}
+
+async function tellPage(run: CatchUp, keys: NamedKey[]): Promise<void> {
+  const { teller, listener, outbox, pass } = run;
+  while (keys.length > 0 && pass.legs.length > 0 && !run.isVoid()) {
+    const batch = keys.splice(0, batchLength(run, keys));
+    await Promise.all(
+      batch.map(async (named) => {
+        // Rule 10: the watcher keeps its position at the sources that named the key.
+        if (!(await teller.tell(named, listener))) pass.drop(named.sources);
+      }),
+    );
+    // A slow reader must hold neither a page nor a turn.
+    if (keys.length > 0 && outbox.isFull) {
+      pass.continueAfter((batch.at(-1) as NamedKey).key);
+      return;
+    }
+  }
+}
+
+/** At least one key, and values that about fill a queue. */
+function batchLength({ hub, listener }: CatchUp, keys: readonly NamedKey[]): number {
+  let [length, bytes] = [0, 0];
+  for (const { heads } of keys.slice(0, BATCH_KEYS)) {
+    length++;
+    if (!listener.withValues) continue;
+    const sizes = heads.flatMap((head) => head?.siblings.map(({ valueBytes }) => valueBytes) ?? []);
+    bytes += 2 * Math.max(0, ...sizes);
+    if (bytes >= hub.limits.queueBytes) break;
+  }
+  return length;
+}

@@ -1,0 +1,140 @@
+/** The hub's long poll at one source, for the ranges of all watchers (rule 8 of docs/internals/watch.md). */
+import type { NodeId } from "../../core/base/ids.ts";
+import { sleep } from "../../env/worker.ts";
+import type { Audience, Group } from "./audience.ts";
+import type { SourcePosition } from "./changes-message.ts";
+import { type Heard, NEVER } from "./coverage.ts";
+import type { HubParts } from "./hub-parts.ts";
+import { continues, legOf, type NamedKey, Pass } from "./pass.ts";
+import { nodeTagOf } from "./position.ts";
+import type { Teller } from "./teller.ts";
+
+const POLL_MS = 1_000;
+/** While watchers of new ranges keep arriving. Abandoning a long poll for each of them would flood the source. */
+const SHORT_POLL_MS = 50;
+const RETRY_MS = 250;
+
+/** A watcher, as a follower sees it. */
+export interface Dependant {
+  /** It has missed a change at this source. */
+  fallBehindAt(follower: Follower): void;
+  /** It may have a reason for a pass. */
+  nudge(): void;
+}
+
+export class Follower {
+  readonly source: NodeId;
+  readonly nodeTag: string;
+  state: "starting" | "responding" | "silent" = "starting";
+  /** As of the last whole round. Both hold for every watcher that has joined, so a round need not visit them. */
+  position: SourcePosition | null = null;
+  heard: Heard | null = null;
+  readonly #hub: HubParts;
+  readonly #audience: Pick<Audience<Dependant>, "all" | "of" | "ranges" | "version">;
+  readonly #teller: Teller;
+  /** Those to nudge once the polls include newer ranges. */
+  readonly #waiting = new Set<Dependant>();
+  /** Of the ranges in the running round. */
+  #version = -1;
+  #newRangesAtMs = NEVER;
+  #abandonPoll: (() => void) | null = null;
+  #isStopped = false;
+
+  constructor(hub: HubParts, audience: Audience<Dependant>, teller: Teller, source: NodeId) {
+    this.#hub = hub;
+    this.#audience = audience;
+    this.#teller = teller;
+    this.source = source;
+    this.nodeTag = nodeTagOf(source);
+    // It starts once the hub has taken in the watcher that it is made for.
+    void Promise.resolve().then(() => this.#run());
+  }
+
+  /** Rule 11: the running poll and all later ones include the group's range. */
+  serves(group: Pick<Group<unknown>, "sinceVersion">): boolean {
+    return this.state === "responding" && group.sinceVersion <= this.#version;
+  }
+
+  /** Nudges a watcher that is not served yet, as soon as that may have changed. */
+  expect(dependant: Dependant): void {
+    this.#waiting.add(dependant);
+    this.#abandonPoll?.();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.state = "silent";
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      const isHeard = await this.#round().catch((error: unknown) => this.#hub.report(error));
+      if (this.#isStopped) return;
+      const state = isHeard === true ? "responding" : "silent";
+      if (state !== this.state) {
+        this.state = state;
+        this.#waiting.clear();
+        for (const dependant of this.#audience.all()) dependant.nudge();
+      }
+      if (state === "silent") await sleep(this.#hub.clock, RETRY_MS);
+    }
+  }
+
+  /** False if the source is silent. */
+  async #round(): Promise<boolean> {
+    // A new layout may end every watcher, and this follower with them.
+    this.#hub.owners();
+    if (this.#isStopped) return false;
+    const leg = legOf(this.source, this.position ?? "now");
+    const pass = new Pass(this.#hub, this.#audience.ranges(), [leg], null);
+    let keys = await this.#poll(pass);
+    if (keys === null) return true;
+    if (leg.to === null || this.#isStopped) return false;
+    if (this.position !== null && !continues(this.position, leg.to)) {
+      this.#startOver(leg.to);
+      return true;
+    }
+    for (;;) {
+      if (keys.length > 0) await Promise.all(keys.map((named) => this.#tell(named)));
+      if (pass.isDone || this.#isStopped) break;
+      keys = await pass.nextPage();
+    }
+    if (pass.legs.length === 0) return false;
+    this.position = leg.to;
+    this.heard = leg.heard ?? this.heard;
+    return true;
+  }
+
+  /** The first page of a round; null if the poll was abandoned for newer ranges. */
+  #poll(pass: Pass): Promise<NamedKey[] | null> {
+    const nowMs = this.#hub.clock.monotonicMs();
+    const isNew = this.#version !== this.#audience.version;
+    if (isNew) this.#newRangesAtMs = nowMs;
+    this.#version = this.#audience.version;
+    const isCalm = nowMs - this.#newRangesAtMs >= POLL_MS;
+    const waitMs = Math.min(isCalm ? POLL_MS : SHORT_POLL_MS, this.#hub.idLifeMs / 4);
+    const isResponding = this.state === "responding";
+    return new Promise((resolve, reject) => {
+      this.#abandonPoll = isCalm && isResponding ? () => resolve(null) : null;
+      pass.nextPage(isResponding ? waitMs : 0).then(resolve, reject);
+      if (!isNew || !isResponding) return;
+      const waiting = [...this.#waiting];
+      this.#waiting.clear();
+      for (const dependant of waiting) dependant.nudge();
+    });
+  }
+
+  async #tell(named: NamedKey): Promise<void> {
+    if (await this.#teller.tell(named, null)) return;
+    // Rule 10: this round passes the key, so its watchers must not move on with it.
+    for (const dependant of this.#audience.of(named.key)) dependant.fallBehindAt(this);
+  }
+
+  /** The source has another database, or an older one. Each watcher must judge its own position there. */
+  #startOver(position: SourcePosition): void {
+    for (const dependant of this.#audience.all()) dependant.fallBehindAt(this);
+    this.position = position;
+    this.heard = null;
+    this.#teller.forget();
+  }
+}

@@ -1,0 +1,59 @@
+/** What the parts of one node's hub share. */
+import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
+import {
+  CHANGES_RANGES_MAX,
+  WATCH_QUEUE_BYTES,
+  WATCH_QUEUES_BYTES_MAX,
+  WATCHERS_MAX,
+} from "../../core/base/limits.ts";
+import type { Counts } from "../../core/base/metrics.ts";
+import type { ConflictPolicy } from "../../core/records/conflict.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { Needs } from "../replica/context.ts";
+import type { Owners } from "./owners.ts";
+import type { WatchSources } from "./sources.ts";
+
+export const WATCH_LIMITS = {
+  watchers: WATCHERS_MAX,
+  queueBytes: WATCH_QUEUE_BYTES,
+  queuesBytes: WATCH_QUEUES_BYTES_MAX,
+  /** More ranges are widened. */
+  ranges: CHANGES_RANGES_MAX,
+  pageRows: 256,
+  /** Keys whose last event the hub remembers, because each of their owners will name them. */
+  toldKeys: 4096,
+};
+export type WatchLimits = Readonly<typeof WATCH_LIMITS>;
+
+export const WATCH_COUNTS = {
+  events: ["watch_events", "Puts and deletes queued for watchers."],
+  reads: ["watch_reads", "Confirmed reads of changed keys."],
+  failedReads: ["watch_failed_reads", "Confirmed reads that failed, and will be repeated."],
+  passes: ["watch_passes", "Passes in which one watcher asked the storage nodes for itself."],
+  overflows: ["watch_overflows", "Events that a watcher skipped because its queue was full."],
+  resets: ["watch_resets", "Resets of watchers whose position was no longer valid."],
+  stalls: ["watch_stalls", "Watches that ended for lack of a majority."],
+  evictions: ["watch_evictions", "Watches that ended because their reader was too slow."],
+} as const;
+
+export interface HubDeps {
+  readonly r: Needs<"clock" | "distanceMs" | "env" | "membership">;
+  /** The machine's clock, which times the requests. Jumps of the wall clock must not move a mark. */
+  readonly clock: Clock;
+  readonly sources: WatchSources;
+  readonly conflictOf: (namespace: NamespaceId) => ConflictPolicy;
+  readonly graceMs: number;
+  readonly limits: WatchLimits;
+}
+
+export interface HubParts extends HubDeps {
+  readonly counts: Counts<typeof WATCH_COUNTS>;
+  /** A third of the grace period: no tombstone that a reader has not seen is reaped sooner. */
+  readonly idLifeMs: number;
+  /** Adopts the node's current layout first, which may end watchers. */
+  owners(): Owners;
+  /** Runs one page of a watcher's own pass, when it is that watcher's turn. */
+  inTurn<T>(sources: readonly NodeId[], page: () => Promise<T>): Promise<T>;
+  /** Logs a bug in work that no request awaits. */
+  report(error: unknown): void;
+}

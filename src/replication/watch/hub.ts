@@ -1,0 +1,113 @@
+/** Serves the watchers of one node (docs/internals/watch.md). Without watchers it has no timer, and sends nothing. */
+import { assert } from "../../core/base/assert.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import { countMetrics, gauge, type Metric, zeros } from "../../core/base/metrics.ts";
+import { Semaphore } from "../../core/base/semaphore.ts";
+import { Audience } from "./audience.ts";
+import type { WatchEnd, Watches, WatchHandle, WatchRequest } from "./events.ts";
+import { Follower } from "./follower.ts";
+import { type HubDeps, type HubParts, WATCH_COUNTS } from "./hub-parts.ts";
+import { Outboxes } from "./outbox.ts";
+import { Owners } from "./owners.ts";
+import { Teller } from "./teller.ts";
+import { Watcher, type WatcherParts } from "./watcher.ts";
+
+/** Pages of watchers' own passes that run at once. Between regions a page mostly waits, so more may. */
+const PAGES_AT_ONCE = { near: 8, far: 64 } as const;
+const FAR_MS = 10;
+
+export class Hub implements Watches {
+  readonly #parts: WatcherParts;
+  readonly #followers = new Map<NodeId, Follower>();
+  #owners: Owners | null = null;
+  #watchers = 0;
+  #isStopping = false;
+
+  constructor(deps: HubDeps) {
+    const [near, far] = [new Semaphore(PAGES_AT_ONCE.near), new Semaphore(PAGES_AT_ONCE.far)];
+    const hub: HubParts = {
+      ...deps,
+      counts: zeros(WATCH_COUNTS),
+      idLifeMs: deps.graceMs / 3,
+      owners: () => this.#ownersNow(),
+      inTurn: (sources, page) =>
+        (sources.some((source) => deps.r.distanceMs(source) > FAR_MS) ? far : near).take(page),
+      report: (error) => this.#report(error),
+    };
+    const audience = new Audience<Watcher>(deps.limits.ranges);
+    this.#parts = {
+      ...hub,
+      audience,
+      teller: new Teller(hub, audience),
+      outboxes: new Outboxes(deps.clock, deps.limits),
+      followersOf: ({ sources }) => sources.map((source) => this.#followerOf(source)),
+      onClosed: () => this.#leave(),
+    };
+  }
+
+  open(
+    request: WatchRequest,
+    onEnd: (why: WatchEnd | null) => void,
+  ): WatchHandle | WatchEnd | "full" {
+    const { audience, limits } = this.#parts;
+    if (this.#isStopping) return "stopping";
+    const { id } = request.namespace;
+    if (this.#ownersNow().layout.namespaceById(id) === undefined) return "namespace-deleted";
+    if (this.#watchers >= limits.watchers || !audience.hasSpaceFor(id)) return "full";
+    this.#watchers++;
+    return new Watcher(this.#parts, request, onEnd);
+  }
+
+  /** Ends every watch, and refuses new ones. */
+  stop(): void {
+    this.#isStopping = true;
+    for (const watcher of this.#parts.audience.all()) watcher.end("stopping");
+  }
+
+  collect(): readonly Metric[] {
+    const { counts, outboxes } = this.#parts;
+    return [
+      gauge("watchers", "Open watches.", this.#watchers),
+      gauge("watch_queued_bytes", "Memory of events that wait for their readers.", outboxes.bytes),
+      ...countMetrics(WATCH_COUNTS, counts),
+    ];
+  }
+
+  #ownersNow(): Owners {
+    const before = this.#owners;
+    const layout = this.#parts.r.membership.layout() ?? before?.layout;
+    assert(layout !== undefined, "a watch is opened under a layout");
+    if (before?.layout === layout) return before;
+    const owners = new Owners(layout, before);
+    this.#owners = owners;
+    for (const [source, follower] of this.#followers) {
+      if (layout.member(source) !== undefined) continue;
+      follower.stop();
+      this.#followers.delete(source);
+    }
+    for (const watcher of this.#parts.audience.all()) watcher.adopt(owners);
+    return owners;
+  }
+
+  /** REQUIRES: there is a watcher. */
+  #followerOf(source: NodeId): Follower {
+    const { audience, teller } = this.#parts;
+    const follower =
+      this.#followers.get(source) ?? new Follower(this.#parts, audience, teller, source);
+    this.#followers.set(source, follower);
+    return follower;
+  }
+
+  #leave(): void {
+    if (--this.#watchers > 0) return;
+    for (const follower of this.#followers.values()) follower.stop();
+    this.#followers.clear();
+    this.#parts.teller.forget();
+  }
+
+  #report(error: unknown): void {
+    if (this.#isStopping) return;
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    this.#parts.r.env.logger.error("watch-failed", { error: text });
+  }
+}

@@ -1,0 +1,135 @@
+/** How far one watcher has come at each source (rules 10 to 12 of docs/internals/watch.md). */
+import type { NodeId } from "../../core/base/ids.ts";
+import type { SourcePosition } from "./changes-message.ts";
+import type { Coverage, Heard } from "./coverage.ts";
+import type { Follower } from "./follower.ts";
+import type { Leg } from "./pass.ts";
+import { databaseTagOf, type Position } from "./position.ts";
+
+interface Standing {
+  readonly follower: Follower;
+  heard: Heard | null;
+  /** The follower's progress is this watcher's too. */
+  isJoined: boolean;
+  /** A pass that began when the follower served the watcher is running, and nothing has been missed since. */
+  isJoining: boolean;
+}
+
+export class Progress {
+  /** By node tag. */
+  readonly #positions: Map<string, Position>;
+  readonly #standings = new Map<NodeId, Standing>();
+  /** Since the last mark: the sources whose position was of no use, and those among them with another database. */
+  readonly #strangers = new Set<NodeId>();
+  readonly #replaced = new Set<NodeId>();
+  /** Until its first mark, a watch without state starts wherever a source stands. */
+  #isFromNow: boolean;
+
+  constructor(start: ReadonlyMap<string, Position> | "now" | "beginning") {
+    this.#positions = new Map(typeof start === "string" ? [] : start);
+    this.#isFromNow = start === "now";
+  }
+
+  isJoined(follower: Follower): boolean {
+    return this.#standingAt(follower).isJoined;
+  }
+
+  /** Where a pass at this source begins. REQUIRES: the source responds. */
+  beginPass(follower: Follower, isServed: boolean): Leg["after"] {
+    const standing = this.#catchUpWith(this.#standingAt(follower));
+    standing.isJoining = isServed;
+    const { database } = follower.position as SourcePosition;
+    const position = this.#positions.get(follower.nodeTag);
+    if (position?.databaseTag === databaseTagOf(database)) {
+      return { database, sequence: position.sequence };
+    }
+    this.#strangers.add(follower.source);
+    if (position !== undefined) this.#replaced.add(follower.source);
+    // Rule 3: a new owner or disk may hold the only word of a change, under any sequence.
+    return position === undefined && this.#isFromNow ? "now" : null;
+  }
+
+  /** All keys of the leg are queued. False if the follower does not know the source's database yet. */
+  endPass(follower: Follower, { to, heard }: Leg): boolean {
+    if (to === null || to.database !== follower.position?.database) return false;
+    const standing = this.#standingAt(follower);
+    this.#advance(standing, to, heard);
+    // Rule 11.
+    if (standing.isJoining) standing.isJoined = true;
+    return true;
+  }
+
+  /** Rule 10. REQUIRES: the follower has not yet finished the round in which the watcher missed something. */
+  leave(follower: Follower): void {
+    const standing = this.#catchUpWith(this.#standingAt(follower));
+    standing.isJoined = false;
+    standing.isJoining = false;
+  }
+
+  leaveAll(): void {
+    for (const { follower } of this.#standings.values()) this.leave(follower);
+  }
+
+  heardUntilMs(coverage: Coverage): number {
+    for (const standing of this.#standings.values()) this.#catchUpWith(standing);
+    return coverage.heardUntilMs((source) => this.#standings.get(source)?.heard);
+  }
+
+  /**
+   * Whether the reader may hold states that the cluster has lost, as after a restore: a majority of some shard's
+   * disks is new, or a disk is new and no source that was heard is known.
+   */
+  hasLostHistory(coverage: Coverage): boolean {
+    if (this.#replaced.size === 0) return false;
+    if (coverage.hasMajorityIn(this.#replaced)) return true;
+    const isKnown = (source: NodeId): boolean =>
+      !this.#strangers.has(source) && Boolean(this.#standings.get(source)?.heard);
+    return Number.isFinite(this.heardUntilMs(coverage)) && !coverage.sources.some(isKnown);
+  }
+
+  /** The positions for the id of a mark. REQUIRES: `heardUntilMs` was just called. */
+  mark(followers: readonly Follower[]): ReadonlyMap<string, Position> {
+    const positions = new Map<string, Position>();
+    for (const { nodeTag, position: last, state } of followers) {
+      // A source that has fallen silent before the watch began need not list all its keys when it returns.
+      if (this.#isFromNow && state === "silent" && last !== null && !this.#positions.has(nodeTag)) {
+        this.#positions.set(nodeTag, positionOf(last));
+      }
+      const position = this.#positions.get(nodeTag);
+      if (position !== undefined) positions.set(nodeTag, position);
+    }
+    this.#isFromNow = false;
+    this.#strangers.clear();
+    this.#replaced.clear();
+    return positions;
+  }
+
+  #standingAt(follower: Follower): Standing {
+    const known = this.#standings.get(follower.source);
+    if (known?.follower === follower) return known;
+    const standing = { follower, heard: null, isJoined: false, isJoining: false };
+    this.#standings.set(follower.source, standing);
+    return standing;
+  }
+
+  #catchUpWith(standing: Standing): Standing {
+    const { position, heard } = standing.follower;
+    if (standing.isJoined && position !== null) this.#advance(standing, position, heard);
+    return standing;
+  }
+
+  #advance(standing: Standing, to: SourcePosition, heard: Heard | null): void {
+    const { nodeTag } = standing.follower;
+    const [known, next] = [this.#positions.get(nodeTag), positionOf(to)];
+    if (known?.databaseTag !== next.databaseTag || known.sequence < next.sequence) {
+      this.#positions.set(nodeTag, next);
+    }
+    if (heard !== null && (standing.heard === null || standing.heard.atMs <= heard.atMs)) {
+      standing.heard = heard;
+    }
+  }
+}
+
+function positionOf({ database, sequence }: SourcePosition): Position {
+  return { databaseTag: databaseTagOf(database), sequence };
+}

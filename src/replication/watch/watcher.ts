@@ -1,0 +1,342 @@
+/** One watch: catches up where it is behind, and sends marks (rules 11 to 15 of docs/internals/watch.md). */
+import {
+  CLOCK_AHEAD_MAX_MS,
+  READER_SILENCE_MAX_MS,
+  WATCH_LIFE_MS,
+  WATCH_STALL_MS,
+} from "../../core/base/limits.ts";
+import type { Timer } from "../../env/clock.ts";
+import type { Audience, Group } from "./audience.ts";
+import { catchUp } from "./catch-up.ts";
+import { type Coverage, NEVER } from "./coverage.ts";
+import type { WatchEnd, WatchEvent, WatchHandle, WatchRequest } from "./events.ts";
+import { Expiries } from "./expiries.ts";
+import type { Dependant, Follower } from "./follower.ts";
+import type { HubParts } from "./hub-parts.ts";
+import type { KeyState } from "./key-state.ts";
+import { type Outbox, type Outboxes, type Parcel, parcelOf } from "./outbox.ts";
+import type { Owners } from "./owners.ts";
+import { isFromTheFuture, type Leg, legOf, Pass } from "./pass.ts";
+import { encodeId, scopeOf, type WatchId } from "./position.ts";
+import { Progress } from "./progress.ts";
+import type { Listener, Teller } from "./teller.ts";
+
+/** How long the first pass waits for the polls at all sources. One that it leaves out may later list all its keys. */
+const FIRST_PASS_PATIENCE_MS = 1_000;
+const MARK_RETRY_MS = 250;
+const PASS_RETRY_MS = { first: 100, max: 3_200 } as const;
+/** Rule 14: a pass for expiries is a scan, so it rests this many times its duration. */
+const REST_FACTOR = 10;
+const NONE = Number.POSITIVE_INFINITY;
+
+export interface WatcherParts extends HubParts {
+  readonly audience: Audience<Watcher>;
+  readonly teller: Teller;
+  readonly outboxes: Outboxes;
+  followersOf(coverage: Coverage): Follower[];
+  onClosed(): void;
+}
+
+export class Watcher implements WatchHandle, Listener, Dependant {
+  readonly request: WatchRequest;
+  readonly arrival: number;
+  readonly withValues: boolean;
+  readonly #hub: WatcherParts;
+  readonly #onEnd: (why: WatchEnd | null) => void;
+  readonly #group: Group<Watcher>;
+  readonly #outbox: Outbox;
+  readonly #beatMs: number;
+  #owners: Owners;
+  #scope: string;
+  #progress = new Progress("now");
+  #expiries = new Expiries(false, NONE);
+  /** The wall time that the last mark named. */
+  #asOfMs = 0;
+  /** These are monotonic. `firstPassAtMs` is null once that pass has begun. */
+  #firstPassAtMs: number | null = null;
+  #retryAtMs = NEVER;
+  #restUntilMs = NEVER;
+  #markedMs = NEVER;
+  #owesMarkSinceMs: number | null = null;
+  #beatAtMs: number;
+  #readAtMs: number;
+  #pauseMs: number = PASS_RETRY_MS.first;
+  #beatTimer: Timer | null = null;
+  #passTimer: Timer | null = null;
+  #isNudged = false;
+  #isPassing = false;
+  #isClosed = false;
+
+  /** REQUIRES: the hub's layout has the namespace. */
+  constructor(hub: WatcherParts, request: WatchRequest, onEnd: (why: WatchEnd | null) => void) {
+    this.#hub = hub;
+    this.request = request;
+    this.withValues = request.withValues;
+    this.#onEnd = onEnd;
+    this.#owners = hub.owners();
+    this.#scope = scopeOf(hub.r.env.hasher, this.#owners.layout, request);
+    this.#beatMs = Math.min(request.beatMs, hub.idLifeMs / 3);
+    this.#beatAtMs = hub.clock.monotonicMs();
+    this.#readAtMs = this.#beatAtMs;
+    this.#outbox = hub.outboxes.open(() => this.end("too-slow"));
+    this.#group = hub.audience.add(request.namespace.id, request.subject, this);
+    this.arrival = hub.audience.arrivals;
+    const id = request.resumeFrom;
+    this.#begin(id);
+    if (id !== null && (id.scope !== this.#scope || this.#isTooOld())) this.#reset();
+    else if (id === null && request.withState) this.#outbox.push(parcelOf({ kind: "reset" }));
+  }
+
+  get isFull(): boolean {
+    return this.#outbox.isFull;
+  }
+
+  whenReady(onReady: () => void): void {
+    this.#outbox.whenReady(onReady);
+  }
+
+  take(): readonly WatchEvent[] {
+    this.#readAtMs = this.#hub.clock.monotonicMs();
+    return this.#outbox.take();
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#beatTimer?.cancel();
+    this.#passTimer?.cancel();
+    this.#outbox.close();
+    this.#hub.audience.remove(this.request.namespace.id, this.request.subject, this);
+    this.#hub.onClosed();
+  }
+
+  end(why: WatchEnd | null): void {
+    if (this.#isClosed) return;
+    if (why === "too-slow") this.#hub.counts.evictions++;
+    if (why === "no-majority") this.#hub.counts.stalls++;
+    this.close();
+    this.#onEnd(why);
+  }
+
+  /** Called for each new layout. */
+  adopt(owners: Owners): void {
+    const { id, name } = this.request.namespace;
+    if (owners.layout.namespaceById(id) === undefined) {
+      const isRenewed = owners.layout.namespaceByName(name) !== undefined;
+      this.end(isRenewed ? "namespace-renewed" : "namespace-deleted");
+      return;
+    }
+    const isForced = owners.layout.document.generation !== this.#owners.layout.document.generation;
+    this.#owners = owners;
+    if (isForced) {
+      this.#scope = scopeOf(this.#hub.r.env.hasher, owners.layout, this.request);
+      this.#reset();
+    }
+    this.nudge();
+  }
+
+  tell(parcel: Parcel | null, state: KeyState): void {
+    if (this.#expiries.note(state)) this.nudge();
+    if (parcel === null) return;
+    this.#hub.counts.events++;
+    this.#outbox.push(parcel);
+  }
+
+  fallBehind(): void {
+    this.#progress.leaveAll();
+    this.nudge();
+  }
+
+  fallBehindAt(follower: Follower): void {
+    this.#progress.leave(follower);
+    this.nudge();
+  }
+
+  nudge(): void {
+    if (this.#isNudged || this.#isPassing) return;
+    this.#isNudged = true;
+    Promise.resolve()
+      .then(() => this.#tend())
+      .catch(this.#fail);
+  }
+
+  readonly #fail = (error: unknown): void => {
+    this.#hub.report(error);
+    this.end("failed");
+  };
+
+  /** Start, resume and reset are one path: the watcher is behind at every source. */
+  #begin(id: WatchId | null): void {
+    const { clock, r } = this.#hub;
+    const { withState, withExpiries } = this.request;
+    this.#progress = new Progress(id?.positions ?? (withState ? "beginning" : "now"));
+    this.#asOfMs = id?.asOfMs ?? clock.wallMs();
+    // Rule 14: without the state, only a scan can find the next expiry.
+    const dueMs = withState || !withExpiries ? NONE : r.clock.nowForExpiryMs();
+    this.#expiries = new Expiries(withExpiries, id?.dueMs ?? dueMs);
+    this.#firstPassAtMs = clock.monotonicMs() + FIRST_PASS_PATIENCE_MS;
+    this.#restUntilMs = NEVER;
+    this.#owesMarkSinceMs ??= clock.monotonicMs();
+    this.#beatIn(Math.min(this.#beatMs, FIRST_PASS_PATIENCE_MS));
+    this.nudge();
+  }
+
+  #reset(): void {
+    this.#hub.counts.resets++;
+    this.#begin(null);
+    this.#outbox.push(parcelOf({ kind: "reset" }));
+  }
+
+  /** Rule 15: tombstones that the reader has not seen may have been reaped. The age of a future id is unknown. */
+  #isTooOld(): boolean {
+    const ageMs = this.#hub.clock.wallMs() - this.#asOfMs;
+    return ageMs > this.#hub.idLifeMs || ageMs < -CLOCK_AHEAD_MAX_MS;
+  }
+
+  get #coverage(): Coverage {
+    const { id, policy } = this.request.namespace;
+    return this.#owners.coverageOf(this.#owners.layout.namespaceById(id)?.policy ?? policy);
+  }
+
+  /** Runs passes while one is due, and then sets a timer for the next. */
+  async #tend(): Promise<void> {
+    this.#isNudged = false;
+    this.#passTimer?.cancel();
+    while (!this.#isClosed) {
+      const waitMs = this.#untilPassMs();
+      if (waitMs > 0) {
+        // Each beat looks again.
+        if (waitMs > this.#beatMs) return;
+        this.#passTimer = this.#hub.clock.after(Math.ceil(waitMs), () => this.nudge());
+        return;
+      }
+      this.#isPassing = true;
+      await this.#outbox.untilSpace();
+      if (!this.#isClosed) await this.#pass();
+      this.#isPassing = false;
+      if (this.#owesMarkSinceMs !== null) this.#tryMark();
+    }
+  }
+
+  #untilPassMs(): number {
+    const nowMs = this.#hub.clock.monotonicMs();
+    const followers = this.#hub.followersOf(this.#coverage);
+    const awaited = followers.filter((one) => one.state !== "silent" && !one.serves(this.#group));
+    for (const follower of awaited) follower.expect(this);
+    if (this.#firstPassAtMs !== null) return awaited.length > 0 ? this.#firstPassAtMs - nowMs : 0;
+    const isBehind = followers.some((one) => this.#mayJoin(one));
+    return Math.min(isBehind ? this.#retryAtMs - nowMs : NONE, this.#untilExpiryPassMs());
+  }
+
+  #mayJoin(follower: Follower): boolean {
+    return follower.serves(this.#group) && !this.#progress.isJoined(follower);
+  }
+
+  #untilExpiryPassMs(): number {
+    const { clock, r } = this.#hub;
+    return Math.max(
+      this.#expiries.dueMs - r.clock.nowForExpiryMs(),
+      this.#restUntilMs - clock.monotonicMs(),
+    );
+  }
+
+  async #pass(): Promise<void> {
+    const hub = this.#hub;
+    const progress = this.#progress;
+    const isDue = this.#untilExpiryPassMs() <= 0;
+    const window = isDue ? this.#expiries.beginWindow(hub.r.clock.nowForExpiryMs()) : null;
+    const asksAll = isDue || this.#firstPassAtMs !== null;
+    this.#firstPassAtMs = null;
+    const followers = hub
+      .followersOf(this.#coverage)
+      .filter((one) => one.state === "responding" && (asksAll || this.#mayJoin(one)));
+    const legs = followers.map((one) =>
+      legOf(one.source, progress.beginPass(one, one.serves(this.#group))),
+    );
+    if (progress.hasLostHistory(this.#coverage)) return this.#reset();
+    hub.counts.passes++;
+    const pass = new Pass(hub, [this.#group.range], legs, window);
+    const isVoid = (): boolean => this.#isClosed || this.#progress !== progress;
+    const { teller } = hub;
+    const busyMs = await catchUp({
+      hub,
+      teller,
+      listener: this,
+      outbox: this.#outbox,
+      pass,
+      isVoid,
+    });
+    if (isVoid()) return;
+    if (legs.some(isFromTheFuture)) return this.#reset();
+    const ended = legs.filter(
+      (leg, at) => pass.legs.includes(leg) && progress.endPass(followers[at] as Follower, leg),
+    );
+    const nowMs = hub.clock.monotonicMs();
+    const hasFailed = ended.length < legs.length;
+    const isScanned = window === null || this.#passExpiries(ended);
+    this.#retryAtMs = hasFailed ? nowMs + this.#pauseMs : NEVER;
+    if (isDue) this.#restUntilMs = nowMs + REST_FACTOR * busyMs + (isScanned ? 1 : this.#pauseMs);
+    const doubledMs = Math.min(2 * this.#pauseMs, PASS_RETRY_MS.max);
+    this.#pauseMs = hasFailed || !isScanned ? doubledMs : PASS_RETRY_MS.first;
+  }
+
+  /** Rule 14: the window is done once a majority of every shard has listed it. */
+  #passExpiries(ended: readonly Leg[]): boolean {
+    const heard = new Map(ended.map((leg) => [leg.source, leg.heard]));
+    if (this.#coverage.heardUntilMs((source) => heard.get(source)) === NEVER) return false;
+    this.#expiries.endWindow(Math.min(...ended.map(({ nextExpiryMs }) => nextExpiryMs)));
+    return true;
+  }
+
+  #beatIn(delayMs: number): void {
+    this.#beatTimer?.cancel();
+    if (!this.#isClosed) this.#beatTimer = this.#hub.clock.after(delayMs, this.#beat);
+  }
+
+  readonly #beat = (): void => {
+    const nowMs = this.#hub.clock.monotonicMs();
+    if (this.#outbox.bytes === 0) this.#readAtMs = nowMs;
+    if (nowMs - this.#readAtMs >= READER_SILENCE_MAX_MS) this.end("too-slow");
+    if (nowMs - this.request.startedMs >= WATCH_LIFE_MS) this.end(null);
+    this.#owesMarkSinceMs ??= nowMs;
+    this.#beatIn(MARK_RETRY_MS);
+    this.#tryMark();
+    this.nudge();
+  };
+
+  #tryMark(): void {
+    const { clock } = this.#hub;
+    // Rule 12: a mark counts only under the present layout.
+    if (!this.#isClosed) this.#hub.owners();
+    if (this.#isClosed) return;
+    // Rule 15.
+    if (this.#isTooOld() || this.#progress.hasLostHistory(this.#coverage)) this.#reset();
+    const nowMs = clock.monotonicMs();
+    const untilMs = this.#progress.heardUntilMs(this.#coverage);
+    if (untilMs > this.#markedMs) this.#mark(untilMs, nowMs);
+    else if (!this.#isPassing && nowMs - (this.#owesMarkSinceMs ?? nowMs) >= WATCH_STALL_MS) {
+      this.end("no-majority");
+    } else if (nowMs - this.#beatAtMs >= this.#beatMs + 2 * MARK_RETRY_MS) {
+      this.#beatAtMs = nowMs;
+      if (this.#outbox.bytes === 0) this.#outbox.push(parcelOf({ kind: "idle" }));
+    }
+  }
+
+  /** A mark goes through the queue, behind all events that it covers. */
+  #mark(untilMs: number, nowMs: number): void {
+    const { clock, r } = this.#hub;
+    this.#markedMs = untilMs;
+    this.#asOfMs = clock.wallMs() - (nowMs - untilMs);
+    this.#owesMarkSinceMs = null;
+    this.#beatAtMs = nowMs;
+    this.#beatIn(this.#beatMs);
+    const id = encodeId(r.env.hasher, {
+      scope: this.#scope,
+      asOfMs: this.#asOfMs,
+      dueMs: this.#expiries.dueMs,
+      positions: this.#progress.mark(this.#hub.followersOf(this.#coverage)),
+    });
+    const atMs = Math.floor(untilMs - this.request.startedMs);
+    this.#outbox.push(parcelOf({ kind: "sync", id, atMs }, id.length));
+  }
+}
