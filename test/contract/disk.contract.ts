@@ -193,6 +193,11 @@ export function diskContract(name: string, makeFixture: () => DiskFixture): void
         "aa",
       ]);
       expect(names({ end: utf8Encode("b"), reverse: true, limit: 2 })).toEqual(["aa", "a\u0000"]);
+      expect(names({ skip: 2, limit: 1 })).toEqual(sorted.slice(2, 3));
+      commit(() => disk.put(row({ key: "aa", sequence: 1_000 })));
+      expect(names({ afterSequence: 999 })).toEqual(["aa"]);
+      expect(names({ afterSequence: 999, end: utf8Encode("aa") })).toEqual([]);
+      expect(names({ afterSequence: 1_000 })).toEqual([]);
       expect(names({ start: utf8Encode("aa"), limit: 2 })).toEqual(["aa", "b"]);
       expect(names({ start: utf8Encode("b"), end: utf8Encode("a") })).toEqual([]);
       expect(names({ end: new Uint8Array(0) })).toEqual([]);

@@ -11,7 +11,7 @@ const TICKS = 64;
 /** Slots are allocated a page at a time, on first use, because most nodes need few. */
 const PAGE_SLOTS = 4_096;
 
-interface Sample {
+export interface Sample {
   readonly atMs: number;
   readonly sequence: number;
 }
@@ -23,11 +23,25 @@ interface Sample {
 export class QuietRows {
   readonly #quietMs: number;
   /** Oldest first. As of the last call, the first is the newest sample that is a full quiet period old. */
-  #samples: Sample[] = [];
+  #samples: Sample[];
 
-  constructor(quietMs: number) {
+  /** `samples`: those of an earlier process, if its times are comparable. */
+  constructor(quietMs: number, samples: readonly Sample[] = []) {
     assert(quietMs > 0, "a quiet period must have a length");
     this.#quietMs = quietMs;
+    this.#samples = [...samples];
+  }
+
+  get samples(): readonly Sample[] {
+    return this.#samples;
+  }
+
+  /** For a clock that may be set back: samples from its future count as taken now. */
+  lowerTo(nowMs: number): void {
+    const newest = this.#samples.at(-1);
+    if (newest === undefined || newest.atMs <= nowMs) return;
+    this.#samples = this.#samples.filter(({ atMs }) => atMs < nowMs);
+    this.#samples.push({ atMs: nowMs, sequence: newest.sequence });
   }
 
   /** Call periodically: rows are found quiet only up to a sampled sequence. */

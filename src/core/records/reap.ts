@@ -51,7 +51,10 @@ export const REAP_RESPONSES = {
   agreed: 0,
   /** Its row is different or missing. */
   different: 1,
-  /** Its row or a side table row changed within 4 x D, or it has been running for less than that. */
+  /**
+   * Its row or a side table row changed within 4 x D, or it has been running for less than that. Or it has had the row
+   * or the shard for less than half of the grace period.
+   */
   unquiet: 2,
   /** It is rebuilding the shard, or cannot read the row. */
   unknown: 3,

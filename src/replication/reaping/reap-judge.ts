@@ -8,12 +8,14 @@ import type { Needs, RowJudge } from "../replica/context.ts";
 import { routeOf } from "../routing/route.ts";
 import type { QuietWatch } from "./quiet-watch.ts";
 import type { ReapItem } from "./reap-messages.ts";
+import type { Retention } from "./retention.ts";
 
 type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica">;
 
 export interface Judge {
   readonly r: Deps;
   readonly quiet: QuietWatch;
+  readonly retention: Retention;
   readonly graceMs: number;
 }
 
@@ -43,6 +45,7 @@ export function judge(j: Judge, layout: ActiveLayout, item: ReapItem): ReapRespo
   const digest = r.store.digestOf(key);
   if (digest === null || !equalBytes(digest, item.digest)) return "different";
   if (!quiet.isQuietRow(stored.sequence)) return "unquiet";
+  if (item.act === "reap" && !j.retention.hasHeld(route, stored.sequence)) return "unquiet";
   const nowMs = r.clock.nowForReapingMs();
   const isDue = item.act === "reap" ? isReapable : isSettled;
   return isDue(stored.record, nowMs, j.graceMs) ? "agreed" : "early";

@@ -110,8 +110,9 @@ export class Reaper implements Worker {
   }
 
   async step(): Promise<number> {
-    const { r, quiet } = this.#reaping;
+    const { r, quiet, retention } = this.#reaping;
     quiet.sample();
+    retention.sample();
     const nowMs = r.env.clock.monotonicMs();
     if (nowMs < this.#restUntilMs) return Math.min(this.#restUntilMs - nowMs, quiet.sampleMs);
     const layout = r.membership.layout();
@@ -234,7 +235,9 @@ export class Reaper implements Worker {
       if (!canBeShorter || !isSettled(record, nowMs, graceMs)) return null;
     }
     const key = makeKey(r.env.hasher, parseNamespaceId(row.namespace), utf8Decode(row.keyBytes));
-    if (routeOf(layout, key)?.owners.all[0] !== r.self) return null;
+    const route = routeOf(layout, key);
+    if (route?.owners.all[0] !== r.self) return null;
+    if (isDead && !this.#reaping.retention.hasHeld(route, row.sequence)) return null;
     const digest = r.store.digestOf(key);
     if (digest === null) return null;
     const act = isDead ? "reap" : "compact";

@@ -13,6 +13,7 @@ import type { Reaping } from "./reap-acts.ts";
 import { reapHandlers } from "./reap-service.ts";
 import { Reaper, type ReaperStatus } from "./reaper.ts";
 import { RestoredWorker, restoredHandlers } from "./restored.ts";
+import { Retention } from "./retention.ts";
 
 type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica">;
 
@@ -42,7 +43,8 @@ export function createReaping(
 ): ReapingParts {
   const quiet = new QuietWatch(r.store, r.env.hasher, clock, r.lifeMs);
   const horizons = new Horizons(r.store.meta);
-  const reaping: Reaping = { r, quiet, graceMs, horizons, contextEntriesMax };
+  const retention = new Retention(r, graceMs);
+  const reaping: Reaping = { r, quiet, retention, graceMs, horizons, contextEntriesMax };
   const handlers = [...reapHandlers(reaping), ...restoredHandlers(r, horizons)];
   const reaper = new Reaper(reaping);
   const view = (): ReapingView => {
