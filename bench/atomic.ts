@@ -8,11 +8,12 @@ import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { CliError } from "../src/cli/kit/errors.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
-import type { LoadOptions, LoadResult } from "./load.ts";
+import type { LoadOptions } from "./load.ts";
 import { etcd, findProgram, gyre } from "./peers-stores.ts";
+import { cell, NOT_MEASURED, rates } from "./rates.ts";
 import { etcdInRegions, gyreInRegions, isLeader } from "./regions/stores.ts";
 import { runLoad, type Server, Workspace } from "./servers.ts";
-import { cpuMsOf, loadOn, median, row } from "./usual.ts";
+import { loadOn, row } from "./usual.ts";
 
 const GROUPS = ["regions", "counter", "hot", "many"] as const;
 
@@ -37,7 +38,6 @@ const values = await readCommandLine({
   },
 });
 
-const NOT_MEASURED = "";
 /** So many that no key is drawn twice. */
 const ENDLESS_KEYS = 1e12;
 const CREATE_TRIES = 40;
@@ -100,48 +100,6 @@ async function acrossRegions(program: string | null): Promise<void> {
   await Promise.all([...ours, ...theirs].map((server) => server.kill()));
 }
 
-interface Rate {
-  readonly perSecond: number;
-  readonly failures: number;
-  /** The servers' processor time for each request. */
-  readonly cpuUs: number;
-}
-
-type Contender = readonly [servers: readonly Server[], load: Partial<LoadOptions>];
-
-/** Measures the loads in alternation, so that a slow phase of the machine hits all. Null without servers. */
-async function rates(...contenders: readonly Contender[]): Promise<(Rate | null)[]> {
-  const runs = contenders.map((): (LoadResult & { cpuUs: number })[] => []);
-  for (let round = 0; round < values.rounds; round++) {
-    for (const [i, [servers, load]] of contenders.entries()) {
-      if (servers.length === 0) continue;
-      const warmupSeconds = round === 0 ? values.warmup : 0.3;
-      const beforeMs = cpuMsOf(servers);
-      const options = { ...loadOn(servers, "PUT", values.seconds), warmupSeconds, ...load };
-      const result = await runLoad(options);
-      runs[i]?.push({ ...result, cpuUs: ((cpuMsOf(servers) - beforeMs) * 1000) / result.answered });
-    }
-  }
-  return runs.map((results) =>
-    results.length === 0
-      ? null
-      : {
-          perSecond: median(results.map(({ perSecond }) => perSecond)),
-          failures: results.reduce((sum, { failures }) => sum + failures, 0),
-          cpuUs: median(results.map(({ cpuUs }) => cpuUs)),
-        },
-  );
-}
-
-const whole = (figure: number): string => Math.round(figure).toLocaleString("en-US");
-
-/** `base`: what the rate is compared with. */
-function cell(rate: Rate | null | undefined, base?: Rate | null): string {
-  if (rate == null) return NOT_MEASURED;
-  const ratio = base == null ? "" : `**${(rate.perSecond / base.perSecond).toFixed(2)}**: `;
-  return `${ratio}${whole(rate.perSecond)}, ${whole(rate.failures)} failed, ${whole(rate.cpuUs)} us`;
-}
-
 async function onOneMachine(program: string | null): Promise<void> {
   const port = values.port + 100;
   const ours = hasGyre ? gyre(workspace, values.runtime, port).servers : [];
@@ -151,6 +109,7 @@ async function onOneMachine(program: string | null): Promise<void> {
   await createNamespace(ours, "atomic", { kind: "atomic" });
   if (wants("hot")) {
     const [add, swap] = await rates(
+      values,
       [ours, { ...ADD, path: "/v1/kv/atomic/hot?add=1" }],
       [theirs, { wire: "etcd-increment", path: "hot" }],
     );
@@ -158,6 +117,7 @@ async function onOneMachine(program: string | null): Promise<void> {
   }
   if (wants("many")) {
     const [plain, atomic, txn] = await rates(
+      values,
       [ours, {}],
       [ours, { path: "/v1/kv/atomic/key-{n}" }],
       [theirs, { wire: "etcd-txn", path: "key-{n}" }],

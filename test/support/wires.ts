@@ -197,6 +197,22 @@ function etcdWire(host: string): Wire {
   );
 }
 
+/** Watches the keys that begin with the request's path. It sends one request, and `onMessage` gets each response. */
+export function etcdWatchWire(host: string, onMessage: (response: Buffer) => void): Wire {
+  const headers = grpcHeaders(host, "/etcdserverpb.Watch/Watch");
+  const wire = grpcWire(
+    ({ path }) => [headers, field(1, [field(1, path), field(2, `${path}\xff`)])],
+    (response) => {
+      onMessage(response);
+      return true;
+    },
+  );
+  const window = Buffer.alloc(4);
+  window.writeUInt32BE(LARGEST_WINDOW - 65_535);
+  const widen = frame(8, 0, 1, window);
+  return { ...wire, request: (asked) => Buffer.concat([wire.request(asked), widen]) };
+}
+
 /** Of a comparison in a transaction (rpc.proto). */
 const EQUAL = 0;
 const LESS = 2;
