@@ -131,12 +131,12 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
 }
 
 function createWatchSources(
-  { cluster, config }: DataPlaneParts,
+  { awakeClock, cluster, config }: DataPlaneParts,
   r: Replication,
   { atomic }: Coordinator,
 ): WatchService {
   const guard = new DataGuard(r, () => cluster.encodedLayout());
-  return new WatchService(r, atomic, guard, config.changesRingKeys);
+  return new WatchService(r, atomic, guard, awakeClock, config.changesRingKeys);
 }
 
 function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService): Hub {

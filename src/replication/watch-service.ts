@@ -1,6 +1,7 @@
 /** Both ends of the peer messages of watch: asks sources and owners for this node's watchers, and responds to peers. */
 import { type MessageHandlers, PeerError, type WireFields } from "../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../core/base/ids.ts";
+import type { Clock } from "../env/clock.ts";
 import { SqliteError } from "../env/sqlite.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { showRow } from "./atomic/vote.ts";
@@ -36,11 +37,17 @@ export class WatchService implements WatchSources {
   #isClosed = false;
 
   /** `ringKeys` replaces CHANGES_RING_KEYS in tests. */
-  constructor(r: Replication, atomic: AtomicKeys, guard: DataGuard, ringKeys?: number) {
+  constructor(
+    r: Replication,
+    atomic: AtomicKeys,
+    guard: DataGuard,
+    awakeClock: Clock,
+    ringKeys?: number,
+  ) {
     this.#r = r;
     this.#atomic = atomic;
     this.#guard = guard;
-    this.#source = new ChangeSource(r, ringKeys);
+    this.#source = new ChangeSource(r, awakeClock, ringKeys);
     this.#reader = new ConfirmedReader(r);
   }
 

@@ -22,7 +22,7 @@ export class Sources {
     this.#c = cluster;
     this.services = cluster.nodes.map(({ replication: r, coordinator, handlers }) => {
       const guard = new DataGuard(r, () => null);
-      const service = new WatchService(r, coordinator.atomic, guard, ringKeys);
+      const service = new WatchService(r, coordinator.atomic, guard, cluster.clock, ringKeys);
       Object.assign(handlers, byName(service.handlers()));
       return service;
     });

@@ -11,7 +11,7 @@ import {
 } from "../../core/base/limits.ts";
 import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import type { Timer } from "../../env/clock.ts";
+import type { Clock, Timer } from "../../env/clock.ts";
 import type { WriteListener } from "../../storage/contract/record-store.ts";
 import type { Needs } from "../replica/context.ts";
 import { committed } from "../replica/rows.ts";
@@ -31,6 +31,7 @@ interface Poll {
 
 export class ChangeSource {
   readonly #r: Deps;
+  readonly #awakeClock: Clock;
   readonly #ringKeys: number;
   readonly #polls = new Set<Poll>();
   /** Null while nobody asks. */
@@ -40,8 +41,10 @@ export class ChangeSource {
   #running = 0;
   #isClosed = false;
 
-  constructor(r: Deps, ringKeys: number = CHANGES_RING_KEYS) {
+  /** `awakeClock` must never overestimate a duration, because a mark claims the time that a poll has waited. */
+  constructor(r: Deps, awakeClock: Clock, ringKeys: number = CHANGES_RING_KEYS) {
     this.#r = r;
+    this.#awakeClock = awakeClock;
     this.#ringKeys = ringKeys;
   }
 
@@ -68,7 +71,7 @@ export class ChangeSource {
 
   async #answer(question: ChangesQuestion): Promise<ChangesPage> {
     const { env, store } = this.#r;
-    const arrivedMs = env.clock.monotonicMs();
+    const arrivedMs = this.#awakeClock.monotonicMs();
     const ring = this.#keepRing(arrivedMs);
     const spans = spansOf(question);
     // Rule 3: the position that "now" stands for must not be rolled back either.
@@ -88,7 +91,7 @@ export class ChangeSource {
       const found = new PageRows(this.#r, question);
       const isRead = question.window === null && ring.reaches(after);
       if (isRead) found.read(ring.keysAfter(after, spans, question.limit + 1));
-      const waitedMs = Math.floor(env.clock.monotonicMs() - arrivedMs);
+      const waitedMs = Math.floor(this.#awakeClock.monotonicMs() - arrivedMs);
       return { ...this.#position(), found, isRead, waitedMs, was: this.#isRebuilding(question) };
     });
     let isRebuilding = page.was;
@@ -147,7 +150,7 @@ export class ChangeSource {
   }
 
   readonly #dropRingIfIdle = (): void => {
-    const { clock } = this.#r.env;
+    const clock = this.#awakeClock;
     // A question that is still running relies on the ring, even after a long pause of the process.
     const idleMs = this.#running > 0 ? 0 : clock.monotonicMs() - this.#askedMs;
     if (idleMs >= CHANGES_RING_IDLE_MS) this.#dropRing();

@@ -133,6 +133,19 @@ describe("a long poll", () => {
     expect(await c.settle(poll)).toMatchObject(empty);
   });
 
+  test("does not count a jump of the wall clock as time that it waited", async () => {
+    const { c, s, put } = start();
+    const poll = s.ask(1, 0, { after: "now", waitMs: 1_000 });
+    await s.pass(10);
+    const clock = new Proxy(c.clock, {
+      get: (real, name: "after") =>
+        String(name) === "monotonicMs" ? () => real.monotonicMs() + 60_000 : real[name].bind(real),
+    });
+    Object.assign(c.node(0).replication.env, { clock });
+    await put("a");
+    expect((await c.settle(poll))?.waitedMs).toBeLessThan(1_000);
+  });
+
   test.each([0, 1])("of node %d is refused if a shard has moved meanwhile", async (at) => {
     const c = new ReplicationCluster(["eu", "eu", "eu", "eu"]);
     const [s, ring] = [new Sources(c), new RebalancingRing(c)];
