@@ -112,8 +112,9 @@ export class Retention {
     }
   }
 
+  /** Rounded down: samples are dropped by this time, so it must not be ahead of the one that judges them. */
   #nowMs(): number {
-    return Math.max(0, Math.ceil(this.#r.clock.nowForExpiryMs()));
+    return Math.max(0, Math.floor(this.#r.clock.nowForExpiryMs()));
   }
 }
 
