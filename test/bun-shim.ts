@@ -35,3 +35,9 @@ export const spyOn = vi.spyOn;
 export function setDefaultTimeout(timeoutMs: number): void {
   vi.setConfig({ testTimeout: timeoutMs, hookTimeout: timeoutMs });
 }
+
+/** Freezes `Date` and leaves timers alone. Call it without a time afterwards: workers are shared between files. */
+export function setSystemTime(now?: Date | number): void {
+  if (now === undefined) vi.useRealTimers();
+  else vi.setSystemTime(now);
+}
