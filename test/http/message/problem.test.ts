@@ -91,11 +91,11 @@ describe("a bug", () => {
 });
 
 describe("a request for nothing", () => {
-  test("is 404 as a problem, also for routes that are not built yet", async () => {
+  test("is 404 as a problem", async () => {
     for (const path of [
       "/nope",
       "/v1",
-      "/v1/watch/default",
+      "/v1/watch",
       "/v1/cluster/owners",
       "/v1/kv",
       "//",
