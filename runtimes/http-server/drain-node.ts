@@ -28,7 +28,7 @@ export class Drain {
     server.on("connection", (socket: Socket) => {
       this.#accepted++;
       this.#idleMs.set(socket, 0);
-      socket.once("close", () => this.#idleMs.delete(socket));
+      socket.on("close", () => this.#idleMs.delete(socket));
     });
     // `server.close` calls this. It would reset requests in transit, and cut off responses that are still being sent.
     server.closeIdleConnections = () => undefined;

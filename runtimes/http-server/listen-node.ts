@@ -20,6 +20,7 @@ import {
   type Listener,
   SHORT_BODY_MS,
 } from "./listener.ts";
+import { sendLiveBody } from "./live-body-node.ts";
 import { FAILED, MALFORMED, problemResponse } from "./refusals.ts";
 import { closeAfterResponse, handleRefusals, refuse } from "./refuse-node.ts";
 import { refusalOf, refusalOfCoding } from "./request-head.ts";
@@ -55,12 +56,13 @@ export async function listenClient(
   options: ClientListenOptions,
   shortBodyMs = SHORT_BODY_MS,
 ): Promise<Listener> {
-  const handle = (request: Request, incoming: Incoming): Response | Promise<Response> =>
+  const handle = (request: Request, incoming: Incoming, outgoing?: ServerResponse) =>
     fastPath?.takeResponse(incoming.socket) ??
     options.fetch(request, {
       rawTarget: incoming.url ?? "",
       wireHeaders: incoming.headers,
       wireBody: incoming.rawBody,
+      respondLive: outgoing && ((headers, body) => sendLiveBody(outgoing, headers, body)),
       // The adapter would write a stream's error to stderr.
       breakOff: () => incoming.socket.destroy(),
       // Readable.toWeb copies each chunk.
@@ -69,7 +71,7 @@ export async function listenClient(
   // `hostname` is for requests without a Host header, such as HAProxy's HTTP/1.0 health checks.
   const how = { errorHandler: respondWithError, hostname: "localhost" };
   const response = getRequestListener(
-    (request, env) => handle(request, (env as Exchange).incoming),
+    (request, env) => handle(request, (env as Exchange).incoming, (env as Exchange).outgoing),
     how,
   );
   const respondToArriving = getRequestListener(async (request, env) => {
@@ -131,7 +133,7 @@ function limitConnections(server: Server, report: (error: string) => void): void
   // Deno does not emit "drop", so report when the limit is reached.
   let open = 0;
   server.on("connection", (socket) => {
-    socket.once("close", () => open--);
+    socket.on("close", () => open--);
     if (++open >= max) report(`Cannot accept more than ${max} client connections: ${reason}`);
   });
 }

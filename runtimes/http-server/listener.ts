@@ -1,4 +1,5 @@
 /** Types and constants shared by the listeners of all runtimes. */
+import type { LiveBody } from "../../src/env/live-body.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import type { PeerHandler, PeerRequestFilter } from "../../src/env/transport.ts";
 import type { PeerTls } from "../tls/peer-tls.ts";
@@ -32,6 +33,7 @@ export interface PeerListenOptions {
  * `wireHeaders`: the headers by lower-case name, if the runtime has already parsed them into an object.
  * `wireBody`: the whole body, if it arrived with the head.
  * `respond`: creates a response faster than `new Response` with a plain object of headers.
+ * `respondLive`: sends a long-lived body with status 200, in less memory than a web stream takes.
  * `breakOff`: closes the connection in mid-response, where a failing stream would have side effects.
  * `isBodyOurs`: the handler owns the chunks of a streamed body.
  * `isHost`: the request comes from the embedding application, not from a client.
@@ -47,6 +49,9 @@ export type ClientFetch = (
       headers: Record<string, string>,
       body: string | Uint8Array | ReadableStream<Uint8Array> | null,
     ) => Response;
+    readonly respondLive?:
+      | ((headers: Record<string, string>, body: LiveBody) => Response)
+      | undefined;
     readonly breakOff?: () => void;
     readonly isBodyOurs?: true;
     readonly isHost?: true;

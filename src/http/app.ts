@@ -201,6 +201,7 @@ function createRequestOpener(deps: HttpDeps): RequestOpener {
       startedMs: env.clock.monotonicMs(),
       isHost: info?.isHost === true,
       respond: info?.respond ?? respondPlainly,
+      respondLive: info?.respondLive,
       env,
       breakOff: info?.breakOff ?? null,
       isBodyOurs: info?.isBodyOurs === true,

@@ -35,7 +35,7 @@ export class FastPath {
     };
     server.on("connection", (socket: Socket) => {
       this.#connections.set(socket, new PlainConnection(socket, terms));
-      socket.once("close", () => {
+      socket.on("close", () => {
         this.#connections.delete(socket);
         discard(this.takeResponse(socket));
       });

@@ -2,6 +2,7 @@ import { hideTokens } from "../../core/access/access-token.ts";
 import { utf8Length } from "../../core/base/bytes.ts";
 import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import type { Env } from "../../env/env.ts";
+import type { LiveBody } from "../../env/live-body.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
 import { type Refusal, refusalOf } from "../../service/refusal.ts";
 import type { HeaderReader, WireHeaders } from "./header-reader.ts";
@@ -29,6 +30,8 @@ export interface RequestInfo {
   readonly wireBody?: Uint8Array | undefined;
   /** Builds responses, where the runtime has a faster way than `new Response` with a header object (Bun). */
   readonly respond?: Respond;
+  /** Sends a long-lived body with status 200, where that takes less memory than a web stream (Node, Deno). */
+  readonly respondLive?: ((headers: HeaderRecord, body: LiveBody) => Response) | undefined;
   /** Closes the connection in mid-response, where failing the stream would have side effects (Node, Deno). */
   readonly breakOff?: () => void;
   /** Each chunk of a streamed body has its own unshared buffer, which may be freed after reading. */
@@ -72,7 +75,8 @@ export interface HttpRequest {
   readonly startedMs: number;
   readonly isHost: boolean;
   readonly respond: Respond;
-  /** These three are described in RequestInfo. */
+  /** These four are described in RequestInfo. */
+  readonly respondLive?: RequestInfo["respondLive"];
   readonly breakOff: (() => void) | null;
   readonly isBodyOurs: boolean;
   readonly wireBody: Uint8Array | null;
@@ -196,6 +200,12 @@ function valueLost({ method }: HttpRequest, { message }: ValueLostError): HttpPr
     headers: { "retry-after": "1" },
     extra: { indeterminate: method === "POST" },
   });
+}
+
+export function liveResponse(req: HttpRequest, headers: HeaderRecord, body: LiveBody): Response {
+  if (req.respondLive !== undefined) return req.respondLive(headers, body);
+  // With a mark of 0 the runtimes stop pulling for a reader that has stopped reading.
+  return req.respond(200, headers, new ReadableStream<Uint8Array>(body, { highWaterMark: 0 }));
 }
 
 export function emptyResponse(req: HttpRequest, status: number, headers: HeaderRecord): Response {

@@ -1,11 +1,13 @@
 /** `GET /v1/watch/{ns}`: the changes of a key or a prefix, as server-sent events. */
 import type { Permit } from "../../core/access/permit.ts";
+import type { LiveBody, LiveBodySink } from "../../env/live-body.ts";
 import type { WatchHandle } from "../../replication/watch/events.ts";
 import type { WatchInput } from "../../service/inputs.ts";
 import type { Watch } from "../../service/watch.ts";
 import type { Auth } from "../auth/auth.ts";
 import {
   type HttpRequest,
+  liveResponse,
   plainHeaders,
   problemDocument,
   problemOfThrown,
@@ -24,8 +26,6 @@ export const WATCH_OPTIONS = ["prefix", "key", "state", "values", "beat", "expir
 /** A connection that has taken nothing for this long would not take `end` either, and would delay a stop. */
 const STUCK_MS = 1_000;
 
-type Controller = ReadableStreamDefaultController<Uint8Array>;
-
 export function watchRoute({ deps, auth }: HttpParts): Route {
   const handler: GuardedRoute["handler"] = async (req, permit) => {
     const watch = await deps.service.watch(permit, watchInput(req));
@@ -34,9 +34,7 @@ export function watchRoute({ deps, auth }: HttpParts): Route {
     // Tells nginx and its relatives to pass each event on at once.
     headers["x-accel-buffering"] = "no";
     if (req.method === "HEAD") return req.respond(200, headers, null);
-    const source = new WatchStream(req, auth, watch);
-    // With a mark of 0 the runtimes stop pulling for a reader that has stopped reading.
-    return req.respond(200, headers, new ReadableStream(source, { highWaterMark: 0 }));
+    return liveResponse(req, headers, new WatchStream(req, auth, watch));
   };
   return { method: "GET", path: "/v1/watch/{ns}", access: "any-token", handler };
 }
@@ -57,13 +55,13 @@ function watchInput(req: HttpRequest): WatchInput {
 }
 
 /** The underlying source of one response's stream. */
-class WatchStream {
+class WatchStream implements LiveBody {
   readonly #req: HttpRequest;
   readonly #auth: Auth;
   readonly #watch: Watch;
   readonly #handle: WatchHandle;
   /** Null once the stream is over. */
-  #controller: Controller | null = null;
+  #controller: LiveBodySink | null = null;
   /** When the last write began; null once the connection has asked for more. */
   #writingSinceMs: number | null = null;
 
@@ -75,7 +73,7 @@ class WatchStream {
     this.#handle = watch.open(this.#end);
   }
 
-  start(controller: Controller): void {
+  start(controller: LiveBodySink): void {
     this.#controller = controller;
     // Some servers and proxies hold the headers back until the body begins.
     controller.enqueue(COMMENT);
@@ -127,7 +125,7 @@ class WatchStream {
     controller.close();
   };
 
-  #release(): Controller | null {
+  #release(): LiveBodySink | null {
     const controller = this.#controller;
     this.#controller = null;
     this.#handle.close();
