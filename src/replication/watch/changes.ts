@@ -77,10 +77,10 @@ export class ChangeSource {
     // Rule 3: the position that "now" stands for must not be rolled back either.
     const now = await committed(this.#r, () => this.#position());
     const after = sequenceAfter(question.after, now);
+    // The ring keeps writes that a full disk has rolled back. No position passes them, so the asker would spin.
     const hasNothing = (): boolean =>
-      ring.reaches(after)
-        ? ring.keysAfter(after, spans, 1).length === 0
-        : after >= store.lastSequence();
+      after >= store.lastSequence() ||
+      (ring.reaches(after) && ring.keysAfter(after, spans, 1).length === 0);
     if (question.waitMs > 0 && question.window === null && hasNothing()) {
       await this.#wait(spans, question.waitMs);
       // The write that ended the wait shares its commit with others, which belong in the same page.

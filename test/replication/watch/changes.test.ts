@@ -133,6 +133,18 @@ describe("a long poll", () => {
     expect(await c.settle(poll)).toMatchObject(empty);
   });
 
+  // It returned at once, and the node's own follower asked again without ever yielding to the event loop.
+  test("waits although the newest write was rolled back", async () => {
+    const { c, s, put, store } = start();
+    await put("a");
+    const after = await s.page(0, { after: "now" });
+    store.autoCommit = false;
+    store.write(c.key("b"), s.head(0, "a"), null);
+    store.rollback();
+    store.lastSequence = () => after.sequence;
+    expect((await s.page(0, { after, waitMs: 1_000 })).waitedMs).toBe(1_000);
+  });
+
   test("does not count a jump of the wall clock as time that it waited", async () => {
     const { c, s, put } = start();
     const poll = s.ask(1, 0, { after: "now", waitMs: 1_000 });
