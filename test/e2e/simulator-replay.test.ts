@@ -16,6 +16,7 @@ const SEEDS = [3, 66, 13];
 const SMOKE_SEED = 8;
 /** It has an atomic key and a counter. */
 const ATOMIC_SEED = 7;
+const WATCH_SEED = 2;
 
 function hashUnder(runtime: readonly string[], seed: number, profile: Profile): string {
   const [program = "", ...flags] = runtime;
@@ -40,6 +41,7 @@ describe("the simulator replays", () => {
       ...SEEDS.map((seed) => [seed, "full"] as const),
       [SMOKE_SEED, "smoke"],
       [ATOMIC_SEED, "atomic"],
+      [WATCH_SEED, "watch"],
     ];
     for (const [seed, profile] of runs) {
       const hashes = RUNTIMES.map((runtime) => hashUnder(runtime, seed, profile));

@@ -57,7 +57,7 @@ function ask(world: World, node: number, path: string, init?: RequestInit): Prom
 }
 
 /** Runs the world until the node has answered. */
-async function askAndWait(
+export async function askAndWait(
   world: World,
   node: number,
   path: string,

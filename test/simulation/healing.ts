@@ -46,6 +46,8 @@ export async function heal(world: World, workload: Workload, faults: Faults): Pr
 
 /** Retries a strict put of each key, and a strict get at each of its owners, until all succeed. */
 async function strictOperationsSucceed(world: World, workload: Workload): Promise<void> {
+  // A new write of every key would hide the events that a reader has missed.
+  if (world.options.watch !== undefined) return;
   const endMs = world.nowMs + SETTLE_LIMIT_MS;
   for (;;) {
     const refused = await tryStrictly(world, workload);

@@ -1,6 +1,7 @@
 /** The options of a world. They are drawn from its seed (draw-options.ts) and printed with every run. */
 
 import type { ReceiptLimits } from "../../src/core/atomic/ledger.ts";
+import type { WatchLimits } from "../../src/replication/watch/hub-parts.ts";
 
 export interface NetworkOptions {
   /** The probabilities that a request is lost, that a response is lost, and that a request is duplicated. */
@@ -130,6 +131,18 @@ export interface KindOptions {
   readonly receipts: ReceiptLimits;
 }
 
+/** Readers watch the keys. */
+export interface WatchOptions {
+  readonly readers: number;
+  /** Mean virtual ms that a reader stays at one node. */
+  readonly stayMs: number;
+  /** The first reader has an access token, which is revoked during the faults. */
+  readonly hasToken: boolean;
+  /** Both are shrunk in most worlds, so that a few keys fill rings, pages and queues. */
+  readonly ringKeys: number;
+  readonly limits: Partial<WatchLimits>;
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
@@ -148,6 +161,7 @@ export interface SimOptions {
   /** How many cluster backups begin during the faults. None by default. */
   readonly backups?: number;
   readonly kinds?: KindOptions;
+  readonly watch?: WatchOptions;
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
   /** Null: no rebalancing. */

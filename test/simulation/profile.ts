@@ -1,16 +1,17 @@
 /**
  * A profile selects the kind of world. `full` has everything but rebalancing, and in `ring` machines join and leave.
  * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds.
- * `atomic` has small worlds with atomic keys and counters.
+ * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
  */
 import { drawKinds } from "./draw-kinds.ts";
 import { drawOptions } from "./draw-options.ts";
 import { drawRing } from "./draw-ring.ts";
 import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
+import { drawWatch } from "./draw-watch.ts";
 import type { SimOptions } from "./options.ts";
 
-export type Profile = "full" | "smoke" | "ring" | "ring-smoke" | "backup" | "atomic";
+export type Profile = "full" | "smoke" | "ring" | "ring-smoke" | "backup" | "atomic" | "watch";
 
 export const PROFILES = [
   "full",
@@ -19,6 +20,7 @@ export const PROFILES = [
   "ring-smoke",
   "backup",
   "atomic",
+  "watch",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -28,6 +30,7 @@ export function drawWorld(seed: number, profile: Profile): SimOptions {
     return { ...drawWorld(seed, seed % 3 === 0 ? "ring" : "full"), backups: BACKUPS };
   }
   if (profile === "atomic") return drawKinds(seed);
+  if (profile === "watch") return drawWatch(seed);
   if (profile === "ring") return drawRing(seed);
   if (profile === "ring-smoke") return drawRingSmoke(seed);
   return profile === "full" ? drawOptions(seed) : drawSmoke(seed);

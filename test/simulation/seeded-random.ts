@@ -26,6 +26,8 @@ const SALTS = {
   "levels of lists": 0x52dce729,
   "options of kinds": 0x38495ab5,
   "clients of kinds": 0x6c8e9cf5,
+  "options of watch": 0x72e2a4d3,
+  readers: 0x4be98135,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

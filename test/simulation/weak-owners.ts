@@ -15,6 +15,8 @@ import type { SimNode } from "./sim-node.ts";
 export class WeakOwners {
   /** Called instead for a key that is not plain. */
   onKindWeakened: (key: KeyState) => void = () => undefined;
+  /** Keys of which an owner has had such a loss, even if only of writes that no client had acknowledged. */
+  readonly everWeakened = new Set<KeyState>();
   readonly #ledger: Ledger;
   readonly #nodes: readonly SimNode[];
   readonly #nowMs: () => number;
@@ -33,6 +35,7 @@ export class WeakOwners {
   /** Marks the owner as weak if its row lacks a write that it had. Returns true if it does. */
   weaken(node: number, key: KeyState): boolean {
     if (!key.owners.includes(node)) return false;
+    this.everWeakened.add(key);
     if (key.kind !== "plain") this.onKindWeakened(key);
     this.#recheck(node, key);
     this.passOn(key);

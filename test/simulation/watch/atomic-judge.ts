@@ -1,0 +1,87 @@
+/**
+ * The events of an atomic key are ordered by their revisions. Each value also joins the key's history as a get, so the
+ * check of linearizability finds one that had lost its round.
+ */
+import { isLive } from "../../../src/core/records/record.ts";
+import type { KeyState } from "../key-state.ts";
+import { type KeyData, textOf } from "./events.ts";
+import type { KeyJudge } from "./key-judge.ts";
+import { storedState } from "./stored-state.ts";
+import type { WatchBook } from "./watch-book.ts";
+
+export class AtomicJudge implements KeyJudge {
+  readonly #book: WatchBook;
+  readonly #key: KeyState;
+  /** The highest revision that the reader has had, and the highest that its last event can stand for. */
+  #had = 0;
+  #shown = 0;
+
+  constructor(book: WatchBook, key: KeyState) {
+    this.#book = book;
+    this.#key = key;
+  }
+
+  invented(data: KeyData, openedMs: number): string | null {
+    const { revision, etag } = data;
+    if (revision === 0 && etag === undefined) return null;
+    const isStored = this.#book
+      .revisionsOf(this.#key)
+      .some(({ value }) => value.stamp === revision && value.deleted === (etag === undefined));
+    if (revision === undefined || !isStored) return "no disk has committed it";
+    const value = textOf(data);
+    if (value !== null) this.#addGet(revision, value, openedMs);
+    return null;
+  }
+
+  told({ revision = 0 }: KeyData): string | null {
+    this.#shown = revision === 0 ? this.#lastReapable() : revision;
+    if (this.#shown < this.#had) return `revision ${this.#had}`;
+    this.#had = Math.max(this.#had, revision);
+    return null;
+  }
+
+  marked(sinceMs: number, untilMs: number): string | null {
+    const { world } = this.#book;
+    for (const { id, request, ended, result } of world.kinds.atomic.get(this.#key) ?? []) {
+      const revision = request.op === "get" ? 0 : (result?.revision ?? 0);
+      if (ended >= this.#book.wallAt(untilMs) || !this.#isAfter(revision, sinceMs)) continue;
+      world.count("watch write under a mark");
+      if (this.#shown < revision) return `revision ${revision} of op ${id}`;
+      this.#had = Math.max(this.#had, revision);
+    }
+    return null;
+  }
+
+  hasChanged(sinceMs: number): boolean {
+    return this.#isAfter(storedState(this.#book, this.#key, 0).revision ?? 0, sinceMs);
+  }
+
+  #isAfter(revision: number, sinceMs: number): boolean {
+    const first = this.#book.revisionsOf(this.#key).find(({ value }) => value.stamp === revision);
+    return revision > 0 && first !== undefined && first.committedMs > sinceMs;
+  }
+
+  /** A key without a row has revision 0. */
+  #lastReapable(): number {
+    const { world, latestClockMs } = this.#book;
+    if (world.options.reaping === null) return 0;
+    const values = this.#book.revisionsOf(this.#key).map(({ value }) => value);
+    return Math.max(0, ...values.map((value) => (isLive(value, latestClockMs) ? 0 : value.stamp)));
+  }
+
+  #addGet(revision: number, value: string, openedMs: number): void {
+    const { world, linearized } = this.#book;
+    const name = `${this.#key.name} ${revision} ${value}`;
+    if (linearized.has(name)) return;
+    linearized.add(name);
+    world.kinds.atomic.get(this.#key)?.push({
+      id: -linearized.size,
+      request: { op: "get" },
+      ttlMs: 0,
+      began: this.#book.wallAt(openedMs),
+      ended: world.kinds.wallMs,
+      status: "ok",
+      result: { status: "ok", value, revision },
+    });
+  }
+}

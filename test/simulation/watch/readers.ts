@@ -1,0 +1,121 @@
+/** The readers of a random world. During the faults they change nodes, stay away and stop reading. */
+import type { WatchOptions } from "../options.ts";
+import { type SeededRandom, streamOf } from "../seeded-random.ts";
+import type { World } from "../world.ts";
+import type { WatchPlan } from "./events.ts";
+import { Reader } from "./reader.ts";
+import type { Token } from "./token.ts";
+import { WatchBook } from "./watch-book.ts";
+
+const STEP_MS = 100;
+const CATCH_UP_LIMIT_MS = 30_000;
+
+export class Readers {
+  readonly all: Reader[] = [];
+  readonly #world: World;
+  readonly #options: WatchOptions;
+  readonly #random: SeededRandom;
+  #phase: "faults" | "healing" | "over" = "faults";
+
+  /** They start at once. */
+  constructor(world: World, options: WatchOptions, token: Token | null) {
+    this.#world = world;
+    this.#options = options;
+    this.#random = streamOf(world.options.seed, "readers");
+    const book = new WatchBook(world);
+    for (let number = 0; number < options.readers; number++) {
+      this.#start(new Reader(book, number, this.#drawPlan()));
+    }
+    if (token === null) return;
+    (this.all[0] as Reader).token = token;
+    world.clock.after(this.#random.between(0.3, 1) * world.options.safetyMs, () =>
+      token.revokeAt(this.#random.pick(world.present).index),
+    );
+  }
+
+  /** From now on they read all the time, and move only when their stream ends. */
+  calm(): void {
+    this.#phase = "healing";
+  }
+
+  /** Checks their last states, and disconnects them. REQUIRES: the owners have converged. */
+  async finish(): Promise<void> {
+    await readersCatchUp(this.#world, this.all);
+    this.#phase = "over";
+    for (const reader of this.all) reader.disconnect();
+  }
+
+  #drawPlan(): WatchPlan {
+    const random = this.#random;
+    const { space, name } = random.pick([...this.#world.ledger.keys.values()]);
+    const prefix = random.pick(["", name.slice(0, 1), name.slice(0, -1), name.slice(0, -1), name]);
+    return {
+      space,
+      subject: random.chance(0.2) ? { key: name } : { prefix },
+      state: random.chance(0.65),
+      values: random.chance(0.6),
+      expiries: random.chance(0.75),
+    };
+  }
+
+  #start(reader: Reader): void {
+    const random = this.#random;
+    this.all.push(reader);
+    // A key is most likely to step back for a reader that moves just after an event.
+    const moving = random.pick([0, 0, 0.2]);
+    reader.onEvent = () => {
+      if (this.#phase === "faults" && random.chance(moving)) this.#connect(reader);
+    };
+    this.#actAfter(random.pick([0, 0, 2_000]), reader, random.chance(0.4));
+  }
+
+  #actAfter(withinMs: number, reader: Reader, isSlow: boolean): void {
+    this.#world.clock.after(this.#random.between(0, withinMs), () => {
+      if (this.#phase !== "over") this.#actAfter(this.#act(reader, isSlow), reader, isSlow);
+    });
+  }
+
+  /** Returns the longest time until its next action. */
+  #act(reader: Reader, isSlow: boolean): number {
+    const random = this.#random;
+    const { reaping } = this.#world.options;
+    reader.resume();
+    if (reader.node === null) this.#connect(reader);
+    else if (this.#phase !== "faults") return 4 * STEP_MS;
+    else if (random.chance(STEP_MS / this.#options.stayMs)) {
+      reader.disconnect();
+      return random.pick([0, 0, 1_000, 2 * (reaping?.graceMs ?? STEP_MS)]);
+    } else if (isSlow && random.chance(0.3)) {
+      reader.pause();
+      return 1_500;
+    }
+    return 2 * STEP_MS;
+  }
+
+  /** Readers often meet at a node, because they share its polls and reads. */
+  #connect(reader: Reader): void {
+    const random = this.#random;
+    const shared = this.all.flatMap((other) => (other === reader ? [] : (other.node ?? [])));
+    const alive = this.#world.nodes.flatMap((node) => (node.alive ? node.index : []));
+    const nodes = shared.length > 0 && random.chance(0.5) ? shared : alive;
+    if (nodes.length > 0) reader.connect(random.pick(nodes));
+  }
+}
+
+/** Promise 1: each reader gets a mark later than now, and then equals the store. REQUIRES: the owners have converged. */
+export async function readersCatchUp(world: World, readers: readonly Reader[]): Promise<void> {
+  const startMs = world.nowMs;
+  const lagOf = ({ judge, name }: Reader): string | null =>
+    judge.last.id !== "" && judge.last.asOfMs >= startMs
+      ? judge.difference()
+      : `${name} has no new mark`;
+  let behind = readers;
+  while (behind.length > 0 && world.nowMs < startMs + CATCH_UP_LIMIT_MS) {
+    await world.clock.run(world.nowMs + 2 * STEP_MS);
+    behind = behind.filter((reader) => lagOf(reader) !== null);
+  }
+  world.count("watch reader equals the store", readers.length - behind.length);
+  for (const reader of behind) {
+    world.violate("watch-delivery", `${CATCH_UP_LIMIT_MS} ms after convergence ${lagOf(reader)}`);
+  }
+}
