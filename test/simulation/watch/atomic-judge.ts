@@ -24,10 +24,7 @@ export class AtomicJudge implements KeyJudge {
   invented(data: KeyData, openedMs: number): string | null {
     const { revision, etag } = data;
     if (revision === 0 && etag === undefined) return null;
-    const isStored = this.#book
-      .revisionsOf(this.#key)
-      .some(({ value }) => value.stamp === revision && value.deleted === (etag === undefined));
-    if (revision === undefined || !isStored) return "no disk has committed it";
+    if (revision === undefined || !this.#isAfter(revision, 0)) return "no disk has committed it";
     const value = textOf(data);
     if (value !== null) this.#addGet(revision, value, openedMs);
     return null;
@@ -56,8 +53,9 @@ export class AtomicJudge implements KeyJudge {
     return this.#isAfter(storedState(this.#book, this.#key, 0).revision ?? 0, sinceMs);
   }
 
+  /** One round may make several revisions, and stores only the last. */
   #isAfter(revision: number, sinceMs: number): boolean {
-    const first = this.#book.revisionsOf(this.#key).find(({ value }) => value.stamp === revision);
+    const first = this.#book.revisionsOf(this.#key).find(({ value }) => value.stamp >= revision);
     return revision > 0 && first !== undefined && first.committedMs > sinceMs;
   }
 
