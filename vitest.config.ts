@@ -4,10 +4,15 @@ import { defineConfig } from "vitest/config";
 /** Tests import `bun:test`. On Node and Deno this alias maps it to vitest (docs/development/testing.md). */
 const bunTest = fileURLToPath(new URL("./test/bun-shim.ts", import.meta.url));
 
+const ROOT = fileURLToPath(new URL(".", import.meta.url));
+const PRODUCT = new RegExp(`^${ROOT.replaceAll(/\W/g, "\\$&")}(?:src|runtimes)/`);
+
 export default defineConfig({
   resolve: { alias: { "bun:test": bunTest } },
   test: {
     watch: false,
+    // The runtime loads the product itself. Vite would transform it first, and turn each use of an import into a call.
+    server: { deps: { external: [PRODUCT] } },
     // Generous, because other tests and programs may keep the CPU and the disk busy.
     testTimeout: 60_000,
     hookTimeout: 60_000,
