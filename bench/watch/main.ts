@@ -13,9 +13,9 @@ import { VALUE } from "../bulk/batches.ts";
 import { etcd, findProgram, gyre } from "../peers-stores.ts";
 import { cell, NOT_MEASURED, rates } from "../rates.ts";
 import { etcdInRegions, gyreInRegions } from "../regions/stores.ts";
-import { type Server, Workspace } from "../servers.ts";
+import { runLoad, type Server, Workspace } from "../servers.ts";
 import { ms } from "../table.ts";
-import { median, row } from "../usual.ts";
+import { loadOn, median, row } from "../usual.ts";
 import type { StoreName } from "./clients.ts";
 import { type CrowdResult, crowd, delays } from "./delays.ts";
 
@@ -38,7 +38,7 @@ const values = await readCommandLine({
     before: {
       type: "text",
       hint: "COMMIT",
-      description: "What puts are compared with; default 0.2.0",
+      description: "What puts and gets are compared with; default 0.2.0",
     },
     rounds: { type: "count", default: 3, description: "Measurements of each row" },
     seconds: { type: "count", default: 2, description: "Length of each measurement" },
@@ -149,10 +149,16 @@ async function puts({ gyre: ours }: Clusters): Promise<void> {
   const how = { logLevel: "error", root: program.root };
   const earlier = new Workspace().cluster(values.runtime, "before", values.port + 10, how);
   await Promise.all(earlier.map((server) => server.start()));
-  const [now, before] = await rates(values, [ours, {}], [earlier, {}]);
+  for (const servers of [ours, earlier]) {
+    await runLoad({ ...loadOn(servers, "PUT", values.seconds), isFill: true });
+  }
+  for (const method of ["PUT", "GET"] as const) {
+    const [now, before] = await rates(values, [ours, { method }], [earlier, { method }]);
+    const rate = `${method.toLowerCase()}s a second`;
+    row(`${rate} while nobody watches`, "no slower", cell(now, before), NOT_MEASURED);
+    row(`${rate} of ${commit}`, "", cell(before), NOT_MEASURED);
+  }
   await Promise.all(earlier.map((server) => server.kill()));
-  row("puts a second while nobody watches", "no slower", cell(now, before), NOT_MEASURED);
-  row(`puts a second of ${commit}`, "", cell(before), NOT_MEASURED);
 }
 
 async function mirror({ gyre: [server] }: Clusters): Promise<void> {
