@@ -5,11 +5,13 @@ import { onAbort, unlessAborted } from "../signals.ts";
 import type { GyreValue } from "../types.ts";
 import { MirroredValue } from "./mirrored-value.ts";
 import type { GyreMirror, MirrorOptions, WatchEvent, WatchPut } from "./types.ts";
-import { type WatchContext, watch } from "./watch.ts";
+import { BEAT_SECONDS, type WatchContext, watch } from "./watch.ts";
 
 const MIRROR_BYTES_DEFAULT = 64 * 1024 * 1024;
 /** Roughly what the objects of one key take, so that many small keys reach the bound too. */
 const ENTRY_OVERHEAD_BYTES = 512;
+/** Enough to notice a silent server and to resume at another one before reads throw. */
+const BEATS_UNTIL_STALE = 5;
 
 interface Entry {
   /** Undefined if the value is too large for the stream. */
@@ -28,7 +30,7 @@ export async function openMirror(
   if (typeof prefix !== "string") throw wrongType("prefix", prefix, "a string");
   checkList(options);
   checkCall(options);
-  for (const name of ["maxStaleMs", "maxBytes"] as const) {
+  for (const name of ["maxStaleMs", "maxBytes", "beat"] as const) {
     checkType(name, options[name], "number");
     if (!((options[name] ?? 1) > 0))
       throw new TypeError(`Cannot use ${options[name]} as ${name}: want a number above 0`);
@@ -41,6 +43,18 @@ export async function openMirror(
     throw options.signal?.reason ?? error;
   }
   return mirror;
+}
+
+/** A healthy mirror ages by up to a beat and a second. Under a tighter bound, reads would throw now and then. */
+function beatOf({ beat, maxStaleMs }: MirrorOptions): number | undefined {
+  if (maxStaleMs === undefined) return beat;
+  const seconds =
+    beat ?? Math.min(BEAT_SECONDS, Math.floor(maxStaleMs / 1000 / BEATS_UNTIL_STALE) || 1);
+  const healthyMs = seconds * 1000 + 1000;
+  if (maxStaleMs > healthyMs) return seconds;
+  throw new TypeError(
+    `Cannot use ${maxStaleMs} as maxStaleMs: want a number above ${healthyMs}, a beat and a second`,
+  );
 }
 
 class Mirror implements GyreMirror {
@@ -67,10 +81,10 @@ class Mirror implements GyreMirror {
     this.#nowMs = context.world.nowMs;
     this.#maxStaleMs = options.maxStaleMs;
     this.#maxBytes = options.maxBytes ?? MIRROR_BYTES_DEFAULT;
-    const { namespace, beat, retries, onRetry } = options;
+    const { namespace, retries, onRetry } = options;
     const events = watch(context, {
       namespace,
-      beat,
+      beat: beatOf(options),
       retries,
       onRetry,
       prefix,

@@ -77,7 +77,10 @@ export interface WatchReset {
 }
 
 export interface MirrorOptions extends StreamOptions {
-  /** Reads throw GyreMirrorError while `ageMs` is above this. Default: no bound. Allow three beats or more. */
+  /**
+   * Reads throw GyreMirrorError while `ageMs` is above this. Default: no bound. It must exceed a beat and a second, and
+   * lowers the default `beat` to a fifth of itself.
+   */
   readonly maxStaleMs?: number | undefined;
   /** The mirror fails if its keys, values and metadata outgrow this. Default: 64 MiB. */
   readonly maxBytes?: number | undefined;

@@ -10,7 +10,7 @@ import { connect } from "./connection.ts";
 import type { WatchEvent, WatchOptions } from "./types.ts";
 
 /** The server's default. */
-const BEAT_SECONDS = 5;
+export const BEAT_SECONDS = 5;
 const SILENT_BEATS_MAX = 3;
 /** Base and cap of the pause before a reconnect. Full jitter spreads out the watchers of a node that has failed. */
 const RECONNECT_BASE_MS = 250;
@@ -132,9 +132,11 @@ function retryAfterMs(error: Failure): number {
   return error instanceof GyreError ? (error.retryAfterSeconds ?? 0) * 1000 : 0;
 }
 
-/** A missing route is the cause only if every server lacks it. */
+/** A node's refusal says more than a server that is down. A missing route is the cause only if every server lacks it. */
 function finalError(failures: readonly Failure[]): Failure {
-  const other = failures.find((each) => !(each instanceof GyreError && each.wrongAddress));
+  const other =
+    failures.find((each) => each instanceof GyreError && !each.wrongAddress) ??
+    failures.find((each) => each instanceof GyreConnectionError);
   if (other) return other;
   const [first] = failures as [GyreError];
   first.message = `Cannot watch at ${failures.map((each) => each.endpoint).join(", ")}: no such route. Upgrade the nodes, or check the address`;

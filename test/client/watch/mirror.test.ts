@@ -104,6 +104,20 @@ test("reads throw beyond maxStaleMs, and a sync that was long under way does not
   expect([mirror.ageMs, mirror.getText("f:a")]).toEqual([500, "1"]);
 });
 
+// With the default beat, a healthy mirror with a bound of 3 s was stale half of the time.
+test("maxStaleMs shortens the beat, and a bound that a healthy mirror would miss is refused", async () => {
+  for (const [maxStaleMs, beat] of [
+    [3_000, "1"],
+    [10_000, "2"],
+    [600_000, "5"],
+  ] as const) {
+    const { script } = await open([], { maxStaleMs });
+    expect(script.requests[0]?.url.searchParams.get("beat")).toBe(beat);
+  }
+  for (const options of [{ maxStaleMs: 30 }, { maxStaleMs: 6_000, beat: 5 }])
+    await expect(open([], options)).rejects.toBeInstanceOf(TypeError);
+});
+
 test("either clock ages a mirror, and without maxStaleMs it still answers", async () => {
   const { script, mirror } = await open([put("f:a", "1")]);
   setSystemTime(START_MS + 60_000);

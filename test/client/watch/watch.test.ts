@@ -195,6 +195,11 @@ describe("the end", () => {
     });
   });
 
+  test("a server that is down does not hide why the other one refused", async () => {
+    const script = new Script([new Error("refused"), refusal(503, "overloaded")], { retries: 1 });
+    await expect(read(script)).rejects.toMatchObject({ code: "overloaded" });
+  });
+
   test("a watch that cannot start fails like any call, and blames the server that is down", async () => {
     const script = new Script([refusal(404, "route_not_found")], { retries: 1 });
     await expect(read(script)).rejects.toBeInstanceOf(GyreConnectionError);
