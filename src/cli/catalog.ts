@@ -41,6 +41,7 @@ const CATALOG: readonly (CommandEntry | GroupEntry)[] = [
     aliases: ["ls", "keys"],
     load: async (to) => (await import("./keys/list.ts")).listCommand(to),
   },
+  { name: "watch", load: async (to) => (await import("./keys/watch.ts")).watchCommand(to) },
   { name: "status", load: async (to) => (await import("./operate/status.ts")).statusCommand(to) },
   { name: "explain", load: async (to) => (await import("./keys/explain.ts")).explainCommand(to) },
   {

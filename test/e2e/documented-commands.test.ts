@@ -17,7 +17,7 @@ import { E2E_RUNTIME } from "./serve-cluster.ts";
 setDefaultTimeout(180_000);
 
 const DOCUMENT = readFileSync(new URL("../../docs/reference/cli.md", import.meta.url), "utf8");
-const RUNS_UNTIL_STOPPED = /^gyre (?:serve|dev)\b/;
+const RUNS_UNTIL_STOPPED = /^gyre (?:serve|dev|watch(?!.*--until-synced))\b/;
 
 async function helpOf(...command: string[]): Promise<string> {
   const platform = createFakePlatform();
@@ -155,7 +155,10 @@ describe("docs/reference/cli.md", () => {
       const { status, lines } = await run(command);
       expect({ status, lines }).toEqual({ status: isRefused ? 1 : 0, lines: expect.any(Array) });
       const wanted = shown.length === 0 ? [""] : shown;
-      expect(lines.length).toBe(wanted.length);
+      // A watch may repeat an event.
+      expect(command.startsWith("gyre watch") ? new Set(lines).size : lines.length).toBe(
+        wanted.length,
+      );
       // The order of replicas and nodes is that of their ids.
       const missing = wanted.filter((line) => !lines.some((each) => patternOf(line).test(each)));
       expect({ missing, lines: missing.length === 0 ? [] : lines }).toEqual({
@@ -176,7 +179,9 @@ describe("the examples of --help", () => {
     test(command, async () => {
       if (command.includes("--policy n=2")) await run("gyre namespace create twice --policy n=2");
       if (command.startsWith("gyre get photo")) await run("gyre put photo x");
-      const { status, lines } = await run(command);
+      const { status, lines } = RUNS_UNTIL_STOPPED.test(command)
+        ? await runUntilShown({ command, shown: ["watching ..."] })
+        : await run(command);
       expect({ status, lines }).toEqual({ status: 0, lines: expect.any(Array) });
     });
   }

@@ -1,4 +1,4 @@
-/** Runs the programs in docs/guides/client.md, docs/guides/atomic.md and docs/guides/use-it-from.md against a real node. */
+/** Runs the programs of the guides in docs/guides/ against a real node. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { buildSync } from "esbuild";
+import type { GyreMirror } from "../../src/client/client.ts";
 import { CHROMIUM, openPage } from "../support/chromium.ts";
 import { freePorts } from "./ports.ts";
 import { until } from "./requests.ts";
@@ -38,7 +39,10 @@ function programsOf(page: string): ReadonlyMap<string, string> {
   );
 }
 
-const PROGRAMS = programsOf("docs/guides/use-it-from.md");
+const PROGRAMS = new Map([
+  ...programsOf("docs/guides/use-it-from.md"),
+  ...programsOf("docs/guides/watch.md"),
+]);
 /** The examples of this page build on each other, so they run as one program. */
 const MANUAL = [...programsOf("docs/guides/client.md").values()].join("\n");
 const ATOMIC = [...programsOf("docs/guides/atomic.md").values()].join("\n");
@@ -89,7 +93,7 @@ function build(name: string, text: string): string {
 
 function textOf(name: string): string {
   const text = PROGRAMS.get(name);
-  if (text === undefined) throw new Error(`docs/guides/use-it-from.md has no program for ${name}`);
+  if (text === undefined) throw new Error(`The guides have no program for ${name}`);
   return text;
 }
 
@@ -173,6 +177,55 @@ describe("the program for", () => {
       encoding: "utf8",
     });
     expect(said).toBe("[ 'milk' ]\n");
+  });
+});
+
+describe("the guide to watch", () => {
+  const put = (key: string, value: object) =>
+    fetch(`${url}/v1/kv/default/${key}`, { method: "PUT", body: JSON.stringify(value) });
+
+  test("has feature flags that follow the store", async () => {
+    await put("flag:checkout", { users: ["ann"] });
+    const { flags, isEnabled } = await load<{
+      readonly flags: GyreMirror;
+      isEnabled(name: string, user: string): boolean;
+    }>("Feature flags");
+    const users = () => ["ann", "bob"].filter((user) => isEnabled("checkout", user));
+    try {
+      expect(users()).toEqual(["ann"]);
+      await put("flag:checkout", { everyone: true });
+      await flags.synced();
+      expect(users()).toEqual(["ann", "bob"]);
+    } finally {
+      flags.close();
+    }
+  });
+
+  test("has a cache that drops what changes or expires", async () => {
+    const { invalidate, getProduct } = await load<{
+      invalidate(signal: AbortSignal): Promise<void>;
+      getProduct(id: string): Promise<{ readonly price: number } | undefined>;
+    }>("Cache invalidation");
+    const isCached = async () => Object.is(await getProduct("7"), await getProduct("7"));
+    const costs = (price?: number) =>
+      until(
+        `the price ${price}`,
+        async () => (await getProduct("7"))?.price === price || undefined,
+      );
+    await put("product:7", { price: 1 });
+    expect(await isCached()).toBe(false);
+    const stop = new AbortController();
+    const ended = invalidate(stop.signal);
+    try {
+      await until("the cache to be used", async () => (await isCached()) || undefined);
+      await put("product:7", { price: 2 });
+      await costs(2);
+      await put("product:7?ttl=1", { price: 3 });
+      await costs(undefined);
+    } finally {
+      stop.abort();
+      await ended;
+    }
   });
 });
 

@@ -138,10 +138,14 @@ async function printAsJson(platform: Platform, key: string, result: GetResult): 
   }
 }
 
+export function contentField({ bytes }: GyreValue) {
+  const text = textOrUndefined(bytes);
+  return text === undefined ? { value_b64: toBase64(bytes) } : { value: text };
+}
+
 export function valueFields(value: GyreValue) {
-  const text = textOrUndefined(value.bytes);
   return {
-    ...(text === undefined ? { value_b64: toBase64(value.bytes) } : { value: text }),
+    ...contentField(value),
     contentType: value.contentType,
     metadata: value.metadata ?? null,
     expires: value.expires,

@@ -1,9 +1,10 @@
 /** The flags and the client shared by all commands that talk to a cluster. */
 import { createClient, type GyreClient } from "../../client/client.ts";
+import { onAbort } from "../../client/signals.ts";
 import type { ConflictName, ConsistencyName } from "../../client/types.ts";
 import { explainSlip, findSlip } from "../../config/config-slips.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
-import { sleep } from "../../env/worker.ts";
+import type { Clock } from "../../env/clock.ts";
 import { usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
 
@@ -137,7 +138,7 @@ export async function connect(
       world: {
         fetch,
         nowMs: () => platform.clock.monotonicMs(),
-        sleep: (delayMs) => sleep(platform.clock, delayMs),
+        sleep: (delayMs, signal) => sleep(platform.clock, delayMs, signal),
         chance: () => platform.random.below(2 ** 32) / 2 ** 32,
       },
     });
@@ -146,6 +147,17 @@ export async function connect(
     const slip = findSlip(endpoints.join(","));
     throw usageError(error.message + (slip === null ? "" : `: ${explainSlip(slip)}`));
   }
+}
+
+/** An abort cancels the timer: a watch starts one for every chunk that it reads. */
+function sleep(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = clock.after(delayMs, () => {
+      forgetSignal();
+      resolve();
+    });
+    const forgetSignal = onAbort(signal, () => timer.cancel());
+  });
 }
 
 /** Parses a response body. The server is trusted to send a `T`. */

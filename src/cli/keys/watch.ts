@@ -1,0 +1,140 @@
+import type { ParsedArgs } from "citty";
+import type { WatchEvent } from "../../client/client.ts";
+import { GyreError } from "../../client/errors.ts";
+import { unlessAborted } from "../../client/signals.ts";
+import { WATCH_BEAT_SECONDS_DEFAULT, WATCH_BEAT_SECONDS_MAX } from "../../core/base/limits.ts";
+import { refuseFlags } from "../kit/arguments.ts";
+import { type Command, makeCommand } from "../kit/command.ts";
+import { CONNECTION_ARGS, connect, namespaceOf, parseCount } from "../kit/connection.ts";
+import { CliError, EXIT, usageError } from "../kit/errors.ts";
+import type { Platform } from "../kit/platform.ts";
+import { jsonLine, textLine } from "./watch-lines.ts";
+import { WatchNotes } from "./watch-notes.ts";
+import { damagedFile, isRefusedPosition, readPosition } from "./watch-resume.ts";
+
+const ARGS = {
+  key: { type: "positional", required: false, description: "The key (default: all keys)" },
+  prefix: { type: "string", valueHint: "TEXT", description: "Watch all keys with this prefix" },
+  state: { type: "boolean", description: "Begin with the current state of every key" },
+  values: { type: "boolean", description: "Include values of up to 256 KiB" },
+  resume: {
+    type: "string",
+    valueHint: "FILE",
+    description: "Keep the position in this file, and continue from it",
+  },
+  "until-synced": {
+    type: "boolean",
+    description: "Exit once --state or --resume has caught up with the present",
+  },
+  limit: { type: "string", valueHint: "N", description: "Exit after this many puts and deletes" },
+  beat: {
+    type: "string",
+    valueHint: "SECONDS",
+    description: `Time between syncs, 1 to ${WATCH_BEAT_SECONDS_MAX} (default: ${WATCH_BEAT_SECONDS_DEFAULT})`,
+  },
+  ...CONNECTION_ARGS,
+  json: { type: "boolean", description: "One JSON object per line, for every sync too" },
+} as const;
+
+type Args = ParsedArgs<typeof ARGS>;
+
+export function watchCommand(platform: Platform): Command {
+  return makeCommand({
+    name: "watch",
+    description: "Print the changes of a key or a prefix as they happen",
+    args: ARGS,
+    examples: [
+      "gyre watch --prefix flag: --state --values",
+      "gyre watch --prefix user/ --json --resume users.position --until-synced",
+    ],
+    run: async (args) => {
+      checkFlags(args);
+      const stop = new AbortController();
+      const forgetSignals = platform.onStopSignal(() => stop.abort());
+      try {
+        await print(platform, args, follow(platform, args, stop.signal), stop.signal);
+      } catch (error) {
+        if (!stop.signal.aborted) throw explain(error, args);
+      } finally {
+        forgetSignals();
+      }
+      // A script that waits for a change must not take an interruption for one.
+      if (stop.signal.aborted && (args.limit !== undefined || args["until-synced"]))
+        throw new CliError("Interrupted before the watch was complete");
+      return EXIT.done;
+    },
+  });
+}
+
+function checkFlags(args: Args): void {
+  if (args.key === "") throw usageError("The KEY is empty: omit it to watch all keys");
+  if (args.key !== undefined) refuseFlags(args, ["prefix"], "cannot be combined with a KEY");
+  if (args.resume !== undefined)
+    refuseFlags(args, ["limit"], "would exit before --resume has saved: use --until-synced");
+  else if (!args.state) refuseFlags(args, ["until-synced"], "needs --state or --resume");
+}
+
+/** Saves a position only when the consumer asks for more, and so has printed all that the position covers. */
+async function* follow(
+  platform: Platform,
+  args: Args,
+  signal: AbortSignal,
+): AsyncGenerator<WatchEvent, void, void> {
+  const { key, prefix, state, values, resume } = args;
+  const beat = parseCount("--beat", args.beat, 1, WATCH_BEAT_SECONDS_MAX);
+  const client = await connect(platform, args);
+  const lastEventId = resume === undefined ? undefined : await readPosition(platform, resume);
+  const subject = `${subjectOf(args)} in the namespace ${namespaceOf(platform, args)}`;
+  const notes = new WatchNotes(platform.stderr, subject);
+  const startedMs = platform.clock.monotonicMs();
+  const options = { key, prefix, state, values, beat, lastEventId, signal };
+  for await (const event of client.watch({ ...options, onRetry: (why) => notes.onRetry(why) })) {
+    // If this run ends in the middle of the state, the next one must print all of it again.
+    if (event.type === "reset" && state && resume) await platform.files.remove(resume);
+    yield event;
+    if (event.type === "sync") {
+      if (resume) await platform.files.writeText(resume, `${event.id}\n`);
+      if (args["until-synced"] && event.monotonicMs >= startedMs) return;
+      if (args["until-synced"]) continue;
+    }
+    notes.onEvent(event, state === true);
+  }
+}
+
+async function print(
+  { stdout }: Platform,
+  args: Args,
+  events: AsyncIterable<WatchEvent>,
+  signal: AbortSignal,
+): Promise<void> {
+  const limit = parseCount("--limit", args.limit, 1, Number.MAX_SAFE_INTEGER);
+  let changes = 0;
+  let isAfterReset = false;
+  for await (const event of events) {
+    // As text, a sync is news only where it completes a reset.
+    if (event.type === "sync" && !isAfterReset && !args.json) continue;
+    const line = args.json ? jsonLine(event) : textLine(event, args.values === true);
+    // A reader that has stopped reading must not block Ctrl-C.
+    await unlessAborted(stdout.write(line), signal);
+    if (!("key" in event)) isAfterReset = event.type === "reset";
+    else if (++changes === limit) return;
+  }
+}
+
+function subjectOf({ key, prefix }: Args): string {
+  if (key === undefined) return prefix ? `the prefix ${JSON.stringify(prefix)}` : "all keys";
+  const hint = key.endsWith("*") ? " (not a pattern: see --prefix)" : "";
+  return `the key ${JSON.stringify(key)}${hint}`;
+}
+
+function explain(error: unknown, { resume }: Args): unknown {
+  if (resume !== undefined && isRefusedPosition(error)) return damagedFile(resume, error);
+  // Other commands blame the address for a missing route, but here an older node is the likelier cause.
+  const isOldNode =
+    error instanceof GyreError &&
+    error.wrongAddress &&
+    error.status === 404 &&
+    !error.code.startsWith("http_") &&
+    new URL(error.endpoint).pathname === "/";
+  return isOldNode ? new CliError(error.message, { cause: error }) : error;
+}

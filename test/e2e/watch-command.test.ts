@@ -1,0 +1,104 @@
+/** `gyre watch` as a process, against real nodes. The tests share one cluster, and run in order. */
+import { afterAll, beforeAll, expect, onTestFinished, setDefaultTimeout, test } from "bun:test";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { gyreCommand } from "./dev-cluster.ts";
+import { RELEASE_0_2, takeReleased } from "./released-program.ts";
+import { ask, until } from "./requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
+
+setDefaultTimeout(180_000);
+
+const cluster = new ServeCluster({ nodes: 3, regions: ["eu"] });
+const released = takeReleased(RELEASE_0_2);
+
+beforeAll(() => cluster.start());
+afterAll(async () => {
+  await cluster.close();
+  released?.remove();
+});
+
+function gyre(line: string, token = "") {
+  const [program, ...args] = gyreCommand(E2E_RUNTIME);
+  const urls = cluster.nodes.map(({ url }) => url).join(",");
+  const env = { ...process.env, GYRE_URL: urls, GYRE_TOKEN: token };
+  const child = spawn(program, [...args, ...line.split(" ")], { cwd: cluster.directory, env });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  const output = { stdout: "", stderr: "" };
+  for (const name of ["stdout", "stderr"] as const)
+    child[name].on("data", (chunk) => {
+      output[name] += chunk;
+    });
+  const ended = once(child, "close").then(([code]) => ({ code, ...output }));
+  const prints = (text: string) =>
+    until(text, () => (output.stdout + output.stderr).includes(text) || undefined);
+  return { child, ended, prints };
+}
+
+async function write(key: string, body?: string): Promise<void> {
+  const url = `${cluster.node(2).url}/v1/kv/default?key=${encodeURIComponent(key)}`;
+  const init = body === undefined ? { method: "DELETE" } : { method: "PUT", body };
+  expect((await ask(url, init)).status).toBe(204);
+}
+
+test("after Ctrl-C it resumes at another node, and refuses a truncated position", async () => {
+  await write("r:old", "1");
+  const line = "watch --prefix r: --state --values --resume position";
+  const first = gyre(line);
+  await first.prints("watching");
+  first.child.kill("SIGINT");
+  const stdout = expect.stringMatching(/^reset\n(put\tr:old\t1\n)+sync\n/);
+  expect(await first.ended).toMatchObject({ code: 0, stdout });
+
+  await write("r:old");
+  await write("r:\u001b\n", "2");
+  const second = await gyre(`${line} --until-synced --url ${cluster.node(1).url}`).ended;
+  const changes = new Set(["delete\tr:old", 'put\t"r:\\u001b\\n"\t2', ""]);
+  expect([second.code, new Set(second.stdout.split("\n"))]).toEqual([0, changes]);
+
+  const path = join(cluster.directory, "position");
+  writeFileSync(path, readFileSync(path, "utf8").slice(0, 40));
+  const stderr = expect.stringContaining("Cannot resume from position");
+  expect(await gyre(line).ended).toEqual({ code: 2, stdout: "", stderr });
+});
+
+test.skipIf(released === null)("at a node of version 0.2.0 it asks for an upgrade", async () => {
+  const program = () => released?.command(E2E_RUNTIME) ?? [];
+  const old = new ServeCluster({ nodes: 1, regions: ["eu"], program });
+  onTestFinished(() => old.close());
+  await old.start();
+  const { url } = old.node(0);
+  const alone = gyre(`watch --url ${url}`);
+  const first = gyre(`watch none --state --until-synced --url ${url},${cluster.node(0).url}`);
+  expect(await alone.ended).toMatchObject({ code: 1, stderr: expect.stringContaining("Upgrade") });
+  expect(await first.ended).toMatchObject({ code: 0, stdout: "reset\nsync\n" });
+});
+
+test("it outlives its node, and ends quietly when its pipe closes", async () => {
+  const watch = gyre("watch flag --values");
+  await watch.prints("watching");
+  // Frozen, so that only the resumed position can bring the change.
+  watch.child.kill("SIGSTOP");
+  cluster.node(0).signal("SIGKILL");
+  await cluster.node(0).ended;
+  await write("flag", "on");
+  watch.child.kill("SIGCONT");
+  await watch.prints("put\tflag\ton\n");
+  await watch.prints("reconnected");
+  await once(watch.child.stdout.destroy(), "close");
+  await write("flag", "off");
+  expect((await watch.ended).code).toBe(0);
+});
+
+test("a revoked token ends it with an error", async () => {
+  await cluster.restart(0);
+  const secret = "--cluster-secret-file cluster-secret";
+  const created = await gyre(`token create app --namespace default --allow read ${secret}`).ended;
+  const token = created.stdout.trim();
+  const watch = gyre("watch flag --beat 1", token);
+  await watch.prints("watching");
+  expect(await gyre(`token revoke ${token} ${secret}`).ended).toMatchObject({ code: 0 });
+  expect(await watch.ended).toMatchObject({ code: 1, stderr: expect.stringContaining("revoked") });
+});
