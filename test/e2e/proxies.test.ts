@@ -7,6 +7,7 @@ import { request as requestHttps } from "node:https";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { createEventParser } from "../../src/client/watch/event-parser.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { gyreCommand } from "./dev-cluster.ts";
 import { freePorts } from "./ports.ts";
@@ -128,9 +129,30 @@ async function bodyOf(response: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
+/** The beat is long, so that a proxy that buffers or compresses would hold the events beyond the test's timeout. */
+async function checkWatch(ask: Ask, headers: Record<string, string>): Promise<void> {
+  const open = async (more: Record<string, string>) => {
+    const sent = { headers: { ...headers, ...more, "accept-encoding": "gzip" } };
+    const response = await ask("/v1/watch/default?key=flag&values=true&beat=30", sent);
+    expect(response.headers["content-type"]).toBe("text/event-stream");
+    const parse = createEventParser();
+    const events: ReturnType<typeof parse> = [];
+    response.on("data", (chunk: Buffer) => events.push(...parse(chunk)));
+    return (type: string) =>
+      until(`a ${type}`, () => events.find((each) => each.get("event") === type));
+  };
+  const live = await open({});
+  const id = (await live("sync")).get("id") ?? "";
+  await ask("/v1/kv/default/flag", { method: "PUT", body: "on", headers });
+  const put = (await live("put")).get("data");
+  expect(put).toContain(btoa("on"));
+  const resumed = await open({ "last-event-id": id });
+  expect((await resumed("put")).get("data")).toBe(put);
+}
+
 describe.each(PROXIES)("$name", (proxy) => {
   test.skipIf(proxy.program === undefined)(
-    "forwards requests that have an access token",
+    "forwards requests and watches that have an access token",
     async () => {
       const directory = newDirectory();
       const [listen, peerListen] = await freePorts(2);
@@ -169,6 +191,7 @@ describe.each(PROXIES)("$name", (proxy) => {
       const onPort = { ...headers, host: `${NAME}:8443`, origin: `https://${NAME}:8443` };
       const nul = await ask("/v1/kv/default?key=a%00b", { method: "PUT", headers: onPort });
       expect(nul.statusCode).toBe(204);
+      await checkWatch(ask, headers);
     },
   );
 

@@ -2,6 +2,7 @@
 import { type ClientOptions, createClient, type GyreClient } from "../../../src/client/client.ts";
 import {
   type Control,
+  type Cut,
   type Exchange,
   FETCH_ID_HEADER,
   type Job,
@@ -26,6 +27,8 @@ export interface Relayed {
   /** Connects through the relay. */
   readonly gyre: GyreClient;
   exchanges(): Promise<readonly Exchange[]>;
+  cut(how: Cut): Promise<void>;
+  untilIdle(): Promise<void>;
 }
 
 /** A case throws if it fails. It may return figures for the log. */
@@ -51,7 +54,13 @@ export function contextOf({ traits, seed, prefix, nodeUrl, controlUrl }: Job): C
     relay: async (plan = {}, options = {}) => {
       const url = await call<string>("openRelay", plan);
       const gyre = taggedClient({ ...options, endpoints: url });
-      return { url, gyre, exchanges: () => call("exchanges", url) };
+      return {
+        url,
+        gyre,
+        exchanges: () => call("exchanges", url),
+        cut: (how) => call("cut", url, how),
+        untilIdle: () => call("untilIdle", url),
+      };
     },
   };
 }

@@ -4,10 +4,11 @@ import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { freePorts } from "../ports.ts";
-import { ask } from "../requests.ts";
+import { ask, until } from "../requests.ts";
 import type { ServeCluster } from "../serve-cluster.ts";
 import {
   type Control,
+  type Cut,
   checksumOf,
   type Exchange,
   type RelayPlan,
@@ -73,6 +74,15 @@ export class ControlServer implements Control {
 
   async exchanges(relayUrl: string): Promise<readonly Exchange[]> {
     return this.#relays.get(relayUrl)?.exchanges ?? [];
+  }
+
+  async cut(relayUrl: string, how: Cut): Promise<void> {
+    this.#relays.get(relayUrl)?.cut(how);
+  }
+
+  async untilIdle(relayUrl: string): Promise<void> {
+    const isIdle = () => this.#relays.get(relayUrl)?.openResponses === 0 || undefined;
+    await until("the client to close its streams", isIdle);
   }
 
   async read(key: string, namespace?: string): Promise<Stored> {

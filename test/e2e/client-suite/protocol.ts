@@ -42,6 +42,9 @@ export type Fault =
   /** Neither forwards the request nor responds. */
   | "hang";
 
+/** Whether a relay accepts connections again after it has broken the open ones. */
+export type Cut = "once" | "for-good";
+
 export const RIVAL = "rival";
 
 export interface RelayPlan {
@@ -68,6 +71,7 @@ export interface Exchange {
   readonly method: string;
   readonly fetchId: string | undefined;
   readonly idempotencyKey: string | undefined;
+  readonly lastEventId: string | undefined;
   readonly fault: Fault | undefined;
   /** The start of the request body. */
   body: string;
@@ -97,6 +101,9 @@ export interface Control {
   /** Returns the relay's URL. */
   openRelay(plan: RelayPlan): Promise<string>;
   exchanges(relayUrl: string): Promise<readonly Exchange[]>;
+  cut(relayUrl: string, how: Cut): Promise<void>;
+  /** Resolves once the relay has no open response. */
+  untilIdle(relayUrl: string): Promise<void>;
   read(key: string, namespace?: string): Promise<Stored>;
   /** A blind put by another program. */
   write(key: string, text: string, namespace?: string): Promise<void>;

@@ -7,7 +7,14 @@ import { Agent, createServer, type IncomingMessage, request, type ServerResponse
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ask, jsonOf } from "../requests.ts";
-import { type Exchange, type Fault, FETCH_ID_HEADER, type RelayPlan, RIVAL } from "./protocol.ts";
+import {
+  type Cut,
+  type Exchange,
+  type Fault,
+  FETCH_ID_HEADER,
+  type RelayPlan,
+  RIVAL,
+} from "./protocol.ts";
 
 const BODY_KEPT = 16 * 1024;
 const RESTART_MS = 15;
@@ -17,12 +24,15 @@ const LOSS_DELAY_MS = 20;
 export class Relay {
   readonly url: string;
   readonly exchanges: Exchange[] = [];
+  openResponses = 0;
   readonly #port: number;
   readonly #nodeUrl: string;
   readonly #plan: RelayPlan;
   readonly #scripted: { readonly reads: Fault[]; readonly writes: Fault[] };
   readonly #agent = new Agent({ keepAlive: true });
   readonly #server = createServer({ keepAliveTimeout: 0 }, (incoming, outgoing) => {
+    this.openResponses++;
+    outgoing.once("close", () => this.openResponses--);
     this.#handle(incoming, outgoing).catch(() => incoming.socket.destroy());
   });
   #state: number;
@@ -45,6 +55,11 @@ export class Relay {
     this.#isClosed = true;
     this.#refuse();
     this.#agent.destroy();
+  }
+
+  cut(how: Cut): void {
+    if (how === "once") this.#server.closeAllConnections();
+    else this.#refuse();
   }
 
   #refuse(): void {
@@ -89,6 +104,7 @@ export class Relay {
       method,
       fetchId: headersDistinct[FETCH_ID_HEADER]?.[0],
       idempotencyKey: headersDistinct["idempotency-key"]?.[0],
+      lastEventId: headersDistinct["last-event-id"]?.[0],
       fault: method === "OPTIONS" ? undefined : this.#nextFault(method),
       body: "",
       arrivedMs: performance.now(),

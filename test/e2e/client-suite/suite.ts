@@ -6,12 +6,14 @@ import { KIND_CASES } from "./kind-cases.ts";
 import { LOSS_CASES } from "./loss-cases.ts";
 import type { Job, Outcome } from "./protocol.ts";
 import { STREAM_CASES } from "./stream-cases.ts";
+import { WATCH_CASES } from "./watch-cases.ts";
 
 export const CASES: Cases = {
   ...FEATURE_CASES,
   ...STREAM_CASES,
   ...LOSS_CASES,
   ...KIND_CASES,
+  ...WATCH_CASES,
   ...COALESCE_CASES,
 };
 
