@@ -192,6 +192,7 @@ const MANY_PROGRAMS = [
   "docs/guides/atomic.md",
   "docs/guides/client.md",
   "docs/guides/use-it-from.md",
+  "docs/guides/watch.md",
 ];
 
 /** Gives an embedded node its own cluster. In the shared one, it would remain as a member that is down. */

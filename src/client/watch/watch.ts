@@ -132,7 +132,7 @@ function retryAfterMs(error: Failure): number {
   return error instanceof GyreError ? (error.retryAfterSeconds ?? 0) * 1000 : 0;
 }
 
-/** A node's refusal says more than a server that is down. A missing route is the cause only if every server lacks it. */
+/** A node's refusal says more than a server that is down. A missing route is the cause only if all lack it. */
 function finalError(failures: readonly Failure[]): Failure {
   const other =
     failures.find((each) => each instanceof GyreError && !each.wrongAddress) ??
