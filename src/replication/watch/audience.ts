@@ -30,7 +30,7 @@ export class Audience<Member> {
   readonly #rangesMax: number;
   #ranges: readonly KeyRange[] | null = null;
   #removed = 0;
-  /** Rises when a group needs keys that the ranges did not include. */
+  /** Rises whenever the ranges may come to include further keys. Read it after `ranges()`. */
   version = 0;
   /** How many members were ever added. */
   arrivals = 0;
@@ -96,8 +96,10 @@ export class Audience<Member> {
     if (this.#ranges !== null) return this.#ranges;
     this.#removed = 0;
     let ranges = merged(this.#groups().map(({ range }) => range));
-    while (ranges.length > Math.max(this.#rangesMax, this.#namespaces.size))
-      ranges = paired(ranges);
+    const max = Math.max(this.#rangesMax, this.#namespaces.size);
+    // After a departure other neighbours are paired, so the result may include keys that the running polls do not.
+    if (ranges.length > max) this.version++;
+    while (ranges.length > max) ranges = paired(ranges);
     this.#ranges = ranges;
     return ranges;
   }
