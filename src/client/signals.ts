@@ -1,7 +1,12 @@
 /** Abort handling without AbortSignal.any, which Next.js's edge runtime lacks. */
 
+interface Followers {
+  readonly all: Set<() => void>;
+  readonly listener: () => void;
+}
+
 /** One listener for each signal: Node warns of a leak when many concurrent calls each add their own. */
-const followers = new WeakMap<AbortSignal, Set<() => void>>();
+const followers = new WeakMap<AbortSignal, Followers>();
 
 /** Calls `act` when the signal aborts, at once if it already has. The result cancels that. */
 export function onAbort(
@@ -11,17 +16,21 @@ export function onAbort(
   if (!signal) return () => undefined;
   const follower = (): void => act(signal.reason);
   if (signal.aborted) follower();
-  let all = followers.get(signal);
-  if (all === undefined) {
-    const created = new Set<() => void>();
-    signal.addEventListener("abort", () => {
-      for (const each of created) each();
-    });
-    followers.set(signal, created);
-    all = created;
-  }
-  all.add(follower);
-  return () => all.delete(follower);
+  const { all, listener } = followers.get(signal) ?? follow(signal);
+  if (all.add(follower).size === 1) signal.addEventListener("abort", listener);
+  return () => {
+    // Deno does not exit while a timeout's signal has a listener.
+    if (all.delete(follower) && all.size === 0) signal.removeEventListener("abort", listener);
+  };
+}
+
+function follow(signal: AbortSignal): Followers {
+  const all = new Set<() => void>();
+  const listener = (): void => {
+    for (const each of all) each();
+  };
+  followers.set(signal, { all, listener });
+  return { all, listener };
 }
 
 /** Settles like `promise`, or rejects with the signal's reason as soon as it aborts. */

@@ -1,6 +1,7 @@
 /** Timeouts and aborts. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
+import { onAbort } from "../../src/client/signals.ts";
 import { createNet, EU, silent, stored, US, value } from "../support/client-net.ts";
 import { reasonOf } from "../support/client-world.ts";
 
@@ -42,4 +43,22 @@ test("many calls share one listener on a signal", async () => {
   const client = createClient({ endpoints: EU, world: net.world });
   await Promise.all(Array.from({ length: 20 }, () => client.get("k", { signal })));
   expect(listeners).toBe(1);
+});
+
+// On Deno, the listener on a call's timeout kept a finished program running for ten seconds.
+test("a signal's listener goes with its last follower, and returns with the next", () => {
+  const controller = new AbortController();
+  const removed = spyOn(controller.signal, "removeEventListener");
+  const heard: string[] = [];
+  const follow = (name: string) => onAbort(controller.signal, () => heard.push(name));
+  const [first, second] = [follow("first"), follow("second")];
+  first();
+  expect(removed).toHaveBeenCalledTimes(0);
+  second();
+  expect(removed).toHaveBeenCalledTimes(1);
+  follow("third");
+  follow("fourth");
+  second();
+  controller.abort();
+  expect(heard).toEqual(["third", "fourth"]);
 });
