@@ -19,7 +19,7 @@ await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
   verdicts.push(verdict);
   const { mutation, seeds, checker, text } = verdict;
   const where = mutation.schedule ?? `seed ${seeds}`;
-  const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(19)} ${checker}`;
+  const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(23)} ${checker}`;
   process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
 });
 const missed = verdicts.filter((verdict) => verdict.seeds === null).length;

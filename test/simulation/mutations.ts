@@ -9,6 +9,7 @@ import { RING_MUTATIONS } from "./mutations-ring.ts";
 import { SHARD_COPY_MUTATIONS } from "./mutations-shard-copy.ts";
 import { SLICE_MUTATIONS } from "./mutations-slices.ts";
 import { VALUE_MUTATIONS } from "./mutations-values.ts";
+import { WATCH_MUTATIONS } from "./mutations-watch.ts";
 
 export const MUTATIONS: readonly Mutation[] = [
   {
@@ -196,4 +197,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BACKUP_MUTATIONS,
   ...ATOMIC_MUTATIONS,
   ...COUNTER_MUTATIONS,
+  ...WATCH_MUTATIONS,
 ];

@@ -21,7 +21,7 @@ const KINDS: KindOptions = {
   receipts: RECEIPT_LIMITS,
 };
 
-const WORLD: Partial<SimOptions> = {
+export const ATOMIC_WORLD: Partial<SimOptions> = {
   requestTimeoutMs: 18_000,
   outOfReach: 0,
   workload: { ...WORKLOAD, keys: 0 },
@@ -29,7 +29,7 @@ const WORLD: Partial<SimOptions> = {
 };
 
 const REAPING_WORLD: Partial<SimOptions> = {
-  ...WORLD,
+  ...ATOMIC_WORLD,
   nodes: 3,
   copies: 3,
   requestTimeoutMs: 400,
@@ -38,7 +38,7 @@ const REAPING_WORLD: Partial<SimOptions> = {
 };
 
 const COUNTER_WORLD: Partial<SimOptions> = {
-  ...WORLD,
+  ...ATOMIC_WORLD,
   requestTimeoutMs: 1_000,
   kinds: { ...KINDS, atomicKeys: 0, counterKeys: 1, windowSeconds: 86_400 },
 };
@@ -47,16 +47,16 @@ const COUNTER_WORLD: Partial<SimOptions> = {
 const SLOW_RESPONSE_MS = 4_500;
 
 /** Votes that `asker` requests of these owners, and their responses. */
-function votes(asker: number, ...owners: number[]): Match {
+export function votes(asker: number, ...owners: number[]): Match {
   return ({ kind, from, to }) => kind === "vote" && from === asker && owners.includes(to);
 }
 
-function responses(asker: number, ...owners: number[]): Match {
+export function responses(asker: number, ...owners: number[]): Match {
   return (message) => votes(asker, ...owners)(message) && message.response !== null;
 }
 
 /** Writes at A, which then holds the term. */
-async function begin(stage: Stage): Promise<void> {
+export async function begin(stage: Stage): Promise<void> {
   stage.traffic.lose(({ kind }) => kind === "pass");
   await stage.write([A]);
 }
@@ -70,13 +70,13 @@ async function makePatient(stage: Stage, asker: number, owner: number): Promise<
   await stage.allow(undefined, 100);
 }
 
-async function rebuild(stage: Stage, node: number): Promise<void> {
+export async function rebuild(stage: Stage, node: number): Promise<void> {
   stage.loseDatabase(node);
   await stage.until("the rebuild ends", () => stage.world.losses.isCounting(node, stage.key));
 }
 
 /** Keeps the node's rows from a rebuilding owner. */
-function hideRows(stage: Stage, node: number): Rule {
+export function hideRows(stage: Stage, node: number): Rule {
   return stage.traffic.lose(
     ({ kind, to }) => (kind === "scan" || kind === "unitRows") && to === node,
   );
@@ -124,7 +124,7 @@ export const ATOMIC_SCHEDULES = [
     // C promises a term to B, loses its database and rebuilds. It must not then accept a write in the older term of A.
     name: "promise-rebuilt",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       await overtake(stage, () => rebuild(stage, C));
     },
@@ -133,7 +133,7 @@ export const ATOMIC_SCHEDULES = [
     // The same without the loss: the promise alone must stop A.
     name: "promise-kept",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       await overtake(stage, () => stage.allow(undefined, 20));
     },
@@ -142,7 +142,7 @@ export const ATOMIC_SCHEDULES = [
     // Twice A believes that it holds the term, and has missed a write. It must not answer from its own row.
     name: "deposed-writer",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       await begin(stage);
       stage.traffic.lose(votes(B, A));
@@ -158,7 +158,7 @@ export const ATOMIC_SCHEDULES = [
     // Only A has a write. A get that hears A and B must not show it without writing it.
     name: "half-written",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       const { traffic } = stage;
       await begin(stage);
@@ -176,7 +176,7 @@ export const ATOMIC_SCHEDULES = [
     // A write of A reaches C after C has promised a term to B. Two owners hold its ballot, and yet it has lost.
     name: "lost-ballot",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       const { traffic } = stage;
       await begin(stage);
@@ -202,7 +202,7 @@ export const ATOMIC_SCHEDULES = [
     // An add of A is accepted, and its receipt is evicted before A learns of that. A must not report a refusal.
     name: "evicted-unheard",
     owners: [A, B, C],
-    world: { ...WORLD, kinds: { ...KINDS, receipts: { ...RECEIPT_LIMITS, max: 1 } } },
+    world: { ...ATOMIC_WORLD, kinds: { ...KINDS, receipts: { ...RECEIPT_LIMITS, max: 1 } } },
     async play(stage) {
       await begin(stage);
       const slow = stage.traffic.hold(responses(A, B, C));
@@ -218,7 +218,7 @@ export const ATOMIC_SCHEDULES = [
     // B accepts a write, loses its database and rebuilds from three owners that lack it. Only then does C accept it.
     name: "late-vote",
     owners: [Z, A, B, C, D],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       const { traffic } = stage;
       await begin(stage);
@@ -241,7 +241,7 @@ export const ATOMIC_SCHEDULES = [
     name: "late-vote-of-get",
     owners: [A, B, C],
     // Explains the error in the log of A.
-    world: { ...WORLD, faults: { ...CALM, diskFullMs: 1 } },
+    world: { ...ATOMIC_WORLD, faults: { ...CALM, diskFullMs: 1 } },
     async play(stage) {
       const { traffic, world } = stage;
       await begin(stage);
@@ -271,7 +271,7 @@ export const ATOMIC_SCHEDULES = [
     // A write reaches the current owner after the next one has copied. A get must not show it: the round ends without it.
     name: "get-during-round",
     owners: [A],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       await whileCopied(stage, async () => {
         stage.traffic.hold(votes(A, B));
@@ -286,7 +286,7 @@ export const ATOMIC_SCHEDULES = [
     // The same write must not be acknowledged.
     name: "write-during-round",
     owners: [A],
-    world: { ...WORLD, requestTimeoutMs: 1_000 },
+    world: { ...ATOMIC_WORLD, requestTimeoutMs: 1_000 },
     async play(stage) {
       await whileCopied(stage, async () => {
         stage.traffic.lose(votes(A, B));
@@ -331,7 +331,7 @@ export const ATOMIC_SCHEDULES = [
     // The value has expired on the clock of B, and not yet on that of C.
     name: "expiry-on-two-clocks",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       await stage.write([A], STRICT_READ, "put", { ttlSeconds: 2 });
       await stage.allow(undefined, 1_000);
@@ -344,7 +344,7 @@ export const ATOMIC_SCHEDULES = [
     // A uses up a term that is ahead of all clocks. B then takes the very next one.
     name: "term-used-up",
     owners: [A, B, C],
-    world: { ...WORLD, network: { ...NETWORK, nearMs: 0.1 } },
+    world: { ...ATOMIC_WORLD, network: { ...NETWORK, nearMs: 0.1 } },
     async play(stage) {
       stage.world.node(A).jump(4_000);
       await begin(stage);
@@ -361,7 +361,7 @@ export const ATOMIC_SCHEDULES = [
     // The last term is ahead of all clocks, so B and C both ask A for the very next one.
     name: "same-term",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       const { traffic, world } = stage;
       world.node(A).jump(4_000);
@@ -381,7 +381,7 @@ export const ATOMIC_SCHEDULES = [
     // A refused write is sent again when its condition holds.
     name: "refusal-repeated",
     owners: [A, B, C],
-    world: WORLD,
+    world: ATOMIC_WORLD,
     async play(stage) {
       await begin(stage);
       const repeat = await stage.writeRepeatably(A, {

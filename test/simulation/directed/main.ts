@@ -6,7 +6,7 @@ import { runSchedule, runSchedules, SCHEDULES } from "./run-schedule.ts";
 const names = SCHEDULES.map(({ name }) => name);
 const values = await readCommandLine({
   name: "npm run sim:directed --",
-  description: "Plays orders of events in which only one rebalance rule prevents harm",
+  description: "Plays orders of events in which only one rule prevents harm",
   options: {
     only: {
       type: "choices",

@@ -17,6 +17,11 @@ import { REQUEST_SCHEDULES } from "./requests.ts";
 import { type Schedule, worldOf } from "./schedule.ts";
 import { SLICE_SCHEDULES } from "./slices.ts";
 import { Stage } from "./stage.ts";
+import { WATCH_ATOMIC_SCHEDULES } from "./watch-atomic.ts";
+import { WATCH_CLIENT_SCHEDULES } from "./watch-client.ts";
+import { WATCH_HUB_SCHEDULES } from "./watch-hub.ts";
+import { WATCH_MARK_SCHEDULES } from "./watch-marks.ts";
+import { WATCH_SOURCE_SCHEDULES } from "./watch-sources.ts";
 
 export const SCHEDULES = [
   ...REQUEST_SCHEDULES,
@@ -27,6 +32,11 @@ export const SCHEDULES = [
   ...BACKUP_SCHEDULES,
   ...SLICE_SCHEDULES,
   ...ATOMIC_SCHEDULES,
+  ...WATCH_SOURCE_SCHEDULES,
+  ...WATCH_HUB_SCHEDULES,
+  ...WATCH_MARK_SCHEDULES,
+  ...WATCH_ATOMIC_SCHEDULES,
+  ...WATCH_CLIENT_SCHEDULES,
 ] as const;
 
 export type ScheduleName = (typeof SCHEDULES)[number]["name"];

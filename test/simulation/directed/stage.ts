@@ -48,6 +48,7 @@ export class Stage {
   readonly #workload: Workload;
   /** The nodes that the current put may reach. */
   #reached: readonly number[] = [];
+  #writesBack: number | null = null;
 
   constructor(world: World, workload: Workload) {
     this.world = world;
@@ -60,7 +61,10 @@ export class Stage {
     );
     world.network.director = (passage) => this.traffic.direct(passage);
     this.traffic.lose(({ kind }) => kind === "treeRoots");
-    this.traffic.lose(({ kind, to }) => kind === "write" && !this.#reached.includes(to));
+    this.traffic.lose(
+      ({ kind, from, to }) =>
+        kind === "write" && from !== this.#writesBack && !this.#reached.includes(to),
+    );
   }
 
   /** The newest layout that any node has stored. */
@@ -163,6 +167,11 @@ export class Stage {
   /** Lets handoff write to these nodes, until the next client write. */
   letWritesReach(nodes: readonly number[]): void {
     this.#reached = nodes;
+  }
+
+  /** Lets the write-backs of this node reach every owner. */
+  letWriteBack(node: number): void {
+    this.#writesBack = node;
   }
 
   /** Writes at the first of the nodes, and blocks all other owners. Returns true if the write is acknowledged. */
