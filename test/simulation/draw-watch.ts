@@ -10,12 +10,19 @@ import { type SeededRandom, streamOf } from "./seeded-random.ts";
 
 export function drawWatch(seed: number): SimOptions {
   const random = streamOf(seed, "options of watch");
-  const { kinds, ...shaped } = drawKinds(seed);
+  const { kinds, ...shaped } = withFewerNodes(drawKinds(seed), random);
   const drawn =
     kinds !== undefined && random.chance(0.35)
       ? { ...shaped, kinds: { ...kinds, operations: random.integer(15, 30) } }
       : withPlainKeys(shaped, random);
   return { ...withLongerGrace(drawn, random), watch: drawReaders(drawn, random) };
+}
+
+/** The idle traffic of a cluster costs more than its watchers, and grows with the square of its size. */
+function withFewerNodes(drawn: SimOptions, random: SeededRandom): SimOptions {
+  if (drawn.ring !== null || random.chance(0.3)) return drawn;
+  const nodes = Math.max(3, drawn.nodes - 1);
+  return { ...drawn, nodes, copies: Math.min(drawn.copies, 3) };
 }
 
 function withPlainKeys(shaped: SimOptions, random: SeededRandom): SimOptions {

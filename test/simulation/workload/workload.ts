@@ -91,6 +91,8 @@ export class Workload {
 
   /** Schedules strict reads at the keys' owners within `withinMs`, because damage is visible only briefly. */
   probe(keys: readonly KeyState[], withinMs: number): void {
+    // Read repair would mend the damage before a watcher meets it.
+    if (this.#world.options.watch !== undefined) return;
     for (const key of keys) {
       for (const node of key.owners) {
         this.#world.clock.after(this.#desk.random.between(0, withinMs), () => {
