@@ -121,6 +121,15 @@ describe("authentication", () => {
     expect(await statusAndDetail(world, null)).toContain("still forming");
   });
 
+  // 401 ended a watch for good when it resumed at a new machine.
+  test("does not call a token invalid before the node has joined its cluster", async () => {
+    const world = await createHttpWorld();
+    const token = `gyre_${"0".repeat(16)}_${"0".repeat(40)}`;
+    expect(await statusAndDetail(world, token)).toMatch(/^401/);
+    world.layout = undefined;
+    expect(await statusAndDetail(world, token)).toMatch(/^503/);
+  });
+
   test("waits for the node to catch up, and times out with 503", async () => {
     const world = await createHttpWorld();
     await world.call("PUT", KEY, { body: "v" });
