@@ -15,7 +15,9 @@ export function drawWatch(seed: number): SimOptions {
     kinds !== undefined && random.chance(0.35)
       ? { ...shaped, kinds: { ...kinds, operations: random.integer(15, 30) } }
       : withPlainKeys(shaped, random);
-  return { ...withLongerGrace(drawn, random), watch: drawReaders(drawn, random) };
+  // Healing reads no key, so only a scrub is sure to find a corrupt row.
+  const scrubIntervalMs = drawn.scrubIntervalMs || (drawn.faults.forgetRowMs > 0 ? 10_000 : 0);
+  return { ...withLongerGrace(drawn, random), scrubIntervalMs, watch: drawReaders(drawn, random) };
 }
 
 /** The idle traffic of a cluster costs more than its watchers, and grows with the square of its size. */

@@ -152,7 +152,7 @@ export class ChangeSource {
   readonly #dropRingIfIdle = (): void => {
     const clock = this.#awakeClock;
     // A question that is still running relies on the ring, even after a long pause of the process.
-    const idleMs = this.#running > 0 ? 0 : clock.monotonicMs() - this.#askedMs;
+    const idleMs = this.#running > 0 ? 0 : Math.floor(clock.monotonicMs() - this.#askedMs);
     if (idleMs >= CHANGES_RING_IDLE_MS) this.#dropRing();
     else this.#idleTimer = clock.after(CHANGES_RING_IDLE_MS - idleMs, this.#dropRingIfIdle);
   };
