@@ -135,8 +135,8 @@ export class ChaosNode {
   }
 
   /** From now on, restarts the node when it exits by itself, as a supervisor would. */
-  supervise(): void {
-    this.#isSupervised = true;
+  supervise(isOn = true): void {
+    this.#isSupervised = isOn;
   }
 
   /** kill -9. Resolves when it is gone. */

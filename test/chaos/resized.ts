@@ -14,6 +14,8 @@ export async function resized({ cluster, random, note, wait }: Strike): Promise<
   if (witness === undefined || other === undefined) return;
   const view = await cluster.viewOf(leaver);
   if (view === undefined) throw new Error(`node ${leaver.number} does not say who it is`);
+  // An earlier nemesis may have left a supervisor, which would restart it.
+  leaver.supervise(false);
   note(`${leaver.number} leaves`);
   await orderRing(witness.url, { leave: [view.self] });
   if (random() < 0.5) {

@@ -3,7 +3,7 @@
  * write may be lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped.
  * If the release has access tokens, the clients use one, and more are created and revoked along the way. Atomic and counters
  * namespaces are refused until the last node is upgraded, and then work. At the end a fourth node joins and takes its share of the
- * data, and the release must refuse a data directory.
+ * data, and the release must refuse a data directory. Watches work from the time when a majority is upgraded.
  *
  *     npm run e2e:upgrade -- [--runtime node|bun|deno] [--from COMMIT]
  */
@@ -25,6 +25,7 @@ import { ServeCluster } from "./serve-cluster.ts";
 import { checkKinds, checkKindsRefused, checkOldProgramRefuses } from "./upgrade-kinds.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
 import { ALLOW_ANONYMOUS, hasTokens, UpgradeTokens } from "./upgrade-tokens.ts";
+import { UpgradeWatch } from "./upgrade-watch.ts";
 
 const NODES = 3;
 const RESPONSES_BETWEEN = 500;
@@ -76,9 +77,11 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
     flags: usesTokens ? [...LONG_DEADLINE, ALLOW_ANONYMOUS] : LONG_DEADLINE,
   });
   const load = new UpgradeLoad();
+  let watch: UpgradeWatch | undefined;
   try {
     await cluster.start();
     for (const { url } of cluster.nodes) load.add(url);
+    watch = await UpgradeWatch.start(cluster.nodes.map(({ url }) => url));
     const tokens = usesTokens ? await UpgradeTokens.create(program(0), cluster) : null;
     await load.start(await tokens?.issue(0));
     const kindFaults: string[] = [];
@@ -96,6 +99,7 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
       upgraded.add(node);
       if (upgraded.size < NODES)
         kindFaults.push(...(await checkKindsRefused(cluster, node, admin)));
+      if (upgraded.size === NODES - 1) await watch.checkProgress();
       await tokens?.exchange(node, (node + 1) % NODES);
       await tokens?.check();
       await load.untilAnswered(RESPONSES_BETWEEN);
@@ -116,6 +120,7 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
       );
     }
     await load.stop();
+    const watchFaults = await watch.finish();
     await until("all hints to be handed over", async () =>
       (await hintsAt(cluster.nodes)) === 0 ? true : undefined,
     );
@@ -126,12 +131,14 @@ export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> 
       ...(load.batched === 0 ? ["no item of a batch succeeded"] : []),
       ...(tokens?.faults ?? []),
       ...kindFaults,
+      ...watchFaults,
       ...(options.grows === true ? await faultsInFiles(cluster) : []),
       ...(await checkOldProgramRefuses(cluster, released.command(runtime))),
     ];
     return { steps: steps.length, acknowledged: load.acknowledged, faults };
   } finally {
     await load.stop();
+    await watch?.close();
     await cluster.close();
   }
 }

@@ -71,6 +71,23 @@ test("an embedded node has atomic keys and counters", async () => {
   expect((await node.client().take("k", { namespace: "exact" }))?.text()).toBe("5");
 });
 
+test("an embedded node serves watches to its client and through its handler, and ends them when it closes", async () => {
+  const node = await started();
+  const mirror = await node.client().mirror("flag:");
+  const changed = new Promise((resolve) => mirror.onChange(resolve));
+  await node.client().put("flag:a", "on");
+  await changed;
+  expect(mirror.getText("flag:a")).toBe("on");
+  mirror.close();
+  const { body } = await node.fetch(ask("/v1/watch/default?state=true"));
+  let text = "";
+  for await (const chunk of body ?? []) {
+    text += new TextDecoder().decode(chunk);
+    if (text.includes("event: sync")) await node.close();
+  }
+  expect(text).toMatch(/event: reset.*"flag:a".*event: sync.*event: end.*"status":503/s);
+});
+
 const refusalOf = (options: NodeOptions): Promise<string> =>
   createNode(options).then(String, (error: Error) => error.message);
 

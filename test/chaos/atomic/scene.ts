@@ -1,4 +1,4 @@
-/** What the workloads on atomic keys and counters share. Most use the real client, retries and failover included. */
+/** What the workloads on atomic keys, counters and watches share. Most use the real client, retries and failover included. */
 import {
   createClient,
   type GyreClient,
@@ -11,6 +11,10 @@ import type { Violation } from "../checkers/violation.ts";
 export const ATOMIC = "atomic";
 export const COUNTERS = "counters";
 const DAY_SECONDS = 86_400;
+const KINDS = {
+  [ATOMIC]: { kind: "atomic" },
+  [COUNTERS]: { kind: "counters", windowSeconds: DAY_SECONDS },
+};
 /** Short, so that clients leave a paused node while it is still paused. */
 const TIMEOUT_MS = 4_000;
 
@@ -34,11 +38,12 @@ export class Scene {
     this.random = random;
   }
 
-  async createNamespaces(): Promise<void> {
-    const kinds = {
-      [ATOMIC]: { kind: "atomic" },
-      [COUNTERS]: { kind: "counters", windowSeconds: DAY_SECONDS },
-    };
+  get errorLine(): string {
+    return `errors: ${[...this.errors].map(([name, count]) => `${count} ${name}`).join(", ")}`;
+  }
+
+  /** `kinds` has the settings by name. */
+  async createNamespaces(kinds: Readonly<Record<string, object>> = KINDS): Promise<void> {
     for (const [name, settings] of Object.entries(kinds)) {
       const init = {
         method: "PUT",

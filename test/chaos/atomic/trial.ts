@@ -1,25 +1,14 @@
 /** All workloads on atomic keys and counters at once, under the caller's faults. */
-import type { Violation } from "../checkers/violation.ts";
+import type { Stage, TrialResult } from "../trial-command.ts";
 import { Limits } from "./limits.ts";
 import { Locks } from "./locks.ts";
 import { Counters, ManagedNumbers, UniqueNumbers } from "./numbers.ts";
 import { Registers } from "./registers.ts";
 import { Scene } from "./scene.ts";
 
-export interface TrialOptions {
-  readonly urls: readonly string[];
-  readonly random: () => number;
-  /** How many unique numbers to draw. */
+export interface TrialOptions extends Stage {
+  /** How many unique numbers to draw. Those that are out are the trial's progress. */
   readonly adds: number;
-  /** Injects faults, and resolves when the cluster is healed. `drawn` tells how many numbers are out. */
-  readonly torment: (drawn: () => number) => Promise<void>;
-}
-
-export interface TrialResult {
-  /** One line of figures for each workload. */
-  readonly lines: readonly string[];
-  readonly violations: readonly Violation[];
-  readonly histories: Registers["histories"];
 }
 
 export async function runTrial({
@@ -48,6 +37,6 @@ export async function runTrial({
   }
   const lines: string[] = [];
   for (const workload of [numbers, ...others]) lines.push(await workload.check());
-  lines.push(`errors: ${[...scene.errors].map(([name, count]) => `${count} ${name}`).join(", ")}`);
+  lines.push(scene.errorLine);
   return { lines, violations: scene.violations, histories: registers.histories };
 }
