@@ -115,6 +115,8 @@ export class ChaosNode {
     ];
     const child = spawn("ip", ["netns", "exec", this.#place.namespace, ...program], {
       stdio: ["pipe", "pipe", "pipe"],
+      // With autogroup scheduling, all nodes together would otherwise get the CPU share of one busy neighbour.
+      detached: true,
       env: { ...process.env, GYRE_CHAOS_CONTROL: this.#control },
     });
     appendFileSync(this.log, `--- started ${new Date().toISOString()}\n`);
