@@ -71,6 +71,8 @@ export class SetBacks {
   /** By node: rollbacks that the disk does not show. */
   readonly #unnoticed = new Map<number, SetBack>();
   readonly #ever = new Set<number>();
+  /** A rollback that no peer had on record, and that had therefore left the fault budget, was reported after all. */
+  wasReportedLate = false;
 
   constructor(parts: {
     readonly nodes: readonly SimNode[];
@@ -182,6 +184,7 @@ export class SetBacks {
     setBack.contacts.delete(from);
     if (setBack.isTold || !isMore(said, setBack)) return;
     setBack.isTold = true;
+    this.wasReportedLate ||= this.#nodes[process.index]?.isSetBack === false;
     this.#count("rollback reported");
     this.#mustEnd(setBack, process);
   }
