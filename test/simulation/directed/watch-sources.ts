@@ -38,6 +38,7 @@ export const WATCH_SOURCE_SCHEDULES = [
       await stage.until("A has crashed", () => !world.node(A).alive);
       const retries = traffic.lose(writes(B, A));
       world.boot(A);
+      await stage.allow(undefined, 500);
       await stage.write([A, B]);
       polls.lift();
       await watch.marks();
