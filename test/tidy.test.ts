@@ -9,7 +9,7 @@ const NOT_OURS = new Set(["node_modules", ".git", ".cache", "dist", "data"]);
 
 /** Paths relative to the root, with slashes, of all files that belong to the project. */
 const FILES = walk(ROOT).map((path) => relative(ROOT, path).split(sep).join("/"));
-const SOURCES = FILES.filter((path) => /^src\/.*\.ts$/.test(path));
+const SOURCES = FILES.filter((path) => /^src\/.*\.tsx?$/.test(path));
 const TESTS = FILES.filter((path) => /^test\/.*\.ts$/.test(path));
 const PAGES = FILES.filter((path) => path.endsWith(".md"));
 const MANIFEST = JSON.parse(text("package.json"));
@@ -83,6 +83,14 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     openapi: ["message"],
     routes: ["message", "auth", "body", "response", "request", "batch", "openapi"],
   },
+  "src/dashboard": {
+    "app/model": [],
+    "app/kit": ["app/model"],
+    "app/keys": ["app/model", "app/kit"],
+    "app/cluster": ["app/model", "app/kit"],
+    "app/tokens": ["app/model", "app/kit"],
+    app: ["app/model", "app/kit", "app/keys", "app/cluster", "app/tokens"],
+  },
   "src/cli": {
     kit: [],
     keys: ["kit"],
@@ -125,7 +133,7 @@ function text(path: string): string {
 /** The file's JavaScript, stripped of types, comments and string contents. */
 function strippedCode(path: string): string {
   const { code } = transformSync(text(path), {
-    loader: "ts",
+    loader: path.endsWith(".tsx") ? "tsx" : "ts",
     legalComments: "none",
     minifyWhitespace: true,
   });
@@ -134,6 +142,8 @@ function strippedCode(path: string): string {
 
 /** The project's files that a file imports, relative to the root. */
 function importsOf(path: string): string[] {
+  // The browser tests run the dashboard's source through its bundle.
+  if (path === "src/dashboard/bundle.ts") return ["src/dashboard/app/main.tsx"];
   return [...text(path).matchAll(/from "(\.[^"]+)"|import\("(\.[^"]+)"\)/g)].map((match) =>
     join(dirname(path), match[1] ?? match[2] ?? "")
       .split(sep)
@@ -222,7 +232,7 @@ describe("source", () => {
   });
 
   test("no comment is wider than 120 columns: the formatter does not wrap them", () => {
-    const source = FILES.filter((path) => /^(?:src|runtimes)\/.*\.ts$/.test(path));
+    const source = FILES.filter((path) => /^(?:src|runtimes)\/.*\.tsx?$/.test(path));
     expect(found(source, /^(?=.{121})\s*(?:\/\/|\/?\*)/)).toEqual([]);
   });
 
@@ -246,7 +256,7 @@ describe("source", () => {
 
   test("no type error is suppressed", () => {
     const code = FILES.filter((path) =>
-      /^(?:src|runtimes|test|bench|scripts|bin)\/.*\.(?:ts|mjs)$/.test(path),
+      /^(?:src|runtimes|test|bench|scripts|bin)\/.*\.(?:tsx?|mjs)$/.test(path),
     );
     expect(found(code, /@ts-(?:ignore|expect-error|nocheck)\b/)).toEqual([]);
   });
@@ -265,7 +275,8 @@ describe("tests", () => {
 
 describe("text", () => {
   const written = FILES.filter(
-    (path) => /\.(?:ts|mjs|md|json|ya?ml|service|sh)$/.test(path) && path !== "package-lock.json",
+    (path) =>
+      /\.(?:tsx?|css|mjs|md|json|ya?ml|service|sh)$/.test(path) && path !== "package-lock.json",
   );
 
   test("no to-do markers", () => {

@@ -46,6 +46,7 @@ export class DevCluster {
     readonly data: string;
     readonly port: number;
     readonly nodes: number;
+    readonly flags?: readonly string[];
     /** An installed `gyre` instead of the sources, and the directory in which it is called. */
     readonly installed?: { readonly program: readonly [string, ...string[]]; readonly at: string };
   }) {
@@ -54,6 +55,7 @@ export class DevCluster {
     this.#args = [
       ...["--nodes", String(options.nodes), "--data", options.data],
       ...["--port", String(options.port), "--runtime", options.runtime],
+      ...(options.flags ?? []),
     ];
   }
 

@@ -222,6 +222,18 @@ describe("access to routes", () => {
     expect(await get("user:2/name")).toBe(403);
   });
 
+  test("the list of namespaces has the grants of a limited token, and of no other", async () => {
+    const world = await closedWorld();
+    const grantsOf = async (grants: Parameters<typeof addToken>[1]) => {
+      const headers = bearer(addToken(world.access, grants));
+      const response = await world.call("GET", "/v1/namespaces", { headers });
+      return ((await response.json()) as { grants?: unknown }).grants;
+    };
+    const limited = [{ allow: ["list"], namespace: "default", prefix: "cart:" }] as const;
+    expect(await grantsOf([{ allow: ["admin"], namespace: null, prefix: "" }])).toBeUndefined();
+    expect(await grantsOf(limited)).toEqual(limited);
+  });
+
   test("the list of namespaces shows those that the token opens", async () => {
     const world = await closedWorld();
     const names = async (caller: Caller) => {

@@ -127,9 +127,11 @@ describe("a node in an application", () => {
       await new Promise<void>((resolve) => server.once("listening", resolve));
       const page = await openPage(`http://127.0.0.1:${(server.address() as AddressInfo).port}/kv`);
       try {
-        const name = "document.querySelector('#keys .name')?.title";
-        expect(await page.until(name)).toBe("seen/in/the/browser");
-        const link = "[...document.querySelectorAll('nav a')].map((link) => link.pathname).join()";
+        const name = "document.querySelector('#keys .folder')?.title";
+        expect(await page.until(name)).toBe("seen/");
+        await page.until("document.getElementById('liveness').textContent === 'Live'");
+        const link =
+          "[...document.querySelectorAll('#links a')].map((link) => link.pathname).join()";
         expect(await page.run(link)).toBe("/kv/docs,/kv/metrics");
         expect(page.complaints).toEqual([]);
       } finally {

@@ -25,7 +25,7 @@ const OFFLINE_FLAGS = [
   "--no-first-run",
 ];
 const POLL_MS = 50;
-const PATIENCE_MS = 15_000;
+const PATIENCE_MS = 30_000;
 
 export interface BrowserPage {
   /** The value of an expression, awaited; `undefined` for what JSON cannot hold. */
@@ -34,6 +34,13 @@ export interface BrowserPage {
   until(expression: string): Promise<unknown>;
   /** Reloads the page. Resolves when the new page has loaded; until then an evaluation may reach either page. */
   reload(): Promise<void>;
+  /** Loads a URL afresh, even if only its fragment is new. */
+  goto(url: string): Promise<void>;
+  /** Presses a key, named as in `KeyboardEvent.key`. */
+  press(key: string): Promise<void>;
+  setColourScheme(scheme: "light" | "dark"): Promise<void>;
+  /** Shows another tab, and so hides this one, while `act` runs. */
+  whileHidden(act: () => Promise<unknown>): Promise<void>;
   /** Makes the window this large, in CSS pixels. */
   resize(width: number, height: number): Promise<void>;
   /** A PNG of the whole page. `scale` is the number of image pixels per CSS pixel. */
@@ -92,15 +99,39 @@ export async function openPage(url: string): Promise<BrowserPage> {
   // A background page is not rendered, and a dialog fires its close event only when it is rendered.
   await connection.send("Page.bringToFront", {}, session);
   await connection.send("Page.setLifecycleEventsEnabled", { enabled: true }, session);
-  const load = async (): Promise<void> => {
-    const { loaderId } = await connection.send("Page.navigate", { url }, session);
-    await patiently(`${url} has loaded`, () => loaded.has(loaderId));
+  const load = async (to = url): Promise<void> => {
+    const { loaderId } = await connection.send("Page.navigate", { url: to }, session);
+    if (loaderId !== undefined) {
+      await patiently(`${to} has loaded`, () => loaded.has(loaderId));
+      return;
+    }
+    const loads = loaded.size;
+    await connection.send("Page.reload", {}, session);
+    await patiently(`${to} has reloaded`, () => loaded.size > loads);
+  };
+  const press = async (key: string): Promise<void> => {
+    const enter = key === "Enter" && { text: "\r", windowsVirtualKeyCode: 13 };
+    await connection.send("Input.dispatchKeyEvent", { type: "keyDown", key, ...enter }, session);
+    await connection.send("Input.dispatchKeyEvent", { type: "keyUp", key }, session);
+  };
+  const setColourScheme = async (value: string): Promise<void> => {
+    const features = [{ name: "prefers-color-scheme", value }];
+    await connection.send("Emulation.setEmulatedMedia", { features }, session);
+  };
+  const whileHidden = async (act: () => Promise<unknown>): Promise<void> => {
+    const { targetId } = await connection.send("Target.createTarget", { url: "about:blank" });
+    try {
+      await act();
+    } finally {
+      await connection.send("Target.closeTarget", { targetId });
+      await connection.send("Page.bringToFront", {}, session);
+    }
   };
 
   const run = async (expression: string): Promise<unknown> => {
     const response = await connection.send(
       "Runtime.evaluate",
-      { expression, awaitPromise: true, returnByValue: true },
+      { expression, awaitPromise: true, returnByValue: true, userGesture: true },
       session,
     );
     if (response["exceptionDetails"] !== undefined) {
@@ -138,10 +169,23 @@ export async function openPage(url: string): Promise<BrowserPage> {
     await close();
     throw error;
   });
-  return { run, until, reload: load, resize, screenshot, complaints, close };
+  return {
+    run,
+    until,
+    reload: load,
+    goto: load,
+    press,
+    setColourScheme,
+    whileHidden,
+    resize,
+    screenshot,
+    complaints,
+    close,
+  };
 }
 
-async function patiently(what: string, poll: () => unknown): Promise<unknown> {
+/** Resolves with the first truthy result of `poll`. */
+export async function patiently(what: string, poll: () => unknown): Promise<unknown> {
   for (let waited = 0; waited < PATIENCE_MS; waited += POLL_MS) {
     const value = await poll();
     if (value) return value;

@@ -42,7 +42,12 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
     }),
     NamespaceSettings: admin.namespaceBody(),
     Namespace,
-    Namespaces: z.object({ namespaces: z.array(Namespace) }),
+    Namespaces: z.object({
+      namespaces: z.array(Namespace),
+      grants: grants
+        .optional()
+        .describe("Those of the request's token. Absent if everything is allowed."),
+    }),
     Quarantine: z.object({
       rows: list({ namespaceId: int, key: text, siblings: list({}) }),
       cursor: text.nullable(),

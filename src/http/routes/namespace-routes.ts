@@ -30,6 +30,7 @@ import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { HttpParts } from "./http-parts.ts";
 import type { Route } from "./route.ts";
+import { grantJson } from "./token-routes.ts";
 
 /** Keeps the Gyre-Tokens header small. */
 const TOKENS_NAMED_MAX = 100;
@@ -66,7 +67,7 @@ export class NamespaceRoutes {
     return layout.document;
   }
 
-  /** Lists the namespaces that the caller may see. */
+  /** Lists the namespaces that the caller may see, and the grants of a token that does not allow everything. */
   #list(req: HttpRequest, permit: Permit): Response {
     parseQuery(req.query, []);
     const { deps } = this.#parts;
@@ -74,7 +75,8 @@ export class NamespaceRoutes {
     const namespaces = document.namespaces
       .filter(({ name }) => maySeeSettings(permit, name))
       .map((entry) => namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }));
-    return jsonResponse(req, 200, { namespaces });
+    const grants = permit.grants?.map(grantJson);
+    return jsonResponse(req, 200, { namespaces, ...(grants && { grants }) });
   }
 
   async #get(req: HttpRequest, permit: Permit): Promise<Response> {

@@ -88,6 +88,7 @@ export class OpsRoutes {
       "base-uri 'none'",
       "form-action 'none'",
       "frame-ancestors 'none'",
+      "require-trusted-types-for 'script'",
     ].join("; ");
   }
 }

@@ -124,7 +124,7 @@ function tokenJson({ id, name, isRevoked, createdAtMs, expiresAtMs, grants }: To
 }
 
 /** In the same form as in the request. */
-function grantJson({ allow, namespace, prefix }: Grant) {
+export function grantJson({ allow, namespace, prefix }: Grant) {
   return { allow, ...(namespace !== null && { namespace }), ...(prefix !== "" && { prefix }) };
 }
 

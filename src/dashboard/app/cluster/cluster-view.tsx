@@ -1,0 +1,75 @@
+import { statusOf } from "../kit/api.ts";
+import { NodeName } from "../kit/node-name.tsx";
+import { Facts } from "../kit/parts.tsx";
+import type { Resource } from "../kit/resource.ts";
+import { bytes, counted, number } from "../model/format.ts";
+import { type Cluster, countUp, type Member } from "./members.ts";
+import { Rebalance } from "./rebalance.tsx";
+import { Ring } from "./ring.tsx";
+import { Traffic } from "./traffic.tsx";
+
+export function ClusterView({
+  cluster: { value, error },
+}: {
+  readonly cluster: Resource<Cluster>;
+}) {
+  if (statusOf(error) === 403)
+    return (
+      <p class="card empty">
+        This view needs a token with the permission <code>metrics</code>.
+      </p>
+    );
+  if (value === undefined) return null;
+  if (value.nodes.length === 0)
+    return <p class="card empty">This node has not joined a cluster yet. Its log says why.</p>;
+  const regions = Map.groupBy(value.nodes, ({ region }) => region);
+  return (
+    <div class="stack sections">
+      <Rebalance cluster={value} />
+      <Traffic />
+      <section class="stack">
+        <h2>Nodes</h2>
+        <div id="regions">
+          {[...regions].map(([region, nodes]) => (
+            <section key={region} class="stack">
+              <h3>
+                {region} <span class="soft">{countUp(nodes)} up</span>
+              </h3>
+              {nodes.map((node) => (
+                <NodeCard key={node.id} node={node} isSelf={node.id === value.self} />
+              ))}
+            </section>
+          ))}
+        </div>
+      </section>
+      <Ring cluster={value} />
+    </div>
+  );
+}
+
+function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: boolean }) {
+  const { hints, state, url } = node;
+  return (
+    <article class={`card stack node ${state}`}>
+      <div class="row">
+        <h4 class="grow">
+          <NodeName id={node.id} /> {isSelf && <span class="soft">this node</span>}
+        </h4>
+        <span class={`badge ${state}`}>{node.inLayout ? state : `${state}, joining`}</span>
+      </div>
+      <Facts
+        rows={{
+          clock: node.clockIsOff && (
+            <span class="trouble">wrong: set the time of this machine</span>
+          ),
+          address: /^https?:/.test(url) && <a href={url}>{url}</a>,
+          role: `${node.role} in zone ${node.zone}`,
+          keys: `${number(node.keys)}, ${bytes(node.bytes)}`,
+          hints: hints.count > 0 && `${number(hints.count)}, ${bytes(hints.bytes)}`,
+          started: counted(node.incarnation, "time"),
+          "round trip": isSelf || state === "down" ? "–" : `${node.roundTripMs} ms`,
+        }}
+      />
+    </article>
+  );
+}

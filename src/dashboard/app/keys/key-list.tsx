@@ -1,0 +1,204 @@
+/** The tree of keys, and the selection for a bulk delete. */
+import { useState } from "preact/hooks";
+import { openDialog } from "../kit/dialog.tsx";
+import { Failure, Name, Time } from "../kit/parts.tsx";
+import { useStore } from "../kit/store.ts";
+import type { Entry } from "../model/folder-scan.ts";
+import { bytes, counted } from "../model/format.ts";
+import type { Folder } from "../model/key-tree.ts";
+import { hashOf } from "../model/route.ts";
+import { BulkDelete } from "./bulk-delete.tsx";
+import type { Liveness } from "./follow.ts";
+import type { Scope } from "./scope.ts";
+
+const LIVENESS: Readonly<Record<Liveness, string>> = {
+  connecting: "Connecting",
+  live: "Live",
+  interrupted: "Polling: cannot watch now",
+  unsupported: "Polling: node too old to watch",
+  busy: "Polling: many changes",
+  crowded: "Polling to save connections",
+};
+
+type Choice = Pick<Entry, "name" | "isFolder">;
+
+interface Shared {
+  readonly scope: Scope;
+  readonly selected: readonly Choice[];
+  readonly select: (choices: readonly Choice[]) => void;
+}
+
+const isSame = (a: Choice, b: Choice) => a.name === b.name && a.isFolder === b.isFolder;
+const covers = (outer: Choice, inner: Choice) =>
+  outer.isFolder ? inner.name.startsWith(outer.name) : isSame(outer, inner);
+
+export function KeyList({ scope }: { readonly scope: Scope }) {
+  const { live } = scope;
+  useStore(live.version);
+  const liveness = useStore(live.liveness);
+  const [selected, select] = useState<readonly Choice[]>([]);
+  const shared = { scope, selected, select };
+  const { root } = live.tree;
+  const remove = () =>
+    openDialog(<BulkDelete scope={scope} choices={selected} onDone={() => select([])} />);
+  return (
+    <>
+      <div class="list-head">
+        <Checkbox {...shared} choice={{ name: root.prefix, isFolder: true }} />
+        <span id="keys-note" class="soft">
+          {summary(root)}
+        </span>
+        {selected.length > 0 && (
+          <button type="button" class="danger" onClick={remove}>
+            Delete selected
+          </button>
+        )}
+        <span id="liveness" class={liveness === "live" ? "badge up" : "badge"} role="status">
+          {LIVENESS[liveness]}
+        </span>
+      </div>
+      <ul class="tree" onKeyDown={moveFocus}>
+        <Children {...shared} folder={root} />
+      </ul>
+    </>
+  );
+}
+
+function summary({ entries, end }: Folder): string {
+  const folders = entries.filter(({ isFolder }) => isFolder).length;
+  const keys = entries.length - folders;
+  const parts = [folders > 0 && counted(folders, "folder"), keys > 0 && counted(keys, "key")];
+  return parts.filter(Boolean).join(", ") + (end === undefined ? "" : " so far");
+}
+
+function Children({ folder, ...shared }: Shared & { readonly folder: Folder }) {
+  const { entries, end, error } = folder;
+  const { tree } = shared.scope.live;
+  // The root's prefix may end in the middle of a word, so its rows show whole names.
+  const from = folder === tree.root ? 0 : folder.prefix.length;
+  return (
+    <>
+      {entries.map((entry) => (
+        <Row
+          key={entry.name}
+          {...shared}
+          entry={entry}
+          label={entry.name.slice(from) || entry.name}
+        />
+      ))}
+      {error !== undefined && (
+        <li class="note">
+          <Failure error={error} />
+        </li>
+      )}
+      {error === undefined && end === undefined && entries.length === 0 && (
+        <li class="note soft">{folder.scans === 0 ? "Loading…" : "No keys here."}</li>
+      )}
+      {end !== undefined && (
+        <li key="" class="note">
+          <button type="button" class="more" onClick={() => tree.loadMore(folder)}>
+            Load more
+          </button>
+        </li>
+      )}
+    </>
+  );
+}
+
+function Row({
+  entry,
+  label,
+  ...shared
+}: Shared & { readonly entry: Entry; readonly label: string }) {
+  const {
+    route,
+    live: { tree },
+  } = shared.scope;
+  const { name, key, isFolder } = entry;
+  const folder = isFolder ? tree.folder(name) : undefined;
+  return (
+    <li>
+      <div class="entry">
+        <Checkbox {...shared} choice={entry} />
+        {isFolder ? (
+          <button
+            type="button"
+            class="folder"
+            title={name}
+            aria-expanded={folder !== undefined}
+            onClick={() => tree.toggle(name)}
+          >
+            <Name text={label} />
+          </button>
+        ) : (
+          <>
+            <a
+              class="name"
+              title={name}
+              href={hashOf({ ...route, key: name })}
+              aria-current={name === route.key}
+            >
+              <Name text={label} />
+            </a>
+            {key.expiration !== undefined && (
+              <span class="aside">
+                expires <Time seconds={key.expiration} />
+              </span>
+            )}
+            <span class="aside size">{bytes(key.size)}</span>
+          </>
+        )}
+      </div>
+      {folder && (
+        <ul>
+          <Children {...shared} folder={folder} />
+        </ul>
+      )}
+    </li>
+  );
+}
+
+function Checkbox({ scope, selected, select, choice }: Shared & { readonly choice: Choice }) {
+  if (!scope.may("write", choice.name)) return null;
+  const by = selected.find((each) => covers(each, choice));
+  const toggle = () =>
+    select([...selected.filter((each) => !covers(choice, each)), ...(by ? [] : [choice])]);
+  const label = `Select ${choice.isFolder ? "all of " : ""}${choice.name || scope.namespace.name}`;
+  return (
+    <input
+      type="checkbox"
+      name="selected"
+      aria-label={label}
+      checked={by !== undefined}
+      disabled={by !== undefined && !isSame(by, choice)}
+      onChange={toggle}
+    />
+  );
+}
+
+const STOPS = ".name, .folder, .more";
+
+function moveFocus(event: KeyboardEvent): void {
+  const item = (event.target as Element).closest("li");
+  const current = item?.querySelector<HTMLElement>(STOPS);
+  if (!item || !current || event.altKey || event.ctrlKey || event.metaKey) return;
+  const stops = [...(event.currentTarget as Element).querySelectorAll<HTMLElement>(STOPS)];
+  const index = stops.indexOf(current);
+  const parent = item.parentElement?.closest("li")?.querySelector<HTMLElement>(STOPS);
+  const actions: Record<string, () => void> = {
+    ArrowDown: () => stops[index + 1]?.focus(),
+    ArrowUp: () => stops[index - 1]?.focus(),
+    Home: () => stops[0]?.focus(),
+    End: () => stops.at(-1)?.focus(),
+    ArrowRight: () =>
+      current.ariaExpanded === "false"
+        ? current.click()
+        : item.querySelector("ul")?.querySelector<HTMLElement>(STOPS)?.focus(),
+    ArrowLeft: () => (current.ariaExpanded === "true" ? current.click() : parent?.focus()),
+    x: () => current.parentElement?.querySelector("input")?.click(),
+  };
+  const action = actions[event.key];
+  if (action === undefined) return;
+  event.preventDefault();
+  action();
+}

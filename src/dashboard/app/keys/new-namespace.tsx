@@ -1,0 +1,91 @@
+import { useState } from "preact/hooks";
+import { parseNamespaceName } from "../../../core/base/key-rules.ts";
+import { request, sendJson } from "../kit/api.ts";
+import { Dialog, type Fields } from "../kit/dialog.tsx";
+
+/** "3", "eu=2,us=1", or the name of a policy. */
+function policyOf(text: string): unknown {
+  if (/^\d+$/.test(text)) return { n: Number(text) };
+  const pairs = text.split(",").map((pair) => /^\s*([\w-]+)=(\d+)\s*$/.exec(pair));
+  if (pairs.includes(null) || text.startsWith("n=")) return text;
+  return { regions: Object.fromEntries(pairs.map((pair) => [pair?.[1], Number(pair?.[2])])) };
+}
+
+async function create(field: Fields): Promise<void> {
+  const parsed = parseNamespaceName(field("name"));
+  if (!parsed.ok) throw new Error(parsed.reason);
+  const target = `/v1/namespaces/${field("name")}`;
+  // The same PUT would change the settings of an existing one.
+  if ((await request(target, {}, [404])).status !== 404)
+    throw new Error("This namespace exists already.");
+  await sendJson("PUT", target, {
+    ...(field("kind") !== "plain" && { kind: field("kind") }),
+    ...(field("conflict") && { conflict: field("conflict") }),
+    ...(field("window") && { windowSeconds: Number(field("window")) }),
+    ...(field("ttl") && { defaultTtlSeconds: Number(field("ttl")) }),
+    ...(field("copies") && { policy: policyOf(field("copies").trim()) }),
+  });
+}
+
+interface Props {
+  readonly reload: () => void;
+  readonly onCreated: (name: string) => void;
+}
+
+export function NewNamespace({ reload, onCreated }: Props) {
+  const [kind, setKind] = useState("plain");
+  const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
+    await create(field).finally(reload);
+    if (!closed.aborted) onCreated(field("name"));
+  };
+  return (
+    <Dialog title="New namespace" action="Create" onSubmit={submit}>
+      <label>
+        Name
+        <input name="name" autocomplete="off" class="mono" required />
+      </label>
+      <label>
+        Kind
+        <select name="kind" onChange={(event) => setKind(event.currentTarget.value)}>
+          <option value="plain">plain: always writable</option>
+          <option value="atomic">atomic: exact conditions, needs a majority</option>
+          <option value="counters">counters: totals in fixed windows</option>
+        </select>
+      </label>
+      <div class="columns">
+        <label>
+          Replicas, if not the default
+          <input name="copies" placeholder="3, or eu=2,us=1" />
+        </label>
+        {kind === "counters" && (
+          <label>
+            Window in seconds
+            <input name="window" type="number" min="1" required />
+          </label>
+        )}
+        {kind !== "counters" && (
+          <label>
+            Default seconds to live
+            <input name="ttl" type="number" min="0" step="any" placeholder="never" />
+          </label>
+        )}
+        {kind === "plain" && (
+          <label>
+            Conflict policy
+            <select name="conflict">
+              <option>majority</option>
+              <option>latest</option>
+              <option>siblings</option>
+            </select>
+          </label>
+        )}
+      </div>
+      <p class="soft small">The kind and the placement policy are fixed at creation.</p>
+      {kind !== "plain" && (
+        <p class="warning">
+          After this, nodes cannot be downgraded to a version without atomic keys and counters.
+        </p>
+      )}
+    </Dialog>
+  );
+}

@@ -1,0 +1,74 @@
+/** What each owner of a key holds, as `gyre explain` shows it. */
+import { getJson } from "../kit/api.ts";
+import { NodeName } from "../kit/node-name.tsx";
+import { Failure, Table } from "../kit/parts.tsx";
+import { useResource } from "../kit/resource.ts";
+import { bytes, dateTime, shortId } from "../model/format.ts";
+import { SLOW_POLL_MS } from "../model/limits.ts";
+
+interface Held {
+  readonly stamp: number;
+  readonly deleted: boolean;
+  readonly bytes: number;
+  readonly amount?: number | null;
+}
+
+interface Owner {
+  readonly id: string;
+  readonly region: string;
+  readonly state: string;
+  readonly error?: string;
+  readonly siblings: readonly Held[] | null;
+  readonly atomic?: Readonly<
+    Record<"revision" | "ballot" | "promise" | "receipts", number | string | null>
+  >;
+}
+
+interface Explanation {
+  readonly partition: number;
+  readonly owners: readonly Owner[];
+  readonly fallbacks: readonly string[];
+}
+
+function heldText(held: Held): string {
+  if (held.amount !== undefined) return String(held.amount ?? "expired");
+  return held.deleted ? "tombstone" : bytes(held.bytes);
+}
+
+function holdings({ siblings, error = "", atomic }: Owner): string {
+  if (siblings === null) return error;
+  const held =
+    siblings.map((each) => `${heldText(each)} @ ${dateTime(each.stamp / 1e6)}`).join("; ") ||
+    "nothing";
+  if (atomic === undefined) return held;
+  return `${held}; revision ${atomic.revision}, ballot ${atomic.ballot}, promise ${atomic.promise}, receipts ${atomic.receipts ?? "unknown"}`;
+}
+
+export function Owners({ namespace, name }: { readonly namespace: string; readonly name: string }) {
+  const target = `/v1/cluster/explain/${namespace}?${new URLSearchParams({ key: name })}`;
+  const { value, error } = useResource(
+    (signal) => getJson<Explanation>(target, signal),
+    SLOW_POLL_MS,
+  );
+  if (value === undefined || error !== undefined) return <Failure error={error} />;
+  return (
+    <div>
+      <Table id="owners" columns={["Owner", "Region", "State", "Holds"]}>
+        {value.owners.map((owner) => (
+          <tr key={owner.id}>
+            <td>
+              <NodeName id={owner.id} />
+            </td>
+            <td>{owner.region}</td>
+            <td>{owner.state}</td>
+            <td>{holdings(owner)}</td>
+          </tr>
+        ))}
+      </Table>
+      <p class="soft small">
+        Partition {value.partition}; fallbacks in order:{" "}
+        {value.fallbacks.map(shortId).join(", ") || "none"}
+      </p>
+    </div>
+  );
+}

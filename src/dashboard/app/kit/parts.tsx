@@ -1,0 +1,100 @@
+/** Small components that all views use. */
+import { type ComponentChildren, Fragment } from "preact";
+import { useState } from "preact/hooks";
+import { dateTime, relative } from "../model/format.ts";
+import { isTransient, messageOf } from "./api.ts";
+import { Store, useStore } from "./store.ts";
+
+/** Leading and trailing white space, control and bidirectional characters. */
+const INVISIBLE = /([\p{C}\p{Zl}\p{Zp}]|^\s+|\s+$)/u;
+const escaped = (char: string) =>
+  char === " " ? "␣" : `\\u{${char.codePointAt(0)?.toString(16)}}`;
+
+/** A user's text, with its invisible parts made visible. */
+export function Name({ text }: { readonly text: string }) {
+  const parts = text.split(INVISIBLE);
+  return (
+    <bdi class="exact">
+      {parts.map((part, index) =>
+        index % 2 === 0 ? (
+          part
+        ) : (
+          <span key={index} class="hidden-text">
+            {[...part].map(escaped).join("")}
+          </span>
+        ),
+      )}
+    </bdi>
+  );
+}
+
+const ticks = new Store(0);
+setInterval(() => ticks.set(ticks.value + 1), 1000);
+
+export function Time({ seconds }: { readonly seconds: number }) {
+  useStore(ticks);
+  return <time title={dateTime(seconds)}>{relative(seconds, Date.now())}</time>;
+}
+
+/** Leaves out the rows without a value. */
+export function Facts({ rows }: { readonly rows: Readonly<Record<string, ComponentChildren>> }) {
+  const shown = Object.entries(rows).filter(([, value]) => value);
+  return (
+    <dl class="facts">
+      {shown.map(([name, value]) => (
+        <Fragment key={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </Fragment>
+      ))}
+    </dl>
+  );
+}
+
+export function Table(props: {
+  readonly id: string;
+  readonly columns: readonly string[];
+  readonly children: ComponentChildren;
+}) {
+  return (
+    <div class="scrolls">
+      <table id={props.id}>
+        <thead>
+          <tr>
+            {props.columns.map((name) => (
+              <th key={name}>{name}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>{props.children}</tbody>
+      </table>
+    </div>
+  );
+}
+
+/** The error of a read, if there is one. */
+export function Failure({ error }: { readonly error: unknown }) {
+  if (error === undefined) return null;
+  return (
+    <p class="error" role="alert">
+      {messageOf(error)}
+      {isTransient(error) && ". Trying again."}
+    </p>
+  );
+}
+
+/** Absent where the browser offers no clipboard: over plain HTTP to another machine. */
+export function CopyButton({ label, text }: { readonly label: string; readonly text: string }) {
+  const [outcome, setOutcome] = useState("");
+  if (!isSecureContext) return null;
+  const copy = () =>
+    navigator.clipboard.writeText(text).then(
+      () => setOutcome("Copied"),
+      () => setOutcome("Cannot copy"),
+    );
+  return (
+    <button type="button" onClick={copy} onBlur={() => setOutcome("")}>
+      {outcome || label}
+    </button>
+  );
+}

@@ -1,0 +1,34 @@
+/** Between two polls of the cluster, and before a failed read is retried. */
+export const POLL_MS = 2_000;
+/** Between two reads of namespaces, of tokens, and of keys that are not watched. */
+export const SLOW_POLL_MS = 5_000;
+/** A read that takes longer counts as no response. Above the node's own timeout, whose error says more. */
+export const READ_TIMEOUT_MS = 30_000;
+/** Rows that a folder loads at a time. "Load more" gets the next ones. */
+export const FOLDER_ROWS = 100;
+/** List requests for those rows. Each large subfolder costs one, so fewer rows may be shown. */
+export const FOLDER_REQUESTS_MAX = 12;
+/** Folders that open by themselves above a linked key. Deeper ones stay closed. */
+export const REVEAL_DEPTH_MAX = 8;
+/** Watch streams of all tabs together; further tabs poll. Browsers have only six HTTP/1.1 connections to a host. */
+export const STREAMS_MAX = 3;
+/** Events between two syncs. Above this, polling is cheaper for the nodes and for the browser. */
+export const EVENTS_PER_BEAT_MAX = 2_500;
+/** Polls before a watch is tried again that was refused or too busy. */
+export const POLLS_AFTER_REFUSAL = 6;
+/** How much of a value is fetched to show it. A longer one cannot be edited as text. */
+export const FETCHED_BYTES_MAX = 1024 * 1024;
+/** How much of a text is shown, to keep the page responsive. */
+export const TEXT_BYTES_MAX = 64 * 1024;
+/** How much of a binary value is shown as hex. */
+export const HEX_BYTES_MAX = 4_096;
+/** Deeper JSON gets no more indentation, whose size would be quadratic. */
+export const JSON_INDENT_MAX = 32;
+/** Keys that one confirmation deletes. Their names are held in memory; the dialog says if there are more. */
+export const BULK_KEYS_MAX = 10_000;
+/** To delete more keys than this, the user must type the name of the namespace. */
+export const BULK_UNTYPED_MAX = 100;
+/** Deletes in one batch: few enough to finish within a request's timeout. */
+export const BULK_BATCH_KEYS = 200;
+/** Charts drop older samples. */
+export const CHART_SPAN_MS = 300_000;

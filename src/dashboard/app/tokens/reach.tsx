@@ -1,0 +1,20 @@
+import { shortId } from "../model/format.ts";
+
+const REASONS = [
+  ["away", "Not in effect yet on these unreachable nodes"],
+  ["tooOld", "These nodes are too old to check tokens"],
+  ["openAnyway", "These nodes accept requests without a token"],
+] as const;
+
+/** The nodes on which a change of tokens is not in effect. */
+export type Unreached = Readonly<
+  Record<(typeof REASONS)[number][0], readonly { id: string; url: string }[]>
+>;
+
+export function reachWarnings(unreached: Unreached) {
+  return REASONS.filter(([field]) => unreached[field].length > 0).map(([field, text]) => (
+    <p key={field} class="warning">
+      {text}: {unreached[field].map(({ id, url }) => `${shortId(id)} ${url}`).join(", ")}
+    </p>
+  ));
+}

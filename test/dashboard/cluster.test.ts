@@ -1,0 +1,123 @@
+import { describe, expect, test } from "bun:test";
+import { parseNodeId } from "../../src/core/base/ids.ts";
+import { SETTLED } from "../support/fake-ring.ts";
+import { NODE_A, NODE_B } from "../support/http-world.ts";
+import { one } from "../support/page-user.ts";
+import { lacksBrowser, problem, Site } from "./browser.ts";
+
+describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
+  const site = new Site();
+  const { user } = site;
+  const colour = (selector: string) =>
+    user.run(`getComputedStyle(${one(selector)}).backgroundColor`);
+  const overflow = () =>
+    user.run("document.documentElement.scrollWidth - document.documentElement.clientWidth");
+
+  test("marks a node that is down, and keeps colours and the focus when the members change", async () => {
+    await site.open("/#/cluster");
+    await user.see("#summary.trouble", "1 of 2 nodes up");
+    expect(await user.run("document.title")).toBe("(1 down) Gyre");
+    expect(await colour(".node.down")).not.toBe(await colour(".node.up"));
+    const swatch = `.node [title="${NODE_A}"] .swatch`;
+    const before = await colour(swatch);
+    await user.run(`${one(".node a")}.focus()`);
+    // It sorts first, and its id suggests the same colour.
+    const id = parseNodeId("1".padStart(32, "0"));
+    site.world.otherMember = { id };
+    await user.see(`.node [title="${id}"]`);
+    expect([await colour(swatch), await user.texts(".node a:focus")]).toEqual([
+      before,
+      ["http://eu.test"],
+    ]);
+    await site.open("/#/cluster");
+    await user.see(swatch);
+    expect(await colour(swatch)).toBe(before);
+    expect(await colour(".node.down .swatch")).not.toBe(before);
+  });
+
+  test("shows a rebalance while it goes on, and asks for the ring again after a refusal", async () => {
+    const { ring } = site.world;
+    const copying = {
+      ...SETTLED,
+      state: "copying",
+      progress: 0.5,
+      unitsLeft: 8,
+      bytesLeft: 1024,
+    } as const;
+    ring.views = [copying];
+    site.intercept("/ring", (pass) =>
+      site.count("/ring") === 1 ? problem(503, "not_ready") : pass(),
+    );
+    await site.open("/#/cluster");
+    await user.see("#change-note", "50 %; 8 shards (about 1.0 KiB) to go");
+    expect(await user.run(`${one("progress")}.value`)).toBe(0.5);
+    ring.views = [
+      {
+        ...copying,
+        stalls: [{ cause: "disk-full", node: NODE_B, reason: "<b> is full", advice: "Free it" }],
+      },
+    ];
+    await user.see("#change .warning", "<b> is full. Free it");
+    ring.views = [SETTLED];
+    await user.gone("#change");
+    await user.see("#shares", "50.0 %");
+  });
+
+  test("charts requests, latency, errors and round trips, also on a phone", async () => {
+    site.intercept("/traffic", async (pass) => {
+      site.world.advance(1000);
+      await site.world.call("PUT", "/v1/kv/default/a", { body: "" });
+      for (const key of "abc") await site.world.call("GET", `/v1/kv/default/${key}`);
+      return new Response(
+        (await (await pass()).text()).replace(
+          '"roundTrips":[]',
+          '"roundTrips":[{"region":"us","ms":80}]',
+        ),
+      );
+    });
+    await site.page.resize(380, 700);
+    await site.open("/#/cluster");
+    await user.see("[aria-label='Round trips'] path[d*=L]");
+    expect(await user.texts(".chart figcaption > span")).toEqual([
+      "reads 3",
+      "writes 1",
+      "batches 0",
+      "p50 0.25",
+      "p99 0.495",
+      "4xx, with misses 2",
+      "5xx 0",
+      "eu ↔ us 80",
+    ]);
+    await user.see("#traffic h2", "(unreachable)");
+    expect(await overflow()).toBe(0);
+  });
+
+  test("reports an outage only while it lasts, and keeps the error of a failed save across polls", async () => {
+    site.intercept("&ttl=", () => problem(507, "disk_full", "The disk is full"));
+    await site.open();
+    await user.button("New key");
+    await site.late(
+      "&ttl=",
+      () => user.submit("dialog", { key: "k" }),
+      () => user.button("Close"),
+    );
+    await user.run(
+      "window.realFetch = fetch; window.fetch = () => Promise.reject(new TypeError())",
+    );
+    await user.see("#summary", "no response");
+    await user.see("main > p.error", "not responding");
+    site.intercept("/v1/cluster", () => Response.json({ nodes: [], layout: {} }));
+    await user.run("window.fetch = realFetch");
+    await user.see("#summary", "not in a cluster yet");
+    await user.gone("main > p.error");
+    await user.see("#notice", "The disk is full");
+  });
+
+  test("the API page is no wider than a phone, whatever is opened", async () => {
+    await site.page.resize(380, 700);
+    await site.open("/docs");
+    await user.until("document.querySelectorAll('details').length > 10");
+    await user.run("document.querySelectorAll('details').forEach((call) => (call.open = true))");
+    expect(await overflow()).toBe(0);
+  });
+});
