@@ -9,7 +9,7 @@ const STYLE = `
 body { font: 15px/1.55 system-ui, sans-serif; max-width: 60rem; margin: 2rem auto 6rem; padding: 0 1.25rem;
   background: var(--back); }
 h1 { font-size: 1.5rem; } h2 { margin-top: 2.5rem; font-size: 1.1rem; color: var(--soft); }
-details { border-top: 1px solid var(--line); padding: .55rem 0; } summary { cursor: pointer; }
+details { border-top: 1px solid var(--line); padding: .55rem 0; overflow-x: auto; } summary { cursor: pointer; }
 code, .path { font-family: ui-monospace, monospace; font-size: .92em; }
 .verb { display: inline-block; width: 4.2rem; font-weight: 600; color: var(--accent); }
 .soft { color: var(--soft); } a { color: var(--accent); }
