@@ -17,7 +17,7 @@ export function setAccessToken(token: string): void {
   accessToken.set(token);
 }
 
-export class ApiError extends Error {
+class ApiError extends Error {
   /** 0 without a response. */
   readonly status: number;
 
