@@ -85,13 +85,19 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.see("dialog .error", "to confirm");
     expect(site.count("/v1/batch/")).toBe(0);
     await put("b/later");
-    site.intercept("/v1/batch/", (pass) =>
-      site.count("/v1/batch/") === 2 ? Response.json({ results: [{ status: 503 }] }) : pass(),
-    );
+    site.intercept("/v1/batch/", async (pass) => {
+      const batch = site.count("/v1/batch/");
+      if (batch === 2) return Response.json({ results: [{ status: 503 }] });
+      const text = await (await pass()).text();
+      // A batch that fails only in part is continued without asking.
+      return new Response(batch === 3 ? text.replace('"status":204', '"status":503') : text);
+    });
     await user.submit("dialog", { confirmation: "default" });
     await user.see("dialog .error", "200 of 231 keys deleted");
     await user.submit("dialog");
     await user.seeRows(["b/", "b/later", "b0", "b10"]);
+    await user.gone("dialog");
+    expect(site.count("/v1/batch/")).toBe(4);
   });
 
   test("creates an atomic namespace, does not overwrite a changed key, and adds, touches and takes", async () => {

@@ -96,6 +96,15 @@ describe("the key tree", () => {
     expect(names(tree.root)).toEqual(keys.slice(0, 2 * FOLDER_ROWS));
   });
 
+  test("loads the next rows when all that it shows are deleted", async () => {
+    const keys = numbered(FOLDER_ROWS, String);
+    const { tree, flip } = treeOver([...keys, "last"]);
+    await tree.refresh();
+    for (const key of keys) flip(key);
+    await tree.refresh();
+    expect(names(tree.root)).toEqual(["last"]);
+  });
+
   test("asks the store before it drops an expired key", async () => {
     const { tree } = treeOver(["early"]);
     await tree.refresh();

@@ -37,7 +37,7 @@ async function keysOf({ scope, choices }: Props, signal: AbortSignal): Promise<s
   return keys;
 }
 
-/** Adds each key to `deleted` once that is confirmed. @throws if one is not. */
+/** Adds each key to `deleted` once that is confirmed. A busy node may do only some. @throws if it did none. */
 async function deleteBatch(
   namespace: string,
   keys: readonly string[],
@@ -50,8 +50,8 @@ async function deleteBatch(
     { ops },
   );
   for (const [index, key] of keys.entries()) if (results[index]?.status === 204) deleted.add(key);
-  const failed = results.find(({ status }) => status !== 204);
-  if (failed) throw new Error(failed.error?.detail ?? `The node answered ${failed.status}`);
+  if (keys.some((key) => deleted.has(key))) return;
+  throw new Error(results[0]?.error?.detail ?? `The node answered ${results[0]?.status}`);
 }
 
 export function BulkDelete(props: Props) {
@@ -66,11 +66,11 @@ export function BulkDelete(props: Props) {
   const mustType = keys.length > BULK_UNTYPED_MAX;
   const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
     if (mustType && field("confirmation") !== name) throw new Error(`Type “${name}” to confirm.`);
-    const left = keys.filter((key) => !deleted.has(key));
+    const left = () => keys.filter((key) => !deleted.has(key));
     try {
-      while (left.length > 0) {
+      while (left().length > 0) {
         if (closed.aborted) throw new Error("Stopped.");
-        await deleteBatch(name, left.splice(0, BULK_BATCH_KEYS), deleted);
+        await deleteBatch(name, left().slice(0, BULK_BATCH_KEYS), deleted);
         setProgress(deleted.size);
       }
       props.onDone();

@@ -115,6 +115,7 @@ export class KeyTree {
       else if (!entry.isFolder) entries.splice(index, 1);
       // Only a list can tell whether the subfolder has other keys.
       else folder.isStale ||= entries[index]?.key.name === name;
+      folder.isStale ||= entries.length === 0 && end !== undefined;
       return;
     }
     if (key === undefined || (end !== undefined && compareKeys(entry.name, end.name) > 0)) return;
