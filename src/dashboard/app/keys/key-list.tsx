@@ -45,7 +45,7 @@ export function KeyList({ scope }: { readonly scope: Scope }) {
     <>
       <div class="list-head">
         <Checkbox {...shared} choice={{ name: root.prefix, isFolder: true }} />
-        <span id="keys-note" class="soft">
+        <span class="soft" hidden={selected.length > 0}>
           {summary(root)}
         </span>
         {selected.length > 0 && (
