@@ -58,9 +58,12 @@ describe("a watched counter", () => {
   test.each([
     [false, 1, 20, "op 1"],
     [true, 4, 30, "the delete of op 0"],
-  ])("must reflect what precedes a mark, an add or a delete", async (isDeleted, sum, atMs, lacked) => {
-    const judge = await judgeOf(isDeleted);
-    judge.told(total(sum));
-    expect([judge.marked(0, atMs), judge.marked(0, atMs + 10)]).toEqual([null, lacked]);
-  });
+  ])(
+    "must reflect what precedes a mark, an add or a delete",
+    async (isDeleted, sum, atMs, lacked) => {
+      const judge = await judgeOf(isDeleted);
+      judge.told(total(sum));
+      expect([judge.marked(0, atMs), judge.marked(0, atMs + 10)]).toEqual([null, lacked]);
+    },
+  );
 });

@@ -92,14 +92,20 @@ export class ChangeSource {
       const isRead = question.window === null && ring.reaches(after);
       if (isRead) found.read(ring.keysAfter(after, spans, question.limit + 1));
       const waitedMs = Math.floor(this.#awakeClock.monotonicMs() - arrivedMs);
-      return { ...this.#position(), found, isRead, waitedMs, was: this.#isRebuilding(question) };
+      return {
+        ...this.#position(),
+        found,
+        isRead,
+        waitedMs,
+        was: this.#isRebuilding(question, spans),
+      };
     });
     let isRebuilding = page.was;
     if (!page.isRead) {
       await page.found.scan(spans, after, async () => {
         await new Promise<void>((resolve) => env.clock.endOfTurn(resolve));
         this.#refuseIfClosed();
-        isRebuilding ||= this.#isRebuilding(question);
+        isRebuilding ||= this.#isRebuilding(question, spans);
       });
     }
     if (store.databaseId !== now.database) throw notReady("its database has been replaced");
@@ -113,8 +119,10 @@ export class ChangeSource {
     return { database: this.#r.store.databaseId, sequence: this.#r.store.lastSequence() };
   }
 
-  #isRebuilding({ ranges }: ChangesQuestion): boolean {
-    const { may } = this.#r;
+  #isRebuilding({ ranges }: ChangesQuestion, spans: readonly Span[]): boolean {
+    const { may, rebuild } = this.#r;
+    // Rule 12: an older record or a mere promise may have overwritten a corrupt row, and would not reveal what is lost.
+    if (rebuild.rows.some(({ key }) => isInSpans(spans, sortKeyOf(key)))) return true;
     return !may.countForScans || ranges.some(({ namespace }) => !may.countForNamespace(namespace));
   }
 

@@ -215,6 +215,15 @@ test("a rebuilding source says so; one that may be a copy, or is not upgraded, i
   expect(await c.settle(Promise.all(asked))).toEqual([null, null, null]);
 });
 
+// It counted for a mark, although it had lost an acknowledged write.
+test("a source that rebuilds a single row says so for the ranges with that key", async () => {
+  const { c, s, put } = start();
+  await put("a", "b");
+  c.node(0).replication.rebuild.beforeOverwrite(c.key("b"));
+  expect((await s.page(0, { ranges: [s.range("a", "c")] })).isRebuilding).toBe(true);
+  expect((await s.page(0, { ranges: [s.range("a", "b")] })).isRebuilding).toBe(false);
+});
+
 test("a malformed question is refused", () => {
   const good = [1, [1, new Uint8Array(0), null], null, null, null, 0, 1];
   expect(decodeChanges(good).limit).toBe(1);
