@@ -53,6 +53,11 @@ export function ensureEdgeRuntimes() {
   install(join(ROOT, "scripts", "edge-runtimes"));
 }
 
+/** Installs the clients and hosts of `npm run conformance`. They work without their install scripts. */
+export function ensureConformance() {
+  install(join(ROOT, "test", "conformance"));
+}
+
 /** @param {string} folder */
 function install(folder) {
   if (!packagesMatchLock(folder))

@@ -81,6 +81,7 @@ const STEPS = {
   "e2e-quick": vitest("e2e-quick", NODE, "e2e", QUICK_E2E),
   "e2e-client": { ...vitest("e2e-client", NODE, "e2e", CLIENT_E2E), install: ensureEdgeRuntimes },
   ...E2E_REST,
+  conformance: { command: ["node", "scripts/conformance.mjs"], count: countLastLine },
 };
 
 const STATIC_CHECKS = ["types", "lint", "dead-code"];
@@ -88,7 +89,7 @@ const STATIC_CHECKS = ["types", "lint", "dead-code"];
 /** @type {Record<string, string[]>} */
 const GROUPS = {
   quick: [...STATIC_CHECKS, "bun", "coverage", "node-quick", "deno-quick", "sim", "e2e-quick"],
-  full: ["walls", "node-rest", "deno-rest", "e2e-client", ...Object.keys(E2E_REST)],
+  full: ["walls", "node-rest", "deno-rest", "e2e-client", ...Object.keys(E2E_REST), "conformance"],
   ok: [...STATIC_CHECKS, "bun", "sim"],
   e2e: ["e2e-quick", "e2e-client", ...Object.keys(E2E_REST)],
 };

@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, relative, resolve } from "node:path";
+import { basename, join, relative, resolve } from "node:path";
 import { layers, platformApis, skips } from "./walls/layers.ts";
 import type { Plant } from "./walls/plant.ts";
 import { forms, nondeterminism, sizes } from "./walls/style.ts";
@@ -61,8 +61,9 @@ function main(): void {
 }
 
 function copyProject(copy: string): void {
+  const options = { recursive: true, filter: (path: string) => basename(path) !== "node_modules" };
   for (const name of readdirSync(ROOT)) {
-    if (!NOT_COPIED.has(name)) cpSync(join(ROOT, name), join(copy, name), { recursive: true });
+    if (!NOT_COPIED.has(name)) cpSync(join(ROOT, name), join(copy, name), options);
   }
   symlinkSync(join(ROOT, "node_modules"), join(copy, "node_modules"));
 }

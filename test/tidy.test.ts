@@ -16,10 +16,12 @@ const MANIFEST = JSON.parse(text("package.json"));
 /** The pinned Node, Bun and Deno are a separate package with its own lockfile. */
 const RUNTIMES = JSON.parse(text("scripts/runtimes/package.json"));
 const EDGE_RUNTIMES = JSON.parse(text("scripts/edge-runtimes/package.json"));
+const CONFORMANCE = JSON.parse(text("test/conformance/package.json"));
 const LOCKS = [
   "package-lock.json",
   "scripts/runtimes/package-lock.json",
   "scripts/edge-runtimes/package-lock.json",
+  "test/conformance/package-lock.json",
 ] as const;
 
 /**
@@ -389,16 +391,13 @@ function headings(page: string): string[] {
 }
 
 describe("dependencies", () => {
-  const direct: Record<string, string> = {
-    ...MANIFEST.dependencies,
-    ...MANIFEST.devDependencies,
-    ...RUNTIMES.dependencies,
-    ...EDGE_RUNTIMES.devDependencies,
-  };
+  const direct = [MANIFEST, RUNTIMES, EDGE_RUNTIMES, CONFORMANCE].flatMap((manifest) =>
+    Object.entries<string>({ ...manifest.dependencies, ...manifest.devDependencies }),
+  );
 
   test("each is pinned to one exact version", () => {
     expect(
-      Object.entries(direct).filter(([, version]) => !/^\d+\.\d+\.\d+(?:-[\w.]+)?$/.test(version)),
+      direct.filter(([, version]) => !/^(?:npm:\w+@)?\d+\.\d+\.\d+(?:-[\w.]+)?$/.test(version)),
     ).toEqual([]);
   });
 
@@ -406,8 +405,8 @@ describe("dependencies", () => {
     const rows = [
       ...text("docs/development/dependencies.md").matchAll(/^\| `([^`]+)` \| (\S+) \| (.+?) \|/gm),
     ];
-    const named = Object.fromEntries(rows.map(([, name = "", version = ""]) => [name, version]));
-    expect(named).toEqual(direct);
+    const named = rows.map(([, name, version]) => `${name} ${version}`);
+    expect(named.sort()).toEqual(direct.map((entry) => entry.join(" ")).sort());
     expect(
       rows.filter(([, , , reason = ""]) => reason.trim().length < 20).map(([, name]) => name),
     ).toEqual([]);

@@ -1,0 +1,114 @@
+/**
+ * Runs every `*.check.ts` below this folder against three nodes, and again with one of them killed. The programs drive
+ * third-party clients and hosts, and always run on Node. scripts/conformance.mjs starts this file.
+ */
+import { execFile } from "node:child_process";
+import { globSync } from "node:fs";
+import process from "node:process";
+import { promisify } from "node:util";
+import { gyreCommand, type Runtime } from "../e2e/dev-cluster.ts";
+import { ServeCluster } from "../e2e/serve-cluster.ts";
+import { readCommandLine } from "../support/command-line.ts";
+
+const PROGRAM_TIMEOUT_MS = 600_000;
+
+const values = await readCommandLine({
+  name: "npm run conformance --",
+  description: "Cloudflare's clients, and the adapters in their hosts, against real nodes",
+  options: {
+    only: { type: "text", hint: "TEXT", description: "Programs whose path has this, or: types" },
+    runtime: {
+      type: "choices",
+      of: ["node", "bun", "deno"],
+      default: "node,bun",
+      description: "The nodes' runtimes",
+    },
+    nodes: { type: "choices", of: ["3", "2"], default: "3,2", description: "How many are up" },
+    verbose: { type: "flag", description: "Also print the checks that pass" },
+  },
+});
+
+const cwd = import.meta.dirname;
+const programs = globSync("**/*.check.ts", { cwd, exclude: ["node_modules"] })
+  .filter((path) => path.includes(values.only ?? ""))
+  .sort();
+let passed = 0;
+let failed = 0;
+
+interface Ran {
+  readonly isOk: boolean;
+  readonly output: string;
+}
+
+function run(command: string, args: readonly string[], more: object = {}): Promise<Ran> {
+  const env = { ...process.env, ...more };
+  const options = { cwd, env, timeout: PROGRAM_TIMEOUT_MS, maxBuffer: 1 << 26 };
+  return new Promise((resolve) => {
+    execFile(command, args, options, (error, stdout, stderr) => {
+      resolve({ isOk: error === null, output: `${stderr}${stdout}`.trimEnd() });
+    });
+  });
+}
+
+async function checkTypes(): Promise<void> {
+  const { isOk, output } = await run("tsc", ["--project", "."]);
+  if (isOk) passed++;
+  else failed++;
+  console.log(isOk ? "types: ok" : `${output}\nFAILED in conformance: types`);
+}
+
+async function runProgram(path: string, setting: string, env: object): Promise<void> {
+  const startedMs = performance.now();
+  const { isOk, output } = await run(process.execPath, [path], env);
+  const [, good = 0, bad = 1] = /(?:^|\n)(\d+) passed, (\d+) failed$/.exec(output) ?? [];
+  const failures = Math.max(Number(bad), isOk ? 0 : 1);
+  passed += Number(good);
+  failed += failures;
+  if (values.verbose) console.log(output);
+  else if (failures > 0) console.log(output.replaceAll(/^ok {6}.*\n/gm, ""));
+  const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
+  const verdict = `${path}, ${setting}: ${good} passed, ${failures} failed   ${seconds} s`;
+  console.log(failures > 0 ? `FAILED in conformance: ${verdict}` : verdict);
+}
+
+async function createAdminToken(cluster: ServeCluster): Promise<string> {
+  const [command, ...prefix] = gyreCommand("node");
+  const { stdout } = await promisify(execFile)(command, [
+    ...[...prefix, "token", "create", "conformance", "--allow", "admin"],
+    ...["--cluster-secret-file", cluster.secretFile, "--url", cluster.node(0).url],
+  ]);
+  return stdout.trim();
+}
+
+async function runOn(runtime: Runtime): Promise<void> {
+  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime });
+  try {
+    await cluster.start();
+    const env: Record<string, string> = {
+      GYRE_URLS: cluster.nodes.map(({ url }) => url).join(),
+      GYRE_TOKEN: await createAdminToken(cluster),
+    };
+    for (const up of values.nodes.toSorted().reverse()) {
+      if (up === "2") {
+        cluster.node(2).signal("SIGKILL");
+        await cluster.node(2).ended;
+        env["GYRE_DOWN_URL"] = cluster.node(2).url;
+      }
+      for (const path of programs) await runProgram(path, `${up} nodes on ${runtime}`, env);
+    }
+    // A client may hide a 500 by retrying.
+    for (const line of cluster.nodes.flatMap(({ output }) => output.split("\n"))) {
+      if (!line.includes('"request-failed"')) continue;
+      failed++;
+      console.log(`FAILED in conformance: a node on ${runtime} logged ${line}`);
+    }
+  } finally {
+    await cluster.close();
+  }
+}
+
+if ((values.only ?? "types") === "types") await checkTypes();
+if (programs.length > 0) await Promise.all(values.runtime.map(runOn));
+if (passed + failed === 0) console.error(`No program's path has "${values.only}"`);
+console.log(`${passed} passed, ${failed} failed`);
+process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
