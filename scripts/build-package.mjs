@@ -13,7 +13,7 @@ if (existsSync(COMPILER)) {
   for (const folder of ["src", "runtimes", "commonjs"])
     rmSync(join(ROOT, "dist", folder), { recursive: true, force: true });
   compile("tsconfig.package.json");
-  // A second copy of the client, for loaders such as Jest's whose `require` cannot load an ES module.
+  // A second copy of the client and the adapters, for loaders such as Jest's whose `require` cannot load an ES module.
   compile("tsconfig.commonjs.json");
   writeFileSync(join(ROOT, "dist", "commonjs", "package.json"), '{ "type": "commonjs" }\n');
 } else {

@@ -239,7 +239,9 @@ describe("source", () => {
   });
 
   test("no power below runtimes/ except of literals: rounding differs between runtimes", () => {
-    const deterministic = SOURCES.filter((path) => !/^src\/(?:client|cli|dashboard)\//.test(path));
+    const deterministic = SOURCES.filter(
+      (path) => !/^src\/(?:client|adapters|cli|dashboard)\//.test(path),
+    );
     const powers = (path: string) => strippedCode(path).replaceAll(/\b\d+\*\*\d+/g, "");
     expect(deterministic.filter((path) => powers(path).includes("**"))).toEqual([]);
   });

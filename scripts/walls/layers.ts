@@ -39,6 +39,12 @@ export function layers(): Plant[] {
     upward("the service imports http", "src/service/planted-upward.ts", "../http/message/paths.ts"),
     upward("http imports the node", "src/http/planted-upward.ts", "../node/node-config.ts"),
     upward("the client imports the server", "src/client/planted-server.ts", "../env/clock.ts"),
+    upward("an adapter imports the server", "src/adapters/planted-server.ts", "../env/clock.ts"),
+    upward(
+      "the client imports an adapter",
+      "src/client/planted-adapter.ts",
+      "../adapters/planted-server.ts",
+    ),
     upward("a source imports a test", "src/env/planted-test.ts", "../../test/planted-cycle-a.ts"),
   ];
 }
@@ -102,6 +108,8 @@ export function skips(): Plant[] {
       "src/client/planted-core.ts",
       "../core/base/ids.ts",
     ),
+    skip("an adapter skips to core", "src/adapters/planted-core.ts", "../core/base/ids.ts"),
+    skip("an adapter imports a package", "src/adapters/planted-host.ts", "hono"),
     skip("runtimes skip to core", "runtimes/planted-skip.ts", "../src/core/base/ids.ts"),
     skip(
       "runtimes/system skips to core",

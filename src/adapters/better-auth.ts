@@ -1,0 +1,29 @@
+/** The entry point of gyre/better-auth: secondary storage for sessions, one-time tokens and rate limits. */
+import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
+import type { KeyspaceOptions } from "./keyspace/keyspace.ts";
+import { ttlMsOfSeconds } from "./keyspace/ttl.ts";
+
+export type SecondaryStorageOptions = KeyspaceOptions;
+
+/** TTLs are in seconds. */
+export interface SecondaryStorage {
+  get(key: string): Promise<string | null>;
+  /** Of concurrent callers only one gets the value. */
+  getAndDelete(key: string): Promise<string | null>;
+  /** Returns the new count. The TTL applies only if this creates the counter. */
+  increment(key: string, ttl: number): Promise<number>;
+  set(key: string, value: string, ttl?: number): Promise<void>;
+  delete(key: string): Promise<void>;
+}
+
+/** Needs an atomic namespace. The default prefix is `auth:`. @throws TypeError for wrong options. */
+export function createSecondaryStorage(options: SecondaryStorageOptions): SecondaryStorage {
+  const keys = new AtomicKeyspace(options, "auth:", "better-auth's data");
+  return {
+    get: async (key) => (await keys.getText(key)) ?? null,
+    getAndDelete: async (key) => (await keys.take(key)) ?? null,
+    increment: async (key, ttl) => (await keys.increment(key, ttl * 1000)).value,
+    set: async (key, value, ttl) => await keys.set({ key, value, ttlMs: ttlMsOfSeconds(ttl) }),
+    delete: (key) => keys.delete(key),
+  };
+}

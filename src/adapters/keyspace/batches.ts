@@ -1,0 +1,50 @@
+/** Runs any number of operations as batches. */
+import type { BatchOperation, BatchResult } from "../../client/types.ts";
+import type { Connection } from "./connection.ts";
+
+/** Far below the server's 1,000, because all operations of a batch share one timeout. */
+const OPERATIONS_MAX = 250;
+/** Leaves room in a body of 64 MiB for one more value of the largest size, in base64. */
+const VALUE_BYTES_MAX = 4 * 1024 * 1024;
+
+/**
+ * Returns the results by key, without those of missing keys. Of several operations on a key only the last runs. Rejects
+ * with the first failure; other operations may have taken effect.
+ */
+export async function runBatches(
+  { client, namespace }: Connection,
+  operations: readonly BatchOperation[],
+): Promise<Map<string, BatchResult>> {
+  const pending = new Map(operations.map((operation) => [operation.key, operation]));
+  const done = new Map<string, BatchResult>();
+  while (pending.size > 0) {
+    const batch = nextBatch(pending.values());
+    const results = await client.batch(batch, { namespace, conflict: "latest" });
+    const madeProgress = results.some((result) => !wasLeftOut(result));
+    for (const [index, { key }] of batch.entries()) {
+      const result = results[index] as BatchResult;
+      if (madeProgress && wasLeftOut(result)) continue;
+      pending.delete(key);
+      if (result.error === undefined) done.set(key, result);
+      // Reading a failed result throws its GyreError.
+      else if (result.error["code"] !== "not_found") result.text();
+    }
+  }
+  return done;
+}
+
+function nextBatch(operations: Iterable<BatchOperation>): BatchOperation[] {
+  const batch: BatchOperation[] = [];
+  let valueBytes = 0;
+  for (const operation of operations) {
+    batch.push(operation);
+    if (operation.op === "put") valueBytes += operation.value?.length ?? 0;
+    if (batch.length === OPERATIONS_MAX || valueBytes >= VALUE_BYTES_MAX) break;
+  }
+  return batch;
+}
+
+/** The batch ran out of time, or its response out of space. A smaller one may succeed. */
+function wasLeftOut({ status, error }: BatchResult): boolean {
+  return status === 413 || error?.["code"] === "overloaded";
+}

@@ -1,0 +1,78 @@
+/**
+ * Maps a host's keys, which are any strings, to names that Gyre accepts (decision 0068). A name is the prefix and the
+ * key. If that is not a legal key, the name is its start and a digest, and the value begins with the key:
+ *
+ *   name  = head "#sha256:" hex(SHA-256(JSON(prefix + key)))
+ *   value = JSON(key) LF content
+ */
+import { wrongType } from "../../client/checks.ts";
+import { type Bytes, fromUtf8, toBytes } from "../../client/wire.ts";
+
+const NAME_BYTES_MAX = 512;
+/** Leaves room for the digest. */
+const HEAD_BYTES_MAX = 440;
+/** Below the head's size, so that every name begins with its whole prefix. */
+const PREFIX_BYTES_MAX = 256;
+const DIGEST = /#sha256:[0-9a-f]{64}$/;
+const LONE_SURROGATE = /\p{Surrogate}/u;
+const LINE_FEED = 10;
+
+/** @throws TypeError */
+export function checkPrefix(prefix: string): void {
+  if (typeof prefix !== "string") throw wrongType("prefix", prefix, "a string");
+  if (LONE_SURROGATE.test(prefix) || toBytes(prefix).length > PREFIX_BYTES_MAX)
+    throw new TypeError(`Cannot use this prefix: want up to ${PREFIX_BYTES_MAX} bytes of UTF-8`);
+  // Clearing "app" would delete the keys of "apple".
+  if (/[\p{L}\p{N}]$/u.test(prefix))
+    throw new TypeError(
+      `Cannot use ${JSON.stringify(prefix)} as prefix: end it with a separator, such as ":"`,
+    );
+}
+
+export async function nameOf(prefix: string, key: string): Promise<string> {
+  if (typeof key !== "string") throw wrongType("a key", key, "a string");
+  const whole = prefix + key;
+  const isLegal =
+    whole !== "" && !LONE_SURROGATE.test(whole) && toBytes(whole).length <= NAME_BYTES_MAX;
+  // A key that only looks hashed is hashed too, or it could address the value of another.
+  if (isLegal && !isHashed(whole)) return whole;
+  const digest = await crypto.subtle.digest("SHA-256", toBytes(JSON.stringify(whole)));
+  const hex = Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0"));
+  return `${headOf(whole)}#sha256:${hex.join("")}`;
+}
+
+export function isHashed(name: string): boolean {
+  return DIGEST.test(name);
+}
+
+/** The start that the names of all keys which begin with `text` have in common. */
+export function headOf(text: string): string {
+  const [wellFormed = ""] = text.split(LONE_SURROGATE, 1);
+  const { read } = new TextEncoder().encodeInto(wellFormed, new Uint8Array(HEAD_BYTES_MAX));
+  return wellFormed.slice(0, read);
+}
+
+/** The value to store under `name`. */
+export function wrap(name: string, key: string, content: Bytes): Bytes {
+  if (!isHashed(name)) return content;
+  const header = toBytes(`${JSON.stringify(key)}\n`);
+  const value = new Uint8Array(header.length + content.length);
+  value.set(header);
+  value.set(content, header.length);
+  return value;
+}
+
+/** A counter has no header and no line feed, and so is returned whole. */
+export function contentOf(name: string, value: Bytes): Bytes {
+  return isHashed(name) ? value.slice(value.indexOf(LINE_FEED) + 1) : value;
+}
+
+/** The key in the value of a hashed name. Undefined for a value that `wrap` did not make. */
+export function wrappedKey(value: Bytes): string | undefined {
+  try {
+    const key: unknown = JSON.parse(fromUtf8(value.subarray(0, value.indexOf(LINE_FEED) + 1)));
+    return typeof key === "string" ? key : undefined;
+  } catch {
+    return undefined;
+  }
+}
