@@ -81,6 +81,7 @@ export class MsgpackCutter implements BatchCutter {
 
   end(): void {
     if (this.#open[0] !== 0) throw notMsgpack("it ends too early");
+    if (this.#rest.length > 0) throw notMsgpack("it has trailing bytes");
     checkFrame(this.#decoded(this.#frame), this.#taken);
   }
 

@@ -101,6 +101,8 @@ describe("a batch that comes in parts", () => {
     const whole = encode({ ops: [{}] });
     expect(refusal(MSGPACK_FORM, whole.slice(0, -1))).toContain("it ends too early");
     expect(refusal(MSGPACK_FORM, Uint8Array.of(...whole, 1))).toContain("trailing bytes");
+    // The first byte of a longer head used to wait for its rest, unnoticed.
+    expect(refusal(MSGPACK_FORM, Uint8Array.of(...whole, 0xdc))).toContain("trailing bytes");
   });
 });
 
