@@ -79,6 +79,22 @@ export class FakeReplicatedStore implements ReplicatedStore {
     // There are no slices here.
   }
 
+  recordOf(key: Key): CausalRecord | undefined {
+    return this.#records.get(key.id)?.record;
+  }
+
+  /** Returns a function that restores the present records and forgets all calls. */
+  checkpoint(): () => void {
+    const records = [...this.#records];
+    const counter = this.#counter;
+    return () => {
+      this.#records.clear();
+      for (const [id, held] of records) this.#records.set(id, held);
+      this.#counter = counter;
+      for (const calls of [this.gets, this.puts, this.lists]) calls.length = 0;
+    };
+  }
+
   /** Merges a record as if it came from another coordinator, to create siblings. */
   merge(key: Key, record: CausalRecord): void {
     const held = this.#records.get(key.id);

@@ -1,0 +1,91 @@
+/** Bugs that `npm run fuzz -- --planted` must find: at least one per target, and one per kind of failure. */
+import module from "node:module";
+import type { Edit } from "../simulation/mutation.ts";
+import type { TargetName } from "./targets.ts";
+
+interface PlantedBug extends Edit {
+  readonly target: TargetName;
+  readonly name: string;
+  /** What the finding must say. */
+  readonly symptom: RegExp;
+}
+
+/** Edits the file as this thread loads it. Needs Node. */
+export function plant({ file, find, replace }: Edit): void {
+  module.registerHooks({
+    load: (url, context, next) => {
+      const loaded = next(url, context);
+      if (!url.endsWith(`/${file}`)) return loaded;
+      return { ...loaded, source: String(loaded.source).replace(find, () => replace) };
+    },
+  });
+}
+
+const DIFFERS = /deep-equal/;
+
+export const PLANTED_BUGS: readonly PlantedBug[] = [
+  {
+    target: "msgpack",
+    name: "a 16-bit integer loses its sign",
+    file: "src/cluster/peers/msgpack-reader.ts",
+    find: "(this.#u16() << 16) >> 16",
+    replace: "this.#u16()",
+    symptom: DIFFERS,
+  },
+  {
+    target: "fast-path",
+    name: "Transfer-Encoding is ignored",
+    file: "runtimes/http-server/fast-path/plain-request.ts",
+    find: 'case "transfer-encoding":',
+    replace: "",
+    symptom: DIFFERS,
+  },
+  {
+    target: "batch-json",
+    name: "an escape is forgotten between chunks",
+    file: "src/http/batch/json-cutter.ts",
+    find: "this.#isEscaped = at > chunk.length;",
+    replace: "",
+    symptom: /refused a valid batch/,
+  },
+  {
+    target: "batch-json",
+    name: "malformed base64 causes a 500",
+    file: "src/http/batch/batch-codec.ts",
+    find: "orNull(() => base64Decode(field))",
+    replace: "base64Decode(field)",
+    symptom: /logged an error/,
+  },
+  {
+    target: "batch-json",
+    name: "a chunk of one byte stalls the request",
+    file: "src/http/routes/batch-routes.ts",
+    find: "cutter.push(part);",
+    replace: "cutter.push(part); if (part.length === 1) await new Promise(() => {});",
+    symptom: /never settled/,
+  },
+  {
+    target: "batch-msgpack",
+    name: "a split head loops forever",
+    file: "src/http/batch/msgpack-cutter.ts",
+    find: "if (head === null) break;",
+    replace: "if (head === null) continue;",
+    symptom: /did not finish/,
+  },
+  {
+    target: "watch-id",
+    name: "a truncated id throws",
+    file: "src/replication/watch/position.ts",
+    find: "return orNull(",
+    replace: "return ((parse) => parse())(",
+    symptom: /Cannot/,
+  },
+  {
+    target: "watch-events",
+    name: "a character is split between chunks",
+    file: "src/client/watch/event-parser.ts",
+    find: "{ stream: true }",
+    replace: "{}",
+    symptom: DIFFERS,
+  },
+];

@@ -1,0 +1,13 @@
+import type { Target } from "./target.ts";
+
+/** Loaded on demand, so that a bug can be planted first. */
+export const TARGETS = {
+  msgpack: async () => (await import("./targets/msgpack.ts")).msgpack,
+  "fast-path": async () => (await import("./targets/fast-path.ts")).fastPath,
+  "batch-json": async () => (await import("./targets/batch.ts")).batchJson,
+  "batch-msgpack": async () => (await import("./targets/batch.ts")).batchMsgpack,
+  "watch-id": async () => (await import("./targets/watch.ts")).watchId,
+  "watch-events": async () => (await import("./targets/watch.ts")).watchEvents,
+} satisfies Record<string, () => Promise<Target>>;
+
+export type TargetName = keyof typeof TARGETS;
