@@ -117,7 +117,7 @@ async function membershipIsAtRest(world: World): Promise<void> {
   }
 }
 
-async function converge(world: World): Promise<void> {
+export async function converge(world: World): Promise<void> {
   const startMs = world.nowMs;
   let why: string | null = null;
   while (world.nowMs < startMs + CONVERGE_LIMIT_MS) {

@@ -8,7 +8,7 @@ import { judgeStartCounts } from "./checkers/start-counts.ts";
 import { judgeValueFiles } from "./checkers/value-files.ts";
 import { Faults } from "./faults/faults.ts";
 import { formCluster } from "./forming.ts";
-import { heal } from "./healing.ts";
+import { converge, heal } from "./healing.ts";
 import { judgeKinds } from "./kinds/judge-kinds.ts";
 import type { SimOptions } from "./options.ts";
 import { drawWorld, type Profile } from "./profile.ts";
@@ -83,7 +83,11 @@ async function run(world: World): Promise<void> {
   await clock.runUntil(isDone, 60_000, "every operation has ended");
   if (world.violations.length > 0) return;
   await heal(world, workload, faults);
-  if (world.violations.length === 0) await readers?.finish();
+  if (readers !== undefined && world.violations.length === 0) {
+    await readers.finish();
+    // Healing is short here, so a rolled-back node may only now have begun to rebuild (seed 8084).
+    await converge(world);
+  }
   if (workload.kinds !== null) await judgeKinds(world, workload.kinds);
   if (world.violations.length > 0) return;
   if (backups.open > 0)
