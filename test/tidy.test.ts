@@ -84,6 +84,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     batch: ["message", "response", "request"],
     openapi: ["message"],
     routes: ["message", "auth", "body", "response", "request", "batch", "openapi"],
+    cloudflare: ["message", "auth", "body", "response", "request", "batch", "routes"],
   },
   "src/dashboard": {
     "app/model": [],

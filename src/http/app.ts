@@ -1,6 +1,7 @@
 /**
  * The client-facing app. Single-key requests are recognised by their raw path and bypass Hono's router, which would
- * cost more than the rest of a get. Hono routes all other requests, also by raw path.
+ * cost more than the rest of a get. Cloudflare's protocols have their own routing and errors. Hono routes all other
+ * requests, also by raw path.
  */
 import { Hono } from "hono";
 import { TrieRouter } from "hono/router/trie-router";
@@ -13,6 +14,7 @@ import { parseCorsOrigin } from "./auth/cors-origins.ts";
 import { maskedLogger } from "./auth/masked-logger.ts";
 import { createOriginGuard } from "./auth/origin-guard.ts";
 import { releaseBody } from "./body/body.ts";
+import { isCloudflare, refuseCloudflare, serveCloudflare } from "./cloudflare/cloudflare-routes.ts";
 import type { HttpDeps } from "./message/deps.ts";
 import { WireHeaderReader } from "./message/header-reader.ts";
 import {
@@ -83,7 +85,8 @@ export function createApp(given: HttpDeps): HttpApp {
 
   const fetch = (request: Request, info?: RequestInfo): Response | Promise<Response> => {
     const req = openRequest(request, info);
-    if (req instanceof Response) return req;
+    if (req instanceof Response || req instanceof Promise) return req;
+    if (isCloudflare(req)) return serveCloudflare(parts, req);
     return req.path.startsWith(KV_PREFIX) ? kv.handle(req) : routed(req);
   };
   const routed = async (req: HttpRequest): Promise<Response> => {
@@ -170,7 +173,10 @@ function allowedOrigins(logger: Logger, given: readonly string[]): readonly stri
   });
 }
 
-type RequestOpener = (request: Request, info: RequestInfo | undefined) => HttpRequest | Response;
+type RequestOpener = (
+  request: Request,
+  info: RequestInfo | undefined,
+) => HttpRequest | Response | Promise<Response>;
 
 /** Gives every request its id and start time before anything can fail. */
 function createRequestOpener(deps: HttpDeps): RequestOpener {
@@ -218,7 +224,7 @@ function createRequestOpener(deps: HttpDeps): RequestOpener {
       if (method !== "OPTIONS" || req.cors === null) return req;
       return new Response(null, { status: 204, headers: guard.preflightHeaders(req.cors) });
     } catch (error) {
-      return thrownResponse(req, error);
+      return isCloudflare(req) ? refuseCloudflare(req, error) : thrownResponse(req, error);
     }
   };
 }

@@ -19,7 +19,7 @@ import { digest128, type ReceivedValue } from "./value-intake.ts";
 
 export const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /** The end of the year 9999, the last time that can be written as a date. */
-const EXPIRES_AT_LAST_MS = 253_402_300_799_000;
+export const EXPIRES_AT_LAST_MS = 253_402_300_799_000;
 const NOTHING = new Uint8Array(0);
 
 export function contextOf(

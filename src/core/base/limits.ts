@@ -499,3 +499,34 @@ assert(
 assert(VOTERS_MAX % 2 === 1, "an even number of voters adds no fault tolerance");
 assert(TOKEN_ENTRIES_MAX * (16 + 7 + 5) < TOKEN_BYTES_MAX, "the largest sealed context must fit");
 assert(FALLBACK_AFTER_MIN_MS < REQUEST_TIMEOUT_DEFAULT_MS, "a fallback must precede the deadline");
+
+// Cloudflare's KV protocols. These limits apply on their routes only.
+
+/** Items of one bulk write or delete, as in Cloudflare KV. More: 400. */
+export const CLOUDFLARE_BULK_KEYS_MAX = 10_000;
+/** Bytes of its body, which is held in memory until it is written. Larger: 413. */
+export const CLOUDFLARE_BULK_BYTES_MAX = 100_000_000;
+/** A batch of such a write ends with the value that reaches this size. Each batch has its own timeout. */
+export const CLOUDFLARE_BULK_STEP_BYTES = 8 * MIB;
+/** Keys of one bulk get, as in Cloudflare KV. More: 400. */
+export const CLOUDFLARE_BULK_GET_KEYS_MAX = 100;
+/** Bytes of their values together. More: 413. */
+export const CLOUDFLARE_BULK_GET_BYTES_MAX = 25 * MIB;
+/** Bytes of its request: the longest keys fit even when fully escaped. Larger: 413. */
+export const CLOUDFLARE_BULK_GET_BODY_BYTES_MAX = 320 * KIB;
+/** Bytes of a multipart put beyond the largest value, for metadata, headers and boundaries. More: 413. */
+export const CLOUDFLARE_FORM_EXTRA_BYTES = 16 * KIB;
+/** The shortest TTL, as in Cloudflare KV. Shorter: 400. */
+export const CLOUDFLARE_TTL_SECONDS_MIN = 60;
+/** The shortest `cacheTtl`, as in Cloudflare KV. Shorter: 400. */
+export const CLOUDFLARE_CACHE_SECONDS_MIN = 30;
+/** The smallest `limit` of a listing through the REST API, as in Cloudflare KV. Smaller: 400. */
+export const CLOUDFLARE_LIST_LIMIT_MIN = 10;
+/** How long a listing reads past deleted keys to fill its page. Then: a short page. */
+export const CLOUDFLARE_LIST_FILL_MS = 2_000;
+/** How long it does so to find its first key; below the 60 s after which Cloudflare's SDK gives up. Then: 503. */
+export const CLOUDFLARE_LIST_SEARCH_MS = 50_000;
+/** Characters of a namespace's title. Longer: 400. */
+export const CLOUDFLARE_TITLE_CHARACTERS_MAX = 512;
+/** Bytes of a refused body that are discarded so that its sender reads the error. More: the connection is closed. */
+export const CLOUDFLARE_DRAIN_BYTES_MAX = 256 * MIB;

@@ -1,5 +1,6 @@
 import type { HeaderReader } from "../message/header-reader.ts";
 import type { HeaderRecord } from "../message/http-request.ts";
+import { BINDING_HEADER } from "../message/paths.ts";
 import { HttpProblem } from "../message/problem.ts";
 
 /** Listed explicitly: `*` does not cover requests with credentials, and old browsers do not support it. */
@@ -42,6 +43,7 @@ export function createOriginGuard(options: {
     if (url.startsWith("/") && headers.get("host") === null) return;
     if (url.startsWith(acceptedPrefix) && acceptedPrefix !== "") return;
     const host = authorityOf(url);
+    if (isWorkerd(host, headers)) return;
     const name = hostnameOf(host);
     if (checksNames && host !== ownHost && !isLocalName(name) && !IP_LITERAL.test(name)) {
       throw new HttpProblem(
@@ -79,6 +81,12 @@ export function createOriginGuard(options: {
       "access-control-max-age": PREFLIGHT_MAX_AGE_SECONDS,
     }),
   };
+}
+
+/** workerd's KV binding always names this host. A page could be served under it too, but cannot omit User-Agent. */
+function isWorkerd(host: string, headers: HeaderReader): boolean {
+  if (host !== "fake-host" || headers.get(BINDING_HEADER) === null) return false;
+  return headers.get("user-agent") === null && headers.get("origin") === null;
 }
 
 /**

@@ -27,9 +27,17 @@ const OPEN = 0x7b;
 const CLOSE = 0x7d;
 const EMPTY_OBJECT = Uint8Array.of(OPEN, CLOSE);
 
-/** Nesting depth of an operation, and of its fields. */
-const OPS_DEPTH = 2;
-const FIELD_DEPTH = 3;
+/** What surrounds the operations. */
+interface Framing {
+  /** The nesting depth of an operation. */
+  readonly depth: number;
+  readonly check: typeof checkFrame;
+}
+
+/** `longText` is the undecoded content of the string that `longValue` reads as base64. */
+type Take = (operation: CutOperation, longText: readonly Uint8Array[] | null) => void;
+
+const BATCH_FRAMING: Framing = { depth: 2, check: checkFrame };
 const VALUE = "value";
 /** A longer operation is mostly its value, which the native search skips faster. */
 const SHORT_OPERATION_BYTES = 1024;
@@ -41,7 +49,10 @@ const SHORT_OPERATION_BYTES = 1024;
  */
 export class JsonCutter implements BatchCutter {
   readonly #limits: CutLimits;
-  readonly #take: (operation: CutOperation) => void;
+  readonly #take: Take;
+  readonly #checkFrame: Framing["check"];
+  readonly #opsDepth: number;
+  readonly #fieldDepth: number;
   readonly #frame = new Scratch("The batch, without its operations,");
   readonly #operation = new Scratch("An operation, without its value,");
   #longValue: Blocks | null = null;
@@ -60,9 +71,12 @@ export class JsonCutter implements BatchCutter {
   /** Offset of the `value` string in `#operation`; null outside that string. */
   #valueAt: number | null = null;
 
-  constructor(limits: CutLimits, take: (operation: CutOperation) => void) {
+  constructor(limits: CutLimits, take: Take, framing = BATCH_FRAMING) {
     this.#limits = limits;
     this.#take = take;
+    this.#checkFrame = framing.check;
+    this.#opsDepth = framing.depth;
+    this.#fieldDepth = framing.depth + 1;
   }
 
   push(chunk: Uint8Array): void {
@@ -85,7 +99,7 @@ export class JsonCutter implements BatchCutter {
       } else if (byte === COMMA) this.#separate();
       else if (byte === COLON) this.#isName = false;
       else if ((byte | BRACE) === OPEN) {
-        if (this.#depth === OPS_DEPTH && byte === OPEN) {
+        if (this.#depth === this.#opsDepth && byte === OPEN) {
           this.#keep(chunk.subarray(from, at - 1));
           from = at - 1;
           const end = this.#cutShort(chunk, from);
@@ -98,7 +112,7 @@ export class JsonCutter implements BatchCutter {
           this.#isName = true;
         }
         this.#open();
-      } else if ((byte | BRACE) === CLOSE && --this.#depth === OPS_DEPTH && this.#isInside) {
+      } else if ((byte | BRACE) === CLOSE && --this.#depth === this.#opsDepth && this.#isInside) {
         this.#keep(chunk.subarray(from, at));
         from = at;
         this.#cut();
@@ -108,7 +122,7 @@ export class JsonCutter implements BatchCutter {
   }
 
   end(): void {
-    checkFrame(parsed(this.#frame.from(0), JSON.parse), this.#taken);
+    this.#checkFrame(parsed(this.#frame.from(0), JSON.parse), this.#taken);
   }
 
   #keep(bytes: Uint8Array): void {
@@ -117,10 +131,10 @@ export class JsonCutter implements BatchCutter {
 
   #separate(): void {
     this.#count();
-    if (this.#depth === OPS_DEPTH && ++this.#operations >= this.#limits.operationsMax) {
+    if (this.#depth === this.#opsDepth && ++this.#operations >= this.#limits.operationsMax) {
       throw tooManyOperations(this.#limits);
     }
-    if (this.#depth === FIELD_DEPTH) this.#isName = true;
+    if (this.#depth === this.#fieldDepth) this.#isName = true;
   }
 
   #count(elements = 1): void {
@@ -136,7 +150,7 @@ export class JsonCutter implements BatchCutter {
 
   #enterText(): void {
     this.#isText = true;
-    if (!this.#isInside || this.#depth !== FIELD_DEPTH) return;
+    if (!this.#isInside || this.#depth !== this.#fieldDepth) return;
     if (this.#isName) this.#name = "";
     else if (this.#name === VALUE) {
       this.#valueAt = this.#operation.length;
@@ -151,7 +165,7 @@ export class JsonCutter implements BatchCutter {
   }
 
   #keepText(bytes: Uint8Array): void {
-    if (this.#isName && this.#name.length <= VALUE.length && this.#depth === FIELD_DEPTH) {
+    if (this.#isName && this.#name.length <= VALUE.length && this.#depth === this.#fieldDepth) {
       this.#name += byteString(bytes.subarray(0, VALUE.length + 1));
     }
     if (this.#valueAt === null) {
@@ -197,21 +211,22 @@ export class JsonCutter implements BatchCutter {
     return isExact ? asItem(parsed(json, exactly), this.#taken) : fields;
   }
 
-  #emit(operation: CutOperation): void {
+  #emit(operation: CutOperation, longText: readonly Uint8Array[] | null = null): void {
     this.#frame.add(EMPTY_OBJECT);
     this.#taken++;
-    this.#take(operation);
+    this.#take(operation, longText);
   }
 
   #cut(): void {
     const fields = this.#fieldsOf(this.#operation.from(0));
     this.#longValue?.end();
-    const longValue = this.#longValue === null ? null : decodeLongBase64(this.#longValue.parts);
+    const longText = this.#longValue?.parts ?? null;
+    const longValue = longText === null ? null : decodeLongBase64(longText);
     const bytes = this.#operation.length + (this.#longValue?.length ?? 0);
     this.#operation.length = 0;
     this.#longValue = null;
     this.#isInside = false;
-    this.#emit({ fields, longValue, bytes });
+    this.#emit({ fields, longValue, bytes }, longText);
   }
 
   /** Offset of the closing quote, or the end of the chunk. */

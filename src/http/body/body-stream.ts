@@ -1,5 +1,6 @@
-import { BODY_BYTES_PER_SECOND_MIN } from "../../core/base/limits.ts";
+import { BODY_BYTES_PER_SECOND_MIN, BODY_BYTES_UNTIMED } from "../../core/base/limits.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
+import { freeBytes } from "../../env/free-bytes.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 
@@ -53,12 +54,14 @@ export class BodyStream {
   readonly #bytesMax: number;
   readonly #reader: ReadableStreamDefaultReader<Uint8Array> | null;
   readonly #deadline: BodyDeadline;
+  readonly #keepsUnread: boolean;
   /** Received so far. */
   bytes = 0;
 
   constructor(req: HttpRequest, announced: number | null, bytesMax: number) {
     this.#announced = announced;
     this.#bytesMax = bytesMax;
+    this.#keepsUnread = req.keepsUnreadBody === true;
     this.#reader = req.raw.body?.getReader() ?? null;
     this.#deadline = new BodyDeadline(req.env.clock, req.bodies.timeoutMs, () =>
       this.#cancel("too slow"),
@@ -90,10 +93,11 @@ export class BodyStream {
     return null;
   }
 
-  /** Must always be called. Discards the unread rest. */
+  /** Must always be called. Discards the unread rest, unless the request keeps it. */
   end(): void {
     this.#deadline.stop();
-    this.#cancel("refused");
+    if (this.#keepsUnread) this.#reader?.releaseLock();
+    else this.#cancel("refused");
   }
 
   /** Also ends a pending read. Errors from the cancellation no longer matter. */
@@ -155,5 +159,29 @@ class BodyDeadline {
       this.isLate = true;
       this.#end();
     });
+  }
+}
+
+/**
+ * Discards the unread rest of a long body, so that its sender gets to read the response. Listeners do that themselves
+ * for a short one. Never rejects. REQUIRES: if the body was read in part, the request has `keepsUnreadBody`.
+ */
+export async function drainBody(req: HttpRequest, bytesMax: number): Promise<void> {
+  const { method, headers } = req;
+  if (method === "GET" || method === "HEAD" || req.wireBody !== null) return;
+  const isShort = Number(headers.get("content-length") ?? Number.NaN) <= BODY_BYTES_UNTIMED;
+  // A client that expects `100 Continue` is prepared for an early response.
+  if (isShort || headers.get("expect") !== null) return;
+  let stream: BodyStream | undefined;
+  try {
+    stream = new BodyStream(req, null, bytesMax);
+    for (let part = await stream.next(); part !== null; part = await stream.next()) {
+      if (req.isBodyOurs) freeBytes(part);
+    }
+  } catch {
+    // The body is too long, too slow or cut off. A sender that is blocked notices only a broken connection.
+    req.breakOff?.();
+  } finally {
+    stream?.end();
   }
 }

@@ -80,6 +80,8 @@ export interface HttpRequest {
   readonly breakOff: (() => void) | null;
   readonly isBodyOurs: boolean;
   readonly wireBody: Uint8Array | null;
+  /** A body that is refused halfway stays open for `drainBody`. */
+  readonly keepsUnreadBody?: boolean;
   readonly env: Env;
   readonly bodies: Bodies;
   /** This request's share of `bodies.heldBytes`, and its lease on `bodies.uploads`. `releaseBody` returns both. */

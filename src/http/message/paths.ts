@@ -6,3 +6,9 @@ export const BATCH_PREFIX = "/v1/batch/";
 export const NAMESPACES_PREFIX = "/v1/namespaces/";
 export const TOKENS_PREFIX = "/v1/tokens/";
 export const EXPLAIN_PREFIX = "/v1/cluster/explain/";
+
+/** Cloudflare's REST API, and the part of it that Gyre serves. Any account id is accepted. */
+export const CLOUDFLARE_PREFIX = "/client/v4/";
+export const CLOUDFLARE_NAMESPACES = `${CLOUDFLARE_PREFIX}accounts/{account}/storage/kv/namespaces`;
+/** Marks a request of workerd's KV binding, whose path is a key. Its value is the namespace. */
+export const BINDING_HEADER = "gyre-binding";

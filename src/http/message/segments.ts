@@ -167,7 +167,7 @@ async function* readSegment(segment: ValueSegment): AsyncGenerator<Uint8Array, v
 }
 
 /** Prefetches the next piece while the current one is written. */
-async function* piecesOfValue({
+export async function* piecesOfValue({
   source,
   start,
   end,

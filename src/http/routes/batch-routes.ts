@@ -1,15 +1,12 @@
 /** `POST /v1/batch/{ns}`: up to 1,000 independent operations, each with its own status. */
 import type { Permit } from "../../core/access/permit.ts";
-import { BATCH_BYTES_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
+import { BATCH_BYTES_MAX } from "../../core/base/limits.ts";
 import type { ItemOutcome } from "../../service/batch.ts";
 import type { BatchOperation } from "../../service/inputs.ts";
 import type { Changed, Read } from "../../service/outcomes.ts";
 import { type BatchForm, batchFormOf } from "../batch/batch-codec.ts";
-import type { BatchCutter } from "../batch/batch-cutter.ts";
 import { HttpBatchOperation } from "../batch/batch-item.ts";
-import { holdBytes, readBody } from "../body/body.ts";
-import { announcedBytes, BodyStream } from "../body/body-stream.ts";
-import { reserveUpload } from "../body/value-body.ts";
+import { feedBody } from "../body/feed-body.ts";
 import {
   type HttpRequest,
   plainHeaders,
@@ -67,34 +64,9 @@ async function readOperations(req: HttpRequest, form: BatchForm) {
   const header = req.headers.get(WRITE_ID_HEADER);
   const ids = header === null ? null : { header, counts: new Map<string | null, number>() };
   const cutter = form.cutter((cut) => void operations.push(new HttpBatchOperation(form, cut, ids)));
-  const bytes = await cutBody(req, cutter);
+  const bytes = await feedBody(req, cutter, BATCH_BYTES_MAX);
   cutter.end();
   return { operations, bytes };
-}
-
-/** Returns the body's length. A long body reserves memory before it is read. */
-async function cutBody(req: HttpRequest, cutter: BatchCutter): Promise<number> {
-  const announced = announcedBytes(req, BATCH_BYTES_MAX);
-  if (announced !== null && announced <= LARGE_VALUE_BYTES) {
-    const body = await readBody(req, BATCH_BYTES_MAX);
-    cutter.push(body);
-    return body.length;
-  }
-  if (announced !== null) await reserveUpload(req, announced);
-  const stream = new BodyStream(req, announced, BATCH_BYTES_MAX);
-  try {
-    for (let part = await stream.next(); part !== null; part = await stream.next()) {
-      if (req.lease === null) {
-        // A chunked body may grow to the maximum.
-        if (stream.bytes > LARGE_VALUE_BYTES) await reserveUpload(req, BATCH_BYTES_MAX);
-        else holdBytes(req, part.length);
-      }
-      cutter.push(part);
-    }
-    return stream.bytes;
-  } finally {
-    stream.end();
-  }
 }
 
 function itemJson(parts: HttpParts, form: BatchForm, outcome: ItemOutcome): ItemJson {

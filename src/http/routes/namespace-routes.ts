@@ -1,7 +1,5 @@
 /** `/v1/namespaces`. Kind and placement policy are fixed at creation; the other settings can change at any time. */
 import { contradiction, settingsInEffect } from "../../cluster/settings/kind-settings.ts";
-import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
-import { changeSettings } from "../../cluster/settings/settings-change.ts";
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
@@ -14,7 +12,7 @@ import {
 } from "../../core/layout/namespace-kind.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
-import { namespaceNotFound, notFormed } from "../../service/refusal.ts";
+import { notFormed } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import {
   emptyResponse,
@@ -23,20 +21,23 @@ import {
   plainHeaders,
 } from "../message/http-request.ts";
 import { NAMESPACES_PREFIX } from "../message/paths.ts";
-import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
+import { badRequest, HttpProblem } from "../message/problem.ts";
 import { namespaceBody } from "../openapi/admin-bodies.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { HttpParts } from "./http-parts.ts";
+import {
+  createNamespace,
+  deleteNamespace,
+  type PolicyChoice,
+  storeSettings,
+} from "./namespace-changes.ts";
 import type { Route } from "./route.ts";
 import { grantJson } from "./token-routes.ts";
 
 /** Keeps the Gyre-Tokens header small. */
 const TOKENS_NAMED_MAX = 100;
-
-/** A placement policy, by name or spelled out. */
-type PolicyChoice = { readonly name: string } | PlacementPolicy;
 
 export class NamespaceRoutes {
   readonly #parts: HttpParts;
@@ -111,52 +112,21 @@ export class NamespaceRoutes {
     }
     const fault = checkKind(kind) ?? contradiction(kind, patch);
     if (fault !== null) throw badRequest(fault);
-    let status = 200;
-    if (existing === undefined) status = await this.#create(name, kind, policy);
+    let isNew = false;
+    if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy);
     else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
     const view = await deps.service.findNamespace(name);
     // This also announces a new namespace. A node that missed it would keep using a deleted one of that name.
-    if (existing === undefined || Object.keys(patch).length > 0) await this.#store(view, patch);
+    if (existing === undefined || Object.keys(patch).length > 0) {
+      await storeSettings(deps, view, patch);
+    }
     // Storing may have brought newer values of other settings from the majority.
     const settings = { ...deps.settings.get(view.entry.id), ...patch };
     return jsonResponse(
       req,
-      status,
+      isNew ? 201 : 200,
       namespaceJson(this.#document(), { entry: view.entry, settings }),
     );
-  }
-
-  async #create(
-    name: string,
-    kind: NamespaceKind,
-    policy: PolicyChoice = { name: "default" },
-  ): Promise<number> {
-    const outcome = await this.#parts.deps.membership.createNamespace(name, policy, kind);
-    switch (outcome.status) {
-      case "created":
-        return 201;
-      case "exists":
-        return 200;
-      case "conflict":
-        throw new HttpProblem("policy_fixed", outcome.reason);
-      case "other-kind":
-        throw new HttpProblem("kind_fixed", outcome.reason);
-      case "members-too-old":
-        throw new HttpProblem("members_too_old", outcome.reason);
-      case "invalid":
-        throw badRequest(outcome.reason);
-      case "unavailable":
-        throw unavailable(`The namespace may or may not have been created: ${outcome.reason}`);
-    }
-  }
-
-  async #store(
-    { entry, settings }: NamespaceView,
-    patch: Partial<NamespaceSettings>,
-  ): Promise<void> {
-    const change = changeSettings(settings, patch);
-    if ((await this.#parts.deps.settings.set(entry.id, change)) === "stored") return;
-    throw unavailable("A majority of the storage nodes has not stored the settings yet: retry");
   }
 
   /** Grants refer to a namespace by name, so these tokens would also give access to a new one of that name. */
@@ -175,18 +145,8 @@ export class NamespaceRoutes {
     const name = pathTail(req, NAMESPACES_PREFIX);
     const parsed = parseNamespaceName(name);
     if (!parsed.ok) throw badRequest(parsed.reason);
-    const outcome = await this.#parts.deps.membership.deleteNamespace(name);
-    if (typeof outcome === "object") {
-      throw unavailable(`The namespace may or may not be deleted: ${outcome.unavailable}`);
-    }
-    switch (outcome) {
-      case "deleted":
-        return emptyResponse(req, 204, { ...plainHeaders(req, null), ...this.#tokensFor(name) });
-      case "not-found":
-        throw namespaceNotFound(name);
-      case "is-default":
-        throw new HttpProblem("namespace_fixed", "Every cluster has the namespace `default`");
-    }
+    await deleteNamespace(this.#parts.deps, name);
+    return emptyResponse(req, 204, { ...plainHeaders(req, null), ...this.#tokensFor(name) });
   }
 }
 
@@ -205,7 +165,7 @@ function kindAsked(
 }
 
 /** The `metrics` right includes the settings of all namespaces. */
-function maySeeSettings(permit: Permit, namespace: string): boolean {
+export function maySeeSettings(permit: Permit, namespace: string): boolean {
   return hasRight(permit, "metrics") || mayEnter(permit, namespace);
 }
 

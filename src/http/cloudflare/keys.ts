@@ -1,0 +1,158 @@
+/** Operations on single keys, and listings, as both protocols need them. All throw an HttpProblem or a Refusal. */
+import { concatBytes } from "../../core/base/bytes.ts";
+import {
+  CLOUDFLARE_FORM_EXTRA_BYTES,
+  CLOUDFLARE_LIST_FILL_MS,
+  CLOUDFLARE_LIST_SEARCH_MS,
+  LARGE_VALUE_BYTES,
+} from "../../core/base/limits.ts";
+import type { ConflictPolicy } from "../../core/records/conflict.ts";
+import type { Sibling } from "../../core/records/version.ts";
+import type { ListedKey } from "../../replication/replica/requests.ts";
+import type { Expiry, KeyInput, Options } from "../../service/inputs.ts";
+import { valueBytesMaxOf } from "../../service/kinds.ts";
+import type { Page } from "../../service/list.ts";
+import type { Read } from "../../service/outcomes.ts";
+import { allowKey } from "../../service/permissions.ts";
+import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
+import { announcedBytes } from "../body/body-stream.ts";
+import { feedBody } from "../body/feed-body.ts";
+import { readValue } from "../body/value-body.ts";
+import { type HeaderRecord, plainHeaders, segmentsResponse } from "../message/http-request.ts";
+import { HttpProblem, unavailable } from "../message/problem.ts";
+import { VALUE_CSP } from "../response/representation.ts";
+import type { Call } from "./call.ts";
+import { accepted } from "./errors.ts";
+import { MultipartParser, type ValueForm } from "./multipart.ts";
+import { checkKeyLength, checkSize, expiryOf } from "./rules.ts";
+
+export const EXPIRY_OPTIONS = ["expiration", "expiration_ttl"];
+
+/** Cloudflare's clients cannot merge siblings, so for them the last write wins. Null keeps the namespace's policy. */
+function conflictOf({ deps, namespace }: Call): ConflictPolicy | null {
+  const entry = deps.membership.layout()?.namespaceByName(namespace);
+  return entry && deps.settings.get(entry.id).conflict === "siblings" ? "latest" : null;
+}
+
+/** `conflict` is lazy, because the service may first have to learn of the namespace. */
+export class CallOptions implements Options {
+  readonly #call: Call;
+  readonly staleSeconds: number | null;
+
+  constructor(call: Call, staleSeconds: number | null = null) {
+    this.#call = call;
+    this.staleSeconds = staleSeconds;
+  }
+
+  get conflict(): ConflictPolicy | null {
+    return conflictOf(this.#call);
+  }
+}
+
+function keyInput(call: Call, staleSeconds: number | null = null): KeyInput {
+  return { namespace: call.namespace, key: call.key, options: new CallOptions(call, staleSeconds) };
+}
+
+export async function readKey(call: Call, staleSeconds: number | null): Promise<Read> {
+  return accepted(await call.deps.service.get(call.permit, keyInput(call, staleSeconds)));
+}
+
+const NOT_FOUND = new HttpProblem("not_found", "get: 'key not found'");
+
+export function siblingOf({ found }: Read): Sibling {
+  const [sibling] = found.chosen;
+  if (sibling === undefined) throw NOT_FOUND;
+  return sibling;
+}
+
+/** Ignores the stored content type: unstorage fails on any other than application/octet-stream. */
+export async function valueResponse(
+  call: Call,
+  staleSeconds: number | null,
+  headersOf: (sibling: Sibling) => HeaderRecord,
+): Promise<Response> {
+  const { deps, req } = call;
+  const read = await readKey(call, staleSeconds);
+  const sibling = siblingOf(read);
+  const headers = Object.assign(plainHeaders(req, "application/octet-stream"), headersOf(sibling));
+  headers["content-security-policy"] = VALUE_CSP;
+  const source = deps.service.openValue(read, sibling);
+  const value = { source, start: 0, end: sibling.valueBytes, isBase64: false };
+  return await segmentsResponse(req, 200, headers, [value]);
+}
+
+function expiryAsked({ query, deps }: Call): Expiry | null {
+  return expiryOf(query.get("expiration"), query.get("expiration_ttl"), deps.env.clock.wallMs());
+}
+
+/** Stores the body as it is, whatever its content type. */
+export async function putBody(call: Call, metadata: string | null): Promise<void> {
+  const { deps, req, permit } = call;
+  const bytes = announcedBytes(req, Number.POSITIVE_INFINITY) ?? 0;
+  const receive = (intake: ValueIntake): Promise<ReceivedValue> => {
+    checkSize("Value", bytes, intake.bytesMax);
+    return readValue(req, intake);
+  };
+  const fields = { metadata, expiry: expiryAsked(call), announcedBytes: bytes, receive };
+  accepted(await deps.service.put(permit, { ...keyInput(call), ...fields }));
+}
+
+/** The metadata may follow the value, so the form is buffered. Only a caller that may write gets that far. */
+export async function putForm(call: Call, boundary: string): Promise<void> {
+  const { deps, req, permit, namespace, key } = call;
+  const expiry = expiryAsked(call);
+  allowKey(permit, "write", namespace, key);
+  const bytesMax = valueBytesMaxOf(await deps.service.findNamespace(namespace));
+  const parser = new MultipartParser(boundary);
+  await feedBody(req, parser, bytesMax + CLOUDFLARE_FORM_EXTRA_BYTES);
+  const form = parser.end();
+  checkSize("Value", form.valueBytes, bytesMax);
+  const receive = (intake: ValueIntake) => receiveForm(intake, form);
+  const fields = { metadata: form.metadata, expiry, announcedBytes: form.valueBytes, receive };
+  accepted(await deps.service.put(permit, { ...keyInput(call), ...fields }));
+}
+
+async function receiveForm(intake: ValueIntake, form: ValueForm): Promise<ReceivedValue> {
+  if (form.valueBytes <= LARGE_VALUE_BYTES) return intake.whole(concatBytes(...form.value));
+  intake.begin(null);
+  for (const piece of form.value) await intake.add(piece);
+  return await intake.end();
+}
+
+export async function deleteKey(call: Call): Promise<void> {
+  accepted(await call.deps.service.delete(call.permit, keyInput(call)));
+}
+
+/**
+ * A page that is empty only at the end of the listing, because Cloudflare's SDK stops at an empty page. The service's
+ * pages are short or empty where many keys were deleted.
+ */
+export async function listKeys(call: Call, limit: number): Promise<Page> {
+  const { deps, req, permit, namespace, query } = call;
+  const prefix = query.get("prefix") ?? "";
+  checkKeyLength(prefix);
+  const keys: ListedKey[] = [];
+  let cursor = query.get("cursor") ?? null;
+  for (;;) {
+    const outcome = await deps.service.list(permit, {
+      namespace,
+      prefix,
+      cursor,
+      limit: limit - keys.length,
+      get conflict() {
+        return conflictOf(call);
+      },
+    });
+    const page = accepted(outcome);
+    keys.push(...page.keys);
+    cursor = page.cursor;
+    const spentMs = deps.env.clock.monotonicMs() - req.startedMs;
+    const enough = spentMs < CLOUDFLARE_LIST_FILL_MS ? limit : 1;
+    if (cursor === null || keys.length >= enough) return { kind: "page", keys, cursor };
+    if (spentMs >= CLOUDFLARE_LIST_SEARCH_MS || req.raw.signal.aborted) {
+      throw unavailable(
+        `The listing found only deleted keys in ${CLOUDFLARE_LIST_SEARCH_MS / 1000} s: use a longer prefix, or continue with cursor=${cursor}`,
+      );
+    }
+  }
+}
