@@ -14,6 +14,7 @@ export class FakeAccess implements ClientAccess {
   readonly tokens = new Map<string, TokenView>();
   state: Openness = "open";
   isOpenAnyway = false;
+  isIncomplete = false;
   version = 0;
   untold = ALL_REACHED;
   isCertain = true;

@@ -57,6 +57,8 @@ export class AccessStore {
   #openness: Openness;
   #digest: Uint8Array | undefined;
   version = 0;
+  /** See ClientAccess. Not stored: a node syncs at its start anyway. */
+  isIncomplete = false;
 
   constructor(parts: AccessParts) {
     const { meta, isReleased } = parts;
@@ -187,6 +189,7 @@ export class AccessStore {
         this.#merge(await this.#ask(node, this.#rowsOf(part), part), 2);
       }),
     );
+    this.isIncomplete = false;
   }
 
   async #ask(node: NodeId, rows: readonly TokenRow[], part: number): Promise<WireFields> {
@@ -205,6 +208,7 @@ export class AccessStore {
 
   #mergeOpenness(fields: WireFields): void {
     const theirs = readInt(fields, 0, "tokens.openness", 0, OPENNESS.length - 1);
+    if (this.isUnknown && OPENNESS[theirs] === "closed") this.isIncomplete = true;
     if (theirs > this.#opennessNumber) this.#setOpenness(OPENNESS[theirs] ?? "unknown");
   }
 

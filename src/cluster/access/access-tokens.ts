@@ -32,6 +32,10 @@ export class AccessTokens implements ClientAccess {
     return this.#parts.store.version;
   }
 
+  get isIncomplete(): boolean {
+    return this.#parts.store.isIncomplete;
+  }
+
   openness(): Openness {
     return this.#parts.store.openness();
   }
@@ -87,7 +91,8 @@ export class AccessTokens implements ClientAccess {
   async onDigest(node: NodeId, digest: Uint8Array | null): Promise<void> {
     const { store } = this.#parts;
     if (digest === null) this.#foundOld(node);
-    else if (!equalBytes(digest, store.digest())) await store.exchange(node);
+    else if (equalBytes(digest, store.digest())) store.isIncomplete = false;
+    else await store.exchange(node);
   }
 
   async #spread(rows: readonly TokenRow[], waitsForMajority: boolean): Promise<Spread> {

@@ -48,6 +48,8 @@ export interface ClientAccess {
   /** Increases whenever a token or the openness changes. */
   readonly version: number;
   openness(): Openness;
+  /** This node is new, and has not finished its first sync. A token that it lacks may be valid. */
+  readonly isIncomplete: boolean;
   /** This node is configured to accept requests without a token, even in a closed cluster. */
   readonly isOpenAnyway: boolean;
   find(id: string): TokenView | undefined;

@@ -186,9 +186,9 @@ export class Auth {
     const digest = crypto.sha256(utf8Encode(token?.secret ?? ""));
     const stored = token === undefined ? undefined : this.#access.find(token.id);
     if (stored === undefined || !crypto.equal(stored.digest, digest)) {
-      // A node that has yet to join knows no token. Clients take 401 as final, and would not try another node.
-      const isOutside = this.#deps.membership.layout() === undefined;
-      if (isOutside || this.#access.openness() === "unknown") throw this.#unknown();
+      // A node that is joining lacks tokens. Clients take 401 as final, and would not try another node.
+      const isNew = this.#deps.membership.layout() === undefined || this.#access.isIncomplete;
+      if (isNew || this.#access.openness() === "unknown") throw this.#unknown();
       throw invalidToken(
         "There is no such access token: `gyre token list` shows all tokens without their secrets; `gyre token create` makes another",
       );

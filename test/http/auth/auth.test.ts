@@ -126,6 +126,9 @@ describe("authentication", () => {
     const world = await createHttpWorld();
     const token = `gyre_${"0".repeat(16)}_${"0".repeat(40)}`;
     expect(await statusAndDetail(world, token)).toMatch(/^401/);
+    world.access.isIncomplete = true;
+    expect(await statusAndDetail(world, token)).toMatch(/^503/);
+    world.access.isIncomplete = false;
     world.layout = undefined;
     expect(await statusAndDetail(world, token)).toMatch(/^503/);
   });
