@@ -1,0 +1,115 @@
+/** The three reads of a KV binding: one key, several keys and a page of names. */
+import type { Result } from "../../client/content.ts";
+import { liveValues } from "../../client/responses.ts";
+import type { GyreValue, ListedKey } from "../../client/types.ts";
+import type { Connection } from "../keyspace/connection.ts";
+import { textOf } from "../keyspace/keyspace.ts";
+import { checkBulkBytes, parseKey, parseKeys, parseList, parseRead, Refusal } from "./arguments.ts";
+import type { KVListedKey, KVPage } from "./types.ts";
+
+interface Entry {
+  readonly value: unknown;
+  readonly metadata: unknown;
+}
+
+const DECODERS = new Map<string, (value: GyreValue) => unknown>([
+  ["text", (value) => textOf(value.bytes)],
+  ["json", (value) => JSON.parse(textOf(value.bytes))],
+  ["arrayBuffer", (value) => value.bytes.slice().buffer],
+]);
+
+export async function readOne(
+  { client, namespace }: Connection,
+  name: unknown,
+  as: unknown,
+): Promise<Entry> {
+  const key = parseKey(name);
+  const { type, stale } = parseRead(as);
+  if (type === "stream") {
+    const found = await client.getStream(key, { namespace, stale });
+    return { value: found?.body ?? null, metadata: found?.metadata ?? null };
+  }
+  const [found] = liveValues(await client.get(key, { namespace, stale }));
+  // Like a binding, this notices an unknown type only if there is a value.
+  if (found === undefined) return { value: null, metadata: null };
+  const decode = DECODERS.get(type);
+  if (decode === undefined)
+    throw new TypeError(`Cannot read a value as "${type}": want text, json, arrayBuffer or stream`);
+  return { value: decode(found), metadata: found.metadata ?? null };
+}
+
+/** Null for a missing key. Batches are never cached, so cacheTtl is only checked. */
+export async function readMany(
+  connection: Connection,
+  names: readonly unknown[],
+  as: unknown,
+): Promise<Map<string, Entry | null>> {
+  const { type } = parseRead(as);
+  if (type !== "text" && type !== "json")
+    throw new Refusal(400, `Cannot read several keys as "${type}": want text or json`);
+  const keys = parseKeys(names);
+  const values = await getAll(connection, keys);
+  checkBulkBytes(values.reduce((sum, found) => sum + (found?.bytes.length ?? 0), 0));
+  return new Map(
+    keys.map((key, index) => {
+      const found = values[index];
+      if (found === undefined) return [key, null];
+      const text = textOf(found.bytes);
+      return [
+        key,
+        { value: type === "json" ? parseBulkJson(text) : text, metadata: found.metadata ?? null },
+      ];
+    }),
+  );
+}
+
+async function getAll(
+  { client, namespace }: Connection,
+  keys: readonly string[],
+): Promise<(Pick<GyreValue, "bytes" | "metadata"> | undefined)[]> {
+  const results = await client.batch(
+    keys.map((key) => ({ op: "get", key })),
+    { namespace },
+  );
+  return await Promise.all(
+    results.map(async (result, index) => {
+      if (result.error?.["code"] === "not_found") return undefined;
+      // A batch result does not decode siblings.
+      if (result.status === 300)
+        return liveValues(await client.get(keys[index] as string, { namespace }))[0];
+      // Reading the bytes of a failed item throws its error.
+      return { bytes: (result as Result).bytes, metadata: result.metadata };
+    }),
+  );
+}
+
+function parseBulkJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The parser's error would quote the value, which may be a secret.
+    throw new Refusal(400, "At least one of the requested keys corresponds to a non-json value");
+  }
+}
+
+/** Gyre's own pages may be short or empty where keys were deleted, so this reads on until the page is full. */
+export async function readPage({ client, namespace }: Connection, given: unknown): Promise<KVPage> {
+  let { limit, prefix, cursor } = parseList(given);
+  const keys: KVListedKey[] = [];
+  for (;;) {
+    const page = await client.listPage({ namespace, prefix, cursor, limit: limit - keys.length });
+    keys.push(...page.keys.map(toListedKey));
+    cursor = page.cursor;
+    if (page.complete || cursor === undefined)
+      return { keys, list_complete: true, cacheStatus: null };
+    if (keys.length >= limit) return { keys, list_complete: false, cursor, cacheStatus: null };
+  }
+}
+
+function toListedKey({ name, expiration, metadata }: ListedKey): KVListedKey {
+  return {
+    name,
+    ...(expiration !== undefined && { expiration: Math.floor(expiration) }),
+    ...(metadata !== undefined && { metadata }),
+  };
+}
