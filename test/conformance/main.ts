@@ -11,6 +11,7 @@ import { ServeCluster } from "../e2e/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
 
 const PROGRAM_TIMEOUT_MS = 600_000;
+const OPERATION_TIMEOUT_MS = 100;
 
 const values = await readCommandLine({
   name: "npm run conformance --",
@@ -24,6 +25,8 @@ const values = await readCommandLine({
       description: "The nodes' runtimes",
     },
     nodes: { type: "choices", of: ["3", "2"], default: "3,2", description: "How many are up" },
+    operations: { type: "count", default: 300, description: "How many to compare with Miniflare" },
+    seed: { type: "count", default: 1, description: "The seed of those operations" },
     verbose: { type: "flag", description: "Also print the checks that pass" },
   },
 });
@@ -32,6 +35,8 @@ const cwd = import.meta.dirname;
 const programs = globSync("**/*.check.ts", { cwd, exclude: ["node_modules"] })
   .filter((path) => path.includes(values.only ?? ""))
   .sort();
+/** A `*.once.check.ts` does not depend on the nodes' runtime or number, so it runs in one pass only. */
+const started = new Set<string>();
 let passed = 0;
 let failed = 0;
 
@@ -42,7 +47,8 @@ interface Ran {
 
 function run(command: string, args: readonly string[], more: object = {}): Promise<Ran> {
   const env = { ...process.env, ...more };
-  const options = { cwd, env, timeout: PROGRAM_TIMEOUT_MS, maxBuffer: 1 << 26 };
+  const timeout = PROGRAM_TIMEOUT_MS + values.operations * OPERATION_TIMEOUT_MS;
+  const options = { cwd, env, timeout, maxBuffer: 1 << 26 };
   return new Promise((resolve) => {
     execFile(command, args, options, (error, stdout, stderr) => {
       resolve({ isOk: error === null, output: `${stderr}${stdout}`.trimEnd() });
@@ -81,12 +87,16 @@ async function createAdminToken(cluster: ServeCluster): Promise<string> {
 }
 
 async function runOn(runtime: Runtime): Promise<void> {
-  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime });
+  // A saturated machine must not turn into a failed quorum.
+  const flags = ["--request-timeout-ms", "30000"];
+  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags });
   try {
     await cluster.start();
     const env: Record<string, string> = {
       GYRE_URLS: cluster.nodes.map(({ url }) => url).join(),
       GYRE_TOKEN: await createAdminToken(cluster),
+      COMPARISON_OPERATIONS: String(values.operations),
+      COMPARISON_SEED: String(values.seed),
     };
     for (const up of values.nodes.toSorted().reverse()) {
       if (up === "2") {
@@ -94,7 +104,11 @@ async function runOn(runtime: Runtime): Promise<void> {
         await cluster.node(2).ended;
         env["GYRE_DOWN_URL"] = cluster.node(2).url;
       }
-      for (const path of programs) await runProgram(path, `${up} nodes on ${runtime}`, env);
+      for (const path of programs) {
+        if (path.endsWith(".once.check.ts") && started.has(path)) continue;
+        started.add(path);
+        await runProgram(path, `${up} nodes on ${runtime}`, env);
+      }
     }
     // A client may hide a 500 by retrying.
     for (const line of cluster.nodes.flatMap(({ output }) => output.split("\n"))) {
