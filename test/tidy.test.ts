@@ -98,6 +98,8 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     kit: [],
     keys: ["kit"],
     bulk: ["kit"],
+    sources: ["kit", "bulk"],
+    import: ["kit", "bulk", "sources"],
     rebalance: ["kit"],
     nodes: ["kit", "rebalance"],
     operate: ["kit"],

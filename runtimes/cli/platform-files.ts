@@ -142,7 +142,8 @@ async function openWrite(path: string, keepBytes: number, isSecret: boolean): Pr
   };
 }
 
-async function named<T>(act: string, path: string, run: () => Promise<T>): Promise<T> {
+/** Rethrows an error as `Cannot ACT PATH: REASON`. */
+export async function named<T>(act: string, path: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {

@@ -19,7 +19,7 @@ const STOP_SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 export function createPlatform(
   program: Program,
-  { startNode, openDataWorld }: Pick<Platform, "startNode" | "openDataWorld">,
+  { startNode, openDataWorld, sources }: Pick<Platform, "startNode" | "openDataWorld" | "sources">,
 ): Platform {
   return {
     runtime: program.runtime,
@@ -35,6 +35,7 @@ export function createPlatform(
         stdinFileBytes() !== null ? streamOfDescriptor(STDIN) : streamOf(process.stdin),
     },
     files: cliFiles,
+    sources,
     fetch: (input, init) => fetch(input, init),
     fetchPatiently,
     clock: systemClock,

@@ -3,6 +3,7 @@ import { runCli } from "../../src/cli/main.ts";
 import type { RuntimeParts } from "../startup/runtime-parts.ts";
 import { createPlatform } from "./platform.ts";
 import type { Program } from "./platform-spawn.ts";
+import { createSourceAccess } from "./source-access.ts";
 
 /** Runs one command line and exits with its exit code. */
 export async function runProgram(
@@ -19,6 +20,7 @@ export async function runProgram(
       ]);
       return await startNode(parts, config, isStopping);
     },
+    sources: createSourceAccess(async () => await (await loadParts()).loadSqlite()),
     openDataWorld: async () => {
       const [{ createDataWorld }, parts] = await Promise.all([
         import("./data-world.ts"),

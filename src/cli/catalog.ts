@@ -143,7 +143,7 @@ const CATALOG: readonly (CommandEntry | GroupEntry)[] = [
       },
     ],
   },
-  { name: "import", load: async (to) => (await import("./bulk/import.ts")).importCommand(to) },
+  { name: "import", load: async (to) => (await import("./import/import.ts")).importCommand(to) },
   { name: "export", load: async (to) => (await import("./bulk/export.ts")).exportCommand(to) },
   { name: "bench", load: async (to) => (await import("./bench/bench.ts")).benchCommand(to) },
   { name: "verify", load: async (to) => (await import("./backup/verify.ts")).verifyCommand(to) },

@@ -4,7 +4,13 @@ import { editDistance } from "../core/base/edit-distance.ts";
 import { environmentName, SERVE_OPTION_KEYS } from "./config-options.ts";
 
 /** Variables of the other commands, and of `--config`. */
-const OTHER_VARIABLES = ["GYRE_CONFIG", "GYRE_NAMESPACE", "GYRE_TOKEN", "GYRE_URL"] as const;
+const OTHER_VARIABLES = [
+  "GYRE_CONFIG",
+  "GYRE_NAMESPACE",
+  "GYRE_SOURCE_SECRET",
+  "GYRE_TOKEN",
+  "GYRE_URL",
+] as const;
 
 export interface UnknownVariable {
   readonly name: string;

@@ -75,6 +75,13 @@ export function createFakePlatform(): FakePlatform {
       stream: () => streamOf(platform.stdinBytes, 7),
     },
     files: memoryFiles(stored),
+    sources: {
+      inspect: (path) => Promise.resolve({ kind: "other", realPath: path }),
+      listFolder: () => Promise.reject(new Error("no folders here")),
+      readFile: () => Promise.reject(new Error("no folders here")),
+      openSqlite: () => Promise.reject(new Error("no databases here")),
+      connectRedis: () => Promise.reject(new Error("no Redis here")),
+    },
     fetch: (url, init) => callServer(servers, url, init),
     fetchPatiently: (url, init) => callServer(servers, url, init),
     clock: {

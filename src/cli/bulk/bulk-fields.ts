@@ -6,8 +6,7 @@ import { numberOf } from "../../core/base/json-numbers.ts";
 const SECONDS_MAX = 253_402_300_799;
 const SHOWN_CHARS_MAX = 40;
 
-export const MAP_HINT =
-  "To convert an object of keys and values, run: jq -c 'to_entries[]' FILE | gyre import -";
+export const MAP_HINT = "For an object of keys and values, add --format json-map";
 
 /** Describes a value for a message of the form "want X, not Y". */
 export function kindOf(value: unknown): string {

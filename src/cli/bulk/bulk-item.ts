@@ -15,10 +15,10 @@ import { decodeBase64, isDeeper, kindOf, MAP_HINT, secondsOf } from "./bulk-fiel
  */
 export type BulkFormat = "ndjson" | "wrangler";
 
-/** The unparsed JSON text of one item. */
+/** The unparsed text of one item of a file, or the key of an item of a store. */
 export interface RawItem {
   readonly text: Uint8Array;
-  /** The item's first line, 1-based. */
+  /** The item's first line, 1-based. 0 for an item of a store. */
   readonly line: number;
   /** 0-based. The journal identifies items by it. */
   readonly index: number;
@@ -61,14 +61,21 @@ export const ITEM_FIELDS: readonly string[] = [
   "content_type",
 ];
 
-type Fields = Readonly<Record<string, unknown>>;
+export type Fields = Readonly<Record<string, unknown>>;
 
+export const NOT_UTF8 =
+  "not UTF-8: save the file as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8";
 const UTF8_STRICT = new TextDecoder("utf-8", { fatal: true });
 
 export function parseItem(raw: RawItem): ParsedItem {
-  let key = null;
+  return checkItem(raw, null, () => fieldsOf(raw));
+}
+
+/** Validates the fields that `read` returns, where `value` may be bytes. A TypeError from `read` becomes a fault. */
+export function checkItem(raw: RawItem, knownKey: string | null, read: () => Fields): ParsedItem {
+  let key = knownKey;
   try {
-    const fields = fieldsOf(raw);
+    const fields = read();
     if (typeof fields["key"] === "string") key = fields["key"];
     return { status: "item", item: readItem(raw, fields) };
   } catch (error) {
@@ -88,25 +95,23 @@ function firstKeyIn(raw: RawItem): string | null {
 
 /** @throws TypeError */
 function fieldsOf(raw: RawItem): Fields {
-  const parsed = readJson(textOf(raw));
+  const parsed = readJson(strictText(raw.text));
   if (kindOf(parsed) !== "an object")
     throw new TypeError(`want a JSON object for each item, not ${kindOf(parsed)}`);
   return parsed as Fields;
 }
 
-function textOf(raw: RawItem): string {
+/** @throws TypeError */
+export function strictText(bytes: Uint8Array): string {
   try {
-    return UTF8_STRICT.decode(raw.text);
+    return UTF8_STRICT.decode(bytes);
   } catch (error) {
-    throw new TypeError(
-      "not UTF-8: save the file as UTF-8, or convert it, for example with iconv -f WINDOWS-1252 -t UTF-8",
-      { cause: error },
-    );
+    throw new TypeError(NOT_UTF8, { cause: error });
   }
 }
 
-/** Preserves the notation of numbers, because metadata is stored as written. */
-function readJson(text: string): unknown {
+/** Preserves the notation of numbers, because metadata is stored as written. @throws TypeError */
+export function readJson(text: string): unknown {
   try {
     return parseJson(text, "notation");
   } catch (error) {
@@ -154,6 +159,7 @@ function refuse(reason: string | null): void {
 /** Returns the value in the only base64 form that the server accepts. */
 function valueIn(fields: Fields): string {
   const { value, value_b64: packed, base64 } = fields;
+  if (value instanceof Uint8Array) return encoded(value);
   if ((value === undefined) === (packed === undefined))
     throw new TypeError("want either value (a string) or value_b64 (base64)");
   if (packed !== undefined) {
@@ -180,18 +186,20 @@ function checked(name: string, value: unknown): string {
   if (typeof value !== "string")
     throw new TypeError(`want ${name} to be base64, not ${kindOf(value)}`);
   const { bytes, isUsual } = decodeBase64(name, value);
-  checkLength(bytes);
+  refuse(checkValueLength(bytes.length));
   return isUsual ? value : base64Encode(bytes);
 }
 
 function encoded(value: Uint8Array): string {
-  checkLength(value);
+  refuse(checkValueLength(value.length));
   return base64Encode(value);
 }
 
-function checkLength({ length }: Uint8Array): void {
-  if (length > VALUE_BYTES_MAX)
-    throw new TypeError(`The value has ${length} bytes, want at most ${VALUE_BYTES_MAX}`);
+/** Returns an error message, or null if the store takes a value of this length. */
+export function checkValueLength(bytes: number): string | null {
+  return bytes > VALUE_BYTES_MAX
+    ? `The value has ${bytes} bytes, want at most ${VALUE_BYTES_MAX}`
+    : null;
 }
 
 /** Absent or null means no expiry. If both fields are set the TTL wins, as with Cloudflare. */

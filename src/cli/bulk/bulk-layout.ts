@@ -45,10 +45,12 @@ function layoutOfObject(text: string, isEnough: boolean): BulkLayout | null {
 }
 
 function describe(firstLine: string): string {
+  if (/^(?:REDIS|VALKEY)\d{3}/.test(firstLine))
+    return "is a Redis dump, which a server must load before you import from its redis:// address";
   if (firstLine.startsWith("<")) return "is HTML or XML";
   // biome-ignore lint/suspicious/noControlCharactersInRegex: matching them is the point
   if (/[\u0000-\u0008\u000e-\u001a]/.test(firstLine)) return "is not text";
-  if (/[,;\t]/.test(firstLine)) return "looks like a table (CSV)";
+  if (/[,;\t]/.test(firstLine)) return "looks like a table (CSV), which needs --format csv";
   return beginning(firstLine);
 }
 

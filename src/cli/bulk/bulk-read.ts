@@ -5,7 +5,7 @@ import { type BulkLayout, layoutOf } from "./bulk-layout.ts";
 import { BulkSyntaxError, readUtf8 } from "./bulk-source.ts";
 
 /** Fits a 25 MiB value with every byte escaped or in base64, plus the other fields. */
-const ITEM_BYTES_MAX = 192 * 1024 * 1024;
+export const ITEM_BYTES_MAX = 192 * 1024 * 1024;
 
 const LF = 0x0a;
 const CR = 0x0d;
@@ -57,12 +57,12 @@ function splitterOf(format: BulkFormat, layout: BulkLayout): Splitter {
   return layout === "objects" ? new ObjectSplitter(false) : new LineSplitter();
 }
 
-function isSpace(byte: number): boolean {
+export function isSpace(byte: number): boolean {
   return byte === SPACE || byte === LF || byte === CR || byte === TAB;
 }
 
 /** Buffers the current item across chunks. */
-class Pending {
+export class Pending {
   #parts: Uint8Array[] = [];
   bytes = 0;
 
@@ -83,6 +83,23 @@ class Pending {
     this.#parts = [];
     this.bytes = 0;
     return all;
+  }
+}
+
+/** Follows the strings and brackets of JSON, byte by byte. */
+export class Nesting {
+  depth = 0;
+  isString = false;
+  #isEscaped = false;
+
+  take(byte: number): void {
+    if (this.isString) {
+      if (this.#isEscaped) this.#isEscaped = false;
+      else if (byte === BACKSLASH) this.#isEscaped = true;
+      else if (byte === QUOTE) this.isString = false;
+    } else if (byte === QUOTE) this.isString = true;
+    else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.depth += 1;
+    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) this.depth -= 1;
   }
 }
 
@@ -133,9 +150,7 @@ class ObjectSplitter implements Splitter {
   #index = 0;
   #state: "outside" | "first" | "value" | "inside" | "behind";
   #hasBegun = false;
-  #depth = 0;
-  #isString = false;
-  #isEscaped = false;
+  readonly #nesting = new Nesting();
 
   constructor(isArray: boolean) {
     this.#isArray = isArray;
@@ -147,7 +162,8 @@ class ObjectSplitter implements Splitter {
     for (let i = 0; i < chunk.length; i++) {
       const byte = chunk[i] as number;
       if (this.#state === "inside") {
-        if (this.#closes(byte)) {
+        this.#nesting.take(byte);
+        if (this.#nesting.depth === 0) {
           this.#pending.add(chunk.subarray(start, i + 1), this.#itemLine);
           const text = this.#pending.take();
           yield { text, line: this.#itemLine, index: this.#index++, isLine: false };
@@ -174,26 +190,12 @@ class ObjectSplitter implements Splitter {
     );
   }
 
-  /** Consumes one byte of an object. Returns true if it closes the object. */
-  #closes(byte: number): boolean {
-    if (this.#isString) {
-      if (this.#isEscaped) this.#isEscaped = false;
-      else if (byte === BACKSLASH) this.#isEscaped = true;
-      else if (byte === QUOTE) this.#isString = false;
-      return false;
-    }
-    if (byte === QUOTE) this.#isString = true;
-    else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.#depth += 1;
-    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) this.#depth -= 1;
-    return this.#depth === 0;
-  }
-
   /** Consumes a non-whitespace byte between objects. */
   #between(byte: number): void {
     const state = this.#state;
     if (byte === OPEN_BRACE && (state !== "behind" || !this.#isArray) && state !== "outside") {
       this.#state = "inside";
-      this.#depth = 1;
+      this.#nesting.take(byte);
       this.#itemLine = this.#line;
     } else if (byte === OPEN_BRACKET && state === "outside") {
       this.#state = "first";

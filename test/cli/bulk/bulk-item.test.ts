@@ -100,7 +100,7 @@ describe("an item", () => {
     ['{"key":"k","value_b64":"AB"}', "want value_b64 to be base64: stray bits"],
     ['{"key":"k","value_b64":"AA==","base64":false}', "not both"],
     ['{"key":"k","value":"v","expires":1}', 'unknown field "expires"'],
-    ['{"a":"1","b":"2"}', "jq -c 'to_entries[]'"],
+    ['{"a":"1","b":"2"}', "--format json-map"],
     ['{"key":"k","value":"v","expiration":"soon"}', '"soon"'],
     ['{"key":"k","value":"v","expiration":1893456000000}', "looks like milliseconds"],
     ['{"key":"k","value":"v","expiration":"1e9"}', "want expiration"],

@@ -9,10 +9,11 @@
  * thus which items to compare with the store. `reached` in the header preserves that when the runs are rewritten.
  */
 import { z } from "zod";
-import { CliError, usageError } from "../kit/errors.ts";
-import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
-import type { RawItem } from "./bulk-item.ts";
-import { type BulkTarget, differenceOf } from "./bulk-target.ts";
+import type { RawItem } from "../bulk/bulk-item.ts";
+import { type BulkTarget, differenceOf } from "../bulk/bulk-target.ts";
+import { CliError } from "../kit/errors.ts";
+import type { Platform, Sha256 } from "../kit/platform.ts";
+import { expectJournal, foreignJournal, JournalFile, unreadableJournal } from "./journal-file.ts";
 
 const HEADER = z.strictObject({
   gyre: z.literal("import journal"),
@@ -30,16 +31,16 @@ interface Run extends z.infer<typeof RUN> {
   readonly oldest: number;
 }
 
-/** The start of every journal. */
-const MARK = '{"gyre":"import journal"';
 const SUM_DIGITS = 32;
 const NEWLINE = new Uint8Array([0x0a]);
 
 export interface ImportJournal {
   /** Number of items that earlier imports acknowledged and this one skips. */
   readonly acknowledgedBefore: number;
-  /** An earlier import may have stored the items before this index, so they are compared with the store. */
+  /** Number of items that an earlier import may have stored, and that are compared with the store. */
   readonly reached: number;
+  /** True for those items. */
+  mayBeStored(raw: RawItem): boolean;
   /** True if there is a journal file to resume from. */
   readonly isKept: boolean;
   /** Skipped items verified as unchanged so far. Counts whole runs, because only runs have a checksum. */
@@ -69,10 +70,7 @@ export async function openJournal(
   isTrusted: boolean,
 ): Promise<ImportJournal> {
   const text = (await platform.files.readText(path)) ?? "";
-  // The journal is overwritten and finally removed, so `--resume users.json` must not destroy the input.
-  if (!MARK.startsWith(text.slice(0, MARK.length))) {
-    throw usageError(`${path} is not the journal of an import: name another file with --resume`);
-  }
+  expectJournal(path, text);
   // Ignore a line torn by a crash. The next append overwrites it.
   const whole = text.slice(0, text.lastIndexOf("\n") + 1);
   const { runs, reached } =
@@ -80,11 +78,13 @@ export async function openJournal(
   const before = isTrusted
     ? { runs, reached: 0, keepBytes: new TextEncoder().encode(whole).length }
     : { runs: [], reached, keepBytes: 0 };
-  return new FileJournal(platform, path, target, {
-    ...before,
+  const file = new JournalFile(platform, path, {
+    header: { version: 2, ...target, ...(before.reached === 0 ? {} : { reached }) },
+    keepBytes: before.keepBytes,
     isNamed: isTrusted,
     isKept: whole !== "",
   });
+  return new FileJournal(platform, file, before.runs, before.reached);
 }
 
 export const NO_JOURNAL: ImportJournal = {
@@ -93,6 +93,7 @@ export const NO_JOURNAL: ImportJournal = {
   isKept: false,
   confirmed: 0,
   oldestAhead: Number.POSITIVE_INFINITY,
+  mayBeStored: () => false,
   covers: () => 0,
   expectEnd: () => undefined,
   record: () => Promise.resolve(),
@@ -109,11 +110,7 @@ function parseJournal(
   try {
     const header = HEADER.parse(JSON.parse(first ?? ""));
     const difference = differenceOf(header, target);
-    if (difference !== null) {
-      throw new CliError(
-        `The journal ${path} belongs to an import into ${difference}; remove it or name another one with --resume`,
-      );
-    }
+    if (difference !== null) throw foreignJournal(path, `into ${difference}`);
     let oldest = Number.POSITIVE_INFINITY;
     let reached = header.reached ?? 0;
     const runs = lines
@@ -127,53 +124,30 @@ function parseJournal(
       .reverse();
     return { runs, reached };
   } catch (error) {
-    if (error instanceof CliError) throw error;
-    throw new CliError(`Cannot parse the journal ${path}; remove it to start over`, {
-      cause: error,
-    });
+    throw unreadableJournal(path, error);
   }
-}
-
-/** The state left by an earlier import. */
-interface Before {
-  /** The runs to skip. */
-  readonly runs: Run[];
-  readonly reached: number;
-  /** The file is truncated to this length before the first append. */
-  readonly keepBytes: number;
-  /** The user named this journal with --resume. */
-  readonly isNamed: boolean;
-  readonly isKept: boolean;
 }
 
 class FileJournal implements ImportJournal {
   readonly acknowledgedBefore: number;
   readonly reached: number;
-  isKept: boolean;
   readonly #platform: Platform;
-  readonly #path: string;
-  readonly #target: BulkTarget;
-  /** The remaining runs, in input order. */
+  readonly #file: JournalFile;
+  /** The remaining runs to skip, in input order. */
   readonly #runs: Run[];
-  readonly #keepBytes: number;
-  readonly #isNamed: boolean;
-  #isDisabled = false;
   #confirmed = 0;
-  #writer: FileWriter | null = null;
   #sum: Sha256 | null = null;
-  #tail: Promise<void> = Promise.resolve();
 
-  constructor(platform: Platform, path: string, target: BulkTarget, before: Before) {
-    const { runs, reached, keepBytes, isKept } = before;
+  constructor(platform: Platform, file: JournalFile, runs: Run[], reached: number) {
     this.#platform = platform;
-    this.#path = path;
-    this.#target = target;
+    this.#file = file;
     this.#runs = runs;
-    this.#keepBytes = keepBytes;
-    this.#isNamed = before.isNamed;
     this.reached = reached;
-    this.isKept = isKept;
     this.acknowledgedBefore = runs.reduce((count, run) => count + run.to - run.from + 1, 0);
+  }
+
+  get isKept(): boolean {
+    return this.#file.isKept;
   }
 
   get confirmed(): number {
@@ -182,6 +156,10 @@ class FileJournal implements ImportJournal {
 
   get oldestAhead(): number {
     return this.#runs[0]?.oldest ?? Number.POSITIVE_INFINITY;
+  }
+
+  mayBeStored(raw: RawItem): boolean {
+    return raw.index < this.reached;
   }
 
   covers(raw: RawItem): number {
@@ -207,57 +185,21 @@ class FileJournal implements ImportJournal {
 
   #changed(run: Run, where = ""): CliError {
     return new CliError(
-      `The items ${run.from} to ${run.to}${where} differ from those recorded in the journal ${this.#path}: ` +
+      `The items ${run.from} to ${run.to}${where} differ from those recorded in the journal ${this.#file.path}: ` +
         "the file has changed. Remove the journal to start over",
     );
   }
 
   record(items: readonly RawItem[]): Promise<void> {
-    // Batches settle concurrently, so serialize the appends.
-    this.#tail = this.#tail.then(() => this.#append(items));
-    return this.#tail;
+    return this.#file.append(runsOf(this.#platform, items));
   }
 
-  async #append(items: readonly RawItem[]): Promise<void> {
-    if (items.length === 0 || this.#isDisabled) return;
-    const lines = runsOf(this.#platform, items).map((run) => `${JSON.stringify(run)}\n`);
-    if (this.#writer === null) {
-      this.#writer = await this.#open();
-      if (this.#writer === null) return;
-      const reached = this.reached === 0 ? {} : { reached: this.reached };
-      const header = { gyre: "import journal", version: 2, ...this.#target, ...reached };
-      if (this.#keepBytes === 0) lines.unshift(`${JSON.stringify(header)}\n`);
-    }
-    await this.#writer.write(lines.join(""));
-    this.isKept = true;
+  close(): Promise<void> {
+    return this.#file.close();
   }
 
-  /** Returns null if the default path is not writable, as on a read-only disk or with `<(zcat FILE)`. */
-  async #open(): Promise<FileWriter | null> {
-    try {
-      return await this.#platform.files.openWrite(this.#path, this.#keepBytes);
-    } catch (cause) {
-      const reason = (cause as Error).message;
-      const advice = "Choose a path for the journal with --resume FILE";
-      if (this.#isNamed) throw new CliError(`${reason}. ${advice}`, { cause });
-      this.#isDisabled = true;
-      await this.#platform.stderr.write(
-        `${reason}. ${advice}: without a journal, an interrupted import starts over\n`,
-      );
-      return null;
-    }
-  }
-
-  async close(): Promise<void> {
-    await this.#writer?.close();
-    this.#writer = null;
-  }
-
-  async remove(): Promise<void> {
-    await this.close();
-    if (this.#isDisabled) return;
-    await this.#platform.files.remove(this.#path);
-    this.isKept = false;
+  remove(): Promise<void> {
+    return this.#file.remove();
   }
 }
 

@@ -3,8 +3,8 @@ import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "../../client/types.ts";
 import { fromBase64 } from "../../client/wire.ts";
+import type { BulkItem } from "../bulk/bulk-item.ts";
 import { isTransient } from "../kit/backoff.ts";
-import type { BulkItem } from "./bulk-item.ts";
 
 /** Length in base64 above which a value is large. */
 const LONG_CHARS = 1024 * 1024;

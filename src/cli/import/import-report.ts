@@ -1,9 +1,11 @@
 /** The output of an import: faults while it runs, and a summary at the end. */
 
-import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
+import type { ItemFault } from "../bulk/bulk-item.ts";
+import { counted, humanBytes, printJson, shellWord, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { BulkFormat, ItemFault } from "./bulk-item.ts";
+import type { SourceNotes, Tally } from "../sources/source-notes.ts";
 import type { ImportCounts } from "./import-run.ts";
+import type { Input } from "./input.ts";
 
 const FAULTS_SHOWN_MAX = 20;
 /** An invalid key may be as long as a whole file. */
@@ -26,8 +28,9 @@ export function createFaultReport(platform: Platform) {
   };
   return {
     report: (fault: ItemFault): void => {
-      count += 1;
-      if (count <= FAULTS_SHOWN_MAX) say(`${terminalName(locationOf(fault) + fault.reason)}\n`);
+      // Always show why the rest of the input was not read.
+      if (fault.raw === null || ++count <= FAULTS_SHOWN_MAX)
+        say(`${terminalName(locationOf(fault) + fault.reason)}\n`);
     },
     flush: async (): Promise<void> => {
       if (count > FAULTS_SHOWN_MAX) say(`... and ${count - FAULTS_SHOWN_MAX} more\n`);
@@ -43,19 +46,14 @@ function locationOf({ raw, key }: ItemFault): string {
   const place = isLine ? `line ${line}` : `item ${index + 1} (line ${line})`;
   if (key === null) return `${place}: `;
   const shown = key.length > KEY_CHARS_SHOWN_MAX ? `${key.slice(0, KEY_CHARS_SHOWN_MAX)}...` : key;
-  return `${place}: key ${JSON.stringify(shown)}: `;
+  return `${line === 0 ? "" : `${place}: `}key ${JSON.stringify(shown)}: `;
 }
 
 export interface ImportSummary {
   readonly counts: ImportCounts;
-  readonly input: {
-    readonly name: string;
-    readonly format: BulkFormat;
-    readonly items: number;
-    readonly bytes: number;
-    /** Null if the input was not read to its end. */
-    readonly sha256: string | null;
-  };
+  readonly input: Input;
+  /** True if a signal ended the import before the end of its input. */
+  readonly isStopped: boolean;
   readonly seconds: number;
   readonly isDryRun: boolean;
   /** The journal to resume from. Null if nothing is left to do or nothing was recorded. */
@@ -68,7 +66,9 @@ export async function summarize(
   asJson: boolean,
 ): Promise<void> {
   const { counts, input, seconds, isDryRun, resumeFrom } = summary;
-  const { name, format, items, bytes, sha256 } = input;
+  const { name, notes } = input;
+  const { format, items, bytes } = input.read;
+  const sha256 = summary.isStopped ? null : input.sha256();
   if (asJson) {
     await printJson(platform, {
       ...counts,
@@ -78,21 +78,42 @@ export async function summarize(
       bytes,
       sha256,
       seconds,
+      skipped: Object.fromEntries(notes.skipped),
+      converted: Object.fromEntries(notes.converted),
+      warnings: [...notes.warnings],
     });
   }
+  for (const line of linesOf(notes)) await platform.stderr.write(`${terminalName(line)}\n`);
   const rate = seconds > 0 ? `, ${Math.round(counts.imported / seconds)} keys/s` : "";
   const faulty = counts.failed === 0 ? "all well-formed" : `${counts.failed} faulty`;
   const done = isDryRun
     ? `${faulty}, nothing stored (--dry-run)`
     : `${note(counts)} in ${seconds.toFixed(1)} s${rate}`;
   await platform.stderr.write(
-    `${counted(items, "item")}, ${humanBytes(bytes)} of ${format} from ${name}: ${done}` +
+    `${counted(items, "item")}, ${humanBytes(bytes)} of ${format} from ${terminalName(name)}: ${done}` +
       `${sha256 === null ? "" : `; sha256 ${sha256}`}\n`,
   );
   if (resumeFrom !== null) {
+    const shortcut = input.isStore
+      ? `With --resume ${shellWord(resumeFrom)}, stored keys are not read from the source again.\n`
+      : "";
     await platform.stderr.write(
       `Progress is saved in ${resumeFrom}: run the same command to resume. ` +
-        "Items with an unknown outcome are then put again with the same bytes, which is harmless.\n",
+        `Items with an unknown outcome are then put again with the same bytes, which is harmless.\n${shortcut}`,
     );
   }
+}
+
+/** Such as `skipped 2 (type hash): "user:1", "user:2"`. */
+function linesOf({ skipped, converted, warnings }: SourceNotes): string[] {
+  const describe = (verb: string, tallies: ReadonlyMap<string, Tally>) =>
+    [...tallies].map(([reason, { count, examples }]) => {
+      const keys = examples.map((key) => JSON.stringify(key)).join(", ");
+      return `${verb} ${count} (${reason}): ${keys}${count > examples.length ? ", ..." : ""}`;
+    });
+  return [
+    ...describe("skipped", skipped),
+    ...describe("converted", converted),
+    ...[...warnings].map((warning) => `warning: ${warning}`),
+  ];
 }

@@ -1,10 +1,10 @@
 /** The engine of `gyre import`: sends items in batches, with bounded memory and concurrency. */
 import type { GyreClient } from "../../client/client.ts";
 import type { BatchOptions } from "../../client/types.ts";
+import type { BulkItem, ItemFault, ParsedItem, RawItem } from "../bulk/bulk-item.ts";
+import { isRetryable } from "../bulk/bulk-target.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { BulkItem, ItemFault, ParsedItem, RawItem } from "./bulk-item.ts";
-import { isRetryable } from "./bulk-target.ts";
 import { findStored } from "./import-compare.ts";
 import type { ImportJournal } from "./import-journal.ts";
 import { isLong, type Outcome, putItems } from "./import-put.ts";
@@ -203,7 +203,7 @@ class ImportRun {
 
   async #findStored(batch: readonly BulkItem[]): Promise<ReadonlySet<BulkItem>> {
     const { client, journal, batchOptions } = this.#options;
-    const items = batch.filter((item) => item.raw.index < journal.reached);
+    const items = batch.filter((item) => journal.mayBeStored(item.raw));
     return await findStored(client, items, { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions });
   }
 

@@ -1,0 +1,54 @@
+/** One connection of ioredis, with its own login, retries and reconnection switched off. */
+import { Buffer } from "node:buffer";
+import { isIP } from "node:net";
+import process from "node:process";
+import type { RedisConnection, RedisServer } from "../../src/cli/kit/source-access.ts";
+
+const CONNECT_TIMEOUT_MS = 10_000;
+/** The longest wait for the next byte of a reply. */
+const SILENCE_TIMEOUT_MS = 30_000;
+
+export async function connectRedis({ host, port, isTls }: RedisServer): Promise<RedisConnection> {
+  // With DEBUG=*, the library would log every command, including AUTH with its password.
+  delete process.env["DEBUG"];
+  const { Redis } = await import("ioredis");
+  const client = new Redis({
+    host,
+    port,
+    ...(isTls ? { tls: isIP(host) === 0 ? { servername: host } : {} } : {}),
+    protocol: 2,
+    lazyConnect: true,
+    enableReadyCheck: false,
+    enableOfflineQueue: false,
+    disableClientInfo: true,
+    retryStrategy: () => null,
+    connectTimeout: CONNECT_TIMEOUT_MS,
+    socketTimeout: SILENCE_TIMEOUT_MS,
+  });
+  // Only this event has the cause. The promises reject with "Connection is closed".
+  let failure: Error | undefined;
+  client.on("error", (error: Error) => {
+    failure ??= error instanceof AggregateError ? error.errors[0] : error;
+  });
+  const explained = (cause: Error): Error =>
+    (failure ?? cause).name === "ParserError"
+      ? new Error("it does not speak the protocol of Redis", { cause })
+      : (failure ?? cause);
+  await client.connect().catch((error: Error) => Promise.reject(explained(error)));
+  return {
+    send: async (commands) => {
+      const pipeline = client.pipeline();
+      for (const [name, ...args] of commands) {
+        pipeline.callBuffer(
+          name,
+          ...args.map((arg) => (typeof arg === "string" ? arg : Buffer.from(arg))),
+        );
+      }
+      return ((await pipeline.exec()) ?? []).map(([error, reply]) => {
+        if (error !== null && error.name !== "ReplyError") throw explained(error);
+        return error ?? reply;
+      });
+    },
+    close: () => client.disconnect(),
+  };
+}

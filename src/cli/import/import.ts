@@ -1,0 +1,207 @@
+import type { GyreClient } from "../../client/client.ts";
+import type { BatchOptions } from "../../client/types.ts";
+import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
+import type { ItemFault } from "../bulk/bulk-item.ts";
+import { type BulkTarget, findTarget, isRetryable, refuseCounters } from "../bulk/bulk-target.ts";
+import { createBackoff } from "../kit/backoff.ts";
+import { type Command, makeCommand } from "../kit/command.ts";
+import {
+  CONNECTION_ARGS,
+  CONSISTENCY_ARG,
+  connect,
+  namespaceOf,
+  parseCount,
+} from "../kit/connection.ts";
+import { EXIT, type ExitCode } from "../kit/errors.ts";
+import { counted } from "../kit/output.ts";
+import type { Platform } from "../kit/platform.ts";
+import { type Progress, startProgress } from "../kit/progress.ts";
+import { type ImportJournal, NO_JOURNAL } from "./import-journal.ts";
+import { createFaultReport, note, summarize } from "./import-report.ts";
+import { type ImportCounts, runImport } from "./import-run.ts";
+import type { Input } from "./input.ts";
+import { INPUT_ARGS, type InputFlags, openInput } from "./input-open.ts";
+
+export function importCommand(platform: Platform): Command {
+  return makeCommand({
+    name: "import",
+    description: "Import keys from JSON, CSV, Workers KV, Redis, Deno KV or unstorage",
+    args: {
+      ...INPUT_ARGS,
+      "dry-run": { type: "boolean", description: "Validate the input, store nothing" },
+      resume: {
+        type: "string",
+        valueHint: "FILE",
+        description: "Journal file: skip the items that it records as acknowledged",
+      },
+      concurrency: {
+        type: "string",
+        valueHint: "N",
+        description: "Batches in flight (default: 8)",
+      },
+      "batch-items": {
+        type: "string",
+        valueHint: "N",
+        description: "Keys per batch, up to 1000 (default: 500)",
+      },
+      ...RETRY_ARG,
+      quiet: { type: "boolean", description: "Print only errors and the summary, no progress" },
+      ...CONNECTION_ARGS,
+      ...CONSISTENCY_ARG,
+      json: { type: "boolean", description: "Write the summary as JSON to stdout" },
+    },
+    run: (args) => runCommand(platform, args),
+  });
+}
+
+interface ImportFlags extends BulkFlags, InputFlags {
+  readonly "dry-run"?: boolean | undefined;
+  readonly concurrency?: string | undefined;
+  readonly "batch-items"?: string | undefined;
+}
+
+interface Settings {
+  readonly isDryRun: boolean;
+  readonly client: GyreClient;
+  readonly batchOptions: BatchOptions;
+  readonly batchItems: number;
+  readonly concurrency: number;
+  readonly retryBudgetMs: number;
+}
+
+/** @throws CliError (usage) */
+async function readSettings(platform: Platform, flags: ImportFlags): Promise<Settings> {
+  return {
+    isDryRun: flags["dry-run"] === true,
+    // The engine retries only the failed items, not the whole batch.
+    client: await connect(platform, flags, { retries: 1 }),
+    batchOptions: { consistency: flags.consistency },
+    batchItems: parseCount("--batch-items", flags["batch-items"], 1, 1000) ?? 500,
+    concurrency: parseCount("--concurrency", flags.concurrency, 1, 256) ?? 8,
+    retryBudgetMs: retryBudgetMsOf(flags),
+  };
+}
+
+async function runCommand(platform: Platform, flags: ImportFlags): Promise<ExitCode> {
+  const startedMs = platform.clock.monotonicMs();
+  const settings = await readSettings(platform, flags);
+  const { isDryRun, retryBudgetMs } = settings;
+  // Until the items are read, a signal ends the process at once.
+  let stop: ReturnType<typeof watchForStop> | undefined;
+  const isStopped = () => stop?.asked === true;
+  const input = await openInput(platform, flags, { retryBudgetMs, isStopped });
+  const journalPath = isDryRun ? null : (flags.resume ?? input.journalPath);
+  const faults = createFaultReport(platform);
+  const progress = startProgress(platform, "import", input.total, flags.quiet === true);
+  const reporting = { faults: faults.report, progress, isStopped };
+  let journal = NO_JOURNAL;
+  let counts: ImportCounts;
+  try {
+    if (journalPath !== null) {
+      const target = await waitForTarget(platform, flags, settings);
+      journal = await input.openJournal(journalPath, target, flags.resume !== undefined);
+      await announceResume(platform, journal, journalPath);
+    }
+    if (!isDryRun) await refuseCounters(settings.client, namespaceOf(platform, flags));
+    stop = watchForStop(platform);
+    counts = isDryRun
+      ? await checkOnly(input, reporting)
+      : await store(platform, { ...settings, journal }, input, reporting);
+  } finally {
+    stop?.forget();
+    await input.close();
+    await journal.close();
+  }
+  const isComplete = counts.failed === 0 && !stop.asked;
+  if (isComplete) await journal.remove();
+  await faults.flush();
+  await progress.end(note(counts));
+  const summary = {
+    counts,
+    input,
+    isStopped: stop.asked,
+    seconds: (platform.clock.monotonicMs() - startedMs) / 1000,
+    isDryRun,
+    resumeFrom: journal.isKept ? journalPath : null,
+  };
+  await summarize(platform, summary, flags.json === true);
+  return isComplete ? EXIT.done : EXIT.failed;
+}
+
+/** Identifies the cluster and namespace that the journal belongs to, with the retry budget of a batch. */
+async function waitForTarget(
+  platform: Platform,
+  flags: ImportFlags,
+  settings: Settings,
+): Promise<BulkTarget> {
+  const backoff = createBackoff(platform, settings.retryBudgetMs);
+  for (let hasWarned = false; ; hasWarned = true) {
+    try {
+      return await findTarget(settings.client, namespaceOf(platform, flags));
+    } catch (error) {
+      if (!isRetryable(error)) throw error;
+      if (!hasWarned && settings.retryBudgetMs > 0) {
+        const seconds = settings.retryBudgetMs / 1000;
+        await platform.stderr.write(`${error.message}; retrying for ${seconds} s\n`);
+      }
+      if (!(await backoff.pause())) throw error;
+    }
+  }
+}
+
+interface Reporting {
+  readonly faults: (fault: ItemFault) => void;
+  readonly progress: Progress;
+  readonly isStopped: () => boolean;
+}
+
+async function announceResume(
+  platform: Platform,
+  { acknowledgedBefore, reached }: ImportJournal,
+  path: string,
+): Promise<void> {
+  if (acknowledgedBefore > 0) {
+    await platform.stderr.write(
+      `resuming after ${counted(acknowledgedBefore, "item")} that ${path} records as acknowledged; keys deleted or changed since are not restored\n`,
+    );
+  }
+  if (reached > 0) {
+    await platform.stderr.write(
+      `resuming after ${counted(reached, "item")}: those that the store no longer holds are put again (--resume ${path} skips this check)\n`,
+    );
+  }
+}
+
+async function store(
+  platform: Platform,
+  settings: Settings & { readonly journal: ImportJournal },
+  input: Input,
+  { faults, progress, isStopped }: Reporting,
+): Promise<ImportCounts> {
+  const withUnread = (counts: ImportCounts) => ({
+    ...counts,
+    resumed: counts.resumed + input.read.resumed,
+  });
+  const counts = await runImport(platform, input.items, {
+    ...settings,
+    onFault: faults,
+    onProgress: (now) => progress.update(input.done(), note(withUnread(now))),
+    isStopped,
+  });
+  return withUnread(counts);
+}
+
+async function checkOnly(
+  input: Input,
+  { faults, progress, isStopped }: Reporting,
+): Promise<ImportCounts> {
+  const counts: ImportCounts = { imported: 0, resumed: 0, expired: 0, failed: 0 };
+  for await (const parsed of input.items) {
+    if (isStopped()) break;
+    progress.update(input.done(), `${input.read.items} checked`);
+    if (parsed.status === "item") continue;
+    counts.failed += 1;
+    faults(parsed.fault);
+  }
+  return counts;
+}

@@ -1,0 +1,107 @@
+/** Splits CSV (RFC 4180) into rows, and finds its header and delimiter. */
+import { type CsvError, parse } from "csv-parse";
+import { byteString } from "../../core/base/bytes.ts";
+import { ITEM_BYTES_MAX } from "../bulk/bulk-read.ts";
+import { BulkSyntaxError, readUtf8 } from "../bulk/bulk-source.ts";
+import { joined } from "../kit/value-parts.ts";
+
+const DELIMITERS = [",", ";", "\t", "|"];
+/** The header must be within this many bytes and lines. */
+const HEAD_BYTES = 64 * 1024;
+const HEAD_LINES = 20;
+const LINE_BREAK = /\r\n|\r|\n/g;
+
+const QUOTING = 'Put such a cell in double quotes, and write each quote in it as ""';
+const REASONS: Readonly<Record<string, string>> = {
+  CSV_QUOTE_NOT_CLOSED: "a quote is never closed. Is the file complete?",
+  CSV_INVALID_CLOSING_QUOTE: `a cell continues after its closing quote. ${QUOTING}`,
+  INVALID_OPENING_QUOTE: `a cell has a quote but does not begin with one. ${QUOTING}`,
+  CSV_MAX_RECORD_SIZE: `it is longer than ${ITEM_BYTES_MAX} bytes`,
+};
+
+export interface CsvRow {
+  /** The row's first line, 1-based. */
+  readonly line: number;
+  /** One character per byte, so that the caller can reject a single row that is not UTF-8. */
+  readonly cells: readonly string[];
+}
+
+export interface HeaderSearch {
+  /** The header is the first line with a cell that matches. */
+  isKeyColumn(cell: string): boolean;
+  /** Receives the lines above the header that have text. */
+  onTitle(line: number): void;
+}
+
+/** Yields the header, then every row that is not empty. Yields nothing without a header. @throws BulkSyntaxError */
+export async function* readRows(
+  stream: AsyncIterable<Uint8Array>,
+  search: HeaderSearch,
+): AsyncGenerator<CsvRow, void, void> {
+  const chunks = readUtf8(stream);
+  let head: Uint8Array = new Uint8Array(0);
+  while (head.length < HEAD_BYTES) {
+    const { done, value } = await chunks.next();
+    if (done === true) break;
+    head = joined([head, value]);
+  }
+  const header = findHeader(byteString(head.subarray(0, HEAD_BYTES)), search);
+  if (header === null) return;
+  const push = createSplitter(header.delimiter, header.line);
+  yield* push(head.subarray(header.offset));
+  // Copy, because the reader may reuse its buffer.
+  for await (const chunk of chunks) yield* push(chunk.slice());
+  yield* push(null);
+}
+
+function findHeader(head: string, search: HeaderSearch) {
+  const lines = head.split(/(?<=\n|\r(?!\n))/, HEAD_LINES);
+  for (const [index, text] of lines.entries()) {
+    const cellsBy = (delimiter: string) =>
+      text.split(delimiter).map((cell) => cell.replaceAll('"', ""));
+    const delimiter = DELIMITERS.find(
+      (each) => text.includes(each) && cellsBy(each).some(search.isKeyColumn),
+    );
+    if (delimiter === undefined) continue;
+    const above = lines.slice(0, index);
+    for (const [at, title] of above.entries()) {
+      // `sep=;` tells Excel the delimiter.
+      if (!/^(?:"?sep=)?[\s,;|"]*$/i.test(title)) search.onTitle(at + 1);
+    }
+    return { delimiter, line: index + 1, offset: above.join("").length };
+  }
+  return null;
+}
+
+/** The function yields the rows that a chunk completes. Null ends the input. */
+function createSplitter(delimiter: string, firstLine: number) {
+  const rows: CsvRow[] = [];
+  let line = firstLine;
+  const parser = parse({
+    delimiter,
+    encoding: "latin1",
+    record_delimiter: ["\r\n", "\n", "\r"],
+    relax_column_count: true,
+    max_record_size: ITEM_BYTES_MAX,
+    // The stream itself would discard the rows before an error.
+    on_record: (cells: string[]) => {
+      if (cells.some((cell) => /[^ \t]/.test(cell))) rows.push({ line, cells });
+      line += 1 + (cells.join().match(LINE_BREAK)?.length ?? 0);
+      return null;
+    },
+  });
+  // The callbacks of write and end receive the same error.
+  parser.on("error", () => undefined);
+  return async function* push(chunk: Uint8Array | null): AsyncGenerator<CsvRow, void, void> {
+    const error = await new Promise<unknown>((resolve) => {
+      if (chunk === null) parser.end(resolve);
+      else parser.write(chunk, resolve);
+    });
+    yield* rows.splice(0);
+    if (!(error instanceof Error)) return;
+    const reason = REASONS[(error as CsvError).code] ?? error.message;
+    throw new BulkSyntaxError(`Cannot read the row in line ${line}, or any after it: ${reason}`, {
+      cause: error,
+    });
+  };
+}

@@ -1,0 +1,187 @@
+/** Turns the rows of a CSV file into items. Its header names the fields. */
+import { bytesFromByteString } from "../../core/base/bytes.ts";
+import { kindOf } from "../bulk/bulk-fields.ts";
+import {
+  checkItem,
+  type Fields,
+  ITEM_FIELDS,
+  NOT_UTF8,
+  type ParsedItem,
+  readJson,
+} from "../bulk/bulk-item.ts";
+import { BulkSyntaxError } from "../bulk/bulk-source.ts";
+import { CliError } from "../kit/errors.ts";
+import { parseExpires } from "../kit/expiry.ts";
+import { counted, textOrUndefined } from "../kit/output.ts";
+import { type CsvRow, readRows } from "./csv-rows.ts";
+import { SourceNotes } from "./source-notes.ts";
+
+export interface CsvOptions {
+  /** With neither `valueColumn` nor a column named value, the value is the whole row as a JSON object. */
+  readonly keyColumn?: string | undefined;
+  /** Columns that name no field are then left out, with a warning. */
+  readonly valueColumn?: string | undefined;
+}
+
+interface Header {
+  /** As written. Empty for a column without a name. */
+  readonly names: readonly string[];
+  /** The item field of each column. */
+  readonly fields: readonly string[];
+  readonly isWholeRow: boolean;
+}
+
+/** @throws BulkSyntaxError */
+export async function* readCsv(
+  stream: AsyncIterable<Uint8Array>,
+  options: CsvOptions = {},
+  notes = new SourceNotes(),
+): AsyncGenerator<ParsedItem, void, void> {
+  const { keyColumn = "key" } = options;
+  const rows = readRows(stream, {
+    isKeyColumn: (cell) => folded(decoded(cell) ?? "") === folded(keyColumn),
+    onTitle: (line) => notes.warnings.add(`line ${line} is above the header, and is left out`),
+  });
+  const { value: first } = await rows.next();
+  if (first === undefined) {
+    throw new BulkSyntaxError(
+      `Cannot read the file: it has no header with a column ${JSON.stringify(keyColumn)} and at least one more. ` +
+        "Begin it with a line such as key,value, or name the column of the keys with --key-column",
+    );
+  }
+  const header = readHeader(first, options, notes);
+  const headerText = JSON.stringify(first.cells);
+  // The journal's checksums must change when the same rows would give other items.
+  const meaning = encodeURIComponent(JSON.stringify(header));
+  let index = 0;
+  for await (const { line, cells } of rows) {
+    const text = JSON.stringify(cells);
+    const key = decoded(cells[header.fields.indexOf("key")] ?? "") ?? null;
+    // Each part of a concatenated file may have its own byte order mark.
+    if (text.replace("\xef\xbb\xbf", "") === headerText) {
+      notes.skip("repeats the header", `line ${line}`);
+      continue;
+    }
+    const raw = { text: bytesFromByteString(meaning + text), line, index: index++, isLine: true };
+    yield checkItem(raw, key, () => fieldsOf(header, cells));
+  }
+}
+
+function decoded(cell: string): string | undefined {
+  return textOrUndefined(bytesFromByteString(cell));
+}
+
+/** `Content Type` and `content_type` name the same column. */
+function folded(name: string): string {
+  return name.trim().toLowerCase().replaceAll(/[\s-]/g, "_");
+}
+
+function readHeader({ line, cells }: CsvRow, options: CsvOptions, notes: SourceNotes): Header {
+  const refusal = (reason: string) =>
+    new BulkSyntaxError(`Cannot use the header in line ${line}: ${reason}`);
+  const names = cells.map(decoded).filter((name) => name !== undefined);
+  if (names.length < cells.length) throw refusal(NOT_UTF8);
+  if (names.some((name) => name !== name.trim())) {
+    throw refusal(
+      "it has spaces around its names. Remove the padding from all rows: it would become part of keys and values",
+    );
+  }
+  const { keyColumn, valueColumn } = options;
+  const fields = names.map((name) => fieldOfColumn(folded(name), options));
+  const twice = fields.find((field, at) => field !== "" && fields.indexOf(field) !== at);
+  if (twice !== undefined) throw refusal(`it has two columns named ${JSON.stringify(twice)}`);
+  if (!fields.includes("value") && (valueColumn !== undefined || !fields.includes("value_b64"))) {
+    if (keyColumn !== undefined && valueColumn === undefined)
+      return { names, fields, isWholeRow: true };
+    throw refusal(
+      `it has no column ${JSON.stringify(valueColumn ?? "value")}. Name one with --value-column, ` +
+        "or give only --key-column to store each row as a JSON object",
+    );
+  }
+  const unknown = names.filter(
+    (name, at) => name !== "" && !ITEM_FIELDS.includes(fields[at] ?? ""),
+  );
+  for (const name of unknown.map((each) => JSON.stringify(each))) {
+    if (valueColumn === undefined) {
+      throw refusal(
+        `unknown column ${name}, want some of ${ITEM_FIELDS.join(", ")}. With --value-column, other columns are left out`,
+      );
+    }
+    notes.warnings.add(`the column ${name} is left out`);
+  }
+  return { names, fields, isWholeRow: false };
+}
+
+function fieldOfColumn(
+  name: string,
+  { keyColumn = "key", valueColumn = "value" }: CsvOptions,
+): string {
+  if (name === folded(keyColumn)) return "key";
+  if (name === folded(valueColumn)) return "value";
+  return name === "key" || name === "value" ? `other ${name}` : name;
+}
+
+/** @throws TypeError */
+function fieldsOf({ names, fields, isWholeRow }: Header, row: readonly string[]): Fields {
+  const cells = row.map(decoded).filter((cell) => cell !== undefined);
+  if (cells.length < row.length) throw new TypeError(NOT_UTF8);
+  const wanted = names.findLastIndex((name) => name !== "") + 1;
+  if (cells.length < wanted)
+    throw new TypeError(
+      `the row has ${counted(cells.length, "cell")}, but the header has ${wanted}`,
+    );
+  const stray = cells.findIndex((cell, at) => cell !== "" && (names[at] ?? "") === "");
+  if (stray !== -1) {
+    throw new TypeError(
+      `column ${stray + 1} has no name in the header. If a cell contains the delimiter, put it in double quotes`,
+    );
+  }
+  if (isWholeRow) {
+    const members = names.flatMap((name, at) => (name === "" ? [] : [[name, cells[at]]]));
+    const value = JSON.stringify(Object.fromEntries(members));
+    return { key: cells[fields.indexOf("key")], value, content_type: "application/json" };
+  }
+  const item: Record<string, unknown> = {};
+  for (const [at, field] of fields.entries()) {
+    if (ITEM_FIELDS.includes(field)) item[field] = parseCell(field, cells[at] ?? "");
+  }
+  // A table with both value columns fills one of them in each row.
+  if (item["value_b64"] === "" && "value" in item) item["value_b64"] = undefined;
+  else if (item["value"] === "" && "value_b64" in item) item["value"] = undefined;
+  return item;
+}
+
+function parseCell(field: string, cell: string): unknown {
+  if (field === "key" || field === "value" || field === "value_b64") return cell;
+  const text = cell.trim();
+  if (text === "") return undefined;
+  if (field === "metadata") return metadataOf(text);
+  if (field === "expiration") return expirationOf(text);
+  if (field === "base64" && /^(?:true|false|0|1)$/i.test(text)) return /^[t1]/i.test(text);
+  if (field === "expiration_ttl" && /^[1-9]\d{0,2}\.\d{3}$/.test(text))
+    throw new TypeError(
+      `the expiration_ttl ${text} is ambiguous: write it without a thousands separator`,
+    );
+  return text;
+}
+
+function metadataOf(text: string): unknown {
+  try {
+    return readJson(text);
+  } catch (cause) {
+    throw new TypeError(`want metadata to be JSON, not ${kindOf(text)}`, { cause });
+  }
+}
+
+/** Refuses what only a guess could read: local dates, and the day numbers of spreadsheets. */
+function expirationOf(text: string): number {
+  try {
+    const expiry = parseExpires(text);
+    if (expiry !== undefined && expiry.note === undefined) return expiry.unixSeconds;
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+  }
+  throw new TypeError(
+    `want expiration in unix seconds (1893456000) or as a time with its zone (2030-01-01T00:00Z), not ${kindOf(text)}`,
+  );
+}

@@ -1,0 +1,92 @@
+import { expect, test } from "bun:test";
+import { gzipSync } from "node:zlib";
+import { type CsvOptions, readCsv } from "../../../src/cli/sources/csv.ts";
+import { SourceNotes } from "../../../src/cli/sources/source-notes.ts";
+import { parsed } from "./parsed.ts";
+
+const CLEAN = 'key,value,expiration\n007,"say ""é""",1893456000\nb, 1.50 ,\nc,,\n';
+const ITEMS = [
+  { key: "007", value: 'say "é"', expires: 1893456000 },
+  { key: "b", value: " 1.50 " },
+  { key: "c", value: "" },
+];
+
+test.each(
+  Object.entries({
+    "nothing unusual": CLEAN,
+    "a byte order mark": `\uFEFF${CLEAN}`,
+    CRLF: CLEAN.replaceAll("\n", "\r\n"),
+    CR: CLEAN.replaceAll("\n", "\r"),
+    "mixed line ends": CLEAN.replace("\n", "\r\n"),
+    "no last line end": CLEAN.trimEnd(),
+    semicolons: CLEAN.replaceAll(",", ";"),
+    "Excel's sep line": `sep=|\n${CLEAN.replaceAll(",", "|")}`,
+    "tabs in UTF-16": Buffer.from(`\uFEFF${CLEAN.replaceAll(",", "\t")}`, "utf16le"),
+    "empty rows": `\n,,\n${CLEAN.replaceAll("\n", "\n\n,,\n")}`,
+    "empty columns": CLEAN.replaceAll("\n", ",,\n"),
+    "a quoted header in capitals": CLEAN.replace("key,value", '"Key","VALUE"'),
+    "an ISO time": CLEAN.replace("1893456000", "2030-01-01T01:00+01:00"),
+    gzip: gzipSync(CLEAN),
+  }),
+)("a file with %s gives the same items", async (_, file) => {
+  expect(await parsed(readCsv, file)).toEqual(ITEMS);
+});
+
+test.each([
+  ["", "no header"],
+  ["a,1\n", "no header"],
+  ["key,text\n", "--value-column"],
+  ["key,value,ttl\n", 'unknown column "ttl"'],
+  ["key,value,Value\n", "two columns"],
+  ["key, value\na, 1\n", "spaces around"],
+  ["key,value\na,1,5\n", "line 2: column 3 has no name"],
+  ["key,value\na\n", "line 2: the row has 1 cell"],
+  ["key,value\na,caf\xe9\n", "line 2: not UTF-8"],
+  ['key,value\na,"1\nb,2\n', "never closed"],
+  ["key,value,expiration\na,1,01/02/2030\n", "with its zone"],
+  ["key,value,expiration\na,1,2030-01-02 10:00\n", "with its zone"],
+  ["key,value,expiration\na,1,47484\n", "with its zone"],
+  ["key,value,expiration_ttl\na,1,3.600\n", "ambiguous"],
+  ["key,value,metadata\na,1,note\n", "metadata to be JSON"],
+])("%j is refused: %s", async (file, reason) => {
+  expect(await parsed(readCsv, Buffer.from(file, "latin1"))).toEqual([
+    expect.stringContaining(reason),
+  ]);
+});
+
+test("rows before a stray quote are kept, and its line counts the breaks within cells", async () => {
+  const value = `${"x".repeat(70_000)}\r\ny`;
+  expect(await parsed(readCsv, `key,value\r\na,"${value}"\r\n\r\nb,5" disk\r\n`, 1000)).toEqual([
+    { key: "a", value },
+    expect.stringContaining("line 5"),
+  ]);
+});
+
+test("every field of an item can be a column", async () => {
+  const file =
+    "key,value,value_b64,base64,metadata,Content Type,expiration_ttl\na,,aGk=,,[1],a/b,60\nb,aGk=,,TRUE,,,";
+  expect(await parsed(readCsv, file)).toEqual([
+    { key: "a", value: "hi", metadata: [1], contentType: "a/b", ttl: 60 },
+    { key: "b", value: "hi" },
+  ]);
+});
+
+test("named columns choose the key and the value, and what is left out is reported", async () => {
+  const notes = new SourceNotes();
+  const read = (options: CsvOptions) =>
+    parsed(
+      (stream) => readCsv(stream, options, notes),
+      "Users\nid,name,key\n7,Ada,x\nid,name,key\n",
+    );
+  expect(await read({ keyColumn: "id", valueColumn: "name" })).toEqual([
+    { key: "7", value: "Ada" },
+  ]);
+  expect([...notes.warnings]).toEqual([
+    expect.stringContaining("line 1"),
+    expect.stringContaining('"key"'),
+  ]);
+  expect(notes.skippedCount).toBe(1);
+  expect(await read({ keyColumn: "id" })).toEqual([
+    { key: "7", value: '{"id":"7","name":"Ada","key":"x"}', contentType: "application/json" },
+  ]);
+});
