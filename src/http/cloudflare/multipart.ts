@@ -86,7 +86,12 @@ export class MultipartParser {
     }
     const at = find(rest, HEAD_END);
     if (at > HEAD_BYTES_MAX) throw badBody(`A part has over ${HEAD_BYTES_MAX} bytes of headers`);
-    if (at + HEAD_END.length > rest.length) return false;
+    // Without its empty line, a part would take the next one's content. A delimiter may begin within HEAD_END.
+    const reach = at + LINE_END.length + this.#delimiter.length;
+    if (reach > rest.length) return false;
+    if (find(rest, this.#delimiter) <= at + LINE_END.length) {
+      throw badBody("A part of the form has no empty line between its headers and its content");
+    }
     const name = partName(byteString(rest.subarray(0, at)));
     if (this.#parts.has(name)) throw badBody(`The form has the part "${name}" twice`);
     this.#part = new Blocks();
