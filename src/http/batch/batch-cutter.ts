@@ -119,7 +119,8 @@ export class Blocks {
     for (let at = 0; at < bytes.length; ) {
       if (this.#used === this.#space.length) {
         this.end();
-        this.#space = new Uint8Array(BLOCK_BYTES);
+        // Blocks grow with the total, so that a short part of a form does not allocate a whole one.
+        this.#space = new Uint8Array(Math.min(BLOCK_BYTES, this.length));
       }
       const part = bytes.subarray(at, at + this.#space.length - this.#used);
       this.#space.set(part, this.#used);
