@@ -26,6 +26,7 @@ export function inputOf(target: Target, random: SeededRandom): Bytes {
       target.mutateStructure !== undefined && random.chance(0.5)
         ? target.mutateStructure(random)
         : mutateBytes(random.pick(target.samples), target, random);
+    if (target.isDeliverable?.(input) === false) continue;
     if (!target.samples.some((sample) => sample.length === input.length && sample.equals(input)))
       return input;
   }

@@ -10,6 +10,8 @@ export interface Target {
   readonly words: readonly string[];
   /** Makes half of the inputs, where most byte mutations would fail at the outermost syntax. */
   mutateStructure?(random: SeededRandom): Bytes;
+  /** False for an input that could never reach the parser. It does not count, and another is drawn. */
+  isDeliverable?(input: Bytes): boolean;
   /** True if the input is accepted, false if it is properly refused. Anything thrown is a finding. */
   check(input: Bytes, random: SeededRandom): boolean | Promise<boolean>;
 }

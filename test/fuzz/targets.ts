@@ -8,6 +8,14 @@ export const TARGETS = {
   "batch-msgpack": async () => (await import("./targets/batch.ts")).batchMsgpack,
   "watch-id": async () => (await import("./targets/watch.ts")).watchId,
   "watch-events": async () => (await import("./targets/watch.ts")).watchEvents,
+  "cloudflare-rest": async () => (await import("./targets/cloudflare-requests.ts")).cloudflareRest,
+  "cloudflare-binding": async () =>
+    (await import("./targets/cloudflare-requests.ts")).cloudflareBinding,
+  multipart: async () => (await import("./targets/cloudflare-bodies.ts")).multipart,
+  "bulk-pairs": async () => (await import("./targets/cloudflare-bodies.ts")).bulkPairs,
+  "bulk-keys": async () => (await import("./targets/cloudflare-bodies.ts")).bulkKeys,
+  "long-text": async () => (await import("./targets/cloudflare-bodies.ts")).longText,
+  "json-check": async () => (await import("./targets/cloudflare-bodies.ts")).jsonCheck,
 } satisfies Record<string, () => Promise<Target>>;
 
 export type TargetName = keyof typeof TARGETS;
