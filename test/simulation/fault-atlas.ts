@@ -81,7 +81,7 @@ export class FaultAtlas {
 
   #mayLoseOne(): boolean {
     const storage = this.#nodes.filter((other) => other.role === "storage");
-    const lost = storage.filter((other) => other.rebuilding || other.abstains || other.isSetBack);
+    const lost = storage.filter(hasLostData);
     // In the worst case all lost nodes are voters, and owners of the same shard.
     return [this.#fewestOwners, storage.length].every((all) => mayLoseOneMore(all, lost.length));
   }
@@ -96,7 +96,7 @@ export class FaultAtlas {
       const one = this.#nodes[index];
       if (one === undefined || one.part === "gone") return true;
       // A node with a corrupt row is rebuilding too.
-      return one.rebuilding || one.abstains || one.isSetBack || this.isRotten(index);
+      return hasLostData(one) || this.isRotten(index);
     };
     for (const set of voters) {
       const left = set.filter((index) => index !== node && !isLost(index));
@@ -270,6 +270,10 @@ export class FaultAtlas {
 /** A second node may be lost while the first is rebuilding only if an intact majority remains. */
 export function mayLoseOneMore(all: number, lost: number): boolean {
   return lost === 0 || all - lost - 1 >= majority(all);
+}
+
+function hasLostData(node: SimNode): boolean {
+  return node.rebuilding || node.abstains || node.isSetBack || node.mayBeReported;
 }
 
 function ackedDots(key: KeyState): Dot[] {

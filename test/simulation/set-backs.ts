@@ -31,6 +31,8 @@ const PATIENCE_MS = COPY_CHECK_WAIT_MS - 50;
 const ASK_WITHIN_MS = 1_500;
 /** Before it exits, the node waits for the other peers that it has asked. */
 const END_WITHIN_MS = 2_000;
+/** A copy check travels alone, and is shorter than this. */
+const COPY_CHECK_BYTES_MAX = 128;
 
 /** Traffic between the current process and a peer that has recorded a later state of its database. */
 interface Contact {
@@ -71,8 +73,8 @@ export class SetBacks {
   /** By node: rollbacks that the disk does not show. */
   readonly #unnoticed = new Map<number, SetBack>();
   readonly #ever = new Set<number>();
-  /** A rollback that no peer had on record, and that had therefore left the fault budget, was reported after all. */
-  wasReportedLate = false;
+  /** Short requests of all nodes, among them their copy checks. They are decoded only at a rollback. */
+  readonly #sent: PeerRequest[] = [];
 
   constructor(parts: {
     readonly nodes: readonly SimNode[];
@@ -101,7 +103,7 @@ export class SetBacks {
     const { disk, index } = node;
     node.isSetBack = true;
     this.#ever.add(index);
-    this.#unnoticed.set(index, {
+    const setBack: SetBack = {
       name: seenMetaOf(node),
       epochEnd: startsOf(disk),
       sequence: BigInt(disk.image().sequence),
@@ -109,13 +111,16 @@ export class SetBacks {
       contacts: new Map(),
       isTold: false,
       isExcused: false,
-    });
+    };
+    this.#unnoticed.set(index, setBack);
+    node.mayBeReported = this.#sent.some((request) => announcesMore(request, setBack));
     this.#review();
   }
 
   /** Called when the disk itself shows the loss, or was replaced. */
   noticed(index: number): void {
     (this.#nodes[index] as SimNode).isSetBack = false;
+    (this.#nodes[index] as SimNode).mayBeReported = false;
     this.#unnoticed.delete(index);
   }
 
@@ -154,6 +159,7 @@ export class SetBacks {
 
   /** Called when a process sends a request to a peer. */
   asked(process: SimProcess, to: number, request: PeerRequest): void {
+    if (request.body.length <= COPY_CHECK_BYTES_MAX) this.#sent.push(request);
     const setBack = this.#unnoticed.get(process.index);
     const contact = setBack?.process === process ? setBack.contacts.get(to) : undefined;
     if (setBack === undefined || contact === undefined || contact.isAsked) return;
@@ -184,7 +190,6 @@ export class SetBacks {
     setBack.contacts.delete(from);
     if (setBack.isTold || !isMore(said, setBack)) return;
     setBack.isTold = true;
-    this.wasReportedLate ||= this.#nodes[process.index]?.isSetBack === false;
     this.#count("rollback reported");
     this.#mustEnd(setBack, process);
   }
@@ -300,6 +305,13 @@ function responseIn({ request, response }: Exchange, setBack: SetBack): Said | n
   if (isRefusal !== 0) return null;
   const [epochEnd, sequence] = said as [number, number];
   return { epochEnd: BigInt(epochEnd), sequence: BigInt(sequence) };
+}
+
+function announcesMore(request: PeerRequest, setBack: SetBack): boolean {
+  const at = questionIn(request, setBack);
+  if (at < 0) return false;
+  const fields = decodeRequest(request.body).flat[3 * at + 2] as [Uint8Array, number, number];
+  return isMore({ epochEnd: BigInt(fields[1]), sequence: BigInt(fields[2]) }, setBack);
 }
 
 function isMore(said: Said, than: Said): boolean {

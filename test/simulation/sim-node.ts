@@ -40,6 +40,8 @@ export class SimNode {
   forgotten = false;
   /** The disk was rolled back to a snapshot, and a peer may still detect that. */
   isSetBack = false;
+  /** It was rolled back after it had announced a later state. That may be in flight, or only in a peer's memory. */
+  mayBeReported = false;
   /** A spare machine starts when the operator adds it. A machine that is gone never returns. */
   part: "spare" | "here" | "gone" = "here";
   weight = 1;

@@ -455,9 +455,6 @@ export class World {
     if (this.#isExplained(index, event)) return;
     // A shard's only owner has no peer to rebuild from.
     if (event === "all-owners-in-doubt" && fewestOwners(this.options) === 1) return;
-    // The atlas may have let a second owner lose its data meanwhile, and then the error is true.
-    const isOverBudget = this.setBacks.wasReportedLate && this.atlas.bereft.size > 1;
-    if (event === "all-owners-in-doubt" && isOverBudget) return;
     // The atlas protects only the owners of keys. A shard without keys may lose most of its owners.
     if (event === "all-owners-in-doubt" && this.ring?.haveMajority(this.atlas.bereft, index))
       return;
