@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import type { SeededRandom } from "../simulation/seeded-random.ts";
 
 export type Bytes = Buffer<ArrayBuffer>;
@@ -26,7 +27,16 @@ export function attempt<T>(
   try {
     return parse();
   } catch (error) {
-    if (error instanceof allowed) return REFUSED;
-    throw error;
+    if (!(error instanceof allowed)) throw error;
+    if (error instanceof TypeError) assertDeliberate(error.message);
+    return REFUSED;
   }
+}
+
+/** Some parsers refuse with a TypeError, which the engine also throws for a bug. */
+export function assertDeliberate(message: string): void {
+  assert.doesNotMatch(
+    message,
+    /Cannot (?:read prop|convert)|is not (?:a function|an object|iterable)/,
+  );
 }

@@ -16,6 +16,11 @@ export const TARGETS = {
   "bulk-keys": async () => (await import("./targets/cloudflare-bodies.ts")).bulkKeys,
   "long-text": async () => (await import("./targets/cloudflare-bodies.ts")).longText,
   "json-check": async () => (await import("./targets/cloudflare-bodies.ts")).jsonCheck,
+  csv: async () => (await import("./targets/import-files.ts")).csv,
+  "json-map": async () => (await import("./targets/import-files.ts")).jsonMap,
+  "json-items": async () => (await import("./targets/import-files.ts")).jsonItems,
+  "deno-key": async () => (await import("./targets/deno-kv.ts")).denoKey,
+  "deno-value": async () => (await import("./targets/deno-kv.ts")).denoValue,
 } satisfies Record<string, () => Promise<Target>>;
 
 export type TargetName = keyof typeof TARGETS;
