@@ -29,7 +29,7 @@ import { oneAtATime } from "./serial-requests.ts";
 const HEADERS_TIMEOUT_MS = 10_000;
 /**
  * Limits against slow or endless requests (Node's defaults are 60 s and 300 s). Node has one timeout for all requests,
- * so it must fit the largest body at the minimum rate: 18 minutes. Much earlier, the application aborts slow large
+ * so it must fit the largest body at the minimum rate: 26 minutes. Much earlier, the application aborts slow large
  * bodies and `endLate` slow small ones.
  */
 const LIMITS = {
@@ -43,7 +43,7 @@ const LIMITS = {
 type Incoming = IncomingMessage & { rawBody?: Buffer };
 /** What @hono/node-server passes along with a request. */
 interface Exchange {
-  readonly incoming: IncomingMessage;
+  readonly incoming: Incoming;
   readonly outgoing: ServerResponse;
 }
 /** Leaves room for requests beside the most watchers that a node takes. */
@@ -56,13 +56,16 @@ export async function listenClient(
   options: ClientListenOptions,
   shortBodyMs = SHORT_BODY_MS,
 ): Promise<Listener> {
-  const handle = (request: Request, incoming: Incoming, outgoing?: ServerResponse) =>
+  const handle = (request: Request, { incoming, outgoing }: Exchange, isComplete: boolean) =>
     fastPath?.takeResponse(incoming.socket) ??
     options.fetch(request, {
       rawTarget: incoming.url ?? "",
       wireHeaders: incoming.headers,
       wireBody: incoming.rawBody,
-      respondLive: outgoing && ((headers, body) => sendLiveBody(outgoing, headers, body)),
+      respondLive: isComplete
+        ? (headers, body) => sendLiveBody(outgoing, headers, body)
+        : undefined,
+      statusLine: outgoing,
       // The adapter would write a stream's error to stderr.
       breakOff: () => incoming.socket.destroy(),
       // Readable.toWeb copies each chunk.
@@ -71,12 +74,12 @@ export async function listenClient(
   // `hostname` is for requests without a Host header, such as HAProxy's HTTP/1.0 health checks.
   const how = { errorHandler: respondWithError, hostname: "localhost" };
   const response = getRequestListener(
-    (request, env) => handle(request, (env as Exchange).incoming, (env as Exchange).outgoing),
+    (request, env) => handle(request, env as Exchange, true),
     how,
   );
   const respondToArriving = getRequestListener(async (request, env) => {
     const { incoming, outgoing } = env as Exchange;
-    const response = await handle(request, incoming);
+    const response = await handle(request, env as Exchange, false);
     await finishBody(incoming, outgoing);
     return response;
   }, how);

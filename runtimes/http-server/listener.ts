@@ -52,6 +52,7 @@ export type ClientFetch = (
     readonly respondLive?:
       | ((headers: Record<string, string>, body: LiveBody) => Response)
       | undefined;
+    readonly statusLine?: { statusMessage: string } | undefined;
     readonly breakOff?: () => void;
     readonly isBodyOurs?: true;
     readonly isHost?: true;

@@ -14,7 +14,12 @@ import { parseCorsOrigin } from "./auth/cors-origins.ts";
 import { maskedLogger } from "./auth/masked-logger.ts";
 import { createOriginGuard } from "./auth/origin-guard.ts";
 import { releaseBody } from "./body/body.ts";
-import { isCloudflare, refuseCloudflare, serveCloudflare } from "./cloudflare/cloudflare-routes.ts";
+import {
+  cloudflareRoutes,
+  isCloudflare,
+  refuseCloudflare,
+  serveCloudflare,
+} from "./cloudflare/cloudflare-routes.ts";
 import type { HttpDeps } from "./message/deps.ts";
 import { WireHeaderReader } from "./message/header-reader.ts";
 import {
@@ -98,7 +103,7 @@ export function createApp(given: HttpDeps): HttpApp {
       releaseBody(req);
     }
   };
-  return { fetch, routes };
+  return { fetch, routes: [...routes, ...cloudflareRoutes(parts)] };
 }
 
 /** Requests that match no route count too, under the operation that they were meant for. */
@@ -212,6 +217,7 @@ function createRequestOpener(deps: HttpDeps): RequestOpener {
       breakOff: info?.breakOff ?? null,
       isBodyOurs: info?.isBodyOurs === true,
       wireBody: info?.wireBody ?? null,
+      statusLine: info?.statusLine,
       bodies,
       heldBytes: 0,
       lease: null,

@@ -1,9 +1,9 @@
 import type { ClusterConfig } from "../cluster/layout/cluster-options.ts";
 import type { ReceiptLimits } from "../core/atomic/ledger.ts";
 import {
-  BATCH_BYTES_MAX,
   BODY_BYTES_PER_SECOND_MIN,
   BODY_BYTES_UNTIMED,
+  CLOUDFLARE_BULK_BYTES_MAX,
   REQUEST_TIMEOUT_MAX_MS,
 } from "../core/base/limits.ts";
 import type { WatchLimits } from "../replication/watch/hub-parts.ts";
@@ -13,7 +13,9 @@ export const VERSION = "0.2.0";
 
 /** `longestMs`: the largest client body at the lowest allowed rate. Bodies up to `untimedBytes` have no timer. */
 export const BODY_TIMES = {
-  longestMs: REQUEST_TIMEOUT_MAX_MS + (BATCH_BYTES_MAX / BODY_BYTES_PER_SECOND_MIN) * 1000,
+  longestMs:
+    REQUEST_TIMEOUT_MAX_MS +
+    Math.ceil(CLOUDFLARE_BULK_BYTES_MAX / BODY_BYTES_PER_SECOND_MIN) * 1000,
   untimedBytes: BODY_BYTES_UNTIMED,
 };
 

@@ -50,6 +50,7 @@ const NOBODY: readonly Caller[] = [
 interface Row {
   readonly target: string;
   readonly body?: string;
+  readonly headers?: Readonly<Record<string, string>>;
   /** For callers that are admitted. */
   readonly status: number;
   /** All callers, or the admitted ones. The others get 403 with a valid token, and 401 without. */
@@ -63,7 +64,51 @@ const NEW_TOKEN = JSON.stringify({ grants: [{ allow: ["read"], namespace: "defau
 
 const PLAN = '{"plan":"join@1"}';
 
+const TITLE = '{"title":"A title"}';
+const CLOUDFLARE: readonly [method: string, path: string, open: Row["open"], body?: string][] = [
+  ["GET", "", [...ANY_IN_DEFAULT, "otherNamespace", "metrics"]],
+  ["POST", "", [], TITLE],
+  ["GET", "/{ns}", [...ANY_IN_DEFAULT, "metrics"]],
+  ["PUT", "/{ns}", [], TITLE],
+  ["DELETE", "/{ns}", []],
+  ["GET", "/{ns}/values/{key}", ["readOnly"]],
+  ["PUT", "/{ns}/values/{key}", ["writeOnly"], "x"],
+  ["DELETE", "/{ns}/values/{key}", ["writeOnly"]],
+  ["GET", "/{ns}/metadata/{key}", ["readOnly"]],
+  ["GET", "/{ns}/keys", ["listOnly"]],
+  ["PUT", "/{ns}/bulk", ["writeOnly"], `[{"key":"${KEY}","value":""}]`],
+  ["DELETE", "/{ns}/bulk", ["writeOnly"], `["${KEY}"]`],
+  ["POST", "/{ns}/bulk/delete", ["writeOnly"], `["${KEY}"]`],
+  ["POST", "/{ns}/bulk/get", ["readOnly"], `{"keys":["${KEY}"]}`],
+];
+
+function cloudflareRow([method, below, open, body]: (typeof CLOUDFLARE)[number]): [string, Row] {
+  const path = `/client/v4/accounts/{account}/storage/kv/namespaces${below}`;
+  const target = path
+    .replace("{account}", "a")
+    .replace("{ns}", open.length === 0 ? "other" : "default")
+    .replace("{key}", KEY)
+    .replace(/keys$/, `keys?prefix=${PREFIX}`);
+  return [`${method} ${path}`, { target, status: 200, open, ...(body && { body }) }];
+}
+
+const BOUND = { status: 200, headers: { "gyre-binding": "default" } };
+/** workerd's binding has no routes, because every path is a key. */
+const BINDING_ROWS: Readonly<Record<string, Row>> = {
+  "GET of a binding": { ...BOUND, target: `/${KEY}`, open: ["readOnly"] },
+  "PUT of a binding": { ...BOUND, target: `/${KEY}`, body: "x", open: ["writeOnly"] },
+  "DELETE of a binding": { ...BOUND, target: `/${KEY}`, open: ["writeOnly"] },
+  "GET / of a binding": { ...BOUND, target: `/?prefix=${PREFIX}`, open: ["listOnly"] },
+  "POST of a binding": {
+    ...BOUND,
+    target: "/bulk/get",
+    body: `{"keys":["${KEY}"]}`,
+    open: ["readOnly"],
+  },
+};
+
 const ROWS: Readonly<Record<string, Row>> = {
+  ...Object.fromEntries(CLOUDFLARE.map(cloudflareRow)),
   "GET /v1/kv/{ns}/{key}": { target: `/v1/kv/default/${KEY}`, status: 200, open: ["readOnly"] },
   "PUT /v1/kv/{ns}/{key}": {
     ...{ target: `/v1/kv/default/${KEY}`, body: "x", status: 204, open: ["writeOnly"] },
@@ -157,11 +202,14 @@ async function statusOf(
   row: Row,
   caller: Caller,
 ): Promise<number> {
-  const headers = { ...CALLERS[caller](world.access), ...JSON_TYPE };
+  const headers = { ...CALLERS[caller](world.access), ...JSON_TYPE, ...row.headers };
   const body = row.body === undefined ? {} : { body: row.body };
   const response = await world.call(method, row.target, { headers, ...body });
   const isRefused = response.status === 401 || response.status === 403;
-  if (isRefused && method !== "HEAD") {
+  const hasError = isRefused && method !== "HEAD";
+  if (hasError && (row.headers === BOUND.headers || row.target.startsWith("/client/"))) {
+    expect(await response.json()).toMatchObject({ success: false, errors: [{ code: 10000 }] });
+  } else if (hasError) {
     const { code } = await problemOf(response);
     expect(code).toBe(response.status === 401 ? "unauthorized" : "forbidden");
   }
@@ -178,7 +226,7 @@ describe("access to routes", () => {
     expect(Object.keys(ROWS).sort()).toEqual(routes.sort());
   });
 
-  for (const [name, row] of Object.entries(ROWS)) {
+  for (const [name, row] of Object.entries({ ...ROWS, ...BINDING_ROWS })) {
     test(`${name} gives each caller the expected status`, async () => {
       const [method = ""] = name.split(" ");
       for (const each of method === "GET" ? ["GET", "HEAD"] : [method]) {

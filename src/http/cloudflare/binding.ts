@@ -11,11 +11,12 @@ import {
 import { badRequest, type HttpProblem } from "../message/problem.ts";
 import { bulkGetResponse } from "./bulk-get.ts";
 import type { Call, Methods, Resource } from "./call.ts";
-import { errorResponse, statusOf } from "./errors.ts";
+import { errorResponse, messageOf, statusOf } from "./errors.ts";
 import { deleteKey, EXPIRY_OPTIONS, listKeys, putBody, valueResponse } from "./keys.ts";
 import { countOf, expirationOf, metadataOfBytes, staleSecondsOf } from "./rules.ts";
 
 const METADATA_HEADER = "cf-kv-metadata";
+const REASON_CHARACTERS_MAX = 1024;
 const BULK_GET_FRAME = { before: "", after: "", showsExpiration: false };
 
 const KEY: Methods = {
@@ -40,6 +41,10 @@ export function bindingResource({ method, path }: HttpRequest, namespace: string
 /** workerd turns every 404 into `null`, so a wrong namespace would look like an empty one. */
 export function bindingError(req: HttpRequest, problem: HttpProblem): Response {
   if (problem.code === "not_found") return errorResponse(req, problem);
+  if (req.statusLine !== undefined) {
+    // The status line is all that a Worker learns of an error.
+    req.statusLine.statusMessage = asciiLine(messageOf(problem)).slice(0, REASON_CHARACTERS_MAX);
+  }
   return errorResponse(req, problem, problem.status === 404 ? 400 : statusOf(problem));
 }
 

@@ -8,7 +8,7 @@ import type { BatchOperation } from "../../service/inputs.ts";
 import { checkWrite, valueBytesMaxOf } from "../../service/kinds.ts";
 import { Pace } from "../../service/pace.ts";
 import { allowKey, demandNamespace } from "../../service/permissions.ts";
-import type { Refusal } from "../../service/refusal.ts";
+import { invalid, type Refusal } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import { feedBody } from "../body/feed-body.ts";
 import { inItem, KeysParser, PairsParser } from "./bulk-bodies.ts";
@@ -72,8 +72,11 @@ async function checkedWrites(
 
 /** A busy node completes only part of a batch. The rest is sent again for as long as each batch makes progress. */
 async function writeAll(call: Call, writes: readonly Write[]) {
+  const { signal } = call.req.raw;
   let left = writes;
   while (left.length > 0) {
+    // A client that gave up may have written newer values since.
+    if (signal.aborted) return { left, cause: invalid("The client has disconnected") };
     const results = await writeSome(call, left);
     left = left.filter((_, index) => results[index] !== null);
     const refusals = results.filter((result) => result !== null);

@@ -58,12 +58,17 @@ export function errorResponse(
 ): Response {
   const error = {
     code: codeOf(problem),
-    message: hideTokens(problem.message),
+    message: messageOf(problem),
     gyre: { code: problem.code, ...problem.extra },
   };
   const headers = { ...plainHeaders(req, "application/json"), ...problem.headers };
   const body = JSON.stringify({ success: false, errors: [error], messages: [], result });
   return respond(req, status, headers, body);
+}
+
+/** The service advises a retry with an idempotency key, which these protocols do not have. */
+export function messageOf({ message }: HttpProblem): string {
+  return hideTokens(message).replace(" with the same idempotency key", "");
 }
 
 /** Cloudflare has neither 409 nor 422, and its SDK would retry a 409. */

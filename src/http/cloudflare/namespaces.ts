@@ -75,7 +75,6 @@ export async function renameNamespace(call: Call): Promise<object> {
 }
 
 export async function removeNamespace({ deps, namespace }: Call): Promise<null> {
-  await deps.service.findNamespace(namespace);
   await deleteNamespace(deps, namespace);
   await forgetTitle(deps, namespace);
   return null;

@@ -63,10 +63,12 @@ function titleOf(outcome: ItemOutcome): string | null | Refusal {
 
 export async function storeTitle(deps: HttpDeps, { id, title }: Titled): Promise<void> {
   if (!hasTitles(deps)) await createPlainNamespace(deps, TITLES_NAMESPACE);
-  const outcome = await deps.service.put(EVERYTHING, {
-    namespace: TITLES_NAMESPACE,
-    key: id,
-    options,
+  const { service } = deps;
+  const input = { namespace: TITLES_NAMESPACE, key: id, options };
+  const outcome = await service.put(EVERYTHING, {
+    ...input,
+    // With a context, the new title wins whatever the nodes' clocks say.
+    context: service.contextAfter(accepted(await service.get(EVERYTHING, input))),
     contentType: "text/plain; charset=utf-8",
     expiry: { ttlSeconds: 0 },
     receive: (intake) => intake.whole(utf8Encode(title)),

@@ -34,6 +34,8 @@ export interface RequestInfo {
   readonly respondLive?: ((headers: HeaderRecord, body: LiveBody) => Response) | undefined;
   /** Closes the connection in mid-response, where failing the stream would have side effects (Node, Deno). */
   readonly breakOff?: () => void;
+  /** Takes the reason phrase, which no runtime copies from a Response (Node, Deno). */
+  readonly statusLine?: { statusMessage: string } | undefined;
   /** Each chunk of a streamed body has its own unshared buffer, which may be freed after reading. */
   readonly isBodyOurs?: true;
   /** The request comes from the application that embeds this node, and needs no access token. */
@@ -75,8 +77,9 @@ export interface HttpRequest {
   readonly startedMs: number;
   readonly isHost: boolean;
   readonly respond: Respond;
-  /** These four are described in RequestInfo. */
+  /** These five are described in RequestInfo. */
   readonly respondLive?: RequestInfo["respondLive"];
+  readonly statusLine?: RequestInfo["statusLine"];
   readonly breakOff: (() => void) | null;
   readonly isBodyOurs: boolean;
   readonly wireBody: Uint8Array | null;

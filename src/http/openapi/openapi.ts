@@ -4,6 +4,7 @@
  */
 import { PROBLEM_CODES } from "../message/problem.ts";
 import { clusterBackupPaths, namespacePaths, rebalancePaths, tokenPaths } from "./admin-paths.ts";
+import { cloudflarePaths } from "./cloudflare-paths.ts";
 import { type Json, json, operation, ref, response } from "./operation.ts";
 import { HEADERS, PARAMETERS } from "./parameters.ts";
 import { jsonSchemas } from "./schemas.ts";
@@ -273,7 +274,7 @@ export function openApiDocument(version: string): Json {
         "A self-hosted, multi-region, always-writable key-value store for edge applications.",
       description:
         "Unknown or malformed options are refused with 400, never ignored. " +
-        "Errors are application/problem+json (RFC 9457) with a stable `code`.",
+        "Errors are application/problem+json (RFC 9457) with a stable `code`, except on Cloudflare's routes.",
     },
     security: [{ clientToken: [] }],
     paths: {
@@ -285,6 +286,7 @@ export function openApiDocument(version: string): Json {
       ...tokenPaths(),
       ...opsPaths(),
       ...clusterBackupPaths(),
+      ...cloudflarePaths(),
     },
     components: {
       parameters: PARAMETERS,

@@ -1,5 +1,7 @@
 /** Parameters and headers of /openapi.json. */
 import {
+  CLOUDFLARE_LIST_LIMIT_MIN,
+  CLOUDFLARE_TTL_SECONDS_MIN,
   LIST_LIMIT_MAX,
   STALE_SECONDS_MAX,
   WATCH_BEAT_SECONDS_DEFAULT,
@@ -26,7 +28,27 @@ const matching = (pattern: string): Json => ({ ...STRING, pattern });
 const oneOf = (names: readonly string[]): Json => ({ ...STRING, enum: names });
 const text = (description: string): Json => ({ description, schema: STRING });
 
+const CLOUDFLARE_PARAMETERS: Json = {
+  account: path("account", "Any text: Gyre has no accounts."),
+  cloudflareKey: path("key", "1 to 512 bytes of UTF-8, percent-encoded. Not . or .."),
+  cloudflareLimit: query("limit", "Keys on a page.", {
+    ...COUNT,
+    minimum: CLOUDFLARE_LIST_LIMIT_MIN,
+    maximum: LIST_LIMIT_MAX,
+  }),
+  expiration: query("expiration", "When the value expires, in Unix seconds.", INTEGER),
+  expirationTtl: query("expiration_ttl", "Seconds until it expires. Wins over expiration.", {
+    ...INTEGER,
+    minimum: CLOUDFLARE_TTL_SECONDS_MIN,
+  }),
+  page: query("page", "The number of the page.", COUNT),
+  perPage: query("per_page", "Namespaces on a page.", { ...COUNT, maximum: LIST_LIMIT_MAX }),
+  order: query("order", "The field to sort by.", oneOf(["id", "title"])),
+  direction: query("direction", "The direction of the sort.", oneOf(["asc", "desc"])),
+};
+
 export const PARAMETERS: Json = {
+  ...CLOUDFLARE_PARAMETERS,
   ns: path("ns", "A namespace.", matching("^[a-z0-9][a-z0-9_-]{0,62}$")),
   key: path(
     "key",

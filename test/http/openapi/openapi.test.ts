@@ -1,4 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { REST_PATHS } from "../../../src/http/cloudflare/rest.ts";
+import { CLOUDFLARE_NAMESPACES } from "../../../src/http/message/paths.ts";
 import { PROBLEM_CODES } from "../../../src/http/message/problem.ts";
 import { openApiDocument } from "../../../src/http/openapi/openapi.ts";
 import type { Json } from "../../../src/http/openapi/operation.ts";
@@ -61,6 +63,15 @@ describe("/openapi.json", () => {
     ] as const;
     for (const [path, verb, options] of taken) {
       expect(parametersIn(path, verb, "query").sort()).toEqual([...options].sort());
+    }
+  });
+
+  test("names the query options of Cloudflare's routes", () => {
+    for (const [path, methods] of Object.entries(REST_PATHS)) {
+      for (const [method, { options = [] }] of Object.entries(methods)) {
+        const named = parametersIn(CLOUDFLARE_NAMESPACES + path, method.toLowerCase(), "query");
+        expect(named).toEqual([...options]);
+      }
     }
   });
 
