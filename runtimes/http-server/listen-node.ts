@@ -157,7 +157,8 @@ function fastPathOf(
  */
 function takeBody(incoming: Incoming): void {
   if (incoming.destroyed) return;
-  incoming.rawBody = (incoming.read() as Buffer | null) ?? Buffer.alloc(0);
+  // Without a length, Deno returns only the first buffered chunk.
+  incoming.rawBody = (incoming.read(incoming.readableLength) as Buffer | null) ?? Buffer.alloc(0);
 }
 
 function respondWithError(error: unknown): Response {

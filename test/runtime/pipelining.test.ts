@@ -202,3 +202,20 @@ test("a stop waits no longer than its grace for a request that does not end", as
   await listener.close(50);
   expect(await ended).toBe(0);
 });
+
+// Regression: Deno delivered only the first chunk, and a put stored that as the value.
+test("a body whose chunks all arrive with its head is delivered whole", async () => {
+  let received = "";
+  const listener = await listen(async (request) => {
+    received = await new Response(request.body).text();
+    return new Response(null, { status: 204 });
+  });
+  const socket = open(listener);
+  const responded = new Promise((resolve) => socket.once("data", resolve));
+  socket.write(
+    "PUT /a HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n" +
+      "4\r\none \r\n4\r\ntwo \r\n5\r\nthree\r\n0\r\n\r\n",
+  );
+  await responded;
+  expect(received).toBe("one two three");
+});
