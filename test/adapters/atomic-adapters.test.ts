@@ -1,5 +1,14 @@
 import { describe, expect } from "bun:test";
+import { EventEmitter, once } from "node:events";
+import { promisify } from "node:util";
 import { createSecondaryStorage } from "../../src/adapters/better-auth.ts";
+import {
+  createSessionStore,
+  type SessionData,
+  type SessionStoreOptions,
+} from "../../src/adapters/express-session.ts";
+import { createRateLimitStore } from "../../src/adapters/rate-limit-store.ts";
+import { reasonOf } from "../support/client-world.ts";
 import { withCluster } from "./cluster.ts";
 
 const claim = withCluster();
@@ -20,3 +29,139 @@ describe("better-auth's storage", () => {
     }
   });
 });
+
+describe("the rate-limit store", () => {
+  claim("takes nothing back below zero, or after the window's end", async (cluster) => {
+    const store = createRateLimitStore({ client: cluster.client() });
+    store.init({ windowMs: 900 });
+    const { resetTime } = await store.increment("k");
+    await store.decrement("k");
+    await store.decrement("k");
+    expect(await store.get("k")).toEqual({ totalHits: 0, resetTime });
+    await cluster.sleep(1_000);
+    await store.decrement("k");
+    expect(await store.get("k")).toBeUndefined();
+    expect((await store.increment("k")).totalHits).toBe(1);
+  });
+
+  claim("counts a hit once if its response is lost, and resets long keys", async (cluster) => {
+    const client = cluster.client();
+    const store = createRateLimitStore({ client });
+    store.init({ windowMs: 60_000 });
+    const key = "x".repeat(600);
+    for (const reset of [() => store.resetKey(key), store.resetAll]) {
+      client.onNextWrite((deliver) => deliver().then(() => Promise.reject(new TypeError("lost"))));
+      await store.increment(key);
+      expect((await store.get(key))?.totalHits).toBe(1);
+      await reset();
+      expect(await store.get(key)).toBeUndefined();
+    }
+  });
+
+  claim("needs one positive window", async (cluster) => {
+    const store = createRateLimitStore({ client: cluster.client() });
+    expect(await reasonOf(store.increment("k"))).toBeInstanceOf(TypeError);
+    store.init({ windowMs: 0 });
+    expect(await reasonOf(store.increment("k"))).toBeInstanceOf(RangeError);
+    expect(() => store.init({ windowMs: 1 })).toThrow(TypeError);
+  });
+});
+
+class Store extends EventEmitter {
+  createSession(_request: { sessionID: string }, data: SessionData): SessionData {
+    return { ...data };
+  }
+}
+
+function sessionsOf(options: SessionStoreOptions) {
+  const store = createSessionStore({ Store }, options);
+  const get = promisify(store.get<SessionData>);
+  return { store, get, set: promisify(store.set), touch: promisify(store.touch) };
+}
+
+const SESSION = { cookie: {} };
+
+describe("the session store", () => {
+  claim("keeps a session while it is touched", async (cluster) => {
+    const { get, set, touch } = sessionsOf({ client: cluster.client(), ttl: 1 });
+    await set("used", SESSION);
+    await cluster.sleep(600);
+    await touch("used", SESSION);
+    await cluster.sleep(600);
+    expect(await get("used")).toEqual(SESSION);
+    await cluster.sleep(600);
+    expect(await get("used")).toBeNull();
+  });
+
+  claim("returns the cookie's expiry as of the last touch", async (cluster) => {
+    const { get, set, touch } = sessionsOf({ client: cluster.client() });
+    const lasting = (hours: number) => ({
+      cookie: { expires: new Date(Date.now() + hours * 3_600_000) },
+    });
+    await set("rolling", lasting(1));
+    await touch("rolling", lasting(5));
+    const expiresMs = Date.parse(String((await get("rolling"))?.cookie.expires));
+    expect(Math.round((expiresMs - cluster.nodes.clock.wallMs()) / 3_600_000)).toBe(5);
+    await touch("rolling", lasting(-1));
+    expect(await get("rolling")).toBeNull();
+  });
+
+  claim("revives a destroyed session neither by a touch nor by a save", async (cluster) => {
+    const { store, get, set, touch } = sessionsOf({ client: cluster.client() });
+    await set("gone", SESSION);
+    const loaded = store.createSession({ sessionID: "gone" }, SESSION);
+    await promisify(store.destroy)("gone");
+    await touch("gone", loaded);
+    await set("gone", loaded);
+    await set("copy", loaded);
+    expect([await get("gone"), await get("copy")]).toEqual([null, SESSION]);
+  });
+
+  claim("lists, counts and clears its sessions", async (cluster) => {
+    const { store, set } = sessionsOf({ client: cluster.client(), prefix: "listed:" });
+    for (const id of ["a", "b"]) await set(id, SESSION);
+    expect(await promisify(store.all)()).toEqual({ a: SESSION, b: SESSION });
+    expect(await promisify(store.length)()).toBe(2);
+    await promisify(store.clear)();
+    expect(await promisify(store.length)()).toBe(0);
+  });
+
+  claim("emits the failure of a write that has no callback", async (cluster) => {
+    const { store } = sessionsOf({ client: cluster.client(), namespace: "default" });
+    store.destroy("id");
+    expect((await once(store, "error"))[0].name).toBe("WrongKindError");
+  });
+});
+
+claim(
+  "in another kind of namespace each says what it needs, and writes nothing",
+  async (cluster) => {
+    const client = cluster.client();
+    for (const namespace of ["default", "counters"]) {
+      const limits = createRateLimitStore({ client, namespace });
+      limits.init({ windowMs: 1_000 });
+      const calls = [
+        limits.increment("k"),
+        createSecondaryStorage({ client, namespace }).set("k", "v"),
+        sessionsOf({ client, namespace }).set("k", SESSION),
+      ];
+      for (const error of await Promise.all(calls.map(reasonOf)))
+        expect(String(error)).toMatch(/^WrongKindError: .*--kind atomic/);
+    }
+    expect(client.sent.filter(({ method }) => method !== "GET")).toEqual([]);
+  },
+);
+
+claim(
+  "an adapter that starts in an outage recovers, and then checks the kind once",
+  async (cluster) => {
+    const client = cluster.client();
+    const storage = createSecondaryStorage({ client });
+    client.intercept = () => Promise.reject(new TypeError("down"));
+    expect(await reasonOf(storage.get("k"))).toMatchObject({ name: "GyreConnectionError" });
+    client.intercept = (_request, deliver) => deliver();
+    client.sent.length = 0;
+    expect([await storage.get("k"), await storage.get("k")]).toEqual([null, null]);
+    expect(client.sent).toHaveLength(3);
+  },
+);

@@ -1,13 +1,27 @@
-import { afterAll, beforeAll, test } from "bun:test";
+import { afterAll, beforeAll, spyOn, test } from "bun:test";
+import { createHash } from "node:crypto";
 import { ClientCluster } from "../support/client-cluster.ts";
 
 /** Starts three nodes for the calling file. Returns a `test` whose body runs while their virtual time passes. */
 export function withCluster() {
   let cluster: ClientCluster;
+  let digest: { mockRestore(): void };
   beforeAll(async () => {
+    // The real one runs on another thread, and virtual time would not wait for it.
+    digest = spyOn(crypto.subtle, "digest").mockImplementation(
+      async (name: unknown, data: unknown) =>
+        Uint8Array.from(
+          createHash(String(name).replace("-", ""))
+            .update(data as Uint8Array)
+            .digest(),
+        ).buffer,
+    );
     cluster = await ClientCluster.start();
   });
-  afterAll(() => cluster.stop());
+  afterAll(async () => {
+    digest.mockRestore();
+    await cluster.stop();
+  });
   return (name: string, body: (cluster: ClientCluster) => Promise<void>) =>
     test(name, () => cluster.run(() => body(cluster)));
 }

@@ -187,8 +187,9 @@ const LEFT: Readonly<Record<string, readonly [string, string]>> = {
   "docs/guides/conflicts.md": ["list", "bread eggs milk"],
 };
 
-/** documented-programs.test.ts runs the programs of these pages. */
+/** documented-programs.test.ts or `npm run conformance` runs the programs of these pages. */
 const MANY_PROGRAMS = [
+  "docs/guides/adapters.md",
   "docs/guides/atomic.md",
   "docs/guides/client.md",
   "docs/guides/use-it-from.md",

@@ -40,6 +40,13 @@ const TYPED = `import { createClient, type GetResult, type GyreClient, GyreError
 import { coalesce } from "gyre/client/coalesce";
 import { withLock } from "gyre/client/lock";
 import { createRateLimiter } from "gyre/client/rate-limit";
+import { createSecondaryStorage } from "gyre/better-auth";
+export { createSessionStore } from "gyre/express-session";
+import { createKeyv5Store, createKeyvStore } from "gyre/keyv";
+import { createRateLimitStore } from "gyre/rate-limit-store";
+import createDriver from "gyre/unstorage";
+export const adapters = [createSecondaryStorage, createKeyv5Store, createKeyvStore, createRateLimitStore, createDriver]
+  .map((create) => create({ endpoints: "http://127.0.0.1:7101", prefix: "app:" }));
 const client: GyreClient = createClient({ endpoints: "http://127.0.0.1:7101", coalesce });
 export const fenced = (): Promise<number> => withLock(client, "job", ({ token }) => token);
 export const limiter = createRateLimiter(client, { algorithm: "local", limit: 20 });
@@ -100,6 +107,9 @@ test("reads, writes and reports errors", async () => {
   await expect(tryLock(client, "job")).rejects.toBeInstanceOf(WrongKindError);
   const limiter = require("gyre/client/rate-limit").createRateLimiter(client, { algorithm: "local", limit: 1 });
   await expect(limiter.limit("ann")).rejects.toBeInstanceOf(WrongKindError);
+  const driver = require("gyre/unstorage").createDriver({ client });
+  await driver.setItem("long".repeat(200), "item");
+  expect(await driver.getKeys()).toEqual(["long".repeat(200)]);
   const error = await createClient({ endpoints: closed }).put("k", "v").catch((error) => error);
   expect([error instanceof GyreConnectionError, error.maybeSent]).toEqual([true, false]);
 });
@@ -229,7 +239,13 @@ describe("the packed package, installed in an empty folder", () => {
     expect(stdout).toBe("");
     // A type argument of Uint8Array is an error before TypeScript 5.7, and the package's types are for 5.4 and newer.
     const types = join(app, "node_modules/gyre/dist");
-    const generic = ["src/client", "runtimes/embedded", "runtimes"]
+    const generic = [
+      "src/client",
+      "src/adapters",
+      "src/adapters/keyspace",
+      "runtimes/embedded",
+      "runtimes",
+    ]
       .flatMap((folder) => readdirSync(join(types, folder)).map((name) => join(folder, name)))
       .filter((name) => name.endsWith(".d.ts"))
       .filter((name) => readFileSync(join(types, name), "utf8").includes("Uint8Array<"));
@@ -265,6 +281,28 @@ test.each(["node", "bun", "deno"])(
     expect(output).toBe("hello from inside\n");
   },
 );
+
+test.each([
+  ["await import", "node"],
+  ["await import", "bun"],
+  ["await import", "deno run -A"],
+  ["require", "node"],
+  ["require", "node --no-experimental-require-module"],
+])("%s loads the adapters without their hosts on %s", (load, runtime) => {
+  const adapters = {
+    "gyre/better-auth": ["createSecondaryStorage"],
+    "gyre/express-session": ["createSessionStore"],
+    "gyre/keyv": ["createKeyv5Store", "createKeyvStore"],
+    "gyre/rate-limit-store": ["createRateLimitStore"],
+    "gyre/unstorage": ["createDriver", "default"],
+  };
+  const types = Object.entries(adapters).flatMap(([entry, names]) =>
+    names.map((name) => `console.log(typeof (${load}("${entry}")).${name});`),
+  );
+  const file = load === "require" ? "adapters.cjs" : "adapters.mjs";
+  writeFileSync(join(app, file), types.join("\n"));
+  expect(run([...runtime.split(" "), file])).toBe("function\n".repeat(types.length));
+});
 
 describe("require", () => {
   test.each(["node", "bun", "deno run -A"])("and import load one client on %s", (runtime) => {

@@ -1,0 +1,40 @@
+/** Runs @keyv/test-suite, which is written for Keyv 5 and vitest's runner, as checks. */
+import assert from "node:assert/strict";
+import {
+  keyvApiTests,
+  keyvIteratorTests,
+  keyvNamespaceTest,
+  keyvValueTests,
+} from "@keyv/test-suite";
+import { Keyv } from "keyv5";
+import { expect } from "vitest";
+import { check } from "../harness.ts";
+
+type Step = (context: { expect: typeof expect }) => unknown;
+
+/** All parts that test a store. The remaining one is for compression adapters. */
+export async function checkKeyvSuite(createStore: () => unknown): Promise<void> {
+  for (const part of [keyvApiTests, keyvValueTests, keyvNamespaceTest, keyvIteratorTests])
+    await checkPart(part, createStore);
+}
+
+async function checkPart(declare: typeof keyvApiTests, createStore: () => unknown): Promise<void> {
+  const before: Step[] = [];
+  const after: Step[] = [];
+  const tests: [name: string, body: Step][] = [];
+  const runner = {
+    beforeEach: (step: Step) => before.push(step),
+    afterEach: (step: Step) => after.push(step),
+    it: (name: string, body: Step) => tests.push([name, body]),
+  };
+  // The suite's declarations resolve to the Keyv 6 of this workspace.
+  declare(runner as never, Keyv as never, createStore);
+  for (const [name, body] of tests) {
+    await check(`@keyv/test-suite: ${name}`, async () => {
+      expect.setState({ assertionCalls: 0, expectedAssertionsNumber: null });
+      for (const step of [...before, body, ...after]) await step({ expect });
+      const { assertionCalls, expectedAssertionsNumber } = expect.getState();
+      assert.equal(assertionCalls, expectedAssertionsNumber ?? assertionCalls);
+    });
+  }
+}
