@@ -31,7 +31,7 @@ export async function connectRedis({ host, port, isTls }: RedisServer): Promise<
     failure ??= error instanceof AggregateError ? error.errors[0] : error;
   });
   const explained = (cause: Error): Error =>
-    (failure ?? cause).name === "ParserError"
+    (failure ?? cause).message.startsWith("Unknown RESP type")
       ? new Error("it does not speak the protocol of Redis", { cause })
       : (failure ?? cause);
   await client.connect().catch((error: Error) => Promise.reject(explained(error)));

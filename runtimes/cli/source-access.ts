@@ -70,7 +70,10 @@ async function openSnapshot(driver: SqliteDriver, path: string): Promise<SqliteS
       );
     }
     database = driver.open(opened, { readOnly: true });
-    database.exec("BEGIN");
+    // The first read fixes the snapshot and opens all files.
+    database.exec("BEGIN; SELECT count(*) FROM sqlite_master");
+    // Removing them now leaves no copy behind if the process is killed. Windows refuses until they are closed.
+    if (folder !== null) await rm(folder, { recursive: true }).catch(() => undefined);
     return { database, close };
   } catch (error) {
     await close();

@@ -77,7 +77,6 @@ beforeAll(async () => {
   installGyre(directory);
   installStubs(join(directory, "bin"), calls);
   writeFileSync(join(directory, "bin/curl"), watchedCurl(), { mode: 0o755 });
-  writeFileSync(join(directory, "map.json"), '{"a":"1","b":"2"}');
   writeFileSync(join(directory, "documents.json"), '[{"key":"a","value":{"any":"JSON"}}]');
   writeFileSync(join(directory, "photo.jpg"), "a photo");
   const folders = [
@@ -155,6 +154,8 @@ function run(...command: readonly [string, ...string[]]) {
 
 describe.skipIf(TOOLS.length < 3)("the examples of", () => {
   for (const page of PAGES.filter((each) => textIn(each, "sh") !== "")) {
+    // These need a source to import from, so moving-in.test.ts runs them.
+    if (page.startsWith("docs/guides/moving-in/")) continue;
     // The systemd section uses Linux-only options of install and chown.
     test.skipIf(page === "deploy/README.md" && process.platform !== "linux")(page, () => {
       for (const file of [faults, calls]) rmSync(file, { force: true });

@@ -98,6 +98,8 @@ class ImportRun {
         }
         if (parsed.status === "fault") this.#fail(parsed.fault);
         else await this.#take(parsed.item);
+        // A slow source may take minutes to fill a batch.
+        this.#options.onProgress(this.#counts);
       }
       if (!this.#isOver()) {
         this.#options.journal.expectEnd();

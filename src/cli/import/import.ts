@@ -185,7 +185,10 @@ async function store(
   const counts = await runImport(platform, input.items, {
     ...settings,
     onFault: faults,
-    onProgress: (now) => progress.update(input.done(), note(withUnread(now))),
+    onProgress: (now) => {
+      const read = input.isStore ? `${input.read.items} read, ` : "";
+      progress.update(input.done(), read + note(withUnread(now)));
+    },
     isStopped,
   });
   return withUnread(counts);

@@ -63,9 +63,9 @@ const FORMATS_OF_FLAG: readonly (readonly [keyof InputFlags, ...InputFormat[]])[
   ["source-url", "workers-kv"],
   ["bulk-get", "workers-kv"],
 ];
-/** Marks of a project, a home folder, and Gyre's own data and backups, whose files are hardly meant as keys. */
+/** Marks of a project, a home folder, Deno KV, and Gyre's data and backups, whose files are hardly meant as keys. */
 const NOT_UNSTORAGE =
-  /^(?:\.git|\.env|\.ssh|node_modules|(?:package|identity|dev|manifest|cluster)\.json)$/;
+  /^(?:\.git|\.env|\.ssh|node_modules|kv\.sqlite3|(?:package|identity|dev|manifest|cluster)\.json)$/;
 
 /** @throws CliError */
 export async function openInput(

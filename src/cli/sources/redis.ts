@@ -58,7 +58,9 @@ export async function openRedis(
     [hello].flat().map(textOf).includes("cluster")
   )
     warnings.push("this node has only a part of its cluster's keys: import from every primary");
-  const expiryCommand = typeof expiry === "number" ? "PEXPIRETIME" : "PTTL";
+  // A node of a cluster redirects only commands that it knows.
+  const isMoved = expiry instanceof Error && expiry.message.startsWith("MOVED");
+  const expiryCommand = typeof expiry === "number" || isMoved ? "PEXPIRETIME" : "PTTL";
   return {
     name: address.name,
     keyCount: typeof size === "number" ? size : null,

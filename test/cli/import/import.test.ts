@@ -76,6 +76,19 @@ async function storedValue(key: string): Promise<string> {
 }
 
 describe("import", () => {
+  test.each([
+    ["csv", "key,value\na,1\nb,2,?\n", ",?"],
+    ["json-map", '{"a":1,"b":2?}', "?"],
+  ])("resumes a file of %s after its faulty item is fixed", async (format, text, fault) => {
+    const command = ["import", "in", "--format", format, "--resume", "journal"];
+    write("in", text);
+    expect(await platform.run(...command)).toBe(1);
+    write("in", text.replace(fault, ""));
+    expect(await platform.run(...command, "--json")).toBe(0);
+    expect(JSON.parse(platform.outText())).toMatchObject({ format, imported: 1, resumed: 1 });
+    expect(await storedValue("b")).toBe("2");
+  });
+
   test("stores every item, counts them, and leaves no journal", async () => {
     write("in.ndjson", lines(250));
     expect(await platform.run("import", "in.ndjson", "--json")).toBe(0);

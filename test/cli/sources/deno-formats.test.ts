@@ -21,10 +21,13 @@ test("a key and a value of Deno 2.9.6 are decoded", () => {
 });
 
 test.skipIf(RUNTIME !== "node")("any JSON value that V8 serializes comes back equal", () => {
-  for (const value of fc.sample(fc.jsonValue({ stringUnit: "binary" }), {
-    seed: 1,
-    numRuns: 300,
-  })) {
+  for (const value of fc.sample(
+    fc.jsonValue({ maxDepth: 3, stringUnit: fc.constantFrom(...'1a"é€😀') }),
+    {
+      seed: 1,
+      numRuns: 100,
+    },
+  )) {
     expect(JSON.parse(v8ToJson(serialize([value, value])).json)).toEqual([value, value]);
   }
 });

@@ -82,6 +82,19 @@ test("a rate limit is waited out beyond --retry-seconds, and a 502 is retried", 
   expect(await exported()).toEqual(EXPORTED);
 });
 
+test.each([
+  ["--dry-run", "import: 4 checked"],
+  ["--json", "import: 4 read, 0 imported"],
+])("a slow source shows progress with %s", async (flag, line) => {
+  let attempts = 0;
+  source.intercept = (path, response) =>
+    path === "/values/last" &&
+    attempts++ === 0 &&
+    response.writeHead(429, { "retry-after": "6" }).end();
+  expect(await run(flag)).toBe(0);
+  expect(platform.errText()).toContain(line);
+});
+
 test("a signal ends the wait for a rate limit", async () => {
   source.intercept = (path, response) => {
     if (path !== "/values/last") return false;
