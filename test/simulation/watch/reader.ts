@@ -1,4 +1,5 @@
 /** One reader of `GET /v1/watch/{ns}`. It does only what it is told, so a directed schedule can drive it too. */
+import type { LiveBody, LiveBodySink } from "../../../src/env/live-body.ts";
 import { urlOf } from "../client-call.ts";
 import type { SimProcess } from "../sim-process.ts";
 import type { World } from "../world.ts";
@@ -79,7 +80,9 @@ export class Reader {
     this.judge.opened();
     const headers = new Headers({ "last-event-id": id });
     if (this.token !== null) headers.set("authorization", this.token.authorization);
-    const response = await node.fetch(new Request(url, { headers }));
+    const response = await node.fetch(new Request(url, { headers }), {
+      respondLive: (head, body) => new Response(this.#streamOf(index, body), { headers: head }),
+    });
     if (response.ok) connection.body = response.body?.getReader() ?? null;
     if (connection !== this.#connection) this.#cancel(connection);
     this.#arrive(connection, () => {
@@ -89,21 +92,34 @@ export class Reader {
     });
   }
 
+  /** Checks the token at the moment of each write. A revocation may be stored before the read resolves (seed 4074). */
+  #streamOf(node: number, body: LiveBody): ReadableStream<Uint8Array> {
+    const { token } = this;
+    const start = (sink: LiveBodySink): void =>
+      body.start({
+        enqueue: (chunk) => {
+          if (token?.isRevokedAt(node) && eventsOf(chunk).some(({ name }) => name !== "end")) {
+            this.#world.violate("watch-tokens", `${this.name} gets events with a revoked token`);
+          }
+          sink.enqueue(chunk);
+        },
+        close: () => sink.close(),
+        error: (reason) => sink.error(reason),
+      });
+    const source = { start, pull: () => body.pull(), cancel: () => body.cancel() };
+    return new ReadableStream<Uint8Array>(source, { highWaterMark: 0 });
+  }
+
   #read(connection: Connection): void {
     const { body, process, isReading } = connection;
     if (body === null || isReading || this.#isPaused || connection !== this.#connection) return;
     connection.isReading = true;
     const read = async (): Promise<void> => {
       const { value } = await body.read();
-      const isRevoked = this.token?.isRevokedAt(process.index);
       this.#arrive(connection, () => {
         connection.isReading = false;
         if (value === undefined) return this.disconnect();
-        const events = eventsOf(value);
-        if (isRevoked && events.some(({ name }) => name !== "end")) {
-          this.#world.violate("watch-tokens", `${this.name} gets events with a revoked token`);
-        }
-        for (const event of events)
+        for (const event of eventsOf(value))
           if (connection === this.#connection) this.#take(process.index, event);
         this.#read(connection);
       });
