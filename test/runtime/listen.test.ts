@@ -497,9 +497,10 @@ describe(`peer listener and transport on ${runtime}`, () => {
   });
 
   test("closing does not wait longer than its grace for a request that does not end", async () => {
-    const listener = await peer(() => new Promise(() => undefined));
+    const arrived = Promise.withResolvers<void>();
+    const listener = await peer(() => new Promise(() => arrived.resolve()));
     const error = transportFailure(transport().call({ ...CALL, url: listener.url }));
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await arrived.promise;
     await listener.close(20);
     expect((await error).sent).toBe(true);
   });
