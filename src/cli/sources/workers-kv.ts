@@ -85,6 +85,8 @@ async function readPage(
   const response = await api.request(`/keys?${query}`);
   const page = response.status === 200 ? parseBody(response.body, PAGE) : undefined;
   if (page === undefined) throw api.refusal(response);
+  if (!page.result_info && page.result.length >= PAGE_KEYS)
+    throw new CliError(`Cannot read ${api.name}: a full page of its listing has no cursor`);
   return { keys: page.result, cursor: page.result_info?.cursor ?? "" };
 }
 
