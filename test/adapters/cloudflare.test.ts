@@ -109,6 +109,13 @@ describe("a KVNamespace", () => {
     expect(client.sent.at(-1)?.target).toMatch(/limit=1&cursor=c1$/);
   });
 
+  claim("refuses a read of several keys above 25 MiB", async (cluster) => {
+    const results = [25 * 2 ** 20, 1].map((length) => ({ bytes: new Uint8Array(length) }));
+    const client = Object.assign(cluster.client(), { batch: async () => results });
+    const { message } = await errorOf(createKVNamespace({ client }).get(["a", "b"]));
+    expect(message).toMatch(/^KV GET_BULK failed: 413 /);
+  });
+
   claim("never reports a failed read as a missing key", async (cluster) => {
     const { client, kv } = open(cluster, "unknown");
     for (const read of [() => kv.get("k"), () => kv.get(["k"]), () => kv.list()]) {

@@ -95,6 +95,7 @@ async function runOn(runtime: Runtime): Promise<void> {
     const env: Record<string, string> = {
       GYRE_URLS: cluster.nodes.map(({ url }) => url).join(),
       GYRE_TOKEN: await createAdminToken(cluster),
+      GYRE_E2E_RUNTIME: runtime,
       COMPARISON_OPERATIONS: String(values.operations),
       COMPARISON_SEED: String(values.seed),
     };

@@ -41,6 +41,7 @@ import { coalesce } from "gyre/client/coalesce";
 import { withLock } from "gyre/client/lock";
 import { createRateLimiter } from "gyre/client/rate-limit";
 import { createSecondaryStorage } from "gyre/better-auth";
+export { createKVNamespace } from "gyre/cloudflare";
 export { createSessionStore } from "gyre/express-session";
 import { createKeyv5Store, createKeyvStore } from "gyre/keyv";
 import { createRateLimitStore } from "gyre/rate-limit-store";
@@ -291,6 +292,7 @@ test.each([
 ])("%s loads the adapters without their hosts on %s", (load, runtime) => {
   const adapters = {
     "gyre/better-auth": ["createSecondaryStorage"],
+    "gyre/cloudflare": ["createKVNamespace"],
     "gyre/express-session": ["createSessionStore"],
     "gyre/keyv": ["createKeyv5Store", "createKeyvStore"],
     "gyre/rate-limit-store": ["createRateLimitStore"],

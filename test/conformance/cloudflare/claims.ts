@@ -9,8 +9,8 @@ import { assertExpiry, MIB, nowSeconds, numbered, streamOf } from "./fixtures.ts
 export interface Bindings {
   readonly KV: KVNamespace;
   readonly OTHER: KVNamespace;
-  /** Set where errors have Cloudflare's wording as well as its status. */
-  readonly REASONS?: true;
+  /** Whether errors have Cloudflare's wording as well as its status. */
+  readonly REASONS: boolean;
 }
 
 export interface GyreBindings extends Bindings {

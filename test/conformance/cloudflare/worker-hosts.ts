@@ -7,6 +7,8 @@ import type { Task } from "./worker.ts";
 import { type RunningWorker, startWorkerd } from "./workerd.ts";
 
 const COMPATIBILITY_DATE = "2026-07-01";
+/** A server on Bun cannot set the HTTP reason phrase. */
+const HAS_REASONS = process.env["GYRE_E2E_RUNTIME"] !== "bun";
 
 /** By the binding's name. */
 type Targets = Readonly<Record<string, { readonly namespace: string; readonly token: string }>>;
@@ -39,7 +41,7 @@ const config :Workerd.Config = (
       modules = [(name = "worker.js", esModule = embed "worker.js")],
       compatibilityDate = "${COMPATIBILITY_DATE}",
       compatibilityFlags = ["nodejs_compat"],
-      bindings = [${bindings.join(", ")}])),
+      bindings = [(name = "REASONS", json = "${HAS_REASONS}"), ${bindings.join(", ")}])),
     (name = "internet", network = (allow = [])),${services.join("")}
   ],
   sockets = [(name = "http", http = (), service = "main")],
