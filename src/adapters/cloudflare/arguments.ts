@@ -23,8 +23,8 @@ export class Refusal extends Error {
   override readonly name = "Refusal";
   readonly status: number;
 
-  constructor(status: number, reason: string) {
-    super(reason);
+  constructor(status: number, reason: string, options?: ErrorOptions) {
+    super(reason, options);
     this.status = status;
   }
 }

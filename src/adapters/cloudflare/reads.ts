@@ -86,10 +86,14 @@ async function getAll(
 function parseBulkJson(text: string): unknown {
   try {
     return JSON.parse(text);
-  } catch {
-    // The parser's error would quote the value, which may be a secret.
-    throw new Refusal(400, "At least one of the requested keys corresponds to a non-json value");
+  } catch (cause) {
+    throw notJson(cause);
   }
+}
+
+function notJson(cause: unknown): Refusal {
+  const reason = "At least one of the requested keys corresponds to a non-json value";
+  return new Refusal(400, reason, { cause });
 }
 
 /** Gyre's own pages may be short or empty where keys were deleted, so this reads on until the page is full. */
