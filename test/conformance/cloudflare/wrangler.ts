@@ -10,6 +10,9 @@ import { temporaryFolder } from "./temporary-folder.ts";
 const MANIFEST = createRequire(import.meta.url).resolve("wrangler/package.json");
 /** What the `wrangler` command would start in a second process. */
 export const WRANGLER = join(dirname(MANIFEST), "wrangler-dist/cli.js");
+/** Ends a running wrangler with this process, before its home folder is removed. */
+const exiting = new AbortController();
+process.on("exit", () => exiting.abort());
 const home = temporaryFolder();
 
 /** Nothing is inherited, so that no real login or proxy of the developer takes part. */
@@ -53,6 +56,7 @@ export function attempt(words: readonly string[], apiToken = token): Promise<Out
     env,
     encoding: "buffer",
     timeout: 200_000,
+    signal: exiting.signal,
     maxBuffer: 2 ** 26,
   } as const;
   return new Promise((done) => {
