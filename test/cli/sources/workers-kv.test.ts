@@ -109,7 +109,12 @@ test.each([
   ["status 429", "/values/last", 429, ""],
   ["status 404", "/values/last", 404, "<html>"],
   ["not a response of Cloudflare's API", "/keys", 200, "<html>"],
-  ["has no cursor", "/keys", 200, JSON.stringify({ success: true, result: new Array(1000).fill({ name: "k" }) })],
+  [
+    "has no cursor",
+    "/keys",
+    200,
+    JSON.stringify({ success: true, result: new Array(1000).fill({ name: "k" }) }),
+  ],
   ["repeats a cursor", "/keys", 200, '{"success":true,"result":[],"result_info":{"cursor":"x"}}'],
 ])("the import fails with: %s", async (reason, start, status, body) => {
   source.intercept = (path, response) =>

@@ -92,14 +92,7 @@ describe("a bug", () => {
 
 describe("a request for nothing", () => {
   test("is 404 as a problem", async () => {
-    for (const path of [
-      "/nope",
-      "/v1",
-      "/v1/watch",
-      "/v1/cluster/owners",
-      "/v1/kv",
-      "//",
-    ]) {
+    for (const path of ["/nope", "/v1", "/v1/watch", "/v1/cluster/owners", "/v1/kv", "//"]) {
       const problem = await problemOf(await world.call("GET", path));
       expect(problem["code"]).toBe("route_not_found");
     }
