@@ -72,7 +72,8 @@ export class SetBacks {
   readonly #count: (event: string) => void;
   /** By node: rollbacks that the disk does not show. */
   readonly #unnoticed = new Map<number, SetBack>();
-  readonly #ever = new Set<number>();
+  /** By node: the lowest sequence that it was ever rolled back to. */
+  readonly #ever = new Map<number, number>();
   /** Short requests of all nodes, among them their copy checks. They are decoded only at a rollback. */
   readonly #sent: PeerRequest[] = [];
 
@@ -98,11 +99,15 @@ export class SetBacks {
     return this.#ever.has(index);
   }
 
+  lowestSequenceOf(index: number): number {
+    return this.#ever.get(index) ?? Number.POSITIVE_INFINITY;
+  }
+
   /** REQUIRES: the rollback has been applied to the disk. */
   wentBack(node: SimNode): void {
     const { disk, index } = node;
     node.isSetBack = true;
-    this.#ever.add(index);
+    this.#ever.set(index, Math.min(this.lowestSequenceOf(index), disk.image().sequence));
     const setBack: SetBack = {
       name: seenMetaOf(node),
       epochEnd: startsOf(disk),

@@ -21,11 +21,21 @@ export function causeOfReset(world: World, key: KeyState, last: LastMark): strin
   if (gapMs > CLOCK_AHEAD_MAX_MS) return "clocks";
   if (world.nowMs - last.asOfMs + gapMs > lifeMs) return "age";
   if (world.weakOwners.everWeakened.size > 0 && hasRollback(world)) return "rollback";
+  if (isAheadOfRollback(world, last)) return "rollback";
   return hasLostMajority(world, key, last) ? "databases" : null;
 }
 
 function hasRollback({ nodes, setBacks }: World): boolean {
   return nodes.some(({ index }) => setBacks.wasSetBack(index));
+}
+
+/** The id has a sequence that a rollback took back, whether or not an acknowledged write went with it. */
+function isAheadOfRollback({ hasher, nodes, setBacks }: World, last: LastMark): boolean {
+  const positions = decodeId(hasher, last.id)?.positions;
+  return nodes.some(({ id, index }) => {
+    const sequence = positions?.get(nodeTagOf(id))?.sequence ?? 0;
+    return setBacks.isSetBack(index) && sequence > setBacks.lowestSequenceOf(index);
+  });
 }
 
 /** Some database was replaced, and those that the id does not know can be a majority of a shard's owners. */
