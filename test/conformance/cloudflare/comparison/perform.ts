@@ -59,9 +59,10 @@ export async function performAll(
 }
 
 function perform(kv: KVNamespace, operation: Operation): Promise<unknown> {
-  if (operation.op === "list") return listPages(kv, operation.options);
-  const key = operation.key as string;
+  const { key } = operation as { key: string };
   switch (operation.op) {
+    case "list":
+      return listPages(kv, operation.options);
     case "get":
       return kv.get(key, operation.options as "text");
     case "getWithMetadata":
