@@ -49,6 +49,8 @@ export interface BatchInput<Result> extends NamespaceInput {
 export interface BatchSource<Result> {
   readonly reads?: Options;
   readonly writes?: Options;
+  /** Each operation that starts in time gets a whole timeout, for a caller that waits longer than one batch. */
+  readonly mayEndLate?: true;
   /** Receives all operations, and reports the size of the request. The interface limits both. */
   receive(): Promise<{ readonly operations: readonly BatchOperation[]; readonly bytes: number }>;
   /** How many bytes of the response a value of this length takes. */
@@ -299,8 +301,8 @@ class BatchRun<Result> {
   /** @throws Refusal when no time is left. */
   #timeLeftMs(): number {
     const leftMs = this.#batch.deadlineMs - this.#parts.env.clock.monotonicMs();
-    if (leftMs > 0) return leftMs;
-    throw notStarted();
+    if (leftMs <= 0) throw notStarted();
+    return this.#batch.source.mayEndLate ? Math.max(leftMs, this.#parts.requestTimeoutMs) : leftMs;
   }
 }
 

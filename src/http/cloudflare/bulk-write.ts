@@ -103,6 +103,7 @@ async function writeSome(
     namespace: call.namespace,
     open: () => ({
       writes: new CallOptions(call),
+      mayEndLate: true,
       receive: () => Promise.resolve({ operations, bytes }),
       valueCost: () => 0,
       render: (outcome) => (outcome.kind === "refused" ? outcome : null),

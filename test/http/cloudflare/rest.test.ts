@@ -197,6 +197,18 @@ describe("a bulk write", () => {
     expect(await stored(world, "a")).toBe("2");
   });
 
+  // They got only the rest of their batch's time, so a slow node failed the request with unknown outcomes.
+  test("gives writes that start late a whole timeout", async () => {
+    const { store } = world;
+    const putNow = store.put.bind(store);
+    store.put = (request) => {
+      world.advance(4_000);
+      return putNow(request);
+    };
+    await put(pairs(...Array.from({ length: 40 }, (_, n) => String(n))));
+    expect(store.puts.map(({ timeoutMs }) => timeoutMs)).toEqual(new Array(40).fill(5_000));
+  });
+
   test("gives up when it makes no progress", async () => {
     world.store.failures.push({ status: "overloaded" });
     expect((await put(pairs("a"))).outcome).toBe("503 10001");
