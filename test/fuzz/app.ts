@@ -84,6 +84,7 @@ export function send(
     url: ORIGIN + target,
     body: { getReader: () => reader, cancel },
     arrayBuffer: async () => new Uint8Array(body).buffer,
+    signal: { aborted: false },
   };
   const framing = random.chance(0.3)
     ? { "content-length": String(body.length) }
