@@ -43,7 +43,7 @@ export function layers(): Plant[] {
     upward(
       "the client imports an adapter",
       "src/client/planted-adapter.ts",
-      "../adapters/planted-server.ts",
+      "../adapters/planted-host.ts",
     ),
     upward("a source imports a test", "src/env/planted-test.ts", "../../test/planted-cycle-a.ts"),
   ];
