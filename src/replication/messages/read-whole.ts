@@ -10,8 +10,8 @@ import type { Sibling } from "../../core/records/version.ts";
 import { decodeReadResponse, encodeRead, READ, type ReadResponse } from "./data-messages.ts";
 
 /**
- * Sends one message to the peer, within the caller's rate limit. `fetchedBytes`: the size of the large values that the
- * peer fetches before it responds. @throws PeerError
+ * Sends one message to the peer, within the caller's rate limit. `fetchedBytes`: the size of the values that travel
+ * besides the request, if known. @throws PeerError
  */
 export type Ask = (
   kind: MessageKind,

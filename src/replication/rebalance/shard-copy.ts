@@ -6,7 +6,6 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
 import {
   ANTI_ENTROPY_MESSAGE_BYTES,
-  REQUEST_TIMEOUT_MAX_MS,
   SHARD_LANES,
   SHARD_ROWS_PER_MESSAGE,
   SHARDS_PER_MESSAGE,
@@ -165,14 +164,14 @@ function isComplete(
 /** Every request of a copy first waits for the rate limits. */
 function peerOf(parts: CopyParts, layout: ActiveLayout, node: NodeId): Peer {
   const { r, keyId, figures, bytesPace, rowsPace } = parts;
-  const ask: Ask = async (kind, fields) => {
+  const ask: Ask = async (kind, fields, fetchedBytes = 0) => {
     // `askPages` has already waited, so that the wait does not count against the lifetime of the records.
     if (kind !== SHARD_ROWS) {
       await bytesPace.wait();
       await rowsPace.wait();
     }
-    const timeoutMs =
-      kind === SHARD_ROWS ? timeoutForBytes(ANTI_ENTROPY_MESSAGE_BYTES) : REQUEST_TIMEOUT_MAX_MS;
+    // The other lanes may be pulling as much over the same link.
+    const timeoutMs = timeoutForBytes(ANTI_ENTROPY_MESSAGE_BYTES + SHARD_LANES * fetchedBytes);
     const response = await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
     const bytes = estimateWireBytes(response);
     figures.bytesReceived += bytes;

@@ -1,7 +1,7 @@
 /** Stores the rows that a source has listed: merges those that came with their bodies, and pulls the others. */
 import type { Key } from "../../core/base/key.ts";
 import { ANTI_ENTROPY_ROWS_PER_MESSAGE } from "../../core/base/limits.ts";
-import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
+import { EMPTY_RECORD, mergeRecords, recordBytes } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import {
   type ExchangeParts,
@@ -40,10 +40,11 @@ export async function takeRows(
     onProgress((before + slice.length - lacking.size) / rows.length);
   });
   const keys = [...lacking.values()];
+  const sized = expecting(peer, lacking.keys());
   for (let at = 0; at < keys.length; ) {
     const step = rowsPace.burst(ANTI_ENTROPY_ROWS_PER_MESSAGE) * MESSAGES_AT_ONCE;
     onProgress(1 - (keys.length - at) / rows.length);
-    changed += await exchangeRecords(parts, peer, keys.slice(at, at + step), []);
+    changed += await exchangeRecords(parts, sized, keys.slice(at, at + step), []);
     at += step;
   }
   onProgress(1);
@@ -52,6 +53,13 @@ export async function takeRows(
     await takeSlice(parts, peer, slice, Number.NEGATIVE_INFINITY, missing);
   });
   return { missing, changed };
+}
+
+/** The heads tell how much will arrive, so a lost response need not cost the longest timeout. */
+function expecting(peer: Peer, rows: Iterable<ShardRow>): Peer {
+  let bytes = 0;
+  for (const { head } of rows) bytes += head === null ? 0 : recordBytes(decodeHead(head));
+  return { ...peer, ask: (kind, fields) => peer.ask(kind, fields, bytes) };
 }
 
 /** When it resolves, each row is either durable here or in `lacking`. Returns how many it has changed. */
