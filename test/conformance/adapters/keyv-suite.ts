@@ -11,14 +11,18 @@ import { expect } from "vitest";
 import { check } from "../harness.ts";
 
 type Step = (context: { expect: typeof expect }) => unknown;
+type CreateStore = (prefix: string) => unknown;
+
+/** Each test has its own prefix: some do not await their last set or delete, which would race with the next test. */
+let testNumber = 0;
 
 /** All parts that test a store. The remaining one is for compression adapters. */
-export async function checkKeyvSuite(createStore: () => unknown): Promise<void> {
+export async function checkKeyvSuite(createStore: CreateStore): Promise<void> {
   for (const part of [keyvApiTests, keyvValueTests, keyvNamespaceTest, keyvIteratorTests])
     await checkPart(part, createStore);
 }
 
-async function checkPart(declare: typeof keyvApiTests, createStore: () => unknown): Promise<void> {
+async function checkPart(declare: typeof keyvApiTests, createStore: CreateStore): Promise<void> {
   const before: Step[] = [];
   const after: Step[] = [];
   const tests: [name: string, body: Step][] = [];
@@ -28,9 +32,10 @@ async function checkPart(declare: typeof keyvApiTests, createStore: () => unknow
     it: (name: string, body: Step) => tests.push([name, body]),
   };
   // The suite's declarations resolve to the Keyv 6 of this workspace.
-  declare(runner as never, Keyv as never, createStore);
+  declare(runner as never, Keyv as never, () => createStore(`suite-${testNumber}:`));
   for (const [name, body] of tests) {
     await check(`@keyv/test-suite: ${name}`, async () => {
+      testNumber++;
       expect.setState({ assertionCalls: 0, expectedAssertionsNumber: null });
       for (const step of [...before, body, ...after]) await step({ expect });
       const { assertionCalls, expectedAssertionsNumber } = expect.getState();

@@ -82,6 +82,6 @@ await check("the guide's cache-manager shares its entries between nodes", async 
   assert.equal(await other.get("report"), undefined);
 });
 
-await checkKeyvSuite(() => createKeyv5Store({ client, prefix: "suite:" }));
+await checkKeyvSuite((prefix) => createKeyv5Store({ client, prefix }));
 
 finish();
