@@ -9,6 +9,7 @@ import {
   type RebalanceOrder,
 } from "../../../src/cluster/rebalance/control.ts";
 import { canonicalPolicyText } from "../../../src/core/layout/placement-policy.ts";
+import { QUARANTINE_SIDE_TABLE } from "../../../src/storage/contract/side-tables.ts";
 import type { FaultKit } from "../faults/fault-kit.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
@@ -82,6 +83,17 @@ export class Operator {
       if (!this.#dead.has(node.index) || !members.some(({ id }) => id === node.id)) continue;
       const leaver = change?.leaving.find(({ id }) => id === node.id);
       if (leaver?.isLost !== true) this.#remove(node, giveUp(node));
+    }
+  }
+
+  /** A node with quarantined rows does not leave until its operator has decided on them. This one keeps the node. */
+  keepQuarantined(): void {
+    for (const index of this.#leaving) {
+      const node = this.#world.node(index);
+      const isHeld = node.disk.sideRows().some((row) => row.sideTable === QUARANTINE_SIDE_TABLE);
+      if (!isHeld || node.part !== "here") continue;
+      this.#leaving.delete(index);
+      this.#stays(node);
     }
   }
 

@@ -37,6 +37,7 @@ export async function ringComesToRest(world: World, { operator, stepCuts }: Faul
       return;
     }
     if (operator.open === 0) operator.giveUpDead();
+    if (world.nowMs >= startMs + REST_LIMIT_MS / 2) operator.keepQuarantined();
     await world.clock.run(world.nowMs + STEP_MS);
   }
 }
