@@ -47,10 +47,13 @@ export async function heal(world: World, workload: Workload, faults: Faults): Pr
 /** Retries a strict put of each key, and a strict get at each of its owners, until all succeed. */
 async function strictOperationsSucceed(world: World, workload: Workload): Promise<void> {
   // A new write of every key would hide the events that a reader has missed.
-  if (world.options.watch !== undefined) return;
+  const keys = [...world.ledger.keys.values()].filter(
+    (key) => world.options.watch === undefined || isLastCopyUnreadable(world, key),
+  );
+  if (world.options.watch !== undefined && keys.length === 0) return;
   const endMs = world.nowMs + SETTLE_LIMIT_MS;
   for (;;) {
-    const refused = await tryStrictly(world, workload);
+    const refused = await tryStrictly(world, workload, keys);
     if (refused.length === 0) return;
     if (world.nowMs >= endMs) {
       world.violate(
@@ -63,8 +66,18 @@ async function strictOperationsSucceed(world: World, workload: Workload): Promis
   }
 }
 
+/** A sole owner keeps an unreadable row until the key is written again. */
+function isLastCopyUnreadable({ ledger }: World, { owners, name, kind, acked }: KeyState): boolean {
+  const losesNothing = kind === "plain" && acked.length === 0;
+  return losesNothing && owners.length === 1 && ledger.rotten.has(`${owners[0]}/${name}`);
+}
+
 /** Returns the operations that were refused. */
-async function tryStrictly(world: World, workload: Workload): Promise<string[]> {
+async function tryStrictly(
+  world: World,
+  workload: Workload,
+  keys: readonly KeyState[],
+): Promise<string[]> {
   const refused: string[] = [];
   let open = 0;
   const begin = (what: string): ((response: KeyResponse | null) => void) => {
@@ -74,7 +87,7 @@ async function tryStrictly(world: World, workload: Workload): Promise<string[]> 
       if (response === null || response.status >= 500) refused.push(what);
     };
   };
-  for (const key of world.ledger.keys.values()) {
+  for (const key of keys) {
     if (!hasMajorities(world, key)) continue;
     const terms = { query: STRICT_READ, needed: majority(copiesOf(key)), strict: true };
     // In rebalancing worlds some owners may be dead.
