@@ -58,6 +58,24 @@ const DIFFERENCES: readonly Difference[] = [
       gyre.error === BULK_414 && miniflare.error === BULK_400 ? miniflare : undefined,
   },
   {
+    reason: "Of too long metadata and a wrong expiry, the binding reports the metadata.",
+    undo(operation, gyre, miniflare) {
+      if (operation.op !== "put" || gyre.error !== "KV PUT failed: 413") return undefined;
+      const isLong = new Blob([JSON.stringify(Object(operation.options).metadata)]).size > 1024;
+      return isLong && miniflare.error === "KV PUT failed: 400" ? miniflare : undefined;
+    },
+  },
+  {
+    reason: "Miniflare lists nothing under a prefix that contains U+0000.",
+    undo(operation, gyre) {
+      const prefix = operation.op === "list" ? String(operation.options["prefix"]) : "";
+      if (!prefix.includes("\0") || gyre.error) return undefined;
+      const keys = (gyre.result as Page[]).flatMap((page) => page.keys);
+      if (!keys.every((key) => String(Object(key).name).startsWith(prefix))) return undefined;
+      return { result: [{ keys: [], list_complete: true, cacheStatus: null }] };
+    },
+  },
+  {
     reason: "In a read of several keys, Miniflare loses the key __proto__.",
     undo: (_, gyre) => withEntries(gyre, (all) => all.filter(([key]) => key !== "__proto__")),
   },
