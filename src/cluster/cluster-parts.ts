@@ -289,6 +289,10 @@ export class ClusterParts {
       loopbackOnly: config.loopbackOnly,
       isReleased: meta.get(BELONGS) !== undefined,
       isInCluster: () => this.clusterId !== undefined,
+      otherMembers: () =>
+        this.layouts
+          .known()
+          ?.document.members.flatMap(({ id }) => (id === this.options.self ? [] : id)),
     });
   }
 

@@ -205,7 +205,6 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "watch reset: databases": "reset: a majority of the databases was new",
       "watch reset: rollback": "reset: an undetected rollback",
       "watch reader equals the store": "reader equal to the store at the end",
-      "watch excused: token": "excused: 401 from a member that the token had not reached",
       "watch excused: loss": "excused: an undetectable loss broke an order or a mark",
     },
   },

@@ -21,11 +21,15 @@ import { decodeContent, decodeRow, encodeRow, mergeRows, type TokenRow } from ".
 export const TOKENS = messageKind(26, "tokens", "maybe-stored");
 /** Prefix of the token id. */
 export const TOKEN_META = "access/token/";
-/** An index into OPENNESS. Present in every database that this version has opened. */
+/**
+ * An index into OPENNESS, followed by INCOMPLETE while this node may lack tokens. Version 0.2.0 reads and writes only
+ * the first byte. Present in every database that this version has opened.
+ */
 export const OPENNESS_META = "access/openness";
 /** Later values win a merge, so a cluster that a token has closed stays closed. */
 const OPENNESS: readonly Openness[] = ["unknown", "open", "closed"];
 export const OPENNESS_OPEN = new Uint8Array([1]);
+const INCOMPLETE = 1;
 
 /** Rows are compared and sent by the first digit of their ids. */
 const PARTS = 16;
@@ -43,6 +47,8 @@ export interface AccessParts {
   /** This database joined its cluster under a version without tokens, so the cluster was open. */
   readonly isReleased: boolean;
   readonly isInCluster: () => boolean;
+  /** Undefined while this node has no layout. */
+  readonly otherMembers: () => readonly NodeId[] | undefined;
 }
 
 interface Known extends TokenView {
@@ -56,26 +62,28 @@ export class AccessStore {
   readonly #sums = Array.from({ length: PARTS }, () => new Uint8Array(ACCESS_DIGEST_BYTES));
   #openness: Openness;
   #digest: Uint8Array | undefined;
+  #isIncomplete: boolean;
+  /** Members whose tokens this node has fetched, but which were incomplete too. */
+  readonly #fetchedFrom = new Set<NodeId>();
   version = 0;
-  /** See ClientAccess. Not stored: a node syncs at its start anyway. */
-  isIncomplete = false;
 
   constructor(parts: AccessParts) {
     const { meta, isReleased } = parts;
     this.#parts = parts;
-    const stored = meta.get(OPENNESS_META)?.[0];
+    const [stored, mark] = meta.get(OPENNESS_META) ?? [];
     this.#openness = OPENNESS[stored ?? 0] ?? "unknown";
     // A value stored before this node joined a cluster does not apply to that cluster.
     if (!parts.isInCluster()) this.#openness = "unknown";
     else if (stored === undefined && isReleased) this.#openness = "open";
-    if (OPENNESS[stored ?? -1] !== this.#openness) this.#storeFirst();
+    this.#isIncomplete = this.#openness === "closed" && mark === INCOMPLETE;
+    if (OPENNESS[stored ?? -1] !== this.#openness) this.#tryToStore();
     for (const name of meta.names(TOKEN_META)) this.#load(name);
   }
 
-  /** A full disk is harmless here: the next start computes the same value. */
-  #storeFirst(): void {
+  /** A full disk is harmless here: the next start arrives at the same value. */
+  #tryToStore(): void {
     try {
-      this.#setOpenness(this.#openness);
+      this.#store(this.#openness, this.#isIncomplete);
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
       this.#parts.env.logger.warn("openness-not-stored", { reason: error.message });
@@ -101,16 +109,22 @@ export class AccessStore {
 
   /** Call before creating the cluster. Otherwise a crash in between would make the database look `isReleased`. */
   found(): void {
-    this.#setOpenness(this.#parts.loopbackOnly ? "open" : "closed");
+    this.#store(this.#parts.loopbackOnly ? "open" : "closed", false);
   }
 
   /** The responding members do not support tokens, so this cluster runs the released version and is open. */
   foundReleased(): void {
-    if (this.#openness === "unknown") this.#setOpenness("open");
+    if (this.#openness === "unknown") this.#store("open", false);
   }
 
-  get isUnknown(): boolean {
-    return this.#openness === "unknown";
+  /** See ClientAccess. Once no member is left to ask, as after a restore into a new cluster, no token can arrive. */
+  get isIncomplete(): boolean {
+    if (!this.#isIncomplete) return false;
+    return this.#parts.otherMembers()?.some((node) => !this.#fetchedFrom.has(node)) ?? true;
+  }
+
+  get #mayLackTokens(): boolean {
+    return this.#openness === "unknown" || this.isIncomplete;
   }
 
   get count(): number {
@@ -144,8 +158,7 @@ export class AccessStore {
       TOKEN_META + id,
       encode(encodeRow(row)),
     ]);
-    this.#store(new Map([...values, opennessValue("closed")]));
-    this.#openness = "closed";
+    this.#store("closed", this.#mayLackTokens, new Map(values));
     for (const row of changed.values()) this.#index(row);
   }
 
@@ -158,8 +171,8 @@ export class AccessStore {
   }
 
   /**
-   * Handles `tokens`: [openness, rows, part] -> [openness, sums of all parts, rows]. Merges the received rows, and
-   * returns the rows of `part` that the sender lacks or that differ. @throws BadMessageError; DiskFullError
+   * Handles `tokens`: [openness, rows, part] -> [openness, sums of all parts, rows, incomplete]. Merges the received
+   * rows, and returns the rows of `part` that the sender lacks or that differ. @throws BadMessageError; DiskFullError
    */
   respond(fields: WireFields): WireFields {
     const rows = this.#merge(fields, 1);
@@ -169,7 +182,7 @@ export class AccessStore {
       const theirs = sent.get(row.id);
       return theirs === undefined || !isSame(theirs, row);
     });
-    return [this.#opennessNumber, [...this.#sums], lacking.map(encodeRow)];
+    return [this.#opennessNumber, [...this.#sums], lacking.map(encodeRow), this.#mayLackTokens];
   }
 
   /** Pushes rows to a member that supports tokens. @throws PeerError */
@@ -189,7 +202,12 @@ export class AccessStore {
         this.#merge(await this.#ask(node, this.#rowsOf(part), part), 2);
       }),
     );
-    this.isIncomplete = false;
+    if (!this.#isIncomplete) return;
+    this.#fetchedFrom.add(node);
+    // Two new members must not take each other's tokens for all. Version 0.2.0 omits the field.
+    if (response[3] === true && this.isIncomplete) return;
+    this.#isIncomplete = false;
+    this.#tryToStore();
   }
 
   async #ask(node: NodeId, rows: readonly TokenRow[], part: number): Promise<WireFields> {
@@ -208,21 +226,20 @@ export class AccessStore {
 
   #mergeOpenness(fields: WireFields): void {
     const theirs = readInt(fields, 0, "tokens.openness", 0, OPENNESS.length - 1);
-    if (this.isUnknown && OPENNESS[theirs] === "closed") this.isIncomplete = true;
-    if (theirs > this.#opennessNumber) this.#setOpenness(OPENNESS[theirs] ?? "unknown");
+    if (theirs <= this.#opennessNumber) return;
+    const openness = OPENNESS[theirs] ?? "unknown";
+    this.#store(openness, openness === "closed" && this.#mayLackTokens);
   }
 
   get #opennessNumber(): number {
     return OPENNESS.indexOf(this.#openness);
   }
 
-  #setOpenness(openness: Openness): void {
-    this.#store(new Map([opennessValue(openness)]));
+  #store(openness: Openness, isIncomplete: boolean, rows: MetaValues = new Map()): void {
+    const state = Uint8Array.of(OPENNESS.indexOf(openness), ...(isIncomplete ? [INCOMPLETE] : []));
+    this.#parts.meta.setAll(new Map([...rows, [OPENNESS_META, state]]));
     this.#openness = openness;
-  }
-
-  #store(values: MetaValues): void {
-    this.#parts.meta.setAll(values);
+    this.#isIncomplete = isIncomplete;
     this.#digest = undefined;
     this.version++;
   }
@@ -257,10 +274,6 @@ export class AccessStore {
       return { digest, name: "", createdAtMs: 0, expiresAtMs: 0, grants: null };
     }
   }
-}
-
-function opennessValue(openness: Openness): [string, Uint8Array] {
-  return [OPENNESS_META, new Uint8Array([OPENNESS.indexOf(openness)])];
 }
 
 function partOf(id: string): number {

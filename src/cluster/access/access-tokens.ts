@@ -91,8 +91,7 @@ export class AccessTokens implements ClientAccess {
   async onDigest(node: NodeId, digest: Uint8Array | null): Promise<void> {
     const { store } = this.#parts;
     if (digest === null) this.#foundOld(node);
-    else if (equalBytes(digest, store.digest())) store.isIncomplete = false;
-    else await store.exchange(node);
+    else if (store.isIncomplete || !equalBytes(digest, store.digest())) await store.exchange(node);
   }
 
   async #spread(rows: readonly TokenRow[], waitsForMajority: boolean): Promise<Spread> {

@@ -48,7 +48,7 @@ export interface ClientAccess {
   /** Increases whenever a token or the openness changes. */
   readonly version: number;
   openness(): Openness;
-  /** This node is new, and has not finished its first sync. A token that it lacks may be valid. */
+  /** This node is new, and has not yet synced with a member that has the tokens. One that it lacks may be valid. */
   readonly isIncomplete: boolean;
   /** This node is configured to accept requests without a token, even in a closed cluster. */
   readonly isOpenAnyway: boolean;

@@ -148,8 +148,6 @@ export class Reader {
     this.#world.count(`watch ended ${status}`);
     this.#trace(`is ended with ${status}`);
     if (status === 401 && this.token?.isRevokedAt(node)) this.token = null;
-    else if (status === 401 && this.token?.hasNotReached(node))
-      this.#world.count("watch excused: token");
     else if (status !== 503)
       this.#world.violate("watch-resume", `${this.name} is ended with ${status}`);
     this.disconnect();

@@ -7,7 +7,6 @@ import type { WireValue } from "../../../src/cluster/peers/peer-channel.ts";
 import { sealedBytes, sealedKeyText } from "../../../src/core/access/sealed-key.ts";
 import { urlOf } from "../client-call.ts";
 import { askAndWait } from "../forming.ts";
-import { LAYOUT_META } from "../ring/ring-book.ts";
 import { simCrypto } from "../sim-crypto.ts";
 import { SECRET, type World } from "../world.ts";
 
@@ -45,12 +44,6 @@ export class Token {
         if (process.alive) world.violate("watch-tokens", `the revocation fails: ${error}`);
       });
     });
-  }
-
-  /** A member goes by the tokens that have reached it (docs/operations/access-tokens.md). */
-  hasNotReached(node: number): boolean {
-    const { disk } = this.#world.node(node);
-    return disk.meta(LAYOUT_META) !== undefined && disk.meta(TOKEN_META + this.#id) === undefined;
   }
 
   /** Whether the node has stored the revocation. */
