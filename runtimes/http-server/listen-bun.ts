@@ -10,6 +10,7 @@ import {
   type PeerListenOptions,
   urlOf,
 } from "./listener.ts";
+import { respondLive } from "./live-body-bun.ts";
 import { respondToLong } from "./long-body-bun.ts";
 import { NativeResponse, toNative } from "./native-response.ts";
 import { FAILED, problemResponse, UNMET } from "./refusals.ts";
@@ -95,7 +96,7 @@ function responseOf({ status, auth, body }: PeerResponse): Response {
 
 /** The client listener. Bun hides the raw request target, and sends `100 Continue` before we see the request. */
 export function listenClient(options: ClientListenOptions): Promise<Listener> {
-  const info = { respond: createResponder(), isBodyOurs: true } as const;
+  const info = { respond: createResponder(), respondLive, isBodyOurs: true } as const;
   const drain = new Drain();
   const finish = (response: Response): Promise<Response> | Response =>
     drain.isDraining ? drain.hold(toNative(response)) : toNative(response);

@@ -33,7 +33,7 @@ export interface PeerListenOptions {
  * `wireHeaders`: the headers by lower-case name, if the runtime has already parsed them into an object.
  * `wireBody`: the whole body, if it arrived with the head.
  * `respond`: creates a response faster than `new Response` with a plain object of headers.
- * `respondLive`: sends a long-lived body with status 200, in less memory than a web stream takes.
+ * `respondLive`: sends a long-lived body with status 200, and enforces LIVE_BODY_END_MS.
  * `breakOff`: closes the connection in mid-response, where a failing stream would have side effects.
  * `isBodyOurs`: the handler owns the chunks of a streamed body.
  * `isHost`: the request comes from the embedding application, not from a client.
@@ -76,6 +76,8 @@ export interface ClientListenOptions {
 /** Timeout for bodies that the application does not time: small or unread ones. Then 408, and the connection closes. */
 export const SHORT_BODY_MS = 30_000;
 export const CLOSE_GRACE_MS = 5_000;
+/** A client that has not taken the rest of a closed LiveBody by then is disconnected, or it would delay a stop. */
+export const LIVE_BODY_END_MS = 1_000;
 /** How long a stopping node waits for one more request on an idle connection. Longer than a round trip. */
 export const DRAIN_IDLE_MS = 500;
 export const DRAIN_POLL_MS = 25;

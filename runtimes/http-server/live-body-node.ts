@@ -4,6 +4,7 @@
  */
 import type { ServerResponse } from "node:http";
 import type { LiveBody, LiveBodySink } from "../../src/env/live-body.ts";
+import { LIVE_BODY_END_MS } from "./listener.ts";
 import { NativeResponse } from "./native-response.ts";
 
 /** Sends status 200. The result tells @hono/node-server to leave the connection alone. */
@@ -41,7 +42,8 @@ class ResponseSink implements LiveBodySink {
   }
 
   close(): void {
-    this.#outgoing.end();
+    const deadline = setTimeout(() => this.error(), LIVE_BODY_END_MS);
+    this.#outgoing.once("close", () => clearTimeout(deadline)).end();
   }
 
   error(): void {
