@@ -9,11 +9,13 @@ import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
 import { createSystemRandom } from "../system/system-random.ts";
 import { fetchPatiently } from "./patient-fetch.ts";
+import { pipeOutputOnDeno } from "./pipe-output-deno.ts";
 import { cliFiles, createSha256, streamOfDescriptor } from "./platform-files.ts";
 import { type Program, shellCommand, spawnGyre } from "./platform-spawn.ts";
 import { createProgressBar } from "./progress-bar.ts";
 
 const STDIN = 0;
+const STDOUT = 1;
 const PARENT_INTERVAL_MS = 250;
 const STOP_SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
@@ -26,7 +28,8 @@ export function createPlatform(
     version: VERSION,
     command: shellCommand(program),
     environment: process.env,
-    stdout: outputTo(process.stdout),
+    stdout:
+      program.runtime === "deno" && isStdoutPipe() ? pipeOutputOnDeno() : outputTo(process.stdout),
     stderr: outputTo(process.stderr),
     stdin: {
       isTerminal: process.stdin.isTTY === true,
@@ -59,6 +62,11 @@ export function createPlatform(
 function stdinFileBytes(): number | null {
   const information = fstatSync(STDIN);
   return information.isFile() ? information.size : null;
+}
+
+function isStdoutPipe(): boolean {
+  const information = fstatSync(STDOUT);
+  return information.isFIFO() || information.isSocket();
 }
 
 function outputTo(stream: NodeJS.WriteStream): Output {

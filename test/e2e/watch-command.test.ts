@@ -1,10 +1,11 @@
 /** `gyre watch` as a process, against real nodes. The tests share one cluster, and run in order. */
 import { afterAll, beforeAll, expect, onTestFinished, setDefaultTimeout, test } from "bun:test";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { gyreCommand } from "./dev-cluster.ts";
+import { gyreCommand, RUNTIMES } from "./dev-cluster.ts";
 import { RELEASE_0_2, takeReleased } from "./released-program.ts";
 import { ask, until } from "./requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
@@ -62,6 +63,27 @@ test("after Ctrl-C it resumes at another node, and refuses a truncated position"
   writeFileSync(path, readFileSync(path, "utf8").slice(0, 40));
   const stderr = expect.stringContaining("Cannot resume from position");
   expect(await gyre(line).ended).toEqual({ code: 2, stdout: "", stderr });
+});
+
+test.each(RUNTIMES)("on %s, Ctrl-C ends it while its pipe is full", async (runtime) => {
+  // With its escapes, this one line is longer than any pipe holds.
+  await write("long", "\u0001".repeat(250_000));
+  const path = join(cluster.directory, `pipe-${runtime}`);
+  execFileSync("mkfifo", [path]);
+  const [reader, writer] = await Promise.all([open(path, "r"), open(path, "w")]);
+  onTestFinished(() => reader.close());
+  const [program, ...args] = gyreCommand(runtime);
+  args.push("watch", "long", "--state", "--values", "--url", cluster.node(0).url);
+  const child = spawn(program, args, { stdio: ["ignore", writer.fd, "ignore"] });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  const exited = once(child, "exit");
+  await writer.close();
+  for (const expected of ["reset\n", "put"]) {
+    const { buffer } = await reader.read(Buffer.alloc(expected.length), 0, expected.length);
+    expect(String(buffer)).toBe(expected);
+  }
+  child.kill("SIGINT");
+  expect(await exited).toEqual([0, null]);
 });
 
 test.skipIf(released === null)("at a node of version 0.2.0 it asks for an upgrade", async () => {
