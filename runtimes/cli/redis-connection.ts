@@ -2,11 +2,14 @@
 import { Buffer } from "node:buffer";
 import { isIP } from "node:net";
 import process from "node:process";
+import { CliError } from "../../src/cli/kit/errors.ts";
 import type { RedisConnection, RedisServer } from "../../src/cli/kit/source-access.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** The longest wait for the next byte of a reply. */
 const SILENCE_TIMEOUT_MS = 30_000;
+/** The library buffers a reply of any size. This is about twice the values that the import requests at once. */
+const REPLIES_BYTES_MAX = 64 * 1024 * 1024;
 
 export async function connectRedis({ host, port, isTls }: RedisServer): Promise<RedisConnection> {
   // With DEBUG=*, the library would log every command, including AUTH with its password.
@@ -35,8 +38,18 @@ export async function connectRedis({ host, port, isTls }: RedisServer): Promise<
       ? new Error("it does not speak the protocol of Redis", { cause })
       : (failure ?? cause);
   await client.connect().catch((error: Error) => Promise.reject(explained(error)));
+  let receivedBytes = 0;
+  client.stream.on("data", (chunk: Uint8Array) => {
+    receivedBytes += chunk.length;
+    if (receivedBytes <= REPLIES_BYTES_MAX) return;
+    failure ??= new CliError(
+      `Cannot read Redis at ${host}:${port}: its reply has more than ${REPLIES_BYTES_MAX} bytes`,
+    );
+    client.stream.destroy();
+  });
   return {
     send: async (commands) => {
+      receivedBytes = 0;
       const pipeline = client.pipeline();
       for (const [name, ...args] of commands) {
         pipeline.callBuffer(

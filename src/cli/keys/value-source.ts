@@ -2,7 +2,7 @@
 import { usageError } from "../kit/errors.ts";
 import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
-import { joined } from "../kit/value-parts.ts";
+import { readAtMost } from "../kit/read-at-most.ts";
 
 /** The server's limit is 25 MiB. Input far above that is not read to its end. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;
@@ -61,21 +61,11 @@ async function readFile(platform: Platform, path: string): Promise<Uint8Array | 
 
 async function readAll(
   stream: ReadableStream<Uint8Array>,
-  onBytes: () => void = () => undefined,
+  onBytes?: () => void,
 ): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  const reader = stream.getReader();
-  for (;;) {
-    const { done, value } = await reader.read();
-    if (done) break;
-    onBytes();
-    bytes += value.length;
-    if (bytes > VALUE_BYTES_MAX)
-      throw usageError(`Cannot put a value of more than ${VALUE_BYTES_MAX} bytes`);
-    chunks.push(value);
-  }
-  return joined(chunks);
+  const value = await readAtMost(stream, VALUE_BYTES_MAX, onBytes);
+  if (value === null) throw usageError(`Cannot put a value of more than ${VALUE_BYTES_MAX} bytes`);
+  return value;
 }
 
 /** Returns a hint if the value is `@FILE`, as in curl, and that file exists. */

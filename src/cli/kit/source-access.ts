@@ -31,7 +31,7 @@ export type RedisCommand = readonly [name: string, ...args: (string | Uint8Array
 export interface RedisConnection {
   /**
    * Pipelines the commands. Each reply is bytes, a number, null, an array of those, or an Error that the server sent.
-   * @throws Error if the connection fails or times out. It is then unusable.
+   * @throws Error if the connection fails or times out; CliError if the replies are too large. It is then unusable.
    */
   send(commands: readonly RedisCommand[]): Promise<readonly unknown[]>;
   close(): void;

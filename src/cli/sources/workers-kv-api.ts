@@ -1,17 +1,21 @@
 /** Sends requests for one namespace to Cloudflare's REST API, and waits out its rate limit. */
 import { z } from "zod";
 import { parseJson } from "../../core/base/json-numbers.ts";
+import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { sleep } from "../../env/worker.ts";
 import { createBackoff } from "../kit/backoff.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { textOrUndefined } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
+import { readAtMost } from "../kit/read-at-most.ts";
 import type { LiveOptions } from "./source.ts";
 import { badAddress, parseSourceUrl, quoteServer, SECRET_PLACES } from "./source-secret.ts";
 
 const DEFAULT_API = "https://api.cloudflare.com/client/v4";
 /** Includes the download of a value of 25 MiB. */
 const REQUEST_TIMEOUT_MS = 120_000;
+/** A page of the listing is smaller than the largest value, even if JSON escapes all of it. */
+const RESPONSE_BYTES_MAX = VALUE_BYTES_MAX;
 /** A rate limit is expected and lasts minutes, so it does not count against --retry-seconds. */
 const THROTTLED_MS_MAX = 15 * 60_000;
 /** The wait after a 429 without Retry-After doubles up to this. */
@@ -23,11 +27,13 @@ const ERRORS = z.object({ errors: z.array(z.object({ code: z.number(), message: 
 export interface ApiResponse {
   readonly status: number;
   readonly headers: Headers;
-  readonly body: Uint8Array;
+  /** Null if it exceeds RESPONSE_BYTES_MAX after decompression. */
+  readonly body: Uint8Array | null;
 }
 
 /** Undefined unless the body is JSON of this shape. Numbers keep their notation, as metadata needs. */
-export function parseBody<T>(body: Uint8Array, schema: z.ZodType<T>): T | undefined {
+export function parseBody<T>(body: Uint8Array | null, schema: z.ZodType<T>): T | undefined {
+  if (body === null) return undefined;
   try {
     return schema.parse(parseJson(textOrUndefined(body) ?? "", "notation"));
   } catch {
@@ -100,6 +106,7 @@ export class WorkersKvApi {
     const { status } = response;
     const error = errorOf(response);
     let reason = "not a response of Cloudflare's API";
+    if (response.body === null) reason = `the response has more than ${RESPONSE_BYTES_MAX} bytes`;
     if (error !== undefined)
       reason = `${quoteServer(error.message, this.#options.secret)} (code ${error.code})`;
     if (status >= 300 && status < 400)
@@ -127,7 +134,10 @@ export class WorkersKvApi {
       return {
         status: response.status,
         headers: response.headers,
-        body: new Uint8Array(await response.arrayBuffer()),
+        body:
+          response.body === null
+            ? new Uint8Array(0)
+            : await readAtMost(response.body, RESPONSE_BYTES_MAX),
       };
     } catch (error) {
       const { message, cause } = error as Error;

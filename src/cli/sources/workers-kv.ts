@@ -120,6 +120,7 @@ async function readValue(
     return { key, fault: "no URL of the API can name this key" };
   const response = await api.request(`/values/${encodeURIComponent(key)}`);
   if (response.status === 200) {
+    if (response.body === null) return { key, fault: api.refusal(response).message };
     // The listing may be minutes older than the value.
     const expiration = Number(response.headers.get("expiration")) || listed.expiration;
     return entryOf({ ...listed, expiration }, response.body);

@@ -1,4 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { connectRedis } from "../../../runtimes/cli/redis-connection.ts";
 import { VALUE_BYTES_MAX } from "../../../src/core/base/limits.ts";
 import {
@@ -10,6 +12,7 @@ import {
 } from "../../e2e/moving-in/redis-server.ts";
 import { freePorts } from "../../e2e/ports.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../../support/cli-platform.ts";
+import { writeEndlessly } from "../../support/endless-bytes.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../../support/http-world.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/sqlite-drivers.ts";
 import { startWorkersKv } from "../../support/workers-kv-server.ts";
@@ -123,4 +126,19 @@ describe.skipIf(!HAS_REDIS)("an import from Redis", () => {
     expect(await platform.run("import", redis.url + path)).toBe(1);
     expect(platform.errText()).toContain(reason);
   });
+});
+
+test("an endless reply stops the import", async () => {
+  const server = createServer((socket) =>
+    socket.once("data", () => {
+      socket.write("$2000000000\r\n");
+      writeEndlessly(socket);
+    }),
+  );
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const platform = createFakePlatform();
+  platform.sources.connectRedis = connectRedis;
+  const address = `redis://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  expect(await platform.run("import", address, "--dry-run").finally(() => server.close())).toBe(1);
+  expect(platform.errText()).toContain("its reply has more than");
 });

@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { runCli } from "../../../src/cli/main.ts";
+import { VALUE_BYTES_MAX } from "../../../src/core/base/limits.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../../support/cli-platform.ts";
+import { writeEndlessly } from "../../support/endless-bytes.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../../support/http-world.ts";
 import {
   API_TOKEN,
@@ -51,8 +53,8 @@ const valuesRead = () => source.requests.flatMap(({ path }) => path.split("/valu
 async function exported(): Promise<unknown[]> {
   await platform.run("export", "out");
   return (await textOf("out"))
-    .trim()
     .split("\n")
+    .slice(0, -1)
     .map((line) => JSON.parse(line));
 }
 
@@ -121,6 +123,23 @@ test.each([
     path.startsWith(start) && response.writeHead(status, { "retry-after": "3600" }).end(body);
   expect(await run()).toBe(1);
   expect(platform.errText()).toContain(reason);
+});
+
+test.each([
+  ["/keys", "stops the import", 1, []],
+  ["/values/binary", "fails that key only", 1, EXPORTED.toSpliced(1, 1)],
+  ["/bulk/get", "is replaced by single requests", 0, EXPORTED],
+])("an endless response to %s %s", async (start, _, code, stored) => {
+  source.intercept = (path, response) => path.startsWith(start) && writeEndlessly(response);
+  expect(await run("--bulk-get")).toBe(code);
+  expect(platform.errText().includes(`more than ${VALUE_BYTES_MAX} bytes`)).toBe(code === 1);
+  expect(await exported()).toEqual(stored);
+});
+
+test("a value of the largest size is read", async () => {
+  source.intercept = (path, response) =>
+    path === "/values/last" && response.end(new Uint8Array(VALUE_BYTES_MAX));
+  expect(await run("--dry-run")).toBe(0);
 });
 
 describe("credentials", () => {
