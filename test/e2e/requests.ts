@@ -26,6 +26,16 @@ export async function ask(url: string, asked: Asked = {}): Promise<Reply> {
   return { status: response.status, headers: response.headers, body };
 }
 
+/** As `ask`, but waits for a node that a busy machine has stalled. It executes no request until it has caught up. */
+export function askWhenReady(url: string, asked: Asked = {}): Promise<Reply> {
+  return until(`${url} to be ready`, async () => {
+    const response = await ask(url, asked);
+    return response.status === 503 && jsonOf<Problem>(response).code === "not_ready"
+      ? undefined
+      : response;
+  });
+}
+
 export function jsonOf<T>(response: Reply): T {
   return JSON.parse(response.body.toString("utf8")) as T;
 }

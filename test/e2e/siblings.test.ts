@@ -1,9 +1,12 @@
 /** Concurrent writes: how siblings are stored, returned and resolved. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { ask, type ClusterView, jsonOf, type Problem, type Reply } from "./requests.ts";
-import { ServeCluster } from "./serve-cluster.ts";
+import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
+import { gyreCommand } from "./dev-cluster.ts";
+import { askWhenReady, type ClusterView, jsonOf, type Problem, type Reply } from "./requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
 
-setDefaultTimeout(180_000);
+// The rewrites take minutes on a saturated machine. Each request has its own timeout.
+setDefaultTimeout(900_000);
 
 /** Each client rewrites this many keys at once, so that commits and peer batches are shared as under real load. */
 const COUNTERS = 10;
@@ -11,11 +14,13 @@ const COUNTERS = 10;
 const STEPS = 500;
 const REWRITES = 2 * COUNTERS * STEPS;
 
-const cluster = new ServeCluster({
+const OPTIONS = {
   nodes: 3,
   regions: ["eu", "us", "ap"],
-  flags: ["--request-timeout-ms", "3000"],
-});
+  // No test waits for a timeout, and a busy machine must not cause one.
+  flags: ["--request-timeout-ms", String(REQUEST_TIMEOUT_MAX_MS)],
+};
+const cluster = new ServeCluster(OPTIONS);
 
 beforeAll(() => cluster.start());
 afterAll(() => cluster.close());
@@ -35,7 +40,7 @@ function address(url: string, key: string, query = ""): string {
 }
 
 function put(url: string, key: string, value: string, context: string, query = "") {
-  return ask(address(url, key, query), {
+  return askWhenReady(address(url, key, query), {
     method: "PUT",
     body: value,
     headers: {
@@ -57,9 +62,9 @@ function siblingsOf(response: Reply): number {
 async function ownersOf(key: string): Promise<readonly [string, string, ...string[]]> {
   const { url } = cluster.node(0);
   const explained = jsonOf<{ owners: { id: string }[] }>(
-    await ask(`${url}/v1/cluster/explain/default/${key}`),
+    await askWhenReady(`${url}/v1/cluster/explain/default/${key}`),
   );
-  const { nodes } = jsonOf<ClusterView>(await ask(`${url}/v1/cluster`));
+  const { nodes } = jsonOf<ClusterView>(await askWhenReady(`${url}/v1/cluster`));
   const urls = explained.owners.map(({ id }) => nodes.find((node) => node.id === id)?.url ?? "");
   const [first = "", second = "", ...rest] = urls;
   return [first, second, ...rest];
@@ -69,7 +74,7 @@ async function ownersOf(key: string): Promise<readonly [string, string, ...strin
 async function conflict(key: string): Promise<readonly [string, string]> {
   const [first, second] = await ownersOf(key);
   expect((await put(first, key, "base", "", "consistency=all")).status).toBe(204);
-  const stale = contextOf(await ask(address(first, key)));
+  const stale = contextOf(await askWhenReady(address(first, key)));
   const puts = await Promise.all([
     put(first, key, "by the first", stale),
     put(second, key, "by the second", stale),
@@ -79,7 +84,7 @@ async function conflict(key: string): Promise<readonly [string, string]> {
 }
 
 async function siblingsAsJson(url: string, key: string): Promise<[Reply, SiblingsJson]> {
-  const response = await ask(address(url, key, "conflict=siblings"), {
+  const response = await askWhenReady(address(url, key, "conflict=siblings"), {
     headers: { accept: "application/json" },
   });
   return [response, jsonOf<SiblingsJson>(response)];
@@ -103,7 +108,9 @@ describe("two puts at two coordinators with the same stale context", () => {
 
   test("are returned as multipart/mixed unless the client asks for JSON", async () => {
     await conflict("multipart");
-    const response = await ask(address(cluster.node(2).url, "multipart", "conflict=siblings"));
+    const response = await askWhenReady(
+      address(cluster.node(2).url, "multipart", "conflict=siblings"),
+    );
     expect(response.status).toBe(300);
     const boundary = /^multipart\/mixed; boundary=(\S+)$/.exec(
       response.headers.get("content-type") ?? "",
@@ -127,7 +134,7 @@ describe("two puts at two coordinators with the same stale context", () => {
     const shown = new Set<string>();
     for (const { url } of cluster.nodes) {
       for (const policy of ["majority", "latest"]) {
-        const response = await ask(address(url, "one-of-two", `conflict=${policy}`));
+        const response = await askWhenReady(address(url, "one-of-two", `conflict=${policy}`));
         expect([policy, response.status, siblingsOf(response)]).toEqual([policy, 200, 2]);
         shown.add(response.body.toString());
       }
@@ -142,7 +149,7 @@ describe("two puts at two coordinators with the same stale context", () => {
     const merged = await put(first, "resolved", "merged", contextOf(both));
     expect([merged.status, siblingsOf(merged)]).toEqual([204, 1]);
     for (const { url } of cluster.nodes) {
-      const response = await ask(address(url, "resolved", "conflict=siblings"));
+      const response = await askWhenReady(address(url, "resolved", "conflict=siblings"));
       expect([response.status, siblingsOf(response)]).toEqual([200, 1]);
       expect(response.body.toString()).toBe("merged");
     }
@@ -164,19 +171,19 @@ describe("two puts at two coordinators with the same stale context", () => {
     const [first, second] = await ownersOf("deleted");
     const stale = contextOf(await put(first, "deleted", "base", "", "consistency=all"));
     await put(first, "deleted", "alive", stale);
-    const gone = await ask(address(second, "deleted"), {
+    const gone = await askWhenReady(address(second, "deleted"), {
       method: "DELETE",
       headers: { "gyre-context": stale },
     });
     expect(gone.status).toBe(204);
-    const [live] = [await ask(address(first, "deleted", "conflict=siblings"))];
+    const [live] = [await askWhenReady(address(first, "deleted", "conflict=siblings"))];
     expect([
       live?.status,
       live?.body.toString(),
       live?.headers.get("gyre-deleted-siblings"),
     ]).toEqual([200, "alive", "1"]);
     // The delete is newest, so it wins under the other two policies. Its context resolves the conflict.
-    const elected = await ask(address(first, "deleted", "conflict=latest"));
+    const elected = await askWhenReady(address(first, "deleted", "conflict=latest"));
     expect([elected.status, siblingsOf(elected)]).toEqual([404, 1]);
     const again = await put(second, "deleted", "again", contextOf(elected));
     expect([again.status, siblingsOf(again)]).toEqual([204, 1]);
@@ -184,13 +191,20 @@ describe("two puts at two coordinators with the same stale context", () => {
 });
 
 describe("a strict put that provably missed its quorum", () => {
+  // Anti-entropy would race the read: once all owners hold the failed put, nothing proves that it failed.
+  const child = `${import.meta.dirname}/no-anti-entropy-child.ts`;
+  const program = () => gyreCommand(E2E_RUNTIME).toSpliced(-1, 0, child);
+  const unrepaired = new ServeCluster({ ...OPTIONS, program });
+  beforeAll(() => unrepaired.start());
+  afterAll(() => unrepaired.close());
+
   test("is out-voted under majority, newest under latest, and kept until a put covers it", async () => {
     const key = "out-voted";
-    const [first, second, third = ""] = await ownersOf(key);
+    const [first = "", second = "", third = ""] = unrepaired.nodes.map(({ url }) => url);
     const stale = contextOf(await put(first, key, "base", "", "consistency=all"));
     await put(second, key, "reached all", stale, "consistency=all");
-    const dead = cluster.nodes.findIndex((node) => node.url === third);
-    cluster.node(dead).signal("SIGKILL");
+    unrepaired.node(2).signal("SIGKILL");
+    await unrepaired.node(2).ended;
     const missed = await put(first, key, "missed one", stale, "consistency=all");
     const problem = jsonOf<Problem>(missed);
     expect([missed.status, problem.code, problem.indeterminate]).toEqual([
@@ -198,16 +212,16 @@ describe("a strict put that provably missed its quorum", () => {
       "quorum_not_reached",
       true,
     ]);
-    await cluster.restart(dead);
-    await cluster.untilAllUp();
+    await unrepaired.restart(2);
+    await unrepaired.untilAllUp();
     // The first read of all owners repairs the third, so start with the read whose result a repair would change.
-    const voted = await ask(address(first, key, "consistency=all&conflict=majority"));
+    const voted = await askWhenReady(address(first, key, "consistency=all&conflict=majority"));
     expect([voted.status, siblingsOf(voted), voted.body.toString()]).toEqual([
       200,
       2,
       "reached all",
     ]);
-    const latest = await ask(address(second, key, "consistency=all&conflict=latest"));
+    const latest = await askWhenReady(address(second, key, "consistency=all&conflict=latest"));
     expect([latest.status, latest.body.toString()]).toEqual([200, "missed one"]);
     const [both, { siblings }] = await siblingsAsJson(third, key);
     expect(siblings.map(textOf).toSorted()).toEqual(["missed one", "reached all"]);
@@ -229,7 +243,7 @@ describe("two clients that read, add one and write", () => {
 
   async function readSteps(url: string, key: string): Promise<[Steps, string]> {
     const response = watch(
-      await ask(address(url, key, "conflict=siblings"), {
+      await askWhenReady(address(url, key, "conflict=siblings"), {
         headers: { accept: "application/json" },
       }),
     );

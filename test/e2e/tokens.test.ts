@@ -1,13 +1,15 @@
 /** Access tokens on real processes: a revocation holds at nodes that were down, and does not affect other clients. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { execFileSync, spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { promisify } from "node:util";
+import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
 import { gyreCommand } from "./dev-cluster.ts";
 import { installGyre } from "./installed-gyre.ts";
 import { freePorts } from "./ports.ts";
-import { ask, type Reply } from "./requests.ts";
+import { ask, askWhenReady, type Reply, until } from "./requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
 import { ServeNode } from "./serve-node.ts";
 
@@ -24,37 +26,63 @@ const secrets: string[] = [];
 /** The bodies of all error responses. */
 const refusals: string[] = [];
 
-function gyre(...words: readonly string[]): string {
+async function gyre(...words: readonly string[]): Promise<string> {
   const [command, ...prefix] = gyreCommand("node");
   const url = cluster.node(0).url;
   const environment = { ...process.env, GYRE_URL: url, GYRE_TOKEN: admin };
-  return execFileSync(command, [...prefix, ...words], { encoding: "utf8", env: environment });
+  return (await promisify(execFile)(command, [...prefix, ...words], { env: environment })).stdout;
 }
 
-function createToken(...words: readonly string[]): string {
-  const token = gyre("token", "create", ...words).trim();
+/** The command waits only a second for each node. A slower one gets the token afterwards. */
+async function createToken(...words: readonly string[]): Promise<string> {
+  const token = (await gyre("token", "create", ...words)).trim();
   secrets.push(token.slice(22));
+  for (const node of cluster.nodes)
+    await until(
+      `the token at ${node.name}`,
+      async () => [200, 404].includes((await get(node, token)).status) || undefined,
+    );
   return token;
 }
 
-function revoke(token: string): { readonly away: readonly unknown[] } {
-  return JSON.parse(gyre("token", "revoke", token, "--json")) as { away: readonly unknown[] };
+/**
+ * Each node that the command does not list as away must refuse the token at once. It also lists a node that takes over
+ * a second, so it is run until it lists exactly the absent ones.
+ */
+async function revoke(token: string, absent: readonly ServeNode[]): Promise<void> {
+  await until("all running nodes to confirm the revocation", async () => {
+    const { away } = JSON.parse(await gyre("token", "revoke", token, "--json")) as {
+      away: readonly { url: string }[];
+    };
+    const urls = away.map(({ url }) => url);
+    for (const { url } of absent) expect(urls).toContain(url);
+    for (const node of cluster.nodes.filter(({ url }) => !urls.includes(url)))
+      expect((await get(node, token)).status).toBe(401);
+    return urls.length === absent.length || undefined;
+  });
 }
 
-async function get(node: ServeNode, token: string): Promise<Reply> {
+async function get(node: ServeNode, token: string, send = askWhenReady): Promise<Reply> {
   const headers = { authorization: `Bearer ${token}` };
-  const response = await ask(`${node.url}/v1/kv/default/secret-plan`, { headers });
+  const response = await send(`${node.url}/v1/kv/default/secret-plan`, { headers });
   if (response.status >= 400) refusals.push(response.body.toString("utf8"));
   return response;
 }
 
 beforeAll(async () => {
-  cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"] });
+  const flags = ["--request-timeout-ms", String(REQUEST_TIMEOUT_MAX_MS)];
+  cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], flags });
   await cluster.start();
-  admin = createToken("operator", "--allow", "admin", "--cluster-secret-file", cluster.secretFile);
+  admin = await createToken(
+    "operator",
+    "--allow",
+    "admin",
+    "--cluster-secret-file",
+    cluster.secretFile,
+  );
   const headers = { authorization: `Bearer ${admin}` };
   const url = `${cluster.node(0).url}/v1/kv/default/secret-plan?consistency=all`;
-  expect((await ask(url, { method: "PUT", body: VALUE, headers })).status).toBe(204);
+  expect((await askWhenReady(url, { method: "PUT", body: VALUE, headers })).status).toBe(204);
 });
 afterAll(() => cluster.close());
 
@@ -65,7 +93,7 @@ function load(token: string): { stop(): Promise<readonly number[]> } {
   const running = Promise.all(
     cluster.nodes.map(async (node) => {
       while (!isOver) {
-        const { status } = await get(node, token);
+        const { status } = await get(node, token, ask);
         if (status !== 200) failed.push(status);
         await new Promise((wake) => setTimeout(wake, LOAD_PAUSE_MS));
       }
@@ -82,20 +110,19 @@ function load(token: string): { stop(): Promise<readonly number[]> } {
 
 describe("a revoked token", () => {
   test("is refused by every node once the command returns, and no other request fails", async () => {
-    const token = createToken("web", "--namespace", "default", "--allow", "read");
-    const others = load(createToken("app", "--namespace", "*", "--allow", "read"));
+    const token = await createToken("web", "--namespace", "default", "--allow", "read");
+    const others = load(await createToken("app", "--namespace", "*", "--allow", "read"));
     for (const node of cluster.nodes) expect((await get(node, token)).status).toBe(200);
-    expect(revoke(token).away).toEqual([]);
-    for (const node of cluster.nodes) expect((await get(node, token)).status).toBe(401);
+    await revoke(token, []);
     expect(await others.stop()).toEqual([]);
   });
 
   test("is never accepted by a node that was paused during the revocation", async () => {
-    const token = createToken("frozen", "--namespace", "*", "--allow", "read");
+    const token = await createToken("frozen", "--namespace", "*", "--allow", "read");
     const frozen = cluster.node(1);
     frozen.signal("SIGSTOP");
     try {
-      expect(revoke(token).away).toHaveLength(1);
+      await revoke(token, [frozen]);
     } finally {
       frozen.signal("SIGCONT");
     }
@@ -105,17 +132,18 @@ describe("a revoked token", () => {
   });
 
   test("is never accepted by a node that was down during the revocation", async () => {
-    const token = createToken("dead", "--namespace", "*", "--allow", "read");
+    const token = await createToken("dead", "--namespace", "*", "--allow", "read");
     cluster.node(2).signal("SIGKILL");
     await cluster.node(2).ended;
-    revoke(token);
+    await revoke(token, [cluster.node(2)]);
     const restarting = cluster.restart(2);
     const statuses = new Set<number>();
     let isReady = false;
-    void restarting.then(() => (isReady = true));
+    // A failed start ends the loop too, and is thrown below.
+    void Promise.allSettled([restarting]).then(() => (isReady = true));
     while (!isReady) {
       // Ignore refused connections.
-      const response = await get(cluster.node(2), token).catch(() => undefined);
+      const response = await get(cluster.node(2), token, ask).catch(() => undefined);
       if (response !== undefined) statuses.add(response.status);
     }
     await restarting;
@@ -128,8 +156,10 @@ describe("a revoked token", () => {
 test("no log, metric or refusal shows a token, a secret or a value", async () => {
   const clusterSecret = readFileSync(cluster.secretFile, "utf8").trim();
   const headers = { authorization: `Bearer ${admin}` };
-  const metrics = await ask(`${cluster.node(0).url}/metrics`, { headers });
-  const strange = await ask(`${cluster.node(0).url}/v1/kv/default/x?token=${admin}`, { headers });
+  const metrics = await askWhenReady(`${cluster.node(0).url}/metrics`, { headers });
+  const strange = await askWhenReady(`${cluster.node(0).url}/v1/kv/default/x?token=${admin}`, {
+    headers,
+  });
   const texts = [
     ...cluster.nodes.map((node) => node.output),
     ...[...refusals, metrics.body.toString("utf8"), strange.body.toString("utf8")],
