@@ -8,7 +8,7 @@ import type { Hasher } from "../core/base/hasher.ts";
 import { type NodeId, parseClusterId, parseNodeId } from "../core/base/ids.ts";
 import { layoutOfNewCluster } from "../core/layout/new-cluster.ts";
 import { ACTOR_OF_META } from "../replication/replica/actor-book.ts";
-import { DATABASE_SEEN_META } from "../storage/contract/meta-names.ts";
+import { DATABASE_OF_META, DATABASE_SEEN_META } from "../storage/contract/meta-names.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { Manifest } from "../storage/directory/manifest.ts";
 import type { Afresh, RestoredMeta } from "../storage/directory/restore.ts";
@@ -59,7 +59,7 @@ export function newCluster(
   }
   const meta = reuniting();
   // Actors, layout state and Paxos promises belong to the original cluster.
-  for (const prefix of [ACTOR_OF_META, DATABASE_SEEN_META, "layout/", "paxos/"]) {
+  for (const prefix of [ACTOR_OF_META, DATABASE_OF_META, DATABASE_SEEN_META, "layout/", "paxos/"]) {
     for (const stale of found.names(prefix)) meta.set(stale, meta.get(stale) ?? null);
   }
   meta.set(DOCUMENT, encodeLayout(layout));

@@ -51,6 +51,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     replace: "await this.#askAll(this.#toAsk(members, unmet).slice(members.length));",
   },
   {
+    name: "peers do not retire a database that its node has replaced",
+    profile: "watch",
+    seed: 9544,
+    file: "src/replication/recovery/actors-seen.ts",
+    find: "if (former !== undefined) values.set(metaNameOf(former), encode(RETIRED));",
+    replace: "",
+  },
+  {
     name: "the rebuilding state does not survive a restart",
     file: "src/replication/replica/rebuild-state.ts",
     find: "isStored || this.#holdsApart();",

@@ -8,7 +8,6 @@
  * checks at the end that peers record each other's state at all.
  */
 import { MESSAGES_PATH } from "../../src/cluster/peers/peer-auth.ts";
-import type { WireFields } from "../../src/cluster/peers/peer-channel.ts";
 import { decodeRequest, decodeResponse } from "../../src/cluster/peers/peer-codec.ts";
 import { bytesToHex } from "../../src/core/base/bytes.ts";
 import { COPY_CHECK_WAIT_MS } from "../../src/core/base/limits.ts";
@@ -75,7 +74,7 @@ export class SetBacks {
   /** By node: the lowest sequence that it was ever rolled back to. */
   readonly #ever = new Map<number, number>();
   /** Short requests of all nodes, among them their copy checks. They are decoded only at a rollback. */
-  readonly #sent: PeerRequest[] = [];
+  readonly #sent: { readonly from: number; readonly request: PeerRequest }[] = [];
 
   constructor(parts: {
     readonly nodes: readonly SimNode[];
@@ -118,7 +117,10 @@ export class SetBacks {
       isExcused: false,
     };
     this.#unnoticed.set(index, setBack);
-    node.mayBeReported = this.#sent.some((request) => announcesMore(request, setBack));
+    node.mayBeReported = announcesMore(
+      this.#sent.filter(({ from }) => from === index).map(({ request }) => request),
+      setBack,
+    );
     this.#review();
   }
 
@@ -164,7 +166,8 @@ export class SetBacks {
 
   /** Called when a process sends a request to a peer. */
   asked(process: SimProcess, to: number, request: PeerRequest): void {
-    if (request.body.length <= COPY_CHECK_BYTES_MAX) this.#sent.push(request);
+    if (request.body.length <= COPY_CHECK_BYTES_MAX)
+      this.#sent.push({ from: process.index, request });
     const setBack = this.#unnoticed.get(process.index);
     const contact = setBack?.process === process ? setBack.contacts.get(to) : undefined;
     if (setBack === undefined || contact === undefined || contact.isAsked) return;
@@ -312,11 +315,12 @@ function responseIn({ request, response }: Exchange, setBack: SetBack): Said | n
   return { epochEnd: BigInt(epochEnd), sequence: BigInt(sequence) };
 }
 
-function announcesMore(request: PeerRequest, setBack: SetBack): boolean {
-  const at = questionIn(request, setBack);
-  if (at < 0) return false;
-  const fields = decodeRequest(request.body).flat[3 * at + 2] as [Uint8Array, number, number];
-  return isMore({ epochEnd: BigInt(fields[1]), sequence: BigInt(fields[2]) }, setBack);
+/** Whether a node's requests have reported a later state of this database, or another database after it. */
+function announcesMore(requests: readonly PeerRequest[], setBack: SetBack): boolean {
+  const reports = requests.flatMap(reportsIn);
+  const first = reports.findIndex(({ name }) => name === setBack.name);
+  if (first < 0) return false;
+  return reports.slice(first).some((said) => said.name !== setBack.name || isMore(said, setBack));
 }
 
 function isMore(said: Said, than: Said): boolean {
@@ -324,15 +328,21 @@ function isMore(said: Said, than: Said): boolean {
 }
 
 /** The index of the message that asks about this database, or -1. */
-function questionIn({ path, body }: PeerRequest, { name }: SetBack): number {
-  if (path !== MESSAGES_PATH) return -1;
-  const { flat } = decodeRequest(body);
+function questionIn(request: PeerRequest, { name }: SetBack): number {
+  return reportsIn(request).find((report) => report.name === name)?.at ?? -1;
+}
+
+/** The copy checks in a request, each with its index and the meta row of its database. */
+function reportsIn({ path, body }: PeerRequest): (Said & { at: number; name: string })[] {
+  const flat = path === MESSAGES_PATH ? decodeRequest(body).flat : [];
+  const reports = [];
   for (let at = 0; 3 * at < flat.length; at++) {
     if (flat[3 * at] !== MESSAGES.actorSeen.id) continue;
-    const [database] = flat[3 * at + 2] as WireFields;
-    if (name === `${DATABASE_SEEN_META}${bytesToHex(database as Uint8Array)}`) return at;
+    const [database, epochEnd, sequence] = flat[3 * at + 2] as [Uint8Array, number, number];
+    const name = `${DATABASE_SEEN_META}${bytesToHex(database)}`;
+    reports.push({ at, name, epochEnd: BigInt(epochEnd), sequence: BigInt(sequence) });
   }
-  return -1;
+  return reports;
 }
 
 function numberAt(bytes: Uint8Array | undefined, offset: number): bigint {

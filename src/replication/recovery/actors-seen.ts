@@ -3,13 +3,13 @@
 import { type MessageHandlers, messageKind } from "../../cluster/peers/peer-channel.ts";
 import { readBytes, readInt } from "../../cluster/peers/wire-read.ts";
 import { readU64, writeU64 } from "../../core/base/big-endian.ts";
-import { bytesFromByteString, bytesToHex } from "../../core/base/bytes.ts";
-import { type ActorId, actorIdFromBytes } from "../../core/base/ids.ts";
+import { bytesToHex, compareBytes } from "../../core/base/bytes.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import { ACTORS_SEEN_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { MetaStore } from "../../env/meta-store.ts";
-import { DATABASE_SEEN_META } from "../../storage/contract/meta-names.ts";
+import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
+import { DATABASE_OF_META, DATABASE_SEEN_META } from "../../storage/contract/meta-names.ts";
 import { badMessage } from "../messages/data-messages.ts";
 
 export const ACTOR_SEEN = messageKind(52, "actorSeen", "nothing-stored");
@@ -24,6 +24,9 @@ export interface Seen {
   readonly sequence: number;
 }
 
+/** Stored for a database that its node has replaced. Every snapshot of it is behind this, even its last state. */
+const RETIRED: Seen = { epochEnd: Number.MAX_SAFE_INTEGER, sequence: Number.MAX_SAFE_INTEGER };
+
 interface Remembered extends Seen {
   /** False if the disk was full and still holds an older sequence. */
   readonly isStored: boolean;
@@ -32,7 +35,10 @@ interface Remembered extends Seen {
 export class ActorsSeen {
   readonly #meta: MetaStore;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #seen = new Map<ActorId, Remembered>();
+  /** By the name of the meta row. */
+  readonly #seen = new Map<string, Remembered>();
+  /** The latest process of each node that has reported. No message outlives this process, so memory is enough. */
+  readonly #incarnations = new Map<NodeId, number>();
   /** The disk is assumed to be full until then. */
   #fullUntilMs = 0;
 
@@ -45,14 +51,22 @@ export class ActorsSeen {
     return [
       [
         ACTOR_SEEN,
-        (fields) => {
+        (fields, { from }) => {
           const bytes = readBytes(fields, 0, "database", DATABASE_BYTES);
           if (bytes.length !== DATABASE_BYTES) throw badMessage("database: wrong length");
           const received = {
             epochEnd: readInt(fields, 1, "epochEnd", 0, Number.MAX_SAFE_INTEGER),
             sequence: readInt(fields, 2, "sequence", 0, Number.MAX_SAFE_INTEGER),
           };
-          const before = this.#learn(actorIdFromBytes(bytes), received);
+          // Released versions do not send it.
+          const incarnation =
+            fields.length > 3
+              ? readInt(fields, 3, "incarnation", 0, Number.MAX_SAFE_INTEGER)
+              : null;
+          const before = this.#learn(metaNameOf(bytes), received);
+          if (incarnation !== null && before.epochEnd !== RETIRED.epochEnd) {
+            this.#retireFormer(from, incarnation, bytes);
+          }
           return [before.epochEnd, before.sequence];
         },
       ],
@@ -60,9 +74,8 @@ export class ActorsSeen {
   }
 
   /** Returns what was known before. @throws DiskFullError */
-  #learn(database: ActorId, received: Seen): Seen {
-    const name = DATABASE_SEEN_META + bytesToHex(bytesFromByteString(database));
-    const known = this.#seen.get(database) ?? { ...decode(this.#meta.get(name)), isStored: true };
+  #learn(name: string, received: Seen): Seen {
+    const known = this.#seen.get(name) ?? { ...decode(this.#meta.get(name)), isStored: true };
     const seen = {
       epochEnd: Math.max(received.epochEnd, known.epochEnd),
       sequence: Math.max(received.sequence, known.sequence),
@@ -72,9 +85,9 @@ export class ActorsSeen {
     if (seen.epochEnd > known.epochEnd) {
       this.#meta.set(name, encode(seen));
       isStored = true;
-    } else if (!isStored) isStored = this.#setIfSpace(name, encode(seen));
-    this.#seen.delete(database);
-    this.#seen.set(database, { ...seen, isStored });
+    } else if (!isStored) isStored = this.#setIfSpace(new Map([[name, encode(seen)]]));
+    this.#seen.delete(name);
+    this.#seen.set(name, { ...seen, isStored });
     for (const oldest of this.#seen.keys()) {
       if (this.#seen.size <= ACTORS_SEEN_MAX) break;
       this.#seen.delete(oldest);
@@ -82,15 +95,28 @@ export class ActorsSeen {
     return known;
   }
 
+  /** Records the node's current database, and retires the one that it had before. */
+  #retireFormer(node: NodeId, incarnation: number, database: Uint8Array): void {
+    // A late message of an earlier process must not retire the database of the running one.
+    if (incarnation < (this.#incarnations.get(node) ?? 0)) return;
+    this.#incarnations.set(node, incarnation);
+    const former = this.#meta.get(DATABASE_OF_META + node);
+    if (former !== undefined && compareBytes(former, database) === 0) return;
+    const values = new Map<string, Uint8Array>([[DATABASE_OF_META + node, database.slice()]]);
+    if (former !== undefined) values.set(metaNameOf(former), encode(RETIRED));
+    if (!this.#setIfSpace(values)) return;
+    for (const name of values.keys()) this.#seen.delete(name);
+  }
+
   /**
-   * On a full disk the value stays in memory, which is better than not responding. Retries are rare, because each
-   * failure rolls back the open commit batch and is logged.
+   * On a full disk a later report stores the values, which is better than not responding. Retries are rare, because
+   * each failure rolls back the open commit batch and is logged.
    */
-  #setIfSpace(name: string, value: Uint8Array): boolean {
+  #setIfSpace(values: MetaValues): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#fullUntilMs) return false;
     try {
-      this.#meta.set(name, value);
+      this.#meta.setAll(values);
       return true;
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
@@ -98,6 +124,10 @@ export class ActorsSeen {
       return false;
     }
   }
+}
+
+function metaNameOf(database: Uint8Array): string {
+  return DATABASE_SEEN_META + bytesToHex(database);
 }
 
 function encode({ epochEnd, sequence }: Seen): Uint8Array {

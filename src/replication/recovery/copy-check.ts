@@ -2,14 +2,14 @@
  * Detects that this database is a stale copy: a rolled-back virtual machine or directory, or a clone that runs beside
  * the original. A copy lacks later acknowledged writes and may hold values that were deleted and reaped since. Its own
  * files cannot reveal that, so peers remember each database's newest sequence and a number that rises with each start.
- * A database is a copy if a peer has seen higher numbers than its own.
+ * A database is a copy if a peer has seen higher numbers than its own, or has seen its node go on with another one.
  *
- *     actorSeen   [database, epochEnd, sequence]   -> [epochEnd, sequence]     the highest seen before, 0 for none
+ *     actorSeen   [database, epochEnd, sequence, incarnation] -> [epochEnd, sequence]   the highest seen before, 0 for none
  */
 import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
 import { readInt } from "../../cluster/peers/wire-read.ts";
 import { bytesFromByteString } from "../../core/base/bytes.ts";
-import type { ActorId, NodeId } from "../../core/base/ids.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import {
   COPY_CHECK_INTERVAL_MS,
   COPY_CHECK_PEERS,
@@ -117,7 +117,7 @@ export class CopyCheck implements Worker {
   }
 
   async #askAll(nodes: readonly NodeId[]): Promise<void> {
-    const { store } = this.#r;
+    const { membership, self, store } = this.#r;
     const { databaseId } = store;
     const now: Seen = { epochEnd: store.epochEnd, sequence: store.lastSequence() };
     try {
@@ -126,12 +126,14 @@ export class CopyCheck implements Worker {
       // A full disk rolled back the commit batch, so this sequence never existed.
       return;
     }
+    const incarnation = membership.members().find(({ id }) => id === self)?.incarnation ?? 0;
     const isCopy = await Promise.all(
       nodes.map(async (node) => {
         const isMet = this.#met.has(node);
         // Until the first phase ends, report only the numbers from startup.
         const sent = isMet && !this.#isAsking ? now : this.#opened;
-        const seen = await this.#ask(node, databaseId, sent);
+        const fields = [bytesFromByteString(databaseId), sent.epochEnd, sent.sequence, incarnation];
+        const seen = await this.#ask(node, fields);
         if (seen === null) return false;
         this.#met.add(node);
         const sequence = sent === now ? store.lastSequence() : sent.sequence;
@@ -164,8 +166,7 @@ export class CopyCheck implements Worker {
     return Array.from({ length: count }, (_, i) => members[(first + i) % members.length] as NodeId);
   }
 
-  async #ask(node: NodeId, database: ActorId, sent: Seen): Promise<Seen | null> {
-    const fields: WireFields = [bytesFromByteString(database), sent.epochEnd, sent.sequence];
+  async #ask(node: NodeId, fields: WireFields): Promise<Seen | null> {
     try {
       const response = await this.#r.channel.send(node, ACTOR_SEEN, fields, {
         timeoutMs: ASK_TIMEOUT_MS,

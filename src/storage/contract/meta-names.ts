@@ -9,6 +9,8 @@ export const ACTOR_META = "actor-id";
 export const DATABASE_META = "database-id";
 /** Prefix of a peer's database id in hex: what we remember about it (replication/recovery/actors-seen.ts). */
 export const DATABASE_SEEN_META = "database-seen/";
+/** Prefix of a peer's node id. 16 bytes: the id of the database that it last reported. */
+export const DATABASE_OF_META = "database-of/";
 /** 8 bytes: increases with each start. Version 0.1.0 used it to lease epochs. */
 export const EPOCH_LEASE_META = "epoch-lease";
 /** The id of the owning node, as hex in UTF-8. Detects a file that was copied from another node. */

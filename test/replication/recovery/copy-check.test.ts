@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { COPY_CHECK_WAIT_MS } from "../../../src/core/base/limits.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
+import type { MetaValues } from "../../../src/env/meta-store.ts";
 import { localRead } from "../../../src/replication/get/local-read.ts";
 import { decodeHeldResponse, encodeHeldRequest } from "../../../src/replication/handoff/held.ts";
 import {
@@ -334,7 +335,49 @@ describe("what peers remember of a database", () => {
     expect(teller(handler())(0, 0)).toEqual([10, 27]);
   });
 
+  test("exceeds even its last state once its node has another one, also after their own restart", () => {
+    const { handler } = onDiskThatFills();
+    const report = reporter(handler());
+    report({ database: 1, incarnation: 3 });
+    report({ database: 2, incarnation: 4 });
+    for (const peer of [report, reporter(handler())]) {
+      expect(peer({ database: 1, incarnation: 4 })).toEqual(RETIRED);
+      // The snapshot has not retired the database that replaced it.
+      expect(peer({ database: 2, incarnation: 5 })).toEqual(REPORTED);
+    }
+  });
+
+  test("is not changed by a late report of an earlier process, nor by another node's database", () => {
+    const report = reporter(onDiskThatFills().handler());
+    report({ database: 2, incarnation: 4 });
+    report({ database: 1, incarnation: 3 });
+    report({ database: 3, incarnation: 9, from: "b" });
+    expect(report({ database: 2, incarnation: 4 })).toEqual(REPORTED);
+  });
+
+  test("retires it with a later report if the disk was full", () => {
+    const { handler, disk } = onDiskThatFills();
+    const peer = handler();
+    const report = reporter(peer);
+    report({ database: 1, incarnation: 3 });
+    // Database 0 is first reported by a released version, which retires nothing.
+    teller(peer)(10, 5);
+    disk.isFull = true;
+    expect(report({ database: 0, incarnation: 5 })).toEqual(REPORTED);
+    expect(disk.failures).toBe(1);
+    Object.assign(disk, { isFull: false, nowMs: 10_000 });
+    report({ database: 0, incarnation: 5 });
+    expect(report({ database: 1, incarnation: 6 })).toEqual(RETIRED);
+  });
+
   type Handler = HandlersByName["actorSeen"];
+  const REPORTED = [10, 5];
+  const RETIRED = [Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER];
+
+  function reporter(handler: Handler) {
+    return ({ database = 0, incarnation = 0, from = "a" }) =>
+      handler?.([new Uint8Array(16).fill(database), ...REPORTED, incarnation], { from } as never);
+  }
 
   function teller(handler: Handler) {
     return (epochEnd: number, sequence: number) =>
@@ -345,16 +388,15 @@ describe("what peers remember of a database", () => {
   function onDiskThatFills() {
     const { store } = cluster().node(0);
     const disk = { isFull: false, failures: 0, nowMs: 0 };
-    const meta = {
-      ...store.meta,
-      set: (name: string, value: Uint8Array) => {
-        if (disk.isFull) {
-          disk.failures++;
-          throw new DiskFullError("full");
-        }
-        store.meta.set(name, value);
-      },
+    const setAll = (values: MetaValues): void => {
+      if (disk.isFull) {
+        disk.failures++;
+        throw new DiskFullError("full");
+      }
+      store.meta.setAll(values);
     };
+    const set = (name: string, value: Uint8Array): void => setAll(new Map([[name, value]]));
+    const meta = { ...store.meta, set, setAll };
     const clock = { monotonicMs: () => disk.nowMs };
     const handler = (): Handler => byName(new ActorsSeen(meta, clock).handlers())["actorSeen"];
     return { handler, disk };
