@@ -6,6 +6,8 @@ import type { Listener, Teller } from "./teller.ts";
 
 /** The most keys that are read together. A queue may exceed its limit by one such batch. */
 const BATCH_KEYS = 64;
+/** About what the longest scan for one page takes. Any more time was spent waiting, for a slow link for example. */
+const PAGE_WORK_MAX_MS = 200;
 
 export interface CatchUp {
   readonly hub: HubParts;
@@ -17,14 +19,17 @@ export interface CatchUp {
   readonly isVoid: () => boolean;
 }
 
-/** Resolves with the time that the pass has worked, without waiting for its turn, its reader or a silent source. */
+/** Resolves with an estimate of how long the sources have worked on its pages. */
 export async function catchUp(run: CatchUp): Promise<number> {
   const { hub, outbox, pass } = run;
   let busyMs = 0;
   const page = async (): Promise<void> => {
+    if (run.isVoid()) return;
     const [startMs, legs] = [hub.clock.monotonicMs(), pass.legs.length];
-    if (!run.isVoid()) await tellPage(run, await pass.nextPage());
-    if (pass.legs.length === legs) busyMs += hub.clock.monotonicMs() - startMs;
+    const keys = await pass.nextPage();
+    const tookMs = hub.clock.monotonicMs() - startMs;
+    if (pass.legs.length === legs) busyMs += Math.min(tookMs, PAGE_WORK_MAX_MS);
+    await tellPage(run, keys);
   };
   while (!pass.isDone && !run.isVoid()) {
     await outbox.untilSpace();

@@ -178,6 +178,14 @@ describe("an expiry", () => {
     expect((await c.watch("", { at: 1, id: reader.lastId })).news()).toEqual(["delete away"]);
   });
 
+  test("is not held up for long by an earlier one whose pass waited for the network", async () => {
+    c = await WatchCluster.start(3, {}, 400);
+    const reader = await c.watch("state=true");
+    await c.put("first?ttl=3");
+    await c.put("second?ttl=5");
+    expect((await newsAfter(reader, 6_500)).slice(-2)).toEqual(["delete first", "delete second"]);
+  });
+
   test("is left to a reader that asks so, unless it uncovers a sibling", async () => {
     await start();
     await c.send("PUT", "/v1/namespaces/default", { conflict: "siblings" });
