@@ -68,7 +68,7 @@ export class WatchService implements WatchSources {
       if (node === self) return await this.#page(question, self);
       const options = { timeoutMs: question.waitMs + CONFIRM_TIMEOUT_MS, lane: "direct" } as const;
       const fields = await channel.send(node, CHANGES, encodeChanges(question), options);
-      return decodeChangesPage(env.hasher, fields, question);
+      return decodeChangesPage(env.hasher, fields, question, node);
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       if (error.code === "stale_layout" && node !== self) this.#r.adoptRefusal(error.detail);

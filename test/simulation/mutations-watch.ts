@@ -6,6 +6,7 @@ const CHANGES = "src/replication/watch/changes.ts";
 const COVERAGE = "src/replication/watch/coverage.ts";
 const FOLLOWER = "src/replication/watch/follower.ts";
 const PASS = "src/replication/watch/pass.ts";
+const POLLED = "src/replication/watch/polled-rows.ts";
 const PROGRESS = "src/replication/watch/progress.ts";
 const ROUND = "src/replication/watch/confirm-round.ts";
 const ROWS = "src/replication/watch/changes-rows.ts";
@@ -85,17 +86,38 @@ const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "polled rows are used after a later read of their key",
+    schedule: "watch-late-polls",
+    file: TELLER,
+    find: "this.polledRows.noteResult(key);",
+    replace: "",
+  },
+  {
+    name: "polled rows are used after a newcomer has arrived",
+    schedule: "watch-polls-before-newcomer",
+    file: POLLED,
+    find: "if (this.#audience.arrivals > arrivals) return false;",
+    replace: "",
+  },
+  {
+    name: "polled rows need not agree",
+    schedule: "watch-polls-differ",
+    file: "src/replication/watch/confirmed-read.ts",
+    find: " || !round.isHeld) return null;",
+    replace: ") return null;",
+  },
+  {
     name: "reads of one key overlap",
     schedule: "watch-slow-read",
     file: TELLER,
-    find: "this.#waiting.set(key.id, waiting);",
+    find: "this.#queues.set(key.id, queue);",
     replace: "",
   },
   {
     name: "a key that was told once is skipped",
     schedule: "watch-second-range",
     file: TELLER,
-    find: " && wish.heads.every((head) => isCovered(told, head))",
+    find: " && request.heads.every((head) => isCovered(told, head))",
     replace: "",
   },
   {

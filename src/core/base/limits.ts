@@ -458,7 +458,7 @@ export const CHANGES_RANGES_MAX = 256;
 export const CHANGES_WAIT_MAX_MS = 5_000;
 /** Rows in one page of changes. */
 export const CHANGES_PAGE_ROWS_MAX = 1024;
-/** A page ends early once its heads take this much memory. */
+/** A page ends early once its rows take this much memory. */
 export const CHANGES_PAGE_BYTES = MIB;
 /** Rows that SQLite filters by sequence before the scan yields to the event loop: a millisecond or two. */
 export const CHANGES_SCAN_SLICE_ROWS = 4096;

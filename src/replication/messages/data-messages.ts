@@ -145,7 +145,10 @@ export function encodeRead(
   return sibling === undefined ? fields : [...fields, sibling];
 }
 
-export interface ReadMessage extends Addressed {
+export interface ReadMessage extends Addressed, ReadTerms {}
+
+/** What the response to a read is to contain. */
+export interface ReadTerms {
   readonly bodyBytesMax: number;
   /** The recordIdentity of the sender's record, or null. */
   readonly known: Uint8Array | null;
@@ -188,7 +191,7 @@ export interface ReadResponse {
   readonly holdsApart?: boolean;
 }
 
-export function encodeReadResponse(response: ReadResponse, message: ReadMessage): WireFields {
+export function encodeReadResponse(response: ReadResponse, message: ReadTerms): WireFields {
   const record =
     message.sibling === null ? response.record : alone(response.record, message.sibling);
   const counts = response.holdsApart === true ? null : response.counts;

@@ -7,6 +7,7 @@ import {
   type ActorId,
   actorIdFromBytes,
   type NamespaceId,
+  type NodeId,
   parseNamespaceId,
 } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -14,11 +15,15 @@ import {
   CHANGES_PAGE_ROWS_MAX,
   CHANGES_RANGES_MAX,
   CHANGES_WAIT_MAX_MS,
+  DIGEST_INLINE_BYTES,
+  MEMBERS_MAX,
 } from "../../core/base/limits.ts";
+import { withoutValues } from "../../core/records/record.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import { badMessage, decodeKey, readHead } from "../messages/data-messages.ts";
+import { decodeHeldRow, encodeHeldRow, type HeldRow } from "./confirm-message.ts";
 
 export const CHANGES = messageKind(77, "changes", "nothing-stored");
 
@@ -61,6 +66,8 @@ export interface ChangedRow {
   readonly key: Key;
   /** The record without its values. Null if the row is unreadable. */
   readonly head: CausalRecord | null;
+  /** Rule 20: what `confirm` would respond. Only an owner adds it, and only for a question that may wait. */
+  readonly held?: HeldRow | undefined;
 }
 
 /** Its position is where the source stood before it read the first row. Only that of a first page may be kept. */
@@ -87,6 +94,7 @@ export function compareNames(a: RowName, b: RowName): number {
 const MAX = Number.MAX_SAFE_INTEGER;
 /** As in a scan. A bound need not be a valid key. */
 const BOUND_BYTES_MAX = 1024;
+const SMALL_VALUES = { bodyBytesMax: DIGEST_INLINE_BYTES, known: null, sibling: null } as const;
 
 export function encodeChanges(question: ChangesQuestion): WireFields {
   const { after, afterKey, window } = question;
@@ -121,8 +129,9 @@ export function decodeChanges(fields: WireFields): ChangesQuestion {
 
 export function encodeChangesPage(page: ChangesPage): WireFields {
   const flat: WireValue[] = [];
-  for (const { key, head } of page.rows) {
-    flat.push(key.namespace, key.text, head === null ? null : encodeHead(head));
+  for (const { key, head, held } of page.rows) {
+    const row = held === undefined ? head && encodeHead(head) : encodeHeldRow(held, SMALL_VALUES);
+    flat.push(key.namespace, key.text, row);
   }
   return [
     encodePosition(page),
@@ -140,13 +149,11 @@ export function decodeChangesPage(
   hasher: Hasher,
   fields: WireFields,
   { limit, afterKey }: ChangesQuestion,
+  source: NodeId,
 ): ChangesPage {
   const flat = readArray(fields, 4, "rows", 3 * limit);
   const rows: ChangedRow[] = [];
-  for (let at = 0; at < flat.length; at += 3) {
-    const head = flat[at + 2] === null ? null : readHead(flat, at + 2);
-    rows.push({ key: decodeKey(hasher, flat, at), head });
-  }
+  for (let at = 0; at < flat.length; at += 3) rows.push(readRow(hasher, flat, at, source));
   const last = readName(fields, 5);
   // The asker would request the same page for ever.
   if (last !== null && afterKey !== null && compareNames(last, afterKey) <= 0) {
@@ -162,6 +169,16 @@ export function decodeChangesPage(
     nextExpiryMs:
       fields[6] === null ? Number.POSITIVE_INFINITY : readInt(fields, 6, "nextExpiryMs", 0, MAX),
   };
+}
+
+function readRow(hasher: Hasher, flat: WireFields, at: number, node: NodeId): ChangedRow {
+  const key = decodeKey(hasher, flat, at);
+  const row = flat[at + 2];
+  if (!Array.isArray(row)) return { key, head: row === null ? null : readHead(flat, at + 2) };
+  const owners = readArray(row, 0, "generations", MEMBERS_MAX).length;
+  const held = decodeHeldRow(hasher, row, { node, owners, known: null });
+  if (held.record === null) throw badMessage("a changed row without a record");
+  return { key, head: withoutValues(held.record), held };
 }
 
 function wholeMs(ms: number): number {

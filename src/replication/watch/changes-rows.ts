@@ -1,6 +1,7 @@
 /** Collects the rows of one page of changes, by key or by a scan (rules 1, 2 and 14 of docs/internals/watch.md). */
 import { valueSiblingOf } from "../../core/atomic/columns.ts";
 import { compareBytes, keyAfter } from "../../core/base/bytes.ts";
+import type { Key } from "../../core/base/key.ts";
 import {
   CHANGES_PAGE_BYTES,
   CHANGES_SCAN_SLICE_ROWS,
@@ -11,12 +12,14 @@ import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { recordBytes, withoutValues } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName, ScannedRow } from "../../storage/contract/record-store.ts";
+import { castVote, type Voter } from "../atomic/vote.ts";
 import type { Needs } from "../replica/context.ts";
 import { committed, keyOf } from "../replica/rows.ts";
+import { routeOf } from "../routing/route.ts";
 import type { ChangedRow, ChangesQuestion, ExpiryWindow } from "./changes-message.ts";
 import { endOf, nameOf, type SortKey, type Span } from "./changes-spans.ts";
 
-type Deps = Needs<"env" | "rebuild" | "store">;
+export type Deps = Voter & Needs<"env" | "membership" | "self">;
 
 interface Slice {
   readonly rows: readonly ScannedRow[];
@@ -126,7 +129,19 @@ export class PageRows {
     const stored = this.#r.store.peek(key);
     // Its write was rolled back, or the row has been removed since.
     if (stored.state === "absent") return;
-    this.#add({ key, head: stored.state === "record" ? withoutValues(stored.record) : null });
+    if (stored.state !== "record") this.#add({ key, head: null });
+    else
+      this.#add({ key, head: withoutValues(stored.record), held: this.#held(key, stored.record) });
+  }
+
+  /** Rule 20. The row of an atomic key proves nothing without a round. */
+  #held(key: Key, record: CausalRecord): ChangedRow["held"] {
+    if (this.#question.waitMs === 0 || isAtomicRecord(record)) return undefined;
+    const layout = this.#r.membership.layout();
+    const route = layout === undefined ? undefined : routeOf(layout, key);
+    if (route === undefined || !route.owners.all.includes(this.#r.self)) return undefined;
+    const { vote } = castVote(this.#r, key, route, null);
+    return vote.counts ? vote : undefined;
   }
 
   #addScanned(namespace: number, row: ScannedRow): void {
@@ -135,9 +150,10 @@ export class PageRows {
   }
 
   #add(row: ChangedRow): void {
-    const { key, head } = row;
+    const { key, head, held } = row;
     if (head === null) this.#r.rebuild.noteUnreadable(key);
     else if (hasNoRevision(head)) return;
+    else if (held !== undefined) this.#bytes += recordBytes(head);
     else this.#bytes += head.siblings.reduce((sum, one) => sum - one.valueBytes, recordBytes(head));
     this.rows.push(row);
   }

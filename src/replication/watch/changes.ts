@@ -13,15 +13,12 @@ import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { WriteListener } from "../../storage/contract/record-store.ts";
-import type { Needs } from "../replica/context.ts";
 import { committed } from "../replica/rows.ts";
 import type { ChangesPage, ChangesQuestion, SourcePosition } from "./changes-message.ts";
 import { ChangesRing } from "./changes-ring.ts";
-import { hasNoRevision, PageRows } from "./changes-rows.ts";
+import { type Deps, hasNoRevision, PageRows } from "./changes-rows.ts";
 import { isInSpans, type Span, sortKeyOf, spansOf } from "./changes-spans.ts";
 import { isSameRevision } from "./key-state.ts";
-
-type Deps = Needs<"env" | "may" | "rebuild" | "store">;
 
 /** A question that waits for a write. */
 interface Poll {

@@ -9,7 +9,7 @@ import {
   decodeReadResponse,
   encodeAck,
   encodeReadResponse,
-  type ReadMessage,
+  type ReadTerms,
 } from "../messages/data-messages.ts";
 
 /** Its fields are those of `read`. */
@@ -18,8 +18,8 @@ export const CONFIRM = messageKind(78, "confirm", "nothing-stored");
 /** A durable row. Hints are left out, because they do not stay with the owner. */
 export type HeldRow = Pick<Vote, "record" | "counts" | "generations">;
 
-export function encodeHeldRow(row: HeldRow, message: ReadMessage): WireFields {
-  return [...encodeAck(row.generations), ...encodeReadResponse(row, message)];
+export function encodeHeldRow(row: HeldRow, terms: ReadTerms): WireFields {
+  return [...encodeAck(row.generations), ...encodeReadResponse(row, terms)];
 }
 
 /** @throws PeerError refused `bad_message` */

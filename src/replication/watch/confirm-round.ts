@@ -40,6 +40,23 @@ export function runConfirmRound(
   return new Promise((resolve, reject) => new ConfirmRound(r, question, resolve).ask(reject));
 }
 
+/** Rule 20: a round whose responses are already there. Null if they are not enough. */
+export function tallyRows(
+  r: Replication,
+  question: RoundQuestion,
+  rows: ReadonlyMap<NodeId, HeldRow>,
+): RoundResult | null {
+  let result: RoundResult | null = null;
+  const round = new ConfirmRound(r, question, (found) => {
+    result = found;
+  });
+  const owners = question.route.owners.all;
+  for (const [node, row] of rows) {
+    if (owners.includes(node) && row.generations.length === owners.length) round.heard(node, row);
+  }
+  return result;
+}
+
 class ConfirmRound {
   readonly #r: Replication;
   readonly #question: RoundQuestion;
@@ -73,7 +90,7 @@ class ConfirmRound {
     for (const node of owners) {
       const bodyBytesMax = node === sender ? LARGE_VALUE_BYTES : DIGEST_INLINE_BYTES;
       this.#rowOf(node, known, bodyBytesMax)
-        .then((row) => this.#heard(node, row))
+        .then((row) => this.heard(node, row))
         .catch(reject);
     }
   }
@@ -101,7 +118,7 @@ class ConfirmRound {
     }
   }
 
-  #heard(node: NodeId, row: HeldRow | null): void {
+  heard(node: NodeId, row: HeldRow | null): void {
     this.#open--;
     if (this.#resolve === null) return;
     if (row !== null) {

@@ -2,6 +2,7 @@
  * The confirmed read of a plain key or a counter (rules 5 and 6 of docs/internals/watch.md). What it returns is on a
  * majority of the owners, so no later confirmed read returns less, at any node.
  */
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { LARGE_VALUE_BYTES, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
@@ -25,7 +26,8 @@ import type { Replication } from "../replica/context.ts";
 import { presentEtag } from "../replica/precondition.ts";
 import { type Route, routeOf } from "../routing/route.ts";
 import { expiriesOf } from "./changes-rows.ts";
-import { type RoundResult, runConfirmRound } from "./confirm-round.ts";
+import type { HeldRow } from "./confirm-message.ts";
+import { type RoundResult, runConfirmRound, tallyRows } from "./confirm-round.ts";
 import type { KeyState, ShownValue } from "./key-state.ts";
 
 export interface ConfirmRequest {
@@ -35,6 +37,8 @@ export interface ConfirmRequest {
   readonly conflict: ConflictPolicy;
   /** The heads that sources have named. The result is at least as new as each of them. */
   readonly named: readonly CausalRecord[];
+  /** Rows that owners have sent with their changes, under the current layout. They may make a round unnecessary. */
+  readonly polled?: ReadonlyMap<NodeId, HeldRow>;
   readonly withValue: boolean;
 }
 
@@ -70,12 +74,31 @@ export class ConfirmedReader {
 
   /** Null if it has failed. */
   async read(request: ConfirmRequest): Promise<KeyState | null> {
+    return this.#fromPolls(request) ?? this.#fromRounds(request);
+  }
+
+  /** Rule 20: only a record that a majority holds, with all the values needed. Polled rows are never written back. */
+  #fromPolls(request: ConfirmRequest): KeyState | null {
+    const { key, namespace, polled } = request;
+    const route = polled?.size ? this.#routeOf(key) : undefined;
+    if (polled === undefined || route === undefined) return null;
+    const round = tallyRows(this.#r, { ...request, route, timeoutMs: 0 }, polled);
+    if (round === null || round.record === null || !round.isHeld) return null;
+    const record = namespace.kind === "counters" ? withEmptyValues(round.record) : round.record;
+    return this.#lacksShown(request, record) ? null : this.#stateOf(request, record);
+  }
+
+  #routeOf(key: Key): Route | undefined {
+    const layout = this.#r.membership.layout();
+    return layout?.document.formed === true ? routeOf(layout, key) : undefined;
+  }
+
+  async #fromRounds(request: ConfirmRequest): Promise<KeyState | null> {
     const { env, membership } = this.#r;
     const deadlineMs = env.clock.monotonicMs() + CONFIRM_TIMEOUT_MS;
     for (let attempts = 1; ; attempts++) {
       const beganMs = env.clock.monotonicMs();
-      const layout = membership.layout();
-      const route = layout?.document.formed === true ? routeOf(layout, request.key) : undefined;
+      const route = this.#routeOf(request.key);
       if (route === undefined || beganMs >= deadlineMs || this.#isClosed) return null;
       const attempt = { request, route, beganMs, deadlineMs };
       const timeoutMs = deadlineMs - beganMs;
@@ -86,7 +109,7 @@ export class ConfirmedReader {
         if (round !== null) this.#repairLater(attempt, round);
         return null;
       }
-      if (membership.layout() === layout) await sleep(env.clock, setbackMs(attempts - 1));
+      if (membership.layout() === route.layout) await sleep(env.clock, setbackMs(attempts - 1));
     }
   }
 

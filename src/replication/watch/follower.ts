@@ -6,6 +6,7 @@ import type { SourcePosition } from "./changes-message.ts";
 import { type Heard, NEVER } from "./coverage.ts";
 import type { HubParts } from "./hub-parts.ts";
 import { continues, legOf, type NamedKey, Pass } from "./pass.ts";
+import type { PollStart } from "./polled-rows.ts";
 import { nodeTagOf } from "./position.ts";
 import type { Teller } from "./teller.ts";
 
@@ -82,8 +83,8 @@ export class Follower {
 
   /** False if the source is silent. */
   async #round(): Promise<boolean> {
-    // A new layout may end every watcher, and this follower with them.
-    this.#hub.owners();
+    // This adopts a new layout, which may end every watcher, and this follower with them.
+    const start = this.#teller.polledRows.start();
     if (this.#isStopped) return false;
     const leg = legOf(this.source, this.position ?? "now");
     const pass = new Pass(this.#hub, this.#audience.ranges(), [leg], null);
@@ -95,7 +96,7 @@ export class Follower {
       return true;
     }
     for (;;) {
-      if (keys.length > 0) await Promise.all(keys.map((named) => this.#tell(named)));
+      if (keys.length > 0) await Promise.all(keys.map((named) => this.#tell(named, start)));
       if (pass.isDone || this.#isStopped) break;
       keys = await pass.nextPage();
     }
@@ -124,8 +125,10 @@ export class Follower {
     });
   }
 
-  async #tell(named: NamedKey): Promise<void> {
-    if (await this.#teller.tell(named, null)) return;
+  async #tell(named: NamedKey, start: PollStart): Promise<void> {
+    const polled =
+      named.held === undefined ? null : { source: this.source, row: named.held, start };
+    if (await this.#teller.tell(named, null, polled)) return;
     // Rule 10: this round passes the key, so its watchers must not move on with it.
     for (const dependant of this.#audience.of(named.key)) dependant.fallBehindAt(this);
   }

@@ -4,6 +4,7 @@ import type { Key } from "../../core/base/key.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import {
+  type ChangedRow,
   type ChangesPage,
   type ChangesQuestion,
   compareNames,
@@ -33,6 +34,8 @@ export interface NamedKey {
   readonly key: Key;
   readonly heads: (CausalRecord | null)[];
   readonly sources: NodeId[];
+  /** From the first source. Only a poll gets it, and a poll has one source. */
+  readonly held: ChangedRow["held"];
 }
 
 export class Pass {
@@ -124,9 +127,9 @@ export function isFromTheFuture({ after, to }: Leg): boolean {
 function mergedKeys(pages: ReadonlyMap<NodeId, ChangesPage>, last: RowName | null): NamedKey[] {
   const byId = new Map<string, NamedKey>();
   for (const [source, { rows }] of pages) {
-    for (const { key, head } of rows) {
+    for (const { key, head, held } of rows) {
       if (last !== null && compareNames(key, last) > 0) break;
-      const named = byId.get(key.id) ?? { key, heads: [], sources: [] };
+      const named = byId.get(key.id) ?? { key, heads: [], sources: [], held };
       named.heads.push(head);
       named.sources.push(source);
       byId.set(key.id, named);

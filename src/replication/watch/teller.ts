@@ -1,4 +1,4 @@
-/** Reads changed keys, and queues their states for watchers (rules 7 to 10 of docs/internals/watch.md). */
+/** Reads changed keys, and queues their states for watchers (rules 7 to 10 and 20 of docs/internals/watch.md). */
 import type { Key } from "../../core/base/key.ts";
 import { Semaphore } from "../../core/base/semaphore.ts";
 import { RecentMap } from "../atomic/recent-map.ts";
@@ -7,9 +7,12 @@ import type { HubParts } from "./hub-parts.ts";
 import { isCovered, isSameState, type KeyState } from "./key-state.ts";
 import { type Parcel, parcelOf } from "./outbox.ts";
 import type { NamedKey } from "./pass.ts";
+import { type PolledRow, PolledRows } from "./polled-rows.ts";
 
 /** Enough to hide the round trips between regions, and few enough to leave the peer lanes to requests. */
 const READS_AT_ONCE = 128;
+/** How long a polled row waits for those of the other owners: about the spread of their commits. */
+const GATHER_MS = 5;
 
 export interface Listener {
   /** The audience's `arrivals` once it had arrived. */
@@ -22,35 +25,51 @@ export interface Listener {
   fallBehind(): void;
 }
 
-interface Wish {
+interface ReadRequest {
   readonly heads: NamedKey["heads"];
   /** Null for all who watch the key. */
   readonly listener: Listener | null;
+  readonly polled: PolledRow | null;
   readonly done: (isTold: boolean) => void;
 }
 
+/** What waits for the next read of a key. */
+interface Queue {
+  readonly requests: ReadRequest[];
+  onRequest: (() => void) | null;
+}
+
 export class Teller {
+  readonly polledRows: PolledRows;
   readonly #hub: HubParts;
   readonly #audience: Pick<Audience<Listener>, "arrivals" | "of">;
   readonly #reads = new Semaphore(READS_AT_ONCE);
-  /** By the keys that are being read: the wishes for the next read. */
-  readonly #waiting = new Map<string, Wish[]>();
+  /** By the keys that are being read. */
+  readonly #queues = new Map<string, Queue>();
   #told: RecentMap<KeyState>;
 
   constructor(hub: HubParts, audience: Pick<Audience<Listener>, "arrivals" | "of">) {
     this.#hub = hub;
     this.#audience = audience;
+    this.polledRows = new PolledRows(hub, audience);
     this.#told = new RecentMap(hub.limits.toldKeys);
   }
 
   /** Resolves when the key's state is queued, for one listener or for all (null). False if the read has failed. */
-  tell({ key, heads }: NamedKey, listener: Listener | null): Promise<boolean> {
+  tell(
+    { key, heads }: NamedKey,
+    listener: Listener | null,
+    polled: PolledRow | null = null,
+  ): Promise<boolean> {
     return new Promise((done) => {
-      const wish = { heads, listener, done };
-      const waiting = this.#waiting.get(key.id);
+      const request = { heads, listener, polled, done };
+      const queue = this.#queues.get(key.id);
       // Rule 7: two reads of a key could end in the wrong order.
-      if (waiting !== undefined) waiting.push(wish);
-      else void this.#serve(key, [wish]);
+      if (queue === undefined) void this.#serve(key, { requests: [request], onRequest: null });
+      else {
+        queue.requests.push(request);
+        queue.onRequest?.();
+      }
     });
   }
 
@@ -58,38 +77,61 @@ export class Teller {
     this.#told = new RecentMap(this.#hub.limits.toldKeys);
   }
 
-  async #serve(key: Key, waiting: Wish[]): Promise<void> {
-    this.#waiting.set(key.id, waiting);
-    while (waiting.length > 0) {
-      const rank = waiting.some(({ listener }) => listener === null) ? 0 : 1;
-      await this.#reads.take(() => this.#fulfil(key, waiting.splice(0)), rank);
+  async #serve(key: Key, queue: Queue): Promise<void> {
+    this.#queues.set(key.id, queue);
+    while (this.#hasNews(key, queue)) {
+      if (this.#expectsRows(key, queue)) await this.#gather(key, queue);
+      const rank = queue.requests.some(({ listener }) => listener === null) ? 0 : 1;
+      await this.#reads.take(() => this.#fulfil(key, queue.requests.splice(0)), rank);
     }
-    this.#waiting.delete(key.id);
+    this.#queues.delete(key.id);
   }
 
-  async #fulfil(key: Key, wishes: readonly Wish[]): Promise<void> {
+  /** Rule 8: ends the requests for what was told. A watcher that has arrived since gets that from its own pass. */
+  #hasNews(key: Key, queue: Queue): boolean {
     const told = this.#told.get(key.id);
-    const open: Wish[] = [];
-    for (const wish of wishes) {
-      // Rule 8. A watcher that has arrived since gets the state from its own pass.
-      const isOld = told !== undefined && wish.heads.every((head) => isCovered(told, head));
-      if (wish.listener === null && isOld) wish.done(true);
-      else open.push(wish);
+    for (const request of queue.requests.splice(0)) {
+      const isOld = told !== undefined && request.heads.every((head) => isCovered(told, head));
+      if (request.listener === null && isOld) request.done(true);
+      else queue.requests.push(request);
     }
+    return queue.requests.length > 0;
+  }
+
+  #expectsRows(key: Key, { requests }: Queue): boolean {
+    return this.polledRows.areTooFew(key, rowsOf(requests));
+  }
+
+  /** Rule 20: the other owners usually name a write at about the same time, and their rows save the round trip. */
+  #gather(key: Key, queue: Queue): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        queue.onRequest = null;
+        resolve();
+      };
+      const timer = this.#hub.clock.after(GATHER_MS, end);
+      queue.onRequest = () => {
+        if (!this.#hasNews(key, queue) || !this.#expectsRows(key, queue)) end();
+      };
+    });
+  }
+
+  async #fulfil(key: Key, requests: readonly ReadRequest[]): Promise<void> {
     let isTold = false;
     try {
-      isTold = open.length === 0 || (await this.#read(key, open));
+      isTold = await this.#read(key, requests);
     } catch (error) {
       this.#hub.report(error);
     }
-    for (const { done } of open) done(isTold);
+    for (const { done } of requests) done(isTold);
   }
 
-  async #read(key: Key, wishes: readonly Wish[]): Promise<boolean> {
+  async #read(key: Key, requests: readonly ReadRequest[]): Promise<boolean> {
     const { sources, counts, conflictOf } = this.#hub;
     const namespace = this.#hub.owners().layout.namespaceById(key.namespace);
-    const askers = new Set(wishes.flatMap(({ listener }) => listener ?? []));
-    const isForAll = wishes.some(({ listener }) => listener === null);
+    const askers = new Set(requests.flatMap(({ listener }) => listener ?? []));
+    const isForAll = requests.some(({ listener }) => listener === null);
     const listeners = isForAll ? this.#audience.of(key) : [...askers];
     // Widened ranges also name keys that nobody watches.
     if (listeners.length === 0 || namespace === undefined) return true;
@@ -99,13 +141,15 @@ export class Teller {
       key,
       namespace,
       conflict: conflictOf(namespace.id),
-      named: wishes.flatMap(({ heads }) => heads.filter((head) => head !== null)),
+      named: requests.flatMap(({ heads }) => heads.filter((head) => head !== null)),
+      polled: this.polledRows.usable(key, rowsOf(requests)),
       withValue: listeners.some(({ withValues }) => withValues),
     });
     if (state === null) {
       counts.failedReads++;
       return false;
     }
+    this.polledRows.noteResult(key);
     const parcelFor = parcelsOf(key, state);
     for (const asker of askers) asker.tell(parcelFor(asker), state);
     if (!isForAll) return true;
@@ -128,6 +172,10 @@ export class Teller {
     this.#hub.counts.overflows++;
     listener.fallBehind();
   }
+}
+
+function rowsOf(requests: readonly ReadRequest[]): (PolledRow | null)[] {
+  return requests.map(({ polled }) => polled);
 }
 
 /** All listeners share one of two parcels: with the value, and without. */

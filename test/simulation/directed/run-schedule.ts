@@ -21,6 +21,7 @@ import { WATCH_ATOMIC_SCHEDULES } from "./watch-atomic.ts";
 import { WATCH_CLIENT_SCHEDULES } from "./watch-client.ts";
 import { WATCH_HUB_SCHEDULES } from "./watch-hub.ts";
 import { WATCH_MARK_SCHEDULES } from "./watch-marks.ts";
+import { WATCH_POLL_SCHEDULES } from "./watch-polls.ts";
 import { WATCH_SOURCE_SCHEDULES } from "./watch-sources.ts";
 
 export const SCHEDULES = [
@@ -34,6 +35,7 @@ export const SCHEDULES = [
   ...ATOMIC_SCHEDULES,
   ...WATCH_SOURCE_SCHEDULES,
   ...WATCH_HUB_SCHEDULES,
+  ...WATCH_POLL_SCHEDULES,
   ...WATCH_MARK_SCHEDULES,
   ...WATCH_ATOMIC_SCHEDULES,
   ...WATCH_CLIENT_SCHEDULES,

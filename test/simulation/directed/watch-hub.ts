@@ -13,6 +13,8 @@ import {
 
 /** Writes the key, and holds the responses to the read that this causes at D. Later reads pass. */
 async function beginSlowRead(stage: Stage, watch: WatchStage): Promise<Rule> {
+  // With rows from a majority, D would not ask.
+  const silent = watch.silence(B, C);
   let isSlow = true;
   const slow = stage.traffic.hold(
     ({ kind, from, response }) => isSlow && kind === "confirm" && from === D && response !== null,
@@ -20,6 +22,7 @@ async function beginSlowRead(stage: Stage, watch: WatchStage): Promise<Rule> {
   await watch.writeKeys(0);
   await stage.until("the owners have responded", () => slow.met() >= OWNERS.length);
   isSlow = false;
+  silent.lift();
   return slow;
 }
 
@@ -129,7 +132,15 @@ export const WATCH_HUB_SCHEDULES = [
     play: withReaders(async (stage, watch) => {
       await watch.open();
       const deaf = stage.traffic.lose(confirms(...OWNERS));
+      // They name it one by one, so that their rows do not replace the read.
+      const late = [B, C].map((source) =>
+        stage.traffic.hold(({ kind, to }) => kind === "changes" && to === source),
+      );
       await watch.writeKeys(0);
+      for (const rule of late) {
+        await stage.allow(undefined, 700);
+        rule.lift();
+      }
       await stage.allow();
       deaf.lift();
       await watch.catchUp();
