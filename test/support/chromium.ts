@@ -105,8 +105,10 @@ export async function openPage(url: string): Promise<BrowserPage> {
       await patiently(`${to} has loaded`, () => loaded.has(loaderId));
       return;
     }
+    // Only the fragment is new. A reload before the page has it would load the old address.
+    await until(`location.href === ${JSON.stringify(new URL(to).href)}`);
     const loads = loaded.size;
-    await connection.send("Page.reload", {}, session);
+    await run("void setTimeout(() => location.reload())");
     await patiently(`${to} has reloaded`, () => loaded.size > loads);
   };
   const press = async (key: string): Promise<void> => {
