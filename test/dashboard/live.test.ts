@@ -87,7 +87,7 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await put("b/later");
     site.intercept("/v1/batch/", async (pass) => {
       const batch = site.count("/v1/batch/");
-      if (batch === 2) return Response.json({ results: [{ status: 503 }] });
+      if (batch === 2) return Response.json({ results: [{ status: 403 }] });
       const text = await (await pass()).text();
       // A batch that fails only in part is continued without asking.
       return new Response(batch === 3 ? text.replace('"status":204', '"status":503') : text);
@@ -98,6 +98,62 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.seeRows(["b/", "b/later", "b0", "b10"]);
     await user.gone("dialog");
     expect(site.count("/v1/batch/")).toBe(4);
+  });
+
+  // Regression: one failed batch ended the delete, and one without a response hung it.
+  test("retries a bulk delete whose batch gets no response or fails as a whole", async () => {
+    await put("r/1");
+    await site.open("/#/data/default?prefix=r");
+    await user.click('[aria-label="Select all of r/"]');
+    await user.run(`{
+      let timer = new AbortController();
+      AbortSignal.timeout = () => timer.signal;
+      window.timeOut = () => { timer.abort(); timer = new AbortController(); };
+    }`);
+    const failures = [
+      new Promise<Response>(() => undefined),
+      Response.json({ results: [{ status: 503 }] }),
+    ];
+    site.intercept("/v1/batch/", (pass) => failures.shift() ?? pass());
+    await user.button("Delete selected");
+    await user.button("Delete 1 key");
+    await site.requested("/v1/batch/");
+    await site.late(
+      "/v1/batch/",
+      () => user.run("timeOut()"),
+      () => user.see("dialog .warning", "Trying again"),
+    );
+    await user.gone("dialog");
+    await user.seeRows([]);
+  });
+
+  // Regression: the page showed an ordinary value while gets returned 404.
+  test("warns of a value that is concurrent with a delete, until it is saved", async () => {
+    await put("raced", "first");
+    await site.open("/#/data/default?key=raced");
+    await user.button("Delete");
+    await put("raced", "second");
+    await user.submit("dialog");
+    await user.see("#detail .warning", "concurrent");
+    await user.gone("dialog");
+    await user.button("Edit");
+    await user.submit("dialog");
+    await user.gone("#detail .warning");
+    expect(await (await cluster.fetch("/v1/kv/default/raced")).text()).toBe("second");
+  });
+
+  // Regression: the second attempt reused the idempotency key, and got the first one's refusal.
+  test("repeats a refused add once the value is a number", async () => {
+    const set = (body: string) => cluster.fetch("/v1/kv/sums/n", { method: "PUT", body });
+    await cluster.fetch("/v1/namespaces/sums", { method: "PUT", body: '{"kind":"atomic"}' });
+    await set("text");
+    await site.open("/#/data/sums?key=n");
+    await user.button("Add");
+    await user.submit("dialog");
+    await user.see("dialog .error", "not_a_number");
+    await set("41");
+    await user.submit("dialog");
+    await user.see("pre", "42");
   });
 
   test("creates an atomic namespace, does not overwrite a changed key, and adds, touches and takes", async () => {

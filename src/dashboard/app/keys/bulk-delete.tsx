@@ -1,13 +1,15 @@
 /** Lists the selected keys first, so that it deletes exactly the keys that the user has confirmed. */
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { LIST_LIMIT_MAX } from "../../../core/base/limits.ts";
-import { messageOf, sendJson } from "../kit/api.ts";
+import { isTransient, isTransientStatus, messageOf, sendJson } from "../kit/api.ts";
+import { sleep } from "../kit/browser.ts";
 import { Dialog, type Fields } from "../kit/dialog.tsx";
 import { Failure, Name } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
+import { type BatchOutcome, deleteAll } from "../model/bulk-deletion.ts";
 import type { Entry, KeyPage } from "../model/folder-scan.ts";
 import { counted, number } from "../model/format.ts";
-import { BULK_BATCH_KEYS, BULK_KEYS_MAX, BULK_UNTYPED_MAX } from "../model/limits.ts";
+import { BULK_KEYS_MAX, BULK_UNTYPED_MAX, POLL_MS } from "../model/limits.ts";
 import type { Scope } from "./scope.ts";
 import { listKeys } from "./values.ts";
 
@@ -37,21 +39,45 @@ async function keysOf({ scope, choices }: Props, signal: AbortSignal): Promise<s
   return keys;
 }
 
-/** Adds each key to `deleted` once that is confirmed. A busy node may do only some. @throws if it did none. */
-async function deleteBatch(
-  namespace: string,
-  keys: readonly string[],
-  deleted: Set<string>,
-): Promise<void> {
+interface BatchResponse {
+  readonly results: readonly { status: number; error?: { detail: string } }[];
+}
+
+async function deleteBatch(namespace: string, keys: readonly string[]): Promise<BatchOutcome> {
   const ops = keys.map((key) => ({ op: "delete", key }));
-  const { results } = await sendJson<{ results: { status: number; error?: { detail: string } }[] }>(
-    "POST",
-    `/v1/batch/${namespace}`,
-    { ops },
+  try {
+    const { results } = await sendJson<BatchResponse>("POST", `/v1/batch/${namespace}`, { ops });
+    const failed = results.find(({ status }) => status !== 204);
+    return {
+      deleted: keys.filter((_, index) => results[index]?.status === 204),
+      reason: failed?.error?.detail ?? `The node answered ${failed?.status}`,
+      isTransient: results.some(({ status }) => isTransientStatus(status)),
+    };
+  } catch (error) {
+    return { deleted: [], reason: messageOf(error), isTransient: isTransient(error) };
+  }
+}
+
+interface Progress {
+  readonly deleted: number;
+  readonly total: number;
+  readonly isWaiting?: boolean;
+}
+
+const progressText = ({ deleted, total }: Progress) =>
+  `${number(deleted)} of ${counted(total, "key")} deleted.`;
+
+function ProgressBar(progress: Progress) {
+  const { deleted, total, isWaiting } = progress;
+  return (
+    <>
+      <progress max={total} value={deleted} aria-label="Deleted keys" />
+      <p class={isWaiting ? "warning" : "soft"}>
+        {progressText(progress)}
+        {isWaiting && " The cluster is slow or unavailable. Trying again."}
+      </p>
+    </>
   );
-  for (const [index, key] of keys.entries()) if (results[index]?.status === 204) deleted.add(key);
-  if (keys.some((key) => deleted.has(key))) return;
-  throw new Error(results[0]?.error?.detail ?? `The node answered ${results[0]?.status}`);
 }
 
 export function BulkDelete(props: Props) {
@@ -61,25 +87,25 @@ export function BulkDelete(props: Props) {
   } = props.scope;
   const { value: found, error } = useResource((signal) => keysOf(props, signal));
   const keys = found?.slice(0, BULK_KEYS_MAX) ?? [];
-  const [deleted] = useState(new Set<string>());
-  const [progress, setProgress] = useState(0);
+  const left = useMemo(() => new Set(keys), [found]);
+  const [progress, setProgress] = useState<Progress | null>(null);
   const mustType = keys.length > BULK_UNTYPED_MAX;
   const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
     if (mustType && field("confirmation") !== name) throw new Error(`Type “${name}” to confirm.`);
-    const left = () => keys.filter((key) => !deleted.has(key));
+    const counts = () => ({ deleted: keys.length - left.size, total: keys.length });
+    setProgress(counts());
     try {
-      while (left().length > 0) {
-        if (closed.aborted) throw new Error("Stopped.");
-        await deleteBatch(name, left().slice(0, BULK_BATCH_KEYS), deleted);
-        setProgress(deleted.size);
-      }
+      await deleteAll(left, {
+        send: (batch) => deleteBatch(name, batch),
+        pause: () => sleep(POLL_MS),
+        isStopped: () => closed.aborted,
+        onProgress: (isWaiting) => setProgress({ ...counts(), isWaiting }),
+      });
       props.onDone();
     } catch (cause) {
-      throw new Error(
-        `${number(deleted.size)} of ${counted(keys.length, "key")} deleted. ${messageOf(cause)}`,
-        { cause },
-      );
+      throw new Error(`${progressText(counts())} ${messageOf(cause)}`, { cause });
     } finally {
+      setProgress(null);
       live.reload();
     }
   };
@@ -116,7 +142,7 @@ export function BulkDelete(props: Props) {
           <input name="confirmation" class="mono" />
         </label>
       )}
-      {progress > 0 && <progress max={keys.length} value={progress} aria-label="Deleted keys" />}
+      {progress && <ProgressBar {...progress} />}
       <Failure error={error} />
     </Dialog>
   );

@@ -73,6 +73,8 @@ async function save({ scope, stored, sibling }: Props, before: Draft, draft: Dra
     method: "PUT",
     headers,
     body,
+    // No timeout: an upload takes as long as the link needs.
+    signal: null,
   });
 }
 

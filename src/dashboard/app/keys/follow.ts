@@ -7,7 +7,7 @@ import type { ListedKey } from "../model/folder-scan.ts";
 import {
   EVENTS_PER_BEAT_MAX,
   POLLS_AFTER_REFUSAL,
-  READ_TIMEOUT_MS,
+  REQUEST_TIMEOUT_MS,
   SLOW_POLL_MS,
   STREAMS_MAX,
 } from "../model/limits.ts";
@@ -28,7 +28,7 @@ interface Follower {
 
 const CONTEXT: Omit<WatchContext, "namespace"> = {
   endpoints: [BASE_URL],
-  timeoutMs: READ_TIMEOUT_MS,
+  timeoutMs: REQUEST_TIMEOUT_MS,
   retries: 0,
   headers: {},
   numbers: "value",

@@ -1,6 +1,6 @@
 /** Delete, add, touch and take. */
 import { useState } from "preact/hooks";
-import { request } from "../kit/api.ts";
+import { codeOf, request } from "../kit/api.ts";
 import { navigate } from "../kit/browser.ts";
 import { Dialog, type Fields, openDialog } from "../kit/dialog.tsx";
 import { Name } from "../kit/parts.tsx";
@@ -64,18 +64,25 @@ export function TakeDialog(props: Props) {
   );
 }
 
+const randomId = () => crypto.getRandomValues(new Uint32Array(3)).join("-");
+
 export function AddDialog({ scope, stored }: Pick<Props, "scope"> & Partial<Props>) {
-  const [id] = useState(() => crypto.getRandomValues(new Uint32Array(3)).join("-"));
+  const [id, setId] = useState(randomId);
   const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
     const { namespace, live, route } = scope;
     const key = stored?.name ?? field("key");
     const amount = Number(field("amount"));
     // Submitting again after a lost response then adds once. Counters refuse the header.
     const headers = namespace.kind === "atomic" ? { "idempotency-key": `${id}-${amount}` } : {};
-    await request(`${keyTarget(namespace.name, key)}&add=${amount}`, {
-      method: "POST",
-      headers,
-    }).finally(live.reload);
+    try {
+      await request(`${keyTarget(namespace.name, key)}&add=${amount}`, { method: "POST", headers });
+    } catch (error) {
+      // Nothing was added. Under the same id, the node would repeat this refusal even after the value has changed.
+      if (codeOf(error) === "not_a_number") setId(randomId());
+      throw error;
+    } finally {
+      live.reload();
+    }
     if (!closed.aborted && stored === undefined) navigate({ ...route, key });
   };
   return (

@@ -67,6 +67,12 @@ export function KeyPanel({ scope, name }: { readonly scope: Scope; readonly name
       </div>
       <Failure error={error} />
       {stored && <Actions scope={scope} stored={stored} />}
+      {stored?.hasDeletedSiblings && stored.siblings.length > 0 && (
+        <p class="warning">
+          A concurrent write has deleted this key or has expired, so gets and lists may not find the
+          key. Save or delete it to resolve the conflict.
+        </p>
+      )}
       {stored && <Contents scope={scope} stored={stored} />}
     </article>
   );

@@ -13,6 +13,8 @@ export interface StoredKey {
   readonly context: string | null;
   /** Empty if the key is missing. */
   readonly siblings: readonly Sibling[];
+  /** Whether it also has deleted or expired siblings, which the conflict policy may prefer. */
+  readonly hasDeletedSiblings: boolean;
 }
 
 /** The key goes in the query, because browsers normalize ".." in a path and nginx rejects %00 there. */
@@ -39,7 +41,12 @@ export async function readKey(
     signal: withTimeout(signal),
   };
   const { status, headers, body } = await request(`${target}&conflict=siblings`, init, [300, 404]);
-  const key = { name, target, context: headers.get("gyre-context") };
+  const key = {
+    name,
+    target,
+    context: headers.get("gyre-context"),
+    hasDeletedSiblings: headers.has("gyre-deleted-siblings"),
+  };
   if (status === 404) return { ...key, siblings: [] };
   return { ...key, siblings: status === 300 ? siblingsIn(body) : [siblingOf(headers, body)] };
 }

@@ -1,5 +1,5 @@
 /** Requests to the node, with the tab's access token. */
-import { READ_TIMEOUT_MS } from "../model/limits.ts";
+import { REQUEST_TIMEOUT_MS } from "../model/limits.ts";
 import { BASE_URL, withStorage } from "./browser.ts";
 import { Store } from "./store.ts";
 
@@ -20,20 +20,29 @@ export function setAccessToken(token: string): void {
 class ApiError extends Error {
   /** 0 without a response. */
   readonly status: number;
+  readonly code: string | undefined;
 
-  constructor(message: string, options: ErrorOptions & { readonly status: number }) {
+  constructor(
+    message: string,
+    options: ErrorOptions & { readonly status: number; readonly code?: string | undefined },
+  ) {
     super(message, options);
     this.status = options.status;
+    this.code = options.code;
   }
 }
 
 export const statusOf = (error: unknown): number | undefined =>
   error instanceof ApiError ? error.status : undefined;
 
-export function isTransient(error: unknown): boolean {
-  const status = statusOf(error);
-  return status !== undefined && (status === 0 || status === 429 || status >= 500);
-}
+export const codeOf = (error: unknown): string | undefined =>
+  error instanceof ApiError ? error.code : undefined;
+
+export const isTransientStatus = (status: number): boolean =>
+  status === 0 || status === 429 || status >= 500;
+
+export const isTransient = (error: unknown): boolean =>
+  error instanceof ApiError && isTransientStatus(error.status);
 
 export const messageOf = (error: unknown): string =>
   error instanceof Error ? error.message : String(error);
@@ -50,7 +59,10 @@ interface Reply {
   readonly body: Uint8Array<ArrayBuffer>;
 }
 
-/** @throws ApiError unless the status is 2xx or in `accepted`. */
+/**
+ * Times out, unless `init` has its own signal or null.
+ * @throws ApiError unless the status is 2xx or in `accepted`.
+ */
 export async function request(
   target: string,
   init: RequestInit,
@@ -60,7 +72,8 @@ export async function request(
     const outcome = init.method === undefined ? "" : ". The change may or may not have been made";
     throw new ApiError(`This node is not responding${outcome}`, { status: 0, cause });
   };
-  const response = await authorizedFetch(BASE_URL + target, init).catch(noResponse);
+  const { signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS) } = init;
+  const response = await authorizedFetch(BASE_URL + target, { ...init, signal }).catch(noResponse);
   const { ok, status, headers } = response;
   const reply = {
     status,
@@ -68,20 +81,21 @@ export async function request(
     body: new Uint8Array(await response.arrayBuffer().catch(noResponse)),
   };
   if (ok || accepted.includes(status)) return reply;
-  throw new ApiError(problemText(reply), { status });
+  throw errorOf(reply);
 }
 
 const jsonOf = <T>({ body }: Reply): T => JSON.parse(new TextDecoder().decode(body));
 
-function problemText(reply: Reply): string {
+function errorOf(reply: Reply): ApiError {
+  const { status } = reply;
   if (!reply.headers.get("content-type")?.startsWith("application/problem+json"))
-    return `The node answered ${reply.status}`;
+    return new ApiError(`The node answered ${status}`, { status });
   const { detail, code, requestId } = jsonOf<Record<string, string>>(reply);
-  return `${detail} (${code}, ${requestId})`;
+  return new ApiError(`${detail} (${code}, ${requestId})`, { status, code });
 }
 
 export const withTimeout = (signal: AbortSignal): AbortSignal =>
-  AbortSignal.any([signal, AbortSignal.timeout(READ_TIMEOUT_MS)]);
+  AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]);
 
 export async function getJson<T>(target: string, signal: AbortSignal): Promise<T> {
   return jsonOf(await request(target, { signal: withTimeout(signal) }));

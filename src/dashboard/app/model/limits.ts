@@ -1,9 +1,9 @@
-/** Between two polls of the cluster, and before a failed read is retried. */
+/** Between two polls of the cluster, and before a failed request is retried. */
 export const POLL_MS = 2_000;
 /** Between two reads of namespaces, of tokens, and of keys that are not watched. */
 export const SLOW_POLL_MS = 5_000;
-/** A read that takes longer counts as no response. Above the node's own timeout, whose error says more. */
-export const READ_TIMEOUT_MS = 30_000;
+/** A request that takes longer counts as no response. Above the node's own timeout, whose error says more. */
+export const REQUEST_TIMEOUT_MS = 30_000;
 /** Rows that a folder loads at a time. "Load more" gets the next ones. */
 export const FOLDER_ROWS = 100;
 /** List requests for those rows. Each large subfolder costs one, so fewer rows may be shown. */
@@ -30,5 +30,9 @@ export const BULK_KEYS_MAX = 10_000;
 export const BULK_UNTYPED_MAX = 100;
 /** Deletes in one batch: few enough to finish within a request's timeout. */
 export const BULK_BATCH_KEYS = 200;
+/** After a batch that deleted nothing, the next is half as large, but no smaller than this. */
+export const BULK_BATCH_KEYS_MIN = 10;
+/** Retries in a row that delete nothing. Then the user must confirm again, since the keys may be in use by now. */
+export const BULK_RETRIES_MAX = 30;
 /** Charts drop older samples. */
 export const CHART_SPAN_MS = 300_000;
