@@ -80,6 +80,23 @@ describe("changes", () => {
     expect(await c.metric("watch_reads_total")).toBe(1);
   });
 
+  for (const [bytes, what] of [
+    [100, "a small value"],
+    [20_000, "a value that only the serving node's own row has"],
+  ] as const) {
+    test(`need no round trip if the polls of a majority agree, with ${what}`, async () => {
+      c = await WatchCluster.start(3, {}, 80);
+      const reader = await c.watch("values=true");
+      await c.pass(2_500);
+      const startMs = c.nodes.clock.monotonicMs();
+      await c.put("a", "v".repeat(bytes), 1);
+      expect(await newsAfter(reader, 500)).toEqual(["put a"]);
+      const [event] = reader.of("put");
+      expect(event?.data["value"]).toBe(btoa("v".repeat(bytes)));
+      expect((event?.atMs ?? Number.NaN) - startMs).toBeLessThan(80);
+    });
+  }
+
   test("between widened ranges are neither read nor sent", async () => {
     await start(3, { watch: { ranges: 1 } });
     const [first, last] = [await c.watch("prefix=a"), await c.watch("key=z")];
