@@ -8,6 +8,7 @@ import { covers } from "../../src/core/records/context.ts";
 import { decodeHead } from "../../src/core/records/record-codec.ts";
 import type { Context, Dot } from "../../src/core/records/version.ts";
 import type { DiskRow } from "../../src/env/disk.ts";
+import type { Mint } from "./checkers/dot-reuse.ts";
 import { isHintSideTable } from "./holdings.ts";
 import type { KeyState } from "./key-state.ts";
 import type { Ledger } from "./ledger.ts";
@@ -31,6 +32,8 @@ export class FaultAtlas {
   readonly #damage = new Map<string, readonly Dot[]>();
   /** Nodes that have ever lost their database, or a part of it. */
   readonly bereft = new Set<number>();
+  /** Writes that a watcher has been shown. They were on a majority, so they are promised like acknowledged ones. */
+  readonly shown = new Set<Mint>();
   /** Corrupt rows, in any disk image. */
   readonly #rottenRows = new WeakSet<DiskRow>();
 
@@ -244,10 +247,11 @@ export class FaultAtlas {
    * rests on that single copy.
    */
   #promisedDots(key: KeyState): Dot[] {
-    const underWay = [...key.dots.mints].filter(
-      (mint) => mint.durable && this.#ledger.op(mint.op).status === "pending",
+    const unacknowledged = [...key.dots.mints].filter(
+      (mint) =>
+        this.shown.has(mint) || (mint.durable && this.#ledger.op(mint.op).status === "pending"),
     );
-    const dots = underWay.map((mint) => mint.dot).filter((dot) => !isForgotten(key, dot));
+    const dots = unacknowledged.map((mint) => mint.dot).filter((dot) => !isForgotten(key, dot));
     return [...ackedDots(key), ...dots];
   }
 

@@ -58,7 +58,9 @@ export class PlainJudge implements KeyJudge {
     const lacked = this.#had.findLast((had) => !this.#narrowTo(had));
     if (lacked !== undefined) return `op ${lacked.map(({ mint }) => mint.op).join(" or ")}`;
     const left = this.#view.winners;
-    if (left.every((one) => one !== null)) this.#had.push(left);
+    if (!left.every((one) => one !== null)) return null;
+    this.#had.push(left);
+    for (const { mint } of left) this.#book.world.atlas.shown.add(mint);
     return null;
   }
 
