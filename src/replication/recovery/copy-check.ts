@@ -4,7 +4,7 @@
  * files cannot reveal that, so peers remember each database's newest sequence and a number that rises with each start.
  * A database is a copy if a peer has seen higher numbers than its own, or has seen its node go on with another one.
  *
- *     actorSeen   [database, epochEnd, sequence, incarnation] -> [epochEnd, sequence]   the highest seen before, 0 for none
+ *     actorSeen   [database, epochEnd, sequence, incarnation] -> [epochEnd, sequence]   the highest so far, or 0
  */
 import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
 import { readInt } from "../../cluster/peers/wire-read.ts";

@@ -1,6 +1,6 @@
 /**
  * Decides which rows from the hub's polls may stand in for responses to a confirmed read (rule 20 of
- * docs/internals/watch.md). Such a read counts as begun when the poll was sent, and must obey rules 7 and 9 from then on.
+ * docs/internals/watch.md). Such a read counts as begun when the poll was sent, and obeys rules 7 and 9 from then on.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
