@@ -100,6 +100,14 @@ const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "polled rows are counted under a later layout",
+    schedule: "watch-polls-before-move",
+    file: POLLED,
+    find: "return this.#hub.owners().layout === layout;",
+    replace: "return true;",
+    also: [{ file: ROUND, find: " && row.generations.length === owners.length", replace: "" }],
+  },
+  {
     name: "polled rows need not agree",
     schedule: "watch-polls-differ",
     file: "src/replication/watch/confirmed-read.ts",

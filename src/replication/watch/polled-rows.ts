@@ -68,6 +68,7 @@ export class PolledRows {
     // A watcher may have a newer state: from another read at this node, or from the node that it came from.
     if ((this.#lastResult.get(key.hash.lo % SLOTS) ?? 0) > results) return false;
     if (this.#audience.arrivals > arrivals) return false;
+    // A row counts among the owners of its own layout, and lists their generations in that order.
     return this.#hub.owners().layout === layout;
   }
 }

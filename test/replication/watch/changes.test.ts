@@ -1,4 +1,5 @@
 import { describe, expect, spyOn, test } from "bun:test";
+import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
 import { actorIdFromBytes } from "../../../src/core/base/ids.ts";
 import {
   CHANGES_QUESTIONS_MAX,
@@ -9,7 +10,11 @@ import type {
   ChangesPage,
   ChangesQuestion,
 } from "../../../src/replication/watch/changes-message.ts";
-import { decodeChanges } from "../../../src/replication/watch/changes-message.ts";
+import {
+  decodeChanges,
+  decodeChangesPage,
+  encodeChangesPage,
+} from "../../../src/replication/watch/changes-message.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 import { keysOf, Sources } from "../../support/watch-sources.ts";
@@ -239,5 +244,28 @@ test("a malformed question is refused", () => {
   ] as const;
   for (const [at, field] of faults) {
     expect(() => decodeChanges(good.with(at, field as never))).toThrow("Cannot read");
+  }
+});
+
+test("a page with a malformed row is refused", async () => {
+  const { c, s, put } = start();
+  const after = await s.page(0, { after: "now" });
+  await put("a");
+  const page = encodeChangesPage(await s.page(0, { after, waitMs: 1 }));
+  const [namespace, key, good] = page[4] as [number, string, WireFields];
+  const question = decodeChanges([1, [1, new Uint8Array(0), null], null, null, null, 1, 1]);
+  const { id, replication } = c.node(0);
+  const decode = (row: WireFields): ChangesPage =>
+    decodeChangesPage(replication.env.hasher, page.with(4, [namespace, key, row]), question, id);
+  expect(decode(good).rows[0]?.held?.counts).toBe(true);
+  const otherValue = (good[3] as Uint8Array).with(-1, 0);
+  const faults = [
+    good.with(0, [-1]),
+    good.with(1, 1),
+    good.with(2, true),
+    good.with(3, otherValue),
+  ];
+  for (const row of [[], good.slice(0, 1), good.slice(0, 2), ...faults]) {
+    expect(() => decode(row)).toThrow("Cannot read");
   }
 });
