@@ -46,7 +46,8 @@ export class Teller {
   readonly #reads = new Semaphore(READS_AT_ONCE);
   /** By the keys that are being read. */
   readonly #queues = new Map<string, Queue>();
-  #told: RecentMap<KeyState>;
+  /** With the `step` of the owners under which each read began. */
+  #told: RecentMap<{ readonly state: KeyState; readonly step: number }>;
 
   constructor(hub: HubParts, audience: Pick<Audience<Listener>, "arrivals" | "of">) {
     this.#hub = hub;
@@ -89,13 +90,19 @@ export class Teller {
 
   /** Rule 8: ends the requests for what was told. A watcher that has arrived since gets that from its own pass. */
   #hasNews(key: Key, queue: Queue): boolean {
-    const told = this.#told.get(key.id);
+    const told = this.#lastTold(key, this.#hub.owners().step);
     for (const request of queue.requests.splice(0)) {
       const isOld = told !== undefined && request.heads.every((head) => isCovered(told, head));
       if (request.listener === null && isOld) request.done(true);
       else queue.requests.push(request);
     }
     return queue.requests.length > 0;
+  }
+
+  /** A state may be lost with its owners. It is news again if a hint or a backup brings it to the next ones. */
+  #lastTold(key: Key, step: number): KeyState | undefined {
+    const told = this.#told.get(key.id);
+    return told?.step === step ? told.state : undefined;
   }
 
   #expectsRows(key: Key, { requests }: Queue): boolean {
@@ -129,7 +136,8 @@ export class Teller {
 
   async #read(key: Key, requests: readonly ReadRequest[]): Promise<boolean> {
     const { sources, counts, conflictOf } = this.#hub;
-    const namespace = this.#hub.owners().layout.namespaceById(key.namespace);
+    const { layout, step } = this.#hub.owners();
+    const namespace = layout.namespaceById(key.namespace);
     const askers = new Set(requests.flatMap(({ listener }) => listener ?? []));
     const isForAll = requests.some(({ listener }) => listener === null);
     const listeners = isForAll ? this.#audience.of(key) : [...askers];
@@ -153,9 +161,9 @@ export class Teller {
     const parcelFor = parcelsOf(key, state);
     for (const asker of askers) asker.tell(parcelFor(asker), state);
     if (!isForAll) return true;
-    const told = this.#told.get(key.id);
+    const told = this.#lastTold(key, step);
     const isRepeat = told !== undefined && isSameState(told, state);
-    this.#told.set(key.id, withoutValue(state));
+    this.#told.set(key.id, { state: withoutValue(state), step });
     for (const listener of this.#audience.of(key)) {
       if (askers.has(listener)) continue;
       // Rule 9: a newcomer may have seen a newer state at another node while this read ran.

@@ -1,0 +1,117 @@
+import { describe, expect, test } from "bun:test";
+import { zeros } from "../../../src/core/base/metrics.ts";
+import type { CausalRecord } from "../../../src/core/records/version.ts";
+import type { HeldRow } from "../../../src/replication/watch/confirm-message.ts";
+import {
+  type HubParts,
+  WATCH_COUNTS,
+  WATCH_LIMITS,
+} from "../../../src/replication/watch/hub-parts.ts";
+import { Owners } from "../../../src/replication/watch/owners.ts";
+import type { PolledRow } from "../../../src/replication/watch/polled-rows.ts";
+import type { WatchSources } from "../../../src/replication/watch/sources.ts";
+import { type Listener, Teller } from "../../../src/replication/watch/teller.ts";
+import { RebalancingRing } from "../../support/rebalancing-ring.ts";
+import { ReplicationCluster } from "../../support/replication-cluster.ts";
+import { Sources } from "../../support/watch-sources.ts";
+
+/** Nodes 0, 1 and 2 own every key. The teller runs at node 4, for one watcher. */
+function start() {
+  const c = new ReplicationCluster(["eu", "eu", "eu", "eu", "eu"], 3);
+  const [s, ring] = [new Sources(c), new RebalancingRing(c)];
+  ring.give([0, 1, 2]);
+  let owners = new Owners(ring.layout, null);
+  const hub: HubParts = {
+    r: c.node(4).replication,
+    clock: c.clock,
+    sources: s.services[4] as WatchSources,
+    conflictOf: () => "latest",
+    graceMs: 0,
+    idLifeMs: 0,
+    limits: WATCH_LIMITS,
+    counts: zeros(WATCH_COUNTS),
+    owners: () => owners,
+    inTurn: (_, page) => page(),
+    report: (error) => {
+      throw error;
+    },
+  };
+  const events: string[] = [];
+  const watcher: Listener = {
+    arrival: 1,
+    withValues: true,
+    isFull: false,
+    tell: (parcel, { shown }) => parcel && events.push(shown === null ? "delete" : "put"),
+    fallBehind: () => events.push("behind"),
+  };
+  const teller = new Teller(hub, { arrivals: 1, of: () => [watcher] });
+  const move = (next: readonly number[]): void => {
+    ring.give(next);
+    owners = new Owners(ring.layout, owners);
+  };
+  /** Puts the key, and returns the rows that the polls at nodes 0 and 1 bring. */
+  const polledPut = async (): Promise<PolledRow[]> => {
+    const start = teller.polledRows.start();
+    const polls = [0, 1].map(async (of) => {
+      const page = await s.ask(4, of, { after: "now", waitMs: 1_000 });
+      return { source: c.node(of).id, row: page?.rows[0]?.held as HeldRow, start };
+    });
+    await s.pass(10);
+    await c.put(0, "k", "v");
+    return c.settle(Promise.all(polls));
+  };
+  const tell = (rows: readonly (PolledRow | null)[], asker: Listener | null = null) => {
+    const heads = asker === null ? [s.head(0, "k")] : [];
+    const named = { key: c.key("k"), heads, sources: [], held: undefined };
+    return c.settle(Promise.all(rows.map((row) => teller.tell(named, asker, row))));
+  };
+  return { c, s, events, watcher, move, polledPut, tell };
+}
+
+describe("with the owners out of reach, the polled rows of a majority", () => {
+  test("confirm a change", async () => {
+    const { s, events, polledPut, tell } = start();
+    const rows = await polledPut();
+    s.cut(4);
+    expect([await tell(rows), events]).toEqual([[true, true], ["put"]]);
+  });
+
+  for (const [when, next] of [
+    ["under the same layout", null],
+    // By this order, the generation that voids the row of node 0 would be taken for that of node 3.
+    ["after a move to as many owners", [3, 0, 1]],
+  ] as const) {
+    test(`confirm nothing if one is from a replaced database, ${when}`, async () => {
+      const { c, s, events, move, polledPut, tell } = start();
+      const { actor, generation } = c.node(0).replication.actors.own;
+      c.node(1).replication.actors.learn(c.node(0).id, { actor, generation: generation + 1 });
+      const rows = await polledPut();
+      if (next !== null) move(next);
+      s.cut(4);
+      expect([await tell(rows), events]).toEqual([[false, false], []]);
+    });
+  }
+
+  test("confirm nothing without a generation for each owner", async () => {
+    const { s, events, polledPut, tell } = start();
+    const rows = (await polledPut()).map((one) => ({
+      ...one,
+      row: { ...one.row, generations: one.row.generations.slice(1) },
+    }));
+    s.cut(4);
+    expect([await tell(rows), events]).toEqual([[false, false], []]);
+  });
+});
+
+// The hub skipped it as already told, although its watchers had since read the key as absent.
+test("a write that was lost with its owners is told again when a copy of it returns", async () => {
+  const { c, events, watcher, move, polledPut, tell } = start();
+  const rows = await polledPut();
+  await tell(rows);
+  move([3]);
+  await tell([null], watcher);
+  c.node(3).store.write(c.key("k"), rows[0]?.row.record as CausalRecord, null);
+  await tell([null]);
+  await tell([null]);
+  expect(events).toEqual(["put", "delete", "put"]);
+});
