@@ -153,7 +153,9 @@ export class Teller {
       polled: this.polledRows.usable(key, rowsOf(requests)),
       withValue: listeners.some(({ withValues }) => withValues),
     });
-    if (state === null) {
+    // A forced layout has reset the watchers, and the state may have been lost with its owners.
+    const isForced = this.#hub.owners().layout.document.generation !== layout.document.generation;
+    if (state === null || isForced) {
       counts.failedReads++;
       return false;
     }

@@ -49,6 +49,10 @@ function start() {
     ring.give(next);
     owners = new Owners(ring.layout, owners);
   };
+  const force = (): void => {
+    ring.decideOther({ generation: ring.layout.document.generation + 1 });
+    owners = new Owners(ring.layout, owners);
+  };
   /** Puts the key, and returns the rows that the polls at nodes 0 and 1 bring. */
   const polledPut = async (): Promise<PolledRow[]> => {
     const start = teller.polledRows.start();
@@ -65,7 +69,7 @@ function start() {
     const named = { key: c.key("k"), heads, sources: [], held: undefined };
     return c.settle(Promise.all(rows.map((row) => teller.tell(named, asker, row))));
   };
-  return { c, s, events, watcher, move, polledPut, tell };
+  return { c, s, events, watcher, move, force, polledPut, tell };
 }
 
 describe("with the owners out of reach, the polled rows of a majority", () => {
@@ -114,4 +118,12 @@ test("a write that was lost with its owners is told again when a copy of it retu
   await tell([null]);
   await tell([null]);
   expect(events).toEqual(["put", "delete", "put"]);
+});
+
+test("a read that a forced layout overtakes tells nothing", async () => {
+  const { c, events, force, tell } = start();
+  await c.put(0, "k", "v");
+  c.clock.after(0, force);
+  expect([await tell([null]), events]).toEqual([[false], []]);
+  expect([await tell([null]), events]).toEqual([[true], ["put"]]);
 });
