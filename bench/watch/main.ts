@@ -35,6 +35,8 @@ const values = await readCommandLine({
     },
     rtt: { type: "count", default: 80, description: "Round-trip time between regions, in ms" },
     watchers: { type: "count", default: 10_000, description: "Watchers at one node" },
+    // Memory peaks just before a full garbage collection, and those are about a minute apart.
+    events: { type: "count", default: 90, description: "Events for those watchers, one a second" },
     before: {
       type: "text",
       hint: "COMMIT",
@@ -126,7 +128,7 @@ async function watchers(clusters: Clusters): Promise<void> {
     const servers = clusters[store];
     const pair = pairOf(servers, 0);
     results.push(
-      servers.length === 0 ? null : await crowd(store, pair, values.watchers, values.rounds),
+      servers.length === 0 ? null : await crowd(store, pair, values.watchers, values.events),
     );
   }
   const show = (what: string, goal: string, text: (result: CrowdResult) => string): void => {
