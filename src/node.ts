@@ -23,7 +23,7 @@ import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
-import { KV_PREFIX } from "./http/message/paths.ts";
+import { KV_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
 import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
@@ -45,6 +45,8 @@ import { Store } from "./storage/store.ts";
 
 /** The path prefix of key requests. They need only a Request's method and URL, if the listener supplies the rest. */
 export const KEYS_PATH = KV_PREFIX;
+/** The same for watches. */
+export const WATCH_PATH = WATCH_PREFIX;
 
 /** Limits for the runtimes' listeners and transports, wide enough for every body that the node accepts. */
 export const BODY_LIMITS = { peerBytesMax: PEER_BODY_BYTES_MAX };

@@ -148,7 +148,7 @@ function fastPathOf(
   isDraining: () => boolean,
 ): FastPath | null {
   if (fastPath === undefined || "Deno" in globalThis || "Bun" in globalThis) return null;
-  return new FastPath(server, { fetch, prefix: fastPath, isDraining });
+  return new FastPath(server, { fetch, prefixes: fastPath, isDraining });
 }
 
 /**

@@ -65,10 +65,10 @@ export interface ClientListenOptions {
   readonly port: number;
   readonly fetch: ClientFetch;
   /**
-   * A target prefix whose requests may take the HTTP fast path (Node). For them, `fetch` must read only `method` and
+   * Target prefixes whose requests may take the HTTP fast path (Node). For them, `fetch` must read only `method` and
    * `url` of the request, take the rest from `info`, and not modify a response created by `respond`.
    */
-  readonly fastPath?: string;
+  readonly fastPath?: readonly string[];
   /** Receives the failures from which the listener recovers by itself. */
   readonly logger?: Logger;
 }

@@ -12,6 +12,7 @@ import {
   type GyreNode,
   KEYS_PATH,
   PEER_LISTENER_LIMITS,
+  WATCH_PATH,
 } from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
@@ -175,7 +176,7 @@ async function* listeners(
       options: {
         fetch: config.healthListen === null ? clientFetch : signs.of(clientFetch),
         logger,
-        fastPath: KEYS_PATH,
+        fastPath: [KEYS_PATH, WATCH_PATH],
       },
     });
   }

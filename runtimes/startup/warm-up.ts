@@ -132,7 +132,7 @@ async function startScratchNode(stage: Stage, join: string | undefined): Promise
   // Stop the node after all listeners, because a closed store accepts no writes.
   closers.splice(1, 0, () => node.stop());
   const { fetch } = node;
-  const clients = await parts.listenClient({ host: HOST, port: 0, fetch, fastPath: KEYS_PATH });
+  const clients = await parts.listenClient({ host: HOST, port: 0, fetch, fastPath: [KEYS_PATH] });
   closers.push(() => clients.close(0));
   node.start();
   return { node, url: clients.url, peerUrl: peers.url };

@@ -24,7 +24,7 @@ async function listen(before: () => unknown = () => undefined) {
     await before();
     return respond(204, {}, null);
   };
-  const options = { host: "127.0.0.1", port: 0, fetch, fastPath: "/fast" };
+  const options = { host: "127.0.0.1", port: 0, fetch, fastPath: ["/fast"] };
   const listener = await (isBun ? listenOnBun : listenOnNode)(options);
   toEnd.push(() => listener.close(0));
   return { port: Number(new URL(listener.url).port), close: () => listener.close(60_000) };

@@ -10,6 +10,7 @@ import { FastPath } from "../../runtimes/http-server/fast-path/fast-path.ts";
 import { readPlainRequest } from "../../runtimes/http-server/fast-path/plain-request.ts";
 import { listenClient } from "../../runtimes/http-server/listen-node.ts";
 import type { ClientFetch } from "../../runtimes/http-server/listener.ts";
+import type { LiveBody } from "../../src/env/live-body.ts";
 import { respondPlainly } from "../../src/http/message/http-request.ts";
 
 const LOOPBACK = { host: "127.0.0.1", port: 0 };
@@ -24,6 +25,15 @@ const put = (more: string, body = "abc") => `PUT /kv/a HTTP/1.1\r\nHost: x\r\n${
 const THREE = "Content-Length: 3\r\n";
 const LAST = get("/last", "Connection: close\r\n");
 
+const SHORT_LIVED: LiveBody = {
+  start: (sink) => {
+    sink.enqueue(Buffer.from("an event of 20 bytes"));
+    sink.close();
+  },
+  pull: () => undefined,
+  cancel: () => undefined,
+};
+
 function bodyFor(target: string): Parameters<typeof respondPlainly>[2] {
   if (target.endsWith("stream")) return new Blob(["in pieces"]).stream();
   if (target.endsWith("long")) return "x".repeat(40_000);
@@ -35,7 +45,7 @@ async function listen(isShort: boolean, before: () => Promise<unknown> = () => P
   const ways: string[] = [];
   const fetch: ClientFetch = async (
     request,
-    { rawTarget = "", wireHeaders, wireBody, respond },
+    { rawTarget = "", wireHeaders, wireBody, respond, respondLive },
   ) => {
     const isPut = request.method === "PUT";
     const body = isPut ? [...(wireBody ?? new Uint8Array(await request.arrayBuffer()))] : [];
@@ -44,13 +54,18 @@ async function listen(isShort: boolean, before: () => Promise<unknown> = () => P
     await before();
     if (rawTarget.endsWith("throws")) throw new Error("a bug");
     const headers = { "content-type": rawTarget.endsWith("latin") ? "text/é" : "text/plain" };
+    if (rawTarget.endsWith("live") && respondLive) return respondLive(headers, SHORT_LIVED);
     return (respond ?? respondPlainly)(
       isPut ? 204 : 200,
       headers,
       isPut ? null : bodyFor(rawTarget),
     );
   };
-  const listener = await listenClient({ ...LOOPBACK, fetch, ...(isShort && { fastPath: "/kv/" }) });
+  const listener = await listenClient({
+    ...LOOPBACK,
+    fetch,
+    ...(isShort && { fastPath: ["/kv/"] }),
+  });
   toEnd.push(() => listener.close(0));
   return { ...listener, executed, ways };
 }
@@ -103,6 +118,11 @@ describe.skipIf("Bun" in globalThis || "Deno" in globalThis)("the fast path", ()
     ];
     const ways = await waysOf([...plain, get("/other"), get("/kv/a")]);
     expect(ways.join(" ")).toBe("short short short short long long long");
+  });
+
+  test("sends a long-lived body, and then serves the next request", async () => {
+    expect(await waysOf([get("/kv/live"), get("/kv/a")])).toEqual(["short", "short", "long"]);
+    expect(await waysOf([get("/kv/live"), get("/kv/a")], 20)).toHaveLength(3);
   });
 
   test.each(["stream", "long", "latin", "throws"])(
@@ -190,7 +210,7 @@ describe.skipIf("Bun" in globalThis || "Deno" in globalThis)("the fast path", ()
   test("closes idle connections", async () => {
     const server = createServer({ headersTimeout: 1_000, keepAliveTimeout: 1_000 });
     const fetch: ClientFetch = (_, { respond = respondPlainly }) => respond(204, {}, null);
-    new FastPath(server, { fetch, prefix: "/" });
+    new FastPath(server, { fetch, prefixes: ["/"] });
     const url = await bindServer(server, LOOPBACK, () => undefined);
     toEnd.push(() => server.close());
     const [silent, served] = [open(url), open(url)];

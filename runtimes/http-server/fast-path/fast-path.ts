@@ -1,5 +1,5 @@
 /**
- * The HTTP fast path, which bypasses node:http for plain single-key requests (docs/decisions/0042-http-fast-path.md).
+ * The HTTP fast path, which bypasses node:http for plain requests (docs/decisions/0042-http-fast-path.md).
  * Every connection starts here. At the first request or response that is not plain, it moves to node:http for good,
  * along with the bytes of all unanswered requests.
  */
@@ -15,7 +15,7 @@ export class FastPath {
   readonly #made = new Map<Socket, Response>();
 
   /** Intercepts new connections. REQUIRES: the server's timeouts are set, and it has only its own listener for them. */
-  constructor(server: Server, given: Pick<PlainTerms, "fetch" | "prefix" | "isDraining">) {
+  constructor(server: Server, given: Pick<PlainTerms, "fetch" | "prefixes" | "isDraining">) {
     const serving = server.listeners("connection");
     server.removeAllListeners("connection");
     const terms: PlainTerms = {
@@ -36,6 +36,7 @@ export class FastPath {
     server.on("connection", (socket: Socket) => {
       this.#connections.set(socket, new PlainConnection(socket, terms));
       socket.on("close", () => {
+        this.#connections.get(socket)?.onClosed();
         this.#connections.delete(socket);
         discard(this.takeResponse(socket));
       });

@@ -1,17 +1,19 @@
-/** A client connection on the fast path: one request at a time, and one write per response. */
+/** A client connection on the fast path: one request at a time, and one write per response or event. */
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import process from "node:process";
+import type { LiveBody } from "../../../src/env/live-body.ts";
 import type { ClientFetch } from "../listener.ts";
 import { FAILED, LATE, problemResponse } from "../refusals.ts";
 import { endGently, refuseOnWire } from "../refuse-node.ts";
+import { SocketSink } from "./plain-live-body.ts";
 import { type PlainRequest, readPlainRequest } from "./plain-request.ts";
 import type { PlainResponses, ResponseParts } from "./plain-response.ts";
 
 export interface PlainTerms {
   readonly fetch: ClientFetch;
   /** See ClientListenOptions.fastPath. */
-  readonly prefix: string;
+  readonly prefixes: readonly string[];
   readonly responses: PlainResponses;
   readonly firstRequestMs: number;
   readonly idleMs: number;
@@ -35,6 +37,9 @@ export class PlainConnection {
   #bodyTimer: NodeJS.Timeout | undefined;
   /** The last response that `respond` created, with its parts. */
   #made: (ResponseParts & { readonly response: Response }) | null = null;
+  /** The long-lived body that is being sent. */
+  #live: SocketSink | null = null;
+  #requestBytes = 0;
   /** The last Host header that was found to be in canonical URL form. */
   #host: string | null = null;
   #idleMs = 0;
@@ -59,6 +64,10 @@ export class PlainConnection {
       refuseOnWire(this.#socket, LATE);
       endGently(this.#socket);
     }
+  }
+
+  onClosed(): void {
+    this.#live?.body.cancel();
   }
 
   readonly #onData = (chunk: Buffer): void => {
@@ -93,7 +102,8 @@ export class PlainConnection {
   }
 
   #isOurs({ target, headers: { host } }: PlainRequest): boolean {
-    if (host === undefined || !target.startsWith(this.#terms.prefix)) return false;
+    const isListed = this.#terms.prefixes.some((prefix) => target.startsWith(prefix));
+    if (host === undefined || !isListed) return false;
     if (host !== this.#host && URL.parse(`http://${host}`)?.host !== host) return false;
     this.#host = host;
     return true;
@@ -103,7 +113,8 @@ export class PlainConnection {
     clearTimeout(this.#bodyTimer);
     this.#bodyTimer = undefined;
     this.#state = "responding";
-    const send = (response: Response): void => this.#send(response, received.length);
+    this.#requestBytes = received.length;
+    const send = (response: Response): void => this.#send(response);
     const request = { method, url: `http://${this.#host}${target}` } as Request;
     let response: Response | Promise<Response>;
     try {
@@ -112,6 +123,7 @@ export class PlainConnection {
         wireHeaders: headers,
         wireBody: method === "PUT" || method === "POST" ? received.subarray(headBytes) : undefined,
         respond: this.#respond,
+        respondLive: this.#respondLive,
         breakOff: this.#breakOff,
       });
     } catch {
@@ -132,11 +144,33 @@ export class PlainConnection {
     return response;
   };
 
-  #send(response: Response, requestBytes: number): void {
+  readonly #respondLive = (headers: ResponseParts["headers"], body: LiveBody): Response => {
+    const socket = this.#socket;
+    const head = this.#terms.responses.encodeLiveHead(headers);
+    if (head === null || !socket.writable || this.#terms.isDraining?.() === true) {
+      return this.#respond(200, headers, new ReadableStream(body, { highWaterMark: 0 }));
+    }
+    socket.write(head);
+    this.#live = new SocketSink(socket, body, this.#onLiveSent);
+    body.start(this.#live);
+    return new Response(null);
+  };
+
+  readonly #onLiveSent = (): void => {
+    const pipelined = this.#received?.subarray(this.#requestBytes);
+    this.#live = null;
+    this.#received = pipelined?.length ? pipelined : null;
+    if (this.#received === null) this.#state = "reading";
+    else this.#leave();
+  };
+
+  #send(response: Response): void {
+    // `respondLive` has responded.
+    if (this.#live !== null || this.#state !== "responding") return;
     const made = this.#terms.isDraining?.() === true ? null : this.#made;
     const bytes = made?.response === response ? this.#terms.responses.encode(made) : null;
     this.#made = null;
-    if (bytes !== null && this.#received?.length === requestBytes && this.#socket.writable) {
+    if (bytes !== null && this.#received?.length === this.#requestBytes && this.#socket.writable) {
       this.#received = null;
       this.#state = "reading";
       this.#socket.write(bytes);

@@ -43,6 +43,13 @@ export class PlainResponses {
     return response;
   }
 
+  /** The head of a long-lived body. Null if it has non-ASCII headers. */
+  encodeLiveHead(headers: ResponseParts["headers"]): string | null {
+    const fields = this.#fieldsOf(headers);
+    if (fields === null) return null;
+    return `HTTP/1.1 200 OK\r\n${fields}${this.#closingFields()}Transfer-Encoding: chunked\r\n\r\n`;
+  }
+
   #fieldsOf(headers: ResponseParts["headers"]): string | null {
     let fields = "";
     let at = 0;

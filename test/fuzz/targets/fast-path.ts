@@ -58,7 +58,7 @@ export const fastPath: Target = {
     const handedOver: Buffer[] = [];
     let response: Promise<Response> | undefined;
     new PlainConnection(socket as unknown as Socket, {
-      prefix: "/v1/kv/",
+      prefixes: ["/v1/kv/"],
       responses,
       firstRequestMs: 0,
       idleMs: 0,
