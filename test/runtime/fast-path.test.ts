@@ -191,6 +191,24 @@ describe.skipIf("Bun" in globalThis || "Deno" in globalThis)("the fast path", ()
     expect(executed).toEqual([]);
   });
 
+  test("cancels a long-lived body whose client left before the head", async () => {
+    const cancelled = Promise.withResolvers<string>();
+    const body: LiveBody = {
+      start: (sink) => sink.enqueue(Uint8Array.of(1)),
+      pull: () => undefined,
+      cancel: () => cancelled.resolve("cancelled"),
+    };
+    const fetch: ClientFetch = async (_, { respondLive }) => {
+      await heard;
+      return respondLive?.({}, body) ?? Response.error();
+    };
+    const { url, close } = await listenClient({ ...LOOPBACK, fetch, fastPath: ["/"] });
+    toEnd.push(() => close(0));
+    const { socket, heard } = open(url);
+    socket.end(get("/live"));
+    expect(await cancelled.promise).toBe("cancelled");
+  });
+
   test("a stop closes idle connections, and waits for a response in progress", async () => {
     const [begun, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const { url, close } = await listen(true, () => {
