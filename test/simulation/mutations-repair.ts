@@ -52,8 +52,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "peers do not retire a database that its node has replaced",
-    profile: "watch",
-    seed: 9544,
+    schedule: "former-database",
     file: "src/replication/recovery/actors-seen.ts",
     find: "if (former !== undefined) values.set(metaNameOf(former), encode(RETIRED));",
     replace: "",
