@@ -9,6 +9,7 @@ export interface LiveBody {
 }
 
 export interface LiveBodySink {
+  /** The chunk must not change afterwards: a sink may keep it, or reuse its encoding. */
   enqueue(chunk: Uint8Array): void;
   close(): void;
   error(reason: unknown): void;

@@ -114,7 +114,7 @@ export class PlainConnection {
     this.#bodyTimer = undefined;
     this.#state = "responding";
     this.#requestBytes = received.length;
-    const send = (response: Response): void => this.#send(response);
+    const send = this.#send;
     const request = { method, url: `http://${this.#host}${target}` } as Request;
     let response: Response | Promise<Response>;
     try {
@@ -164,7 +164,7 @@ export class PlainConnection {
     else this.#leave();
   };
 
-  #send(response: Response): void {
+  readonly #send = (response: Response): void => {
     // `respondLive` has responded.
     if (this.#live !== null || this.#state !== "responding") return;
     const made = this.#terms.isDraining?.() === true ? null : this.#made;
@@ -178,7 +178,7 @@ export class PlainConnection {
     }
     this.#terms.keep(this.#socket, response);
     this.#leave();
-  }
+  };
 
   #leave(): void {
     this.#state = "leaving";
