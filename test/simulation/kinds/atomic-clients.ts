@@ -80,7 +80,16 @@ export class AtomicClients {
   #begin(id: number, key: KeyState, request: KeyRequest, ttlMs: number): AtomicOp {
     const { kinds } = this.#parts.world;
     const began = kinds.wallMs;
-    const op: AtomicOp = { id, request, ttlMs, began, ended: 0, status: "pending", result: null };
+    const op: AtomicOp = {
+      id,
+      request,
+      ttlMs,
+      began,
+      ended: 0,
+      status: "pending",
+      result: null,
+      lateCopiesMs: [],
+    };
     kinds.atomic.get(key)?.push(op);
     return op;
   }

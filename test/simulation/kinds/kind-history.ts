@@ -13,6 +13,11 @@ export interface AtomicOp {
   ended: number;
   status: Status;
   result: KeyResult | null;
+  /**
+   * When a node took a copy of the write too late for its receipt, if no issue time protects it. Each such copy may take
+   * effect once more.
+   */
+  readonly lateCopiesMs: number[];
 }
 
 export interface CounterOp {
