@@ -29,6 +29,10 @@ const FIVE = at(0, 1, put("5"), ok(1));
 const LOST_B = at(2, 3, put("b"), null);
 const IF_ABSENT = { condition: "absent" };
 const IF_FIRST = { condition: { revision: 1 } };
+/** A TTL of 10 for a write that began at 0 and waited. */
+const WAITED = { lifetime: { earliest: 10, latest: 99, shortest: 10 } };
+const windows = (count: number, ended: number): KeyOperation[] =>
+  Array.from({ length: count }, (_, i) => at(0, ended, { ...ADD, ...WAITED }, ok(i + 1, "1")));
 
 const GOOD: Record<string, KeyOperation[]> = {
   "no operation": [],
@@ -68,6 +72,19 @@ const GOOD: Record<string, KeyOperation[]> = {
   "an add beyond its bound": [
     FIVE,
     at(2, 3, { ...ADD, max: 5 }, { status: "out-of-range", value: "5" }),
+  ],
+  "three windows that begin a TTL apart": windows(3, 20),
+  "a TTL that starts before a get of the previous value": [
+    A,
+    at(0, 21, put("b", WAITED), ok(2)),
+    at(19, 20, GET, ok(1, "a")),
+    at(22, 23, GET, ABSENT),
+  ],
+  "a TTL that starts before an expiry which its put does not depend on": [
+    LEASED,
+    at(0, 13, put("b", WAITED), ok(2)),
+    at(11, 12, GET, ABSENT),
+    at(14, 15, GET, ABSENT),
   ],
   "an add to text": [A, at(2, 3, ADD, { status: "not-a-number" })],
 };
@@ -116,6 +133,17 @@ const BAD: Record<string, KeyOperation[]> = {
     at(2, 3, { ...ADD, min: 6, max: 6 }, { status: "out-of-range" }),
   ],
   "a lock that is taken during its lease": [LEASED, at(8, 9, put("b", IF_ABSENT), ok(2))],
+  "three windows within two TTLs": windows(3, 19),
+  "a TTL that starts before the previous write": [
+    at(15, 16, put("a"), ok(1)),
+    at(0, 17, put("b", WAITED), ok(2)),
+    at(23, 24, GET, ABSENT),
+  ],
+  "a lease that starts before the previous one has ended": [
+    LEASED,
+    at(0, 11, put("b", { ...IF_ABSENT, ...WAITED }), ok(2)),
+    at(18, 19, put("c", IF_ABSENT), ok(3)),
+  ],
   "a value that outlives its lease": [LEASED, at(21, 22, GET, ok(1, "a"))],
   "an expired value that returns": [LEASED, at(11, 12, GET, ABSENT), at(13, 14, GET, ok(1, "a"))],
   "an add that sets the expiry of an existing key": [

@@ -9,6 +9,11 @@
 export interface Lifetime {
   readonly earliest: number;
   readonly latest: number;
+  /**
+   * The least time from the moment that the write is applied to the expiry. A write is applied after the previous write,
+   * and after an expiry that it depends on. A get gives no such bound: it may miss a write that only a minority has.
+   */
+  readonly shortest?: number;
 }
 
 /** REQUIRES: a revision here was shown by a result in the history before the operation began. */
@@ -69,7 +74,20 @@ interface State {
   /** The key has changed since, to a revision that no result has shown yet. */
   readonly isAhead: boolean;
   readonly lifetime: Lifetime | undefined;
+  /** The last write was not applied before this. */
+  readonly written: number;
+  /** The earliest time at which a write can find the key absent. Later than `written` only after an expiry. */
+  readonly vacated: number;
 }
+
+const INITIAL: State = {
+  value: null,
+  revision: 0,
+  isAhead: false,
+  lifetime: undefined,
+  written: -Infinity,
+  vacated: -Infinity,
+};
 
 interface Answered extends KeyOperation {
   readonly result: KeyResult;
@@ -127,7 +145,7 @@ class Search {
 
   run(stepsMax: number): Verdict {
     let longest: Prefix = {
-      state: { value: null, revision: 0, isAhead: false, lifetime: undefined },
+      state: INITIAL,
       ...this.#admit([], 0),
       used: 0n,
       last: null,
@@ -203,7 +221,12 @@ class Search {
   #tryUnseen(prefix: Prefix): void {
     const { state, deadline, used } = prefix;
     if (state.lifetime !== undefined && state.lifetime.earliest <= deadline) {
-      this.#offer({ ...prefix, state: changed(state, null), last: "expiry", before: prefix });
+      this.#offer({
+        ...prefix,
+        state: expired(state, state.lifetime),
+        last: "expiry",
+        before: prefix,
+      });
     }
     for (const group of this.#groups) {
       const first = group.find(({ bit }) => (used & bit) === 0n);
@@ -248,14 +271,21 @@ function lengthOf(prefix: Prefix): number {
   return prefix.next - prefix.open.length;
 }
 
-function changed(state: State, value: string | null, lifetime?: Lifetime): State {
-  return { value, revision: state.revision, isAhead: true, lifetime };
+function expired(state: State, { earliest }: Lifetime): State {
+  const vacated = Math.max(state.written, earliest);
+  return { ...state, value: null, isAhead: true, lifetime: undefined, vacated };
+}
+
+/** The lifetime of a value that was not written before `written`. */
+function startedAt(written: number, lifetime: Lifetime | undefined): Lifetime | undefined {
+  if (lifetime?.shortest === undefined) return lifetime;
+  return { ...lifetime, earliest: Math.max(lifetime.earliest, written + lifetime.shortest) };
 }
 
 /** Null if the operation cannot have had its result in this state. The same object if it changes and reveals nothing. */
 function stateAfter(state: State, { request, result, began }: KeyOperation): State | null {
   if (state.lifetime !== undefined && began > state.lifetime.latest) return null;
-  const due = execute(state, request);
+  const due = execute(state, request, began);
   if (result === null) return due.state;
   // A touch or take of an absent key may report that, whatever its condition.
   const needsValue = request.op === "touch" || request.op === "take";
@@ -269,22 +299,37 @@ function stateAfter(state: State, { request, result, began }: KeyOperation): Sta
 }
 
 /** The sequential specification. */
-function execute(state: State, request: KeyRequest): KeyResult & { readonly state: State } {
-  const { value } = state;
-  if (request.op !== "get" && !holds(state, request.condition)) return { status: "refused", state };
+function execute(
+  state: State,
+  request: KeyRequest,
+  began: number,
+): KeyResult & { readonly state: State } {
+  const { value, revision } = state;
+  const condition = request.op === "get" ? undefined : request.condition;
+  if (!holds(state, condition)) return { status: "refused", state };
+  const needsAbsence = request.op === "add" || condition === "absent";
+  const written = Math.max(began, needsAbsence ? state.vacated : state.written);
+  const changed = (to: string | null, lifetime?: Lifetime): State => ({
+    value: to,
+    revision,
+    isAhead: true,
+    lifetime,
+    written,
+    vacated: written,
+  });
   switch (request.op) {
     case "put":
-      return { status: "ok", state: changed(state, request.value, request.lifetime) };
+      return { status: "ok", state: changed(request.value, startedAt(written, request.lifetime)) };
     case "delete":
-      return { status: "ok", state: changed(state, null) };
+      return { status: "ok", state: changed(null) };
     case "get":
       return value === null ? { status: "absent", state } : { status: "ok", value, state };
     case "take":
       if (value === null) return { status: "absent", state };
-      return { status: "ok", value, state: changed(state, null) };
+      return { status: "ok", value, state: changed(null) };
     case "touch":
       if (value === null) return { status: "absent", state };
-      return { status: "ok", state: changed(state, value, request.lifetime) };
+      return { status: "ok", state: changed(value, startedAt(written, request.lifetime)) };
     case "add": {
       const sum = Number(value ?? 0) + request.by;
       if (!/^-?\d+$/.test(value ?? "0") || !Number.isSafeInteger(sum)) {
@@ -293,8 +338,8 @@ function execute(state: State, request: KeyRequest): KeyResult & { readonly stat
       if (sum < (request.min ?? -Infinity) || sum > (request.max ?? Infinity)) {
         return { status: "out-of-range", value: value ?? "0", state };
       }
-      const lifetime = value === null ? request.lifetime : state.lifetime;
-      return { status: "ok", value: String(sum), state: changed(state, String(sum), lifetime) };
+      const lifetime = value === null ? startedAt(written, request.lifetime) : state.lifetime;
+      return { status: "ok", value: String(sum), state: changed(String(sum), lifetime) };
     }
   }
 }
