@@ -137,7 +137,7 @@ export class AtomicCall {
       const [first, second] = [JSON.stringify(op.result), JSON.stringify(result)];
       if (first !== second) {
         const text = `op ${op.id} of ${key.name} got ${first}, then ${second}`;
-        world.kinds.contradictions.push({ key, atMs: world.kinds.wallMs, text });
+        world.kinds.contradictions.push({ key, op: op.id, atMs: world.kinds.wallMs, text });
       }
       return;
     }

@@ -88,6 +88,7 @@ export class AtomicClients {
       ended: 0,
       status: "pending",
       result: null,
+      isDated: false,
       lateCopiesMs: [],
     };
     kinds.atomic.get(key)?.push(op);
@@ -99,6 +100,7 @@ export class AtomicClients {
       if (reply !== null) this.#remember(plan, reply);
       plan.onEnd(reply);
     };
+    plan.op.isDated = plan.issuedMs !== null;
     const call = new AtomicCall(this.#parts, { ...plan, onEnd });
     call.attempt(node);
     return call;

@@ -29,7 +29,7 @@ export class KindBook {
   /** When an owner first counted in quorums after a loss that no node can detect (weak-owners.ts). */
   readonly weakSince = new Map<KeyState, number>();
   /** Writes that got two different results. */
-  readonly contradictions: { key: KeyState; atMs: number; text: string }[] = [];
+  readonly contradictions: { key: KeyState; op: number; atMs: number; text: string }[] = [];
   readonly #world: World;
   /** By key and dot: the first sibling that was committed under it. */
   readonly #identities = new Map<string, string>();

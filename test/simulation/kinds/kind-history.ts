@@ -13,6 +13,8 @@ export interface AtomicOp {
   ended: number;
   status: Status;
   result: KeyResult | null;
+  /** Every copy of the write that a node has taken had an issue time that counts (late/late-copies.ts). */
+  isDated: boolean;
   /**
    * When a node took a copy of the write too late for its receipt, if no issue time protects it. Each such copy may take
    * effect once more.

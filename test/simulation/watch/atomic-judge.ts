@@ -80,6 +80,7 @@ export class AtomicJudge implements KeyJudge {
       ended: world.kinds.wallMs,
       status: "ok",
       result: { status: "ok", value, revision },
+      isDated: false,
       lateCopiesMs: [],
     });
   }
