@@ -65,7 +65,6 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       forwarded: "put forwarded",
       "write indeterminate": "write of unknown outcome",
       "write repeated": "write repeated under its key",
-      "repeat executed again": "repeat executed again elsewhere",
       "write acknowledged by fallbacks": "acknowledged with fallbacks",
       "write acknowledged by fallbacks alone": "acknowledged by fallbacks alone",
       "read of a session": "read in a session",
@@ -162,8 +161,6 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "atomic pass refused": "pass refused, so that owners compete",
       "atomic operation in a round": "answered while the key's shard moved",
       "atomic row deleted": "row reaped or discarded at an owner",
-      "atomic excused: loss": "excused: an undetectable loss broke the history",
-      "atomic excused: clocks": "excused: clocks over 20 s apart dropped a receipt",
     },
   },
   {
@@ -179,7 +176,6 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "counters row deleted": "row reaped or discarded at an owner",
       "counter total checked": "total checked",
       "counter final total checked": "exact total checked after convergence",
-      "counter excused: loss": "excused: an undetectable loss made a get stale",
     },
   },
   {
@@ -205,7 +201,6 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "watch reset: databases": "reset: a majority of the databases was new",
       "watch reset: rollback": "reset: an undetected rollback",
       "watch reader equals the store": "reader equal to the store at the end",
-      "watch excused: loss": "excused: an undetectable loss broke an order or a mark",
     },
   },
   {
@@ -218,7 +213,6 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "backup page failed": "page failed",
       "backup page with a gap": "page with a gap",
       "backup held a sloppy write": "write held that no majority of the owners acknowledged",
-      "backup excused a write": "sloppy write excused: too few copies left",
       "backup after a reap": "reaped write checked",
     },
   },

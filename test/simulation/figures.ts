@@ -1,5 +1,6 @@
 /** Sums the results of many seeds and prints them as a table. */
 import { COVERED_SHARE, STATE_GROUPS } from "./coverage.ts";
+import { countNameOf, EXCUSES, type Excuse } from "./excuses.ts";
 import type { SeedResult } from "./run-seed.ts";
 
 interface Count {
@@ -61,6 +62,15 @@ export function addFigures(a: Figures, b: Figures): Figures {
 
 const thousands = (value: number): string => Math.round(value).toLocaleString("en-US");
 
+function excusesOf(counts: Figures["counts"]): string[] {
+  const rows = Object.entries<Excuse>(EXCUSES).map(([name, { page, isAvoided }]) => {
+    const { times = 0, seeds = 0 } = counts[countNameOf(name)] ?? {};
+    const figures = isAvoided ? "not simulated | " : `${thousands(times)} | ${thousands(seeds)}`;
+    return `| ${name} | ${figures} | ${page} |`;
+  });
+  return ["| excused | operations | seeds | limit stated in |", "|---|---|---|---|", ...rows];
+}
+
 /** Returns Markdown that can be pasted into docs/. */
 export function tableOf(figures: Figures): string[] {
   const { seeds, tookMs, virtualMs, counts, violated } = figures;
@@ -82,7 +92,7 @@ export function tableOf(figures: Figures): string[] {
       lines.push(`| ${label} | ${thousands(count.times)} | ${percent}${isRare ? " (rare)" : ""} |`);
     }
   }
-  lines.push("");
+  lines.push("", ...excusesOf(counts), "");
   if (missed.length > 0) lines.push(`in fewer than 1 % of seeds: ${missed.join(", ")}`);
   lines.push(violated.length === 0 ? "0 violations" : `violations in seeds ${violated.join(" ")}`);
   return lines;

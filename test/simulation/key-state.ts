@@ -3,6 +3,7 @@ import { utf8Encode } from "../../src/core/base/bytes.ts";
 import type { KindName } from "../../src/core/layout/namespace-kind.ts";
 import { DotBook, type Mint } from "./checkers/dot-reuse.ts";
 import type { Report } from "./checkers/report.ts";
+import type { Excused } from "./excuses.ts";
 import type { Op } from "./history.ts";
 import type { Holding } from "./holdings.ts";
 import type { OwnerSets } from "./ring/owner-sets.ts";
@@ -75,7 +76,13 @@ export function isDoubled(key: KeyState, op: number): boolean {
   return (key.mintsOf.get(op)?.length ?? 0) > 1;
 }
 
-/** True if the key has had a weak owner at any time since the operation began. */
-export function metWeakOwner(key: KeyState, op: Pick<Op, "startMs">): boolean {
-  return key.weakOwners.size > 0 || key.weakUntilMs >= op.startMs;
+/** True if the key has had a weak owner at any time since the operation began. The operation then counts as excused. */
+export function metWeakOwner(
+  { excused }: { readonly excused: Excused },
+  key: KeyState,
+  op: { readonly id: number | string; readonly startMs: number },
+): boolean {
+  const hasMet = key.weakOwners.size > 0 || key.weakUntilMs >= op.startMs;
+  if (hasMet) excused.add("undetectable loss, plain key", op.id);
+  return hasMet;
 }

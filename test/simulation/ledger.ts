@@ -13,6 +13,7 @@ import type { CausalRecord, Context, Sibling } from "../../src/core/records/vers
 import type { DiskRow, SideRow } from "../../src/env/disk.ts";
 import type { Mint } from "./checkers/dot-reuse.ts";
 import type { Report } from "./checkers/report.ts";
+import { Excused } from "./excuses.ts";
 import { idOfValue, type Op } from "./history.ts";
 import { isHintSideTable, OWN_ROWS } from "./holdings.ts";
 import { type KeyState, newKeyState, type Space } from "./key-state.ts";
@@ -85,6 +86,7 @@ export class Ledger {
   /** True if a large value of the row is damaged. Once the node notices, it treats the row as corrupt. */
   lacksValue: (node: number, row: Pick<DiskRow, "head" | "body">) => boolean = () => false;
   sideRowsOf: (node: number) => readonly SideRow[] = () => [];
+  readonly excused: Excused;
   readonly #report: Report;
   readonly #count: (state: string) => void;
   readonly #pending = new Map<number, Pending>();
@@ -97,6 +99,7 @@ export class Ledger {
   }) {
     this.#report = parts.report;
     this.#count = parts.count;
+    this.excused = new Excused(parts.count);
   }
 
   addKey(name: string, space: Space): KeyState {
@@ -302,7 +305,7 @@ export class Ledger {
         before?.siblings.some(
           (one) => this.opOf(one) === op.id && !this.#isSideRowReplaced(site.node, key, one),
         ) === true;
-      if (op.repeats > 0 && !isKnown) this.#count("repeat executed again");
+      if (op.repeats > 0 && !isKnown) this.excused.add("plain retry executed again", op.id);
       else
         this.#report("duplicates", `op ${op.id} of ${key.name} was executed ${mints.length} times`);
     }

@@ -20,6 +20,7 @@ import { ReapBook } from "./checkers/reaping.ts";
 import type { Violation } from "./checkers/report.ts";
 import { takeScans } from "./checkers/scan-responses.ts";
 import { Custodian } from "./custodian.ts";
+import type { ExcuseName } from "./excuses.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
 import { KindBook } from "./kinds/kind-book.ts";
 import { Ledger } from "./ledger.ts";
@@ -210,6 +211,11 @@ export class World {
 
   count(event: string, times = 1): void {
     this.counts.set(event, (this.counts.get(event) ?? 0) + times);
+  }
+
+  /** Records that a check of the operation was relaxed, for a limit that the manual states. */
+  excuse(name: ExcuseName, operation: number | string): void {
+    this.ledger.excused.add(name, operation);
   }
 
   violate(checker: string, text: string): void {

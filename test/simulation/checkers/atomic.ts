@@ -24,7 +24,9 @@ function judgeKey(world: World, key: KeyState, ops: readonly AtomicOp[]): void {
   world.count("atomic history checked");
   const weakMs = weakSince.get(key);
   if (isViolated() && weakMs !== undefined) {
-    world.count("atomic excused: loss");
+    for (const { id, ended } of ops) {
+      if (ended >= weakMs) world.excuse("undetectable loss, atomic key or counter", id);
+    }
     history = history.map((op) => (op.ended < weakMs ? op : { ...op, result: null }));
     differing = differing.filter(({ atMs }) => atMs < weakMs);
     verdict = checkLinearizable(history);

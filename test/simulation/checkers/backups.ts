@@ -51,7 +51,7 @@ export class BackupPromise {
       const needed = majority(Math.max(...setsDuring(key, this).map((set) => set.length)));
       if (nodes.filter((node) => this.#holds(node, key, write)).length >= needed) continue;
       this.#owed.delete(write);
-      this.#world.count("backup excused a write");
+      this.#world.excuse("sloppy write in a backup", write.id);
     }
   }
 
@@ -69,7 +69,7 @@ export class BackupPromise {
       const values = held.get(key) ?? [];
       for (const id of values) this.#judgeValue(key, id);
       if (new Set(values).size < values.length) this.#report(`holds a value of ${key.name} twice`);
-      if (metWeakOwner(key, this)) continue;
+      if (metWeakOwner(ledger, key, { id: this.#name, startMs: this.startMs })) continue;
       for (const write of key.acked) if (this.#owed.has(write)) this.#judgeOwed(key, write, values);
     }
   }

@@ -55,7 +55,7 @@ function* faultsOf(
       : isBefore(add, op) && !isDeleted;
     if (!isWrong) continue;
     if (op.ended >= (weakSince.get(key) ?? Number.POSITIVE_INFINITY)) {
-      world.count("counter excused: loss");
+      world.excuse("undetectable loss, atomic key or counter", op.id);
     } else yield `${isHeld ? "counts the deleted" : "lacks"} op ${add.id} at quorum`;
   }
 }

@@ -61,8 +61,8 @@ function judgeListed(world: World, op: Op, key: KeyState, metadata: unknown): vo
     return;
   }
   judgeShown(world, op, key, shown.id);
-  if (metWeakOwner(key, op) || isDoubled(key, shown.id)) return;
-  for (const write of acknowledgedBefore(key, op)) {
+  if (metWeakOwner(world.ledger, key, op) || isDoubled(key, shown.id)) return;
+  for (const write of acknowledgedBefore(world, key, op)) {
     if (write.past?.has(shown.id) !== true || isDoubled(key, write.id)) continue;
     world.violate(
       "lists",
@@ -74,16 +74,19 @@ function judgeListed(world: World, op: Op, key: KeyState, metadata: unknown): vo
 function judgeComplete(world: World, op: Op, claim: Claim, names: ReadonlySet<string>): void {
   const { space } = world.ledger.key(op.key);
   for (const key of world.ledger.keys.values()) {
-    if (names.has(key.name) || key.space !== space || metWeakOwner(key, op)) continue;
+    if (names.has(key.name) || key.space !== space || metWeakOwner(world.ledger, key, op)) continue;
     if (!isClaimed(claim, key.name)) continue;
-    if (!acknowledgedBefore(key, op).some((write) => isAlive(world, key, write, op))) continue;
+    if (!acknowledgedBefore(world, key, op).some((write) => isAlive(world, key, write, op)))
+      continue;
     world.violate("lists", `list ${op.id} leaves out ${key.name}`);
   }
 }
 
-function acknowledgedBefore(key: KeyState, op: Op): Op[] {
+function acknowledgedBefore(world: World, key: KeyState, op: Op): Op[] {
   const before = key.strong.filter((write) => write.endMs < op.startMs);
   if (!/consistency=(one|local-quorum)/.test(op.terms)) return before;
   // After a rebalance only a majority of the new owners is sure to have a write.
-  return key.moves.length > 0 ? [] : before.filter(({ acks }) => acks === key.owners.length);
+  const owed = key.moves.length > 0 ? [] : before.filter(({ acks }) => acks === key.owners.length);
+  if (owed.length < before.length) world.excuse("list below quorum", op.id);
+  return owed;
 }

@@ -86,9 +86,12 @@ export class Losses {
       const context = this.#counted(node, key);
       if (context === null) continue;
       this.#losses.delete(copyId);
-      if (key.weakOwners.has(node)) continue;
       for (const [op, dot] of dots) {
         if (covers(context, dot) || this.#ledger.mayBeReaped(key, op)) continue;
+        if (key.weakOwners.has(node)) {
+          this.#ledger.excused.add("undetectable loss, plain key", op);
+          continue;
+        }
         this.#report(
           "rebuilding",
           `node ${node} has lost op ${op} of ${key.name}, which a majority had acknowledged, and counts without it`,

@@ -48,7 +48,7 @@ export function judgeRead(
       `get ${op.id} (${op.terms}) of ${key.name} is a 404 confirmed by only ${response.acks} owners`,
     );
   }
-  if (op.strict && asksMajority(key, op) && !metWeakOwner(key, op)) {
+  if (op.strict && asksMajority(key, op) && !metWeakOwner(ledger, key, op)) {
     judgeReflected(ledger, report, op, key, response, key.strong.slice(0, op.mark));
   }
 }
@@ -160,13 +160,15 @@ export function judgeReflected(
 }
 
 /** The read behind a sloppy condition may count a fallback, and so miss what the owners hold. */
-function mayHaveCountedFallback(key: KeyState, op: Op): boolean {
-  return !op.strict && key.holdings.some(({ sideTable }) => isHintSideTable(sideTable));
+function mayHaveCountedFallback(world: World, key: KeyState, op: Op): boolean {
+  const mayHave = !op.strict && key.holdings.some(({ sideTable }) => isHintSideTable(sideTable));
+  if (mayHave) world.excuse("sloppy condition", op.id);
+  return mayHave;
 }
 
 /** `If-Match` must fail if a majority had acknowledged a replacement of the tagged value before the request began. */
 export function judgeMatch(world: World, op: Op, key: KeyState): void {
-  if (metWeakOwner(key, op) || mayHaveCountedFallback(key, op)) return;
+  if (metWeakOwner(world.ledger, key, op) || mayHaveCountedFallback(world, key, op)) return;
   for (const write of key.strong.slice(0, op.mark)) {
     for (const id of op.matched) {
       if (write.past?.has(id) !== true || isDoubled(key, id) || isDoubled(key, write.id)) continue;
@@ -212,7 +214,7 @@ export function judgeStatus(report: Report, kind: string, status: number, what: 
 
 /** `If-None-Match: *` must fail on a key that has had a value since before the request began. */
 export function judgeCreation(world: World, op: Op, key: KeyState): void {
-  if (metWeakOwner(key, op) || mayHaveCountedFallback(key, op)) return;
+  if (metWeakOwner(world.ledger, key, op) || mayHaveCountedFallback(world, key, op)) return;
   for (const write of key.strong.slice(0, op.mark)) {
     if (!isAlive(world, key, write, op)) continue;
     world.violate(

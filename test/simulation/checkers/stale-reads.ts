@@ -31,7 +31,7 @@ export function judgeStale(world: World, op: Op, key: KeyState, response: AgedRe
   const earlier = { ...op, startMs, mark: before.filter(({ endMs }) => endMs < startMs).length };
   judgeAcks(report, earlier, key, response);
   judgeRead(ledger, report, earlier, key, response);
-  if (!op.strict || !asksMajority(key, earlier) || metWeakOwner(key, earlier)) return;
+  if (!op.strict || !asksMajority(key, earlier) || metWeakOwner(ledger, key, earlier)) return;
   const own = before.filter(({ node, repeats }) => node === op.node && repeats === 0);
   judgeReflected(ledger, report, op, key, response, own);
 }

@@ -58,6 +58,9 @@ export class ReaderJudge {
     if (cause !== null) world.count(`watch reset: ${cause}`);
     else
       this.#violate("watch-resume", `is reset, although its mark of ${this.last.asOfMs} is valid`);
+    if (cause === "rollback") {
+      world.excuse("undetectable loss, watch", `${this.#name} at ${world.nowMs}`);
+    }
     this.#awaitsReset = false;
     this.#startOver();
   }
@@ -156,8 +159,9 @@ export class ReaderJudge {
   /** Majorities need not overlap after a loss that no node can detect (weak-owners.ts). */
   #violateUnlessLost(key: KeyState, checker: string, text: string): void {
     const { world } = this.#book;
-    if (world.weakOwners.everWeakened.has(key)) world.count("watch excused: loss");
-    else this.#violate(checker, text);
+    if (world.weakOwners.everWeakened.has(key)) {
+      world.excuse("undetectable loss, watch", `${this.#name} at ${world.nowMs}`);
+    } else this.#violate(checker, text);
   }
 
   #violate(checker: string, text: string): void {

@@ -87,10 +87,12 @@ export class Desk {
    */
   misdatesSessions(op: Op): boolean {
     const { nodes, ring } = this.world;
-    return nodes.some(
+    const isMisdated = nodes.some(
       ({ index, farthestMs }) =>
         farthestMs > SESSION_LIFE_MS / 2 && ring?.wasAloneSince(index, op.startMs) === true,
     );
+    if (isMisdated) this.world.excuse("session on a single node", op.id);
+    return isMisdated;
   }
 
   /** Advances the client's session with this response, and checks the new token. */
