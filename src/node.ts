@@ -1,6 +1,7 @@
 /** The composition root: builds one node from its configuration, its environment and its opened data directory. */
 
 import { Cluster } from "./cluster/cluster.ts";
+import type { ClockWatch } from "./cluster/members/clock-watch.ts";
 import { Keyring } from "./cluster/peers/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
@@ -87,6 +88,8 @@ export interface GyreNode {
   readonly repair: Pick<DataPlane, "antiEntropy" | "trees">;
   /** The operator's interface to rebalancing. */
   readonly rebalancer: RebalanceControl;
+  /** Takes every sample of a peer's clock. */
+  readonly clocks: Pick<ClockWatch, "observe">;
   /** This node's response to a peer that reads the key. */
   ownResponse(key: Key): ReadResponse | Promise<ReadResponse>;
   readonly fetch: HttpApp["fetch"];
@@ -160,6 +163,7 @@ export function createNode(options: NodeOptions): GyreNode {
     removed,
     repair: plane,
     rebalancer: cluster.rebalancer,
+    clocks: cluster.clocks,
     counters: plane.replication.counters,
     ownResponse: (key) => localRead(plane.replication, key),
     fetch: (request, info) => app.fetch(request, info),
@@ -295,6 +299,7 @@ function createHttpApp(
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
     confirmedWallMs: () => cluster.confirmedWallMs(),
+    nowForStartMs: (seen) => replication.clock.nowForStartMs(seen),
     isClockUnsure: () => cluster.clocks.isUnsure,
   });
   return createApp({

@@ -33,6 +33,7 @@ import { MemberList } from "./members/member-list.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
+import { SampledTime, type TimeSource } from "./members/time-source.ts";
 import { ownEntry } from "./own-entry.ts";
 import { Rebalancer } from "./rebalance/rebalancer.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
@@ -53,6 +54,7 @@ export class ClusterParts {
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
   readonly clocks: ClockWatch;
+  readonly time: TimeSource;
   readonly gossip: Gossip;
   readonly acceptor: Acceptor;
   readonly proposer: Proposer;
@@ -120,6 +122,7 @@ export class ClusterParts {
     this.joining = this.#makeJoining(newcomers);
     this.clocks = new ClockWatch(env);
     this.gossip = this.#makeGossip();
+    this.time = this.#makeTime();
     loadAddressBook(env, meta, members);
     // The data directory names a cluster, but this is not the database that joined it.
     const forgot = options.actorIsNew || meta.get(BELONGS) === undefined;
@@ -302,6 +305,12 @@ export class ClusterParts {
     const isOpenAnyway = this.options.config.open;
     const gossip = () => this.gossip;
     return new AccessTokens({ env, self, layouts, members, store, isOpenAnyway, gossip });
+  }
+
+  #makeTime(): TimeSource {
+    const members = () => this.layouts.current()?.document.members ?? [];
+    const ask = (node: NodeId) => this.gossip.ask(node);
+    return new SampledTime({ self: this.options.self, clocks: this.clocks, members, ask });
   }
 
   #makeGossip(): Gossip {

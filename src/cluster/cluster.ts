@@ -23,6 +23,7 @@ import type {
 } from "./members/membership.ts";
 import { PauseWatch } from "./members/pause-watch.ts";
 import { guessedRoundTripMs } from "./members/round-trips.ts";
+import type { TimeSource } from "./members/time-source.ts";
 import type { MessageHandlers, WireFields } from "./peers/peer-channel.ts";
 import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
@@ -154,6 +155,10 @@ export class Cluster implements Membership {
   /** This node's wall clock against the median of its peers'. */
   get clocks(): ClockWatch {
     return this.#parts.clocks;
+  }
+
+  get time(): TimeSource {
+    return this.#parts.time;
   }
 
   /** Null while no peer confirms this node's clock. */

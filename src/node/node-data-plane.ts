@@ -2,7 +2,6 @@
 import type { Keyring } from "../cluster/peers/keyring.ts";
 import type { MessageHandlers } from "../cluster/peers/peer-channel.ts";
 import type { RebalanceWorker } from "../cluster/rebalance/work.ts";
-import { GRACE_DEFAULT_MS } from "../core/base/limits.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Worker } from "../env/worker.ts";
 import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
@@ -68,8 +67,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     reapHorizon: (policy, partition) => horizons.get().of(policy, partition),
   });
   const copyCheck = check.set(new CopyCheck(r, () => cluster.beginRecovery(), awakeClock));
-  const graceMs = config.graceMs ?? GRACE_DEFAULT_MS;
-  const reaping = createReaping(r, awakeClock, graceMs, config.contextEntriesMax);
+  const reaping = createReaping(r, awakeClock, r.graceMs, config.contextEntriesMax);
   horizons.set(reaping.reaping.horizons);
   const { syncHorizons } = reaping;
   const coordinator = new Coordinator(r);
@@ -147,7 +145,7 @@ function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService)
     clock: parts.awakeClock,
     sources,
     conflictOf: (namespace) => cluster.settings.get(namespace).conflict,
-    graceMs: config.graceMs ?? GRACE_DEFAULT_MS,
+    graceMs: r.graceMs,
     limits: { ...WATCH_LIMITS, watchers, ...config.watch },
   });
 }

@@ -2,7 +2,7 @@ import type { Cluster } from "../cluster/cluster.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import { RECEIPT_LIMITS } from "../core/atomic/ledger.ts";
 import { type NodeId, parseRegionId } from "../core/base/ids.ts";
-import { HINT_AGE_MAX_MS, MESSAGE_LIFE_MS } from "../core/base/limits.ts";
+import { GRACE_DEFAULT_MS, HINT_AGE_MAX_MS, MESSAGE_LIFE_MS } from "../core/base/limits.ts";
 import { HybridClock } from "../core/records/clock.ts";
 import type { DeadlineEnv } from "../env/env.ts";
 import { ActorBook } from "../replication/replica/actor-book.ts";
@@ -39,7 +39,7 @@ export interface ReplicationParts {
 
 export function createReplication(parts: ReplicationParts): Replication {
   const { config, env, data, store, client, cluster, mayBeCopy } = parts;
-  const clock = new HybridClock(() => cluster.clocks.wallMs(), cluster.clocks);
+  const clock = new HybridClock(() => cluster.clocks.stampMs(), cluster.clocks);
   const rebuild = new RebuildState({
     meta: store.meta,
     logger: env.logger,
@@ -81,6 +81,8 @@ export function createReplication(parts: ReplicationParts): Replication {
     may: new Permissions({ rebuild, newShards, gaps, layout, store, mayBeCopy }),
     lifeMs: config.messageLifeMs ?? MESSAGE_LIFE_MS,
     receipts: config.receipts ?? RECEIPT_LIMITS,
+    graceMs: config.graceMs ?? GRACE_DEFAULT_MS,
+    time: cluster.time,
     reapHorizon: parts.reapHorizon,
     hints: new Hints({ store, clock, counters, bytesMax, ageMs }),
     actors: new ActorBook({

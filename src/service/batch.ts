@@ -263,7 +263,8 @@ class BatchRun<Result> {
         : new PutDraft(parts, target, context, fields).complete(received);
     const { ifMatch = null, ifNoneMatch = null } = fields;
     const plain = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
-    const request = target.entry.kind === "atomic" ? atomicPut(parts.env, plain, fields) : plain;
+    const request =
+      target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, fields) : plain;
     const done = await parts.store.put(request);
     this.#noteUnsettled(target, done);
     return this.#finish(writeOutcome(parts, target, this.#session, request, done));

@@ -4,7 +4,14 @@ import type { Change } from "../core/atomic/operations.ts";
 import type { ChangeRequest, GetRequest } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./deps.ts";
 import type { ChangeFields } from "./inputs.ts";
-import { checkInteger, checkWrite, expiryAsked, notForCounters, retryOf } from "./kinds.ts";
+import {
+  checkInteger,
+  checkWrite,
+  expiryAsked,
+  notForCounters,
+  retryOf,
+  ttlMsOf,
+} from "./kinds.ts";
 import { allowKey } from "./permissions.ts";
 import { invalid, Refusal } from "./refusal.ts";
 import type { KeyTarget, NamespaceView } from "./targets.ts";
@@ -38,7 +45,8 @@ export function changeRequest(
   const bounds = change.op === "add" ? [change.by, change.min, change.max] : [];
   if (target.entry.kind !== "atomic") return request;
   const retry = retryOf(parts.env, request, fields, [kind, ...bounds, expiryAsked(fields)]);
-  return retry === null ? request : { ...request, retry };
+  const ttlMs = kind === "take" ? 0 : ttlMsOf(target, fields);
+  return retry === null ? { ...request, ttlMs } : { ...request, retry, ttlMs };
 }
 
 function changeOf(parts: ServiceParts, target: KeyTarget, fields: ChangeFields): Change {

@@ -22,6 +22,8 @@ export interface ServiceDeps {
   readonly confirmedWallMs: () => number | null;
   /** The clock that decides expiry, in ms since 1970. `seen` is the newest stamp that the client has seen. */
   readonly nowForExpiryMs: (seen?: Stamp) => number;
+  /** The time at which a TTL starts. It is later than that while the clocks disagree. */
+  readonly nowForStartMs: (seen?: Stamp) => number;
   /** The wall clock has just jumped forward, and no peer has said yet whether it is right. */
   readonly isClockUnsure: () => boolean;
   /** Pulls the newest layout from peers. */

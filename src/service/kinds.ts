@@ -75,14 +75,30 @@ export function checkInteger(
 }
 
 /** A put or delete of an atomic key keeps its idempotency key in the key's ledger, and not with the value. */
-export function atomicPut(env: Env, request: PutRequest, fields: ValueFields): PutRequest {
+export function atomicPut(
+  env: Env,
+  view: NamespaceView,
+  request: PutRequest,
+  fields: ValueFields,
+): PutRequest {
   const { deleted, bodyDigest, contentType, metadata } = request.content;
   const asked = deleted
     ? ["delete"]
     : ["put", bodyDigest, contentType, metadata, expiryAsked(fields)];
   const retry = retryOf(env, request, fields, asked);
-  if (retry === null) return request;
-  return { ...request, content: { ...request.content, idempotencyKey: "", bodyDigest: "" }, retry };
+  const ttlMs = deleted ? 0 : ttlMsOf(view, fields);
+  if (retry === null) return ttlMs === 0 ? request : { ...request, ttlMs };
+  const content = { ...request.content, idempotencyKey: "", bodyDigest: "" };
+  return { ...request, content, retry, ttlMs };
+}
+
+/** The TTL of a write as a duration. 0 if it has none, or an absolute expiry. */
+export function ttlMsOf(
+  { settings }: NamespaceView,
+  { expiry }: Pick<ValueFields, "expiry">,
+): number {
+  if (expiry !== null && expiry !== undefined && "unixSeconds" in expiry) return 0;
+  return Math.ceil((expiry?.ttlSeconds ?? settings.defaultTtlSeconds) * 1000);
 }
 
 /**

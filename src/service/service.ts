@@ -155,7 +155,8 @@ export class Service {
       }
       const head = keyRequest(target, terms, timeoutMs);
       const plain = { ...head, context, ifMatch, ifNoneMatch, content };
-      const request = target.entry.kind === "atomic" ? atomicPut(parts.env, plain, input) : plain;
+      const request =
+        target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, input) : plain;
       return writeOutcome(parts, target, target.session, request, await parts.store.put(request));
     } catch (error) {
       return refused(error);

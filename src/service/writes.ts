@@ -2,6 +2,7 @@
 import { utf8Encode, utf8Length } from "../core/base/bytes.ts";
 import { checkContentType, checkMetadataText } from "../core/base/key-rules.ts";
 import {
+  EXPIRES_AT_LAST_MS,
   IDEMPOTENCY_KEY_BYTES_MAX,
   LARGE_VALUE_BYTES_PER_SECOND,
   METADATA_BYTES_MAX,
@@ -18,8 +19,6 @@ import type { KeyTarget } from "./targets.ts";
 import { digest128, type ReceivedValue } from "./value-intake.ts";
 
 export const DEFAULT_CONTENT_TYPE = "application/octet-stream";
-/** The end of the year 9999, the last time that can be written as a date. */
-export const EXPIRES_AT_LAST_MS = 253_402_300_799_000;
 const NOTHING = new Uint8Array(0);
 
 export function contextOf(
@@ -101,11 +100,8 @@ export function expiresAtMsOf(
   defaultTtlSeconds: number,
   seen: Stamp,
 ): number {
-  // The expiry clock may be ahead of the wall clock, and this put's stamp will move it past all that the client has
-  // seen. Counted from the wall clock, a short TTL could be over at once.
-  const nowMs = parts.nowForExpiryMs(seen);
   if (expiry !== null && "unixSeconds" in expiry) {
-    return checkedExpiry(Math.floor(expiry.unixSeconds * 1000), nowMs);
+    return checkedExpiry(Math.floor(expiry.unixSeconds * 1000), parts.nowForExpiryMs(seen));
   }
   const seconds = expiry?.ttlSeconds ?? defaultTtlSeconds;
   if (seconds === 0) return 0;
@@ -116,6 +112,9 @@ export function expiresAtMsOf(
       "Cannot start a TTL: this node's clock has just jumped. Nothing was stored; retry, or use another node",
     );
   }
+  // This put's stamp will move the expiry clock past all that the client has seen. Counted from the wall clock, a short
+  // TTL could be over at once.
+  const nowMs = parts.nowForStartMs(seen);
   // A TTL below a millisecond must not end before it begins: round up, and add at least 1 ms, because the smallest
   // ones vanish in the floating-point sum.
   return checkedExpiry(Math.max(Math.ceil(nowMs + seconds * 1000), Math.floor(nowMs) + 1), nowMs);

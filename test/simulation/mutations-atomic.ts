@@ -163,9 +163,8 @@ const BUGS: readonly Mutation[] = [
     name: "a get reports an expiry without writing it",
     schedule: "expiry-on-two-clocks",
     file: READ,
-    find: "if (mayExpire && (r.clockIsOff() || !isLive(value, r.clock.nowForExpiryMs()))) return;",
-    replace:
-      "if (mayExpire && !isLive(value, r.clock.nowForExpiryMs())) return job.decide(NEVER_WRITTEN, round.acks);",
+    find: "if (mayHaveExpired(r, route, value)) return;",
+    replace: "if (mayHaveExpired(r, route, value)) return job.decide(NEVER_WRITTEN, round.acks);",
   },
   {
     name: "a get takes the highest of different ballots",

@@ -8,6 +8,7 @@ import {
 import { TERM_STEPS } from "../../src/core/atomic/columns.ts";
 import type { RetryId } from "../../src/core/atomic/operations.ts";
 import { utf8Decode, utf8Encode } from "../../src/core/base/bytes.ts";
+import { GRACE_DEFAULT_MS } from "../../src/core/base/limits.ts";
 import { decodeRecord, encodeBody, encodeHead } from "../../src/core/records/record-codec.ts";
 import type { CausalRecord } from "../../src/core/records/version.ts";
 import { createTestHasher } from "./hasher.ts";
@@ -20,6 +21,8 @@ export const GET: AtomicOperation = { change: { op: "get" } };
 export class AtomicKey {
   row: CausalRecord | null = null;
   nowMs: number;
+  /** How far the time that ends values lies before `nowMs`. */
+  splitMs = 0;
   ballot: number;
 
   constructor(nowMs = START_MS) {
@@ -28,7 +31,8 @@ export class AtomicKey {
   }
 
   batch(operations: readonly AtomicOperation[]): readonly AtomicResult[] {
-    const args = { hasher, ballot: ++this.ballot, nowMs: this.nowMs };
+    const time = { passedMs: this.nowMs - this.splitMs, startMs: this.nowMs };
+    const args = { hasher, ballot: ++this.ballot, time, graceMs: GRACE_DEFAULT_MS };
     const { record, results } = applyOperations(this.row, operations, args);
     this.row = decodeRecord(encodeHead(record), encodeBody(record).slice());
     return results;
@@ -59,7 +63,15 @@ export function writeOf(
   fields: Partial<AtomicWrite> = {},
 ): AtomicWrite {
   const retry = fields.retry ?? retryOf();
-  return { change, ifMatch: null, ifNoneMatch: null, seenRevision: null, ...fields, retry };
+  return {
+    change,
+    ifMatch: null,
+    ifNoneMatch: null,
+    seenRevision: null,
+    ttlMs: 0,
+    ...fields,
+    retry,
+  };
 }
 
 export function putOf(text: string, expiresAtMs = 0): AtomicWrite["change"] {

@@ -189,7 +189,11 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
       return Promise.resolve();
     },
   };
-  const clocks = { confirmedWallMs: () => env.clock.wallMs(), isClockUnsure: () => false };
+  const clocks = {
+    nowForStartMs: nowForExpiryMs,
+    confirmedWallMs: () => env.clock.wallMs(),
+    isClockUnsure: () => false,
+  };
   const limits = { requestTimeoutMs: 5000, staleCacheBytes: options.staleCacheBytes ?? 2 ** 24 };
   const ignore = (): void => undefined;
   const watches = { open: () => ({ whenReady: ignore, take: () => [], close: ignore }) };

@@ -19,7 +19,12 @@ import {
   parseZoneId,
 } from "../../src/core/base/ids.ts";
 import { type Key, makeKey } from "../../src/core/base/key.ts";
-import { HINT_AGE_MAX_MS, HINT_BYTES_MAX, MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
+import {
+  GRACE_DEFAULT_MS,
+  HINT_AGE_MAX_MS,
+  HINT_BYTES_MAX,
+  MESSAGE_LIFE_MS,
+} from "../../src/core/base/limits.ts";
 import { compileLayout } from "../../src/core/layout/active-layout.ts";
 import type {
   LayoutMember,
@@ -307,6 +312,12 @@ export class ReplicationCluster {
         incarnation: 1,
       }),
       clockIsOff: () => this.clocksOff.has(member.id),
+      time: {
+        now: () => ({ passedMs: this.clock.wallMs(), startMs: this.clock.wallMs() }),
+        sample: () => Promise.resolve(),
+      },
+      graceMs: GRACE_DEFAULT_MS,
+      patienceMaxMs: () => 150,
       usualMs: () => 20,
       patienceMs: () => 150,
       sliceMs: () => 0,

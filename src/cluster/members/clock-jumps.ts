@@ -8,7 +8,7 @@ export interface ClockJump {
   readonly byMs: number;
   /** The wall clock at monotonic time zero, as it was before the jump. */
   readonly fromAtZeroMs: number;
-  /** The clock is back where it was before another recent jump. */
+  /** The clock is back at a time that was trusted until another recent jump. */
   readonly isReturn: boolean;
 }
 
@@ -19,10 +19,13 @@ export class ClockJumps {
   /** The wall clock at monotonic time zero, at the last check. */
   #atZeroMs: number | null = null;
   /** Where the clock was before each recent jump, oldest first. */
-  readonly #recent: { readonly atZeroMs: number; readonly untilMs: number }[] = [];
+  readonly #recent: { atZeroMs: number; wasTrusted: boolean; untilMs: number }[] = [];
+  readonly #isTrusted: (atZeroMs: number) => boolean;
 
-  constructor(logger: Logger) {
+  /** `isTrusted` judges the time that the clock has just left. */
+  constructor(logger: Logger, isTrusted: (atZeroMs: number) => boolean) {
     this.#logger = logger;
+    this.#isTrusted = isTrusted;
   }
 
   /** Takes a reading of both clocks. Returns the jump since the previous reading, if there was one. */
@@ -34,9 +37,13 @@ export class ClockJumps {
     if (Math.abs(byMs) <= CLOCK_JUMP_MIN_MS) return null;
     this.#forgetOld(monotonicMs);
     const isReturn = this.#recent.some(
-      (before) => Math.abs(before.atZeroMs - atZeroMs) <= CLOCK_JUMP_MIN_MS,
+      (before) => before.wasTrusted && Math.abs(before.atZeroMs - atZeroMs) <= CLOCK_JUMP_MIN_MS,
     );
-    this.#recent.push({ atZeroMs: fromAtZeroMs, untilMs: monotonicMs + CLOCK_JUMP_MEMORY_MS });
+    this.#recent.push({
+      atZeroMs: fromAtZeroMs,
+      wasTrusted: this.#isTrusted(fromAtZeroMs),
+      untilMs: monotonicMs + CLOCK_JUMP_MEMORY_MS,
+    });
     this.count++;
     this.#logger.warn("clock-jumped", {
       byMs: Math.round(byMs),

@@ -1,10 +1,11 @@
 /**
  * Estimates this node's clock offset from the times in gossip responses. Causality does not depend on clocks, but
  * expiry and the order of concurrent writes do. So a node far from its peers' median raises an alarm and lets others
- * coordinate. It also uses their time in place of its own, from the moment that its clock jumps.
+ * coordinate. Expiry and stamps use the median of all clocks (heard-clocks.ts). Without samples a node falls back on its
+ * own clock, corrected by what it has learned before.
  */
 import type { NodeId } from "../../core/base/ids.ts";
-import type { ClockGuard } from "../../core/records/clock.ts";
+import type { AgreedTime, ClockGuard } from "../../core/records/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { ClockJumps } from "./clock-jumps.ts";
 import {
@@ -14,7 +15,9 @@ import {
   CLOCK_SAMPLE_LIFE_MS,
   CLOCK_SAMPLE_ROUND_TRIP_MAX_MS,
   FUTURE_STAMP_LOG_PAUSE_MS,
+  GOSSIP_TIMEOUT_MS,
 } from "./cluster-limits.ts";
+import { HeardClocks } from "./heard-clocks.ts";
 
 /** A single peer may itself be wrong. Then both nodes raise the alarm, and neither gives way. */
 const PEERS_TO_GIVE_WAY_MIN = 2;
@@ -36,7 +39,11 @@ export class ClockWatch implements ClockGuard {
   #futureStampLoggedMs = Number.NEGATIVE_INFINITY;
   readonly #jumps: ClockJumps;
   readonly #env: Pick<Env, "clock" | "logger">;
+  /** The precise samples, for the alarm. */
   readonly #samples = new Map<NodeId, Sample>();
+  readonly #heard = new HeardClocks();
+  /** The local wall clock at monotonic time zero, when the newest peer was heard. */
+  #heardAtZeroMs = 0;
   #alarm = false;
   /**
    * The median from when enough peers last responded during the alarm, or null. It outlives the samples, so that an
@@ -48,7 +55,10 @@ export class ClockWatch implements ClockGuard {
 
   constructor(env: Pick<Env, "clock" | "logger">) {
     this.#env = env;
-    this.#jumps = new ClockJumps(env.logger);
+    this.#jumps = new ClockJumps(env.logger, (atZeroMs) => {
+      if (this.#hasPeerNear(atZeroMs, env.clock.monotonicMs())) return true;
+      return this.#samples.size === 0 && this.#held === null && !this.#alarm;
+    });
     this.wallMs();
   }
 
@@ -56,8 +66,8 @@ export class ClockWatch implements ClockGuard {
   observe(peer: NodeId, wallMs: number, sentMs: number): void {
     const nowMs = this.#env.clock.monotonicMs();
     const roundTripMs = nowMs - sentMs;
-    // The peer read its clock at an unknown point of the round trip, so a slow response is too imprecise.
-    if (roundTripMs > CLOCK_SAMPLE_ROUND_TRIP_MAX_MS) return;
+    // Only a pause of this process makes it longer.
+    if (roundTripMs > GOSSIP_TIMEOUT_MS) return;
     const wallAtZeroMs = wallMs + roundTripMs / 2 - nowMs;
     const ownWallMs = this.#env.clock.wallMs();
     this.#checkForJump(ownWallMs, nowMs);
@@ -68,10 +78,46 @@ export class ClockWatch implements ClockGuard {
     const peerSleptMs = before === undefined ? 0 : wallAtZeroMs - before.wallAtZeroMs;
     if (sleptMs > SLEEP_MIN_MS && Math.abs(peerSleptMs - sleptMs) < SLEEP_MIN_MS) {
       this.#samples.clear();
+      this.#heard.slept(sleptMs, nowMs);
       if (this.#trustedWallAtZeroMs !== null) this.#trustedWallAtZeroMs += sleptMs;
     }
+    // The peer has rounded its time down.
+    const sample = { lowMs: wallMs - nowMs, highMs: wallMs + 1 - sentMs, takenMs: nowMs };
+    this.#heard.add(peer, sample, ownAtZeroMs);
+    this.#heardAtZeroMs = ownAtZeroMs;
+    // The peer read its clock at an unknown point of the round trip, so a slow response is too imprecise for the alarm.
+    if (roundTripMs > CLOCK_SAMPLE_ROUND_TRIP_MAX_MS) return;
     this.#samples.set(peer, { wallAtZeroMs, takenMs: nowMs, ownAtZeroMs });
     this.#judge();
+  }
+
+  /** The time for expiry. Without a sample it is `wallMs`. */
+  agreed(): AgreedTime {
+    const wallMs = this.#env.clock.wallMs();
+    const nowMs = this.#env.clock.monotonicMs();
+    const ownMs = this.#corrected(wallMs, nowMs);
+    const agreed = this.#heard.agreed(wallMs, nowMs);
+    if (agreed === null) return { passedMs: ownMs, startMs: ownMs };
+    if (!this.#mayHaveSlept(wallMs, nowMs)) return agreed;
+    return { passedMs: agreed.passedMs, startMs: Math.max(agreed.startMs, ownMs) };
+  }
+
+  /** Whether `agreed` rests on a current sample of a peer's clock. */
+  get isSampled(): boolean {
+    const wallMs = this.#env.clock.wallMs();
+    const nowMs = this.#env.clock.monotonicMs();
+    return !this.#mayHaveSlept(wallMs, nowMs) && this.#heard.agreed(wallMs, nowMs) !== null;
+  }
+
+  /** The time for stamps: the nearest to `wallMs` that the agreed time allows. */
+  stampMs(): number {
+    const { passedMs, startMs } = this.agreed();
+    return passedMs === startMs ? passedMs : Math.min(Math.max(this.wallMs(), passedMs), startMs);
+  }
+
+  /** The samples age by the monotonic clock, so after a sleep they are all behind. */
+  #mayHaveSlept(wallMs: number, nowMs: number): boolean {
+    return wallMs - nowMs - this.#heardAtZeroMs > SLEEP_MIN_MS;
   }
 
   /**
@@ -107,10 +153,12 @@ export class ClockWatch implements ClockGuard {
     return this.#samples.size >= PEERS_TO_GIVE_WAY_MIN;
   }
 
-  /** The time for stamps and expiry, in ms since 1970: the wall clock, unless it is wrong or has just jumped. */
+  /** This node's own time, in ms since 1970: the wall clock, unless it is known to be wrong or has just jumped. */
   wallMs(): number {
-    const wallMs = this.#env.clock.wallMs();
-    const nowMs = this.#env.clock.monotonicMs();
+    return this.#corrected(this.#env.clock.wallMs(), this.#env.clock.monotonicMs());
+  }
+
+  #corrected(wallMs: number, nowMs: number): number {
     this.#checkForJump(wallMs, nowMs);
     const atZeroMs = this.#trustedWallAtZeroMs ?? this.#held?.wallAtZeroMs;
     return atZeroMs === undefined ? wallMs : atZeroMs + nowMs;

@@ -113,7 +113,10 @@ export class Gossip {
   /** Fetches one member's freshness, outside the rounds. @throws PeerError */
   async ask(node: NodeId): Promise<Freshness> {
     const { own, freshness } = this.#parts;
-    const response = await this.#send(node, this.#message(freshness(), [own(false)], null));
+    const response = await this.#sendAndSample(
+      node,
+      this.#message(freshness(), [own(false)], null),
+    );
     this.#merge(response, node, true);
     return readFreshness(response);
   }
@@ -126,17 +129,15 @@ export class Gossip {
   }
 
   async #exchange(target: Member, full: boolean): Promise<void> {
-    const { env, own, members, freshness, suspicion, reachability, clocks } = this.#parts;
+    const { env, own, members, freshness, suspicion, reachability } = this.#parts;
     const to = target.entry.id;
     const round = this.#rounds;
     this.#calling.add(to);
     try {
       const entries = full ? [own(false)] : [own(false), ...members.recent(GOSSIP_RECENT_ENTRIES)];
       const message = this.#message(freshness(), entries, full ? this.#digest() : null);
-      const sentMs = env.clock.monotonicMs();
-      const response = await this.#send(to, message);
+      const response = await this.#sendAndSample(to, message);
       reachability.note(to, true);
-      clocks.observe(to, readInt(response, 6, "gossip.wallMs", 0, WALL_MS_MAX), sentMs);
       this.#merge(response, to, true);
       if (this.#lastGoodRound < round) {
         this.#lastGoodRound = round;
@@ -160,6 +161,15 @@ export class Gossip {
       if (member !== undefined) entries.push(member.entry);
     }
     if (entries.length > 0) await this.#send(to, this.#message(freshness(), entries, null));
+  }
+
+  /** Each response carries the peer's wall clock. */
+  async #sendAndSample(to: NodeId, message: WireFields): Promise<WireFields> {
+    const { env, clocks } = this.#parts;
+    const sentMs = env.clock.monotonicMs();
+    const response = await this.#send(to, message);
+    clocks.observe(to, readInt(response, 6, "gossip.wallMs", 0, WALL_MS_MAX), sentMs);
+    return response;
   }
 
   #send(to: NodeId, message: WireFields): Promise<WireFields> {

@@ -59,3 +59,11 @@ export function nullable<T>({ read, write }: WireField<T>): WireField<T | null> 
     write: (value) => (value === null ? null : write(value)),
   };
 }
+
+/** A field that older nodes do not send. */
+export function appended<T>({ read, write }: WireField<T>, missing: T): WireField<T> {
+  return {
+    read: (fields, index, name) => (index < fields.length ? read(fields, index, name) : missing),
+    write,
+  };
+}

@@ -3,8 +3,9 @@
 import { assert } from "../base/assert.ts";
 import { byteString, utf8Encode } from "../base/bytes.ts";
 import type { Hasher } from "../base/hasher.ts";
-import { ATOMIC_VALUE_BYTES_MAX } from "../base/limits.ts";
+import { ATOMIC_VALUE_BYTES_MAX, EXPIRES_AT_LAST_MS } from "../base/limits.ts";
 import { LEDGER_COLUMN, siblingIn } from "../records/atomic-columns.ts";
+import type { AgreedTime } from "../records/clock.ts";
 import { isLive } from "../records/record.ts";
 import type { CausalRecord, Sibling } from "../records/version.ts";
 import {
@@ -48,6 +49,11 @@ export interface AtomicWrite {
   readonly seenRevision: number | null;
   /** The client's, or one from `LaneLender`. */
   readonly retry: RetryId;
+  /**
+   * Unless 0, the value expires this long after the write is applied, however long it has waited. The change's
+   * `expiresAtMs`, which counts from its arrival, is then only for older nodes.
+   */
+  readonly ttlMs: number;
 }
 
 export type AtomicOperation = AtomicWrite | { readonly change: { readonly op: "get" } };
@@ -78,6 +84,7 @@ export interface Proposal {
  *
  * @param base the row with the highest ballot, with its values.
  * @param args.ballot the next ballot, above the base's.
+ * @param args.graceMs how long a dead row is kept before it is reaped.
  * @throws FormatError if the base's ledger is malformed.
  */
 export function applyOperations(
@@ -86,18 +93,20 @@ export function applyOperations(
   args: {
     readonly hasher: Hasher;
     readonly ballot: number;
-    readonly nowMs: number;
+    readonly time: AgreedTime;
+    readonly graceMs: number;
     readonly receipts?: ReceiptLimits;
   },
 ): Proposal {
   const { hasher, ballot } = args;
-  const nowMs = Math.floor(args.nowMs);
+  const time = { passedMs: Math.floor(args.time.passedMs), startMs: Math.floor(args.time.startMs) };
   assert(ballot > ballotOf(base), "a proposal must have a higher ballot than its base");
   const before = valueSiblingOf(base) ?? valueSibling(ballot, 0, TOMBSTONE);
-  const register = new Register(before, hasher, ballot, nowMs);
+  const register = new Register(before, hasher, ballot, time);
   const receipts = siblingIn(base, LEDGER_COLUMN);
-  const hasReceipts = receipts !== undefined && isLive(receipts, nowMs);
-  const ledger = new Ledger(hasReceipts ? bytesOf(receipts) : null, nowMs, args.receipts);
+  const ledger = new Ledger(receipts === undefined ? null : bytesOf(receipts), time, args.receipts);
+  // The ledger may have been swept just now, but a whole row is reaped only a grace period after that.
+  ledger.assumeHorizon(ballotOf(base) > 0 ? time.startMs : time.startMs - args.graceMs);
   const results = operations.map((operation): AtomicResult => {
     register.expire();
     if (!("retry" in operation)) return { status: "read", value: register.value };
@@ -126,22 +135,22 @@ class Register {
   value: Sibling;
   readonly #hasher: Hasher;
   readonly #ballot: number;
-  readonly #nowMs: number;
+  readonly #time: AgreedTime;
 
-  constructor(value: Sibling, hasher: Hasher, ballot: number, nowMs: number) {
+  constructor(value: Sibling, hasher: Hasher, ballot: number, time: AgreedTime) {
     this.value = value;
     this.#hasher = hasher;
     this.#ballot = ballot;
-    this.#nowMs = nowMs;
+    this.#time = time;
   }
 
   /** Expiry is a change. Otherwise a node with a slower clock would show the value again. */
   expire(): void {
-    if (!this.value.deleted && !isLive(this.value, this.#nowMs)) this.#set(TOMBSTONE);
+    if (!this.value.deleted && !isLive(this.value, this.#time.passedMs)) this.#set(TOMBSTONE);
   }
 
   write(write: AtomicWrite): Effect {
-    const { change } = write;
+    const change = withTtlStarted(write, this.#time.startMs);
     const old = this.value;
     if (!conditionsHold(write, old)) {
       return { status: "precondition-failed", revision: old.deleted ? 0 : old.stamp };
@@ -194,11 +203,16 @@ class Register {
 
   /** Returns the new revision. */
   #set(content: Content, revisionMin = 0): number {
-    const next = nextRevision(this.value.stamp, this.#nowMs, this.#ballot);
+    const next = nextRevision(this.value.stamp, this.#time.passedMs, this.#ballot);
     const revision = Math.max(next, revisionMin);
     this.value = valueSibling(this.#ballot, revision, content);
     return revision;
   }
+}
+
+function withTtlStarted({ change, ttlMs }: AtomicWrite, startMs: number): AtomicWrite["change"] {
+  if (ttlMs === 0 || !("expiresAtMs" in change)) return change;
+  return { ...change, expiresAtMs: Math.min(startMs + ttlMs, EXPIRES_AT_LAST_MS) };
 }
 
 function conditionsHold(write: AtomicWrite, { deleted, stamp }: Sibling): boolean {

@@ -28,5 +28,6 @@ export function describeAtomic(row: CausalRecord | null, nowMs: number): AtomicV
 function countReceipts(row: CausalRecord | null, nowMs: number): number | null {
   const ledger = siblingIn(row, LEDGER_COLUMN);
   if (ledger === undefined || !isLive(ledger, nowMs)) return 0;
-  return ledger.value instanceof Uint8Array ? new Ledger(ledger.value, nowMs).size : null;
+  if (!(ledger.value instanceof Uint8Array)) return null;
+  return new Ledger(ledger.value, { passedMs: nowMs, startMs: nowMs }).size;
 }

@@ -60,7 +60,7 @@ export interface Receipt {
   readonly sequence: number;
   /** "" in a lent lane. */
   readonly digest: string;
-  /** When it was applied, by the writer's clock. */
+  /** When it was applied, by the writer's agreed time. */
   readonly atMs: number;
   /** The highest issue time of the lane's writes. 0 in the pinned pool. */
   readonly issuedMs: number;
@@ -70,7 +70,10 @@ export interface Receipt {
 export interface Pool {
   /** By lane, least recently written first. */
   readonly receipts: Map<string, Receipt>;
-  /** The highest issue time of an evicted receipt, and when the last one was evicted. Both are 0 if none was. */
+  /**
+   * The highest issue time of a receipt that has gone, and when the last one was evicted: 1 if none was, and 0 if there
+   * is no horizon.
+   */
   horizonMs: number;
   evictedAtMs: number;
 }

@@ -1,14 +1,19 @@
 /**
  * The receipts of an atomic key, which make a repeated write take effect once (docs/decisions/0061-receipts.md). The
  * ledger is agreed on together with the value, so whichever node writes next knows what was done.
+ *
+ * The receipt of a dated write never goes without raising the horizon, and the horizon never goes. So a copy of such a
+ * write finds its receipt or is refused, however late it arrives.
  */
 import { utf8Length } from "../base/bytes.ts";
 import {
   ISSUED_AHEAD_MAX_MS,
+  ISSUED_FAR_AHEAD_MS,
   RECEIPT_LIFE_MS,
   RECEIPTS_MAX,
   TAKEN_BYTES_MAX,
 } from "../base/limits.ts";
+import type { AgreedTime } from "../records/clock.ts";
 import { LENT_DIGEST } from "./lanes.ts";
 import {
   DIGEST_BYTES,
@@ -46,11 +51,32 @@ export class Ledger {
   #isChanged = false;
 
   /** Leaves out what has expired. @throws FormatError */
-  constructor(bytes: Uint8Array | null, nowMs: number, limits = RECEIPT_LIMITS) {
+  constructor(bytes: Uint8Array | null, time: AgreedTime, limits = RECEIPT_LIMITS) {
     this.#limits = limits;
     this.#pools = bytes === null ? emptyPools() : decodeLedger(bytes);
-    this.#nowMs = nowMs;
-    for (const name of POOL_NAMES) dropUntil(this.#pools[name], nowMs - this.#limits.lifeMs);
+    this.#nowMs = time.startMs;
+    const { lent, dated, pinned } = this.#pools;
+    // An older node has dropped receipts without a trace, and last did so when it wrote.
+    const writtenMs = dated.evictedAtMs === 0 ? lastWrittenMs(this.#pools) : 0;
+    if (writtenMs > 0) this.assumeHorizon(writtenMs);
+    const untilMs = time.passedMs - limits.lifeMs;
+    dropUntil(lent, untilMs);
+    dropUntil(pinned, untilMs);
+    dated.receipts.forEach(({ atMs, issuedMs }, lane) => {
+      if (Math.max(atMs, issuedMs) > untilMs) return;
+      dated.receipts.delete(lane);
+      raiseHorizon(dated, issuedMs);
+    });
+  }
+
+  /**
+   * Gives a ledger without a horizon one that is above every receipt that had expired by `droppedMs`. Half of a
+   * receipt's life is the margin for clocks.
+   */
+  assumeHorizon(droppedMs: number): void {
+    const { dated } = this.#pools;
+    if (dated.evictedAtMs !== 0) return;
+    raiseHorizon(dated, Math.floor(droppedMs - this.#limits.lifeMs / 2));
   }
 
   /** True once a receipt was added. */
@@ -84,12 +110,13 @@ export class Ledger {
       if (last.sequence > retry.sequence) return { status: "sequence-outdated" };
       return last.digest === digest ? last.effect : { status: "idempotency-mismatch" };
     }
-    const pool = isLent ? this.#poolForNode(retry) : this.#poolForClient(retry, home);
+    const pool = isLent ? this.#poolForNode(retry) : this.#poolForClient(retry, home, last);
     if ("status" in pool) return pool;
     const effect = apply();
     // Eviction must shut out the lane's earlier writes too, even if the client's clock went back.
     const issuedMs = pool === pinned ? 0 : Math.max(retry.issuedMs ?? 0, last?.issuedMs ?? 0);
-    home.receipts.delete(lane);
+    // A lane that becomes pinned leaves its dated receipt behind, which will raise the horizon.
+    pool.receipts.delete(lane);
     if (pool.receipts.size >= this.#limits.max) this.#evictOldest(pool);
     const { sequence } = retry;
     pool.receipts.set(lane, { sequence, digest, atMs: this.#nowMs, issuedMs, effect });
@@ -98,18 +125,27 @@ export class Ledger {
     return effect;
   }
 
-  /** An issue time of 1 ms more is accepted and evicted last, whichever node writes next and whatever its clock. */
+  /** An issue time of 1 ms more is accepted, and evicted after those of all correct clocks. */
   get newestIssuedMs(): number {
-    const { receipts, horizonMs } = this.#pools.dated;
-    let newestMs = Math.max(horizonMs, lastWrittenMs(this.#pools));
-    for (const { issuedMs } of receipts.values()) if (issuedMs > newestMs) newestMs = issuedMs;
+    const aheadMs = this.#presentMs + ISSUED_AHEAD_MAX_MS;
+    let newestMs = this.#presentMs;
+    for (const { issuedMs } of this.#pools.dated.receipts.values()) {
+      if (issuedMs > newestMs && issuedMs < aheadMs) newestMs = issuedMs;
+    }
     return newestMs;
   }
 
-  /** The bytes, and when their last receipt expires. */
+  /** The bytes, and when their last receipt expires. By then the horizon is a receipt's life in the past too. */
   encode(): { readonly bytes: Uint8Array; readonly expiresAtMs: number } {
-    const expiresAtMs = lastWrittenMs(this.#pools) + this.#limits.lifeMs;
-    return { bytes: encodeLedger(this.#pools), expiresAtMs };
+    const { receipts, horizonMs } = this.#pools.dated;
+    let lastMs = Math.max(lastWrittenMs(this.#pools), horizonMs);
+    for (const { issuedMs } of receipts.values()) if (issuedMs > lastMs) lastMs = issuedMs;
+    return { bytes: encodeLedger(this.#pools), expiresAtMs: lastMs + this.#limits.lifeMs };
+  }
+
+  /** A writer whose time was ahead may have left the horizon in the future. Refused clients then send such times. */
+  get #presentMs(): number {
+    return Math.max(this.#nowMs, this.#pools.dated.horizonMs);
   }
 
   #poolForNode({ issuedMs }: RetryId): Pool | LedgerRefusal {
@@ -117,7 +153,11 @@ export class Ledger {
     return isBehindHorizon(lent, issuedMs ?? 0) ? { status: "too-many-lanes" } : lent;
   }
 
-  #poolForClient({ issuedMs }: RetryId, home: Pool): Pool | LedgerRefusal {
+  #poolForClient(
+    { issuedMs }: RetryId,
+    home: Pool,
+    last: Receipt | undefined,
+  ): Pool | LedgerRefusal {
     const { dated, pinned } = this.#pools;
     if (issuedMs !== null && isBehindHorizon(dated, issuedMs)) return this.#dropped();
     // A pinned lane stays pinned: no horizon could shut out its earlier writes.
@@ -125,11 +165,23 @@ export class Ledger {
     if (issuedMs === null) {
       return pinned.receipts.size < this.#limits.max ? pinned : { status: "too-many-lanes" };
     }
-    const isFarAhead =
-      issuedMs > this.#nowMs + ISSUED_AHEAD_MAX_MS && issuedMs > this.newestIssuedMs + 1;
-    if (!isFarAhead) return dated;
-    // Evicting this receipt would move the horizon past every correct clock.
+    if (this.#canDate(issuedMs, last)) return dated;
     return pinned.receipts.size < this.#limits.max / 2 ? pinned : this.#dropped();
+  }
+
+  /**
+   * Evicting a receipt that is ahead would move the horizon past every correct clock. The oldest goes first, so that
+   * cannot happen while they fill at most half of the pool.
+   */
+  #canDate(issuedMs: number, last: Receipt | undefined): boolean {
+    const aheadMs = this.#presentMs + ISSUED_AHEAD_MAX_MS;
+    if (issuedMs <= aheadMs) return true;
+    if (issuedMs > this.#presentMs + ISSUED_FAR_AHEAD_MS) return false;
+    let others = 0;
+    for (const receipt of this.#pools.dated.receipts.values()) {
+      if (receipt !== last && receipt.issuedMs > aheadMs) others++;
+    }
+    return others < this.#limits.max / 2;
   }
 
   /** Names more than the horizon, which on a busy key has moved on by the time that the client sends again. */
@@ -146,8 +198,8 @@ export class Ledger {
       oldestMs = issuedMs;
     });
     pool.receipts.delete(oldestLane);
-    pool.horizonMs = Math.max(pool.horizonMs, oldestMs);
-    pool.evictedAtMs = Math.max(pool.evictedAtMs, this.#nowMs, 1);
+    raiseHorizon(pool, oldestMs);
+    pool.evictedAtMs = Math.max(pool.evictedAtMs, this.#nowMs);
   }
 
   /** Keeps the values of the newest takes. The others keep their receipts, so they are not applied again. */
@@ -170,6 +222,7 @@ export class Ledger {
   }
 }
 
+/** For the pools whose writes have no issue time that a late copy would carry. */
 function dropUntil(pool: Pool, untilMs: number): void {
   pool.receipts.forEach(({ atMs }, lane) => {
     if (atMs <= untilMs) pool.receipts.delete(lane);
@@ -178,6 +231,12 @@ function dropUntil(pool: Pool, untilMs: number): void {
   if (pool.evictedAtMs > untilMs) return;
   pool.horizonMs = 0;
   pool.evictedAtMs = 0;
+}
+
+/** `evictedAtMs` says that there is a horizon. Older nodes forget the horizon a receipt's life after that time. */
+function raiseHorizon(pool: Pool, issuedMs: number): void {
+  pool.horizonMs = Math.max(pool.horizonMs, issuedMs);
+  pool.evictedAtMs = Math.max(pool.evictedAtMs, 1);
 }
 
 function isBehindHorizon(pool: Pool, issuedMs: number): boolean {

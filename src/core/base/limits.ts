@@ -109,6 +109,10 @@ export const STAMP_MAX = 2 ** 53 - 1;
 export const CLOCK_AHEAD_MAX_MS = 60_000;
 /** A larger step of the wall clock is a jump. A smaller one is no worse than the skew that nodes tolerate. */
 export const CLOCK_JUMP_MIN_MS = 5_000;
+/** Clocks that are closer agree. A stamp that is further ahead of the agreed time does not make values expire. */
+export const CLOCK_SKEW_TOLERATED_MS = 5_000;
+/** The end of the year 9999, the last time that can be written as a date. A later expiry: 400. */
+export const EXPIRES_AT_LAST_MS = 253_402_300_799_000;
 /** Keeps an expiry time an exact integer. */
 export const EXPIRES_AT_MAX_MS = 2 ** 53 - 1;
 
@@ -127,6 +131,8 @@ export const ATOMIC_TERMS_MAX = 131_072;
 export const ATOMIC_COLD_MS = 1_000;
 /** The least time that a round waits for owners that seem to be up. Then it is repeated, and waits twice as long. */
 export const ATOMIC_ROUND_MIN_MS = 1_000;
+/** How long a get whose votes differ waits for the other owners. Then it is queued like a write. */
+export const ATOMIC_DISPUTE_MAX_MS = 500;
 /** How long a write's receipt is kept: the minute in which it may be repeated, and a margin for delays and clocks. */
 export const RECEIPT_LIFE_MS = 120_000;
 /**
@@ -140,8 +146,10 @@ export const RESENT_ADDS_MAX = 4096;
 export const TAKEN_BYTES_MAX = ATOMIC_VALUE_BYTES_MAX + METADATA_BYTES_MAX + CONTENT_TYPE_BYTES_MAX;
 /** Bytes of an expired ledger that stay in the row until its next write. Larger: the reaper removes the ledger. */
 export const LEDGER_KEPT_BYTES_MAX = 512;
-/** How far an issue time may lead the writing node's clock. Further: its receipt cannot be evicted, or 409. */
+/** How far an issue time may lead the agreed time. Further: its receipt shares half of a pool, and is never evicted. */
 export const ISSUED_AHEAD_MAX_MS = 5_000;
+/** A receipt is kept until after its issue time, so that may be this far ahead. Further: the write counts as undated. */
+export const ISSUED_FAR_AHEAD_MS = 24 * 3_600_000;
 /** The highest revision that a cluster backup may bring (the year 2112), so that later ones stay exact. Above: 400. */
 export const REVISION_RESTORED_MAX = 2 ** 52;
 /** Counter of a dot in an atomic record. It is a ballot, which is near the time in microseconds. */

@@ -1,4 +1,4 @@
-import type { HybridClock } from "./clock.ts";
+import { type HybridClock, isSplit } from "./clock.ts";
 import { newestStamp } from "./record.ts";
 import type { CausalRecord, Stamp } from "./version.ts";
 
@@ -15,4 +15,10 @@ export function counterTimeMs(
     clock.nowForExpiryMs(newestStamp(record)),
     clock.nowForExpiryMs(session?.newestStamp),
   );
+}
+
+/** The time that selects the window of an add. While the clocks are split it is the later one, which loses no add. */
+export function addTimeMs(clock: HybridClock, counterMs: number): number {
+  const startMs = clock.nowForStartMs();
+  return isSplit({ passedMs: counterMs, startMs }) ? startMs : counterMs;
 }

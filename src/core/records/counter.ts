@@ -102,18 +102,22 @@ export interface NextShare {
   readonly context: Context;
 }
 
-/** Adds to the coordinator's share, under the `dot` that it has minted. Null if the sum would be no safe integer. */
+/**
+ * Adds to the coordinator's share, under the `dot` that it has minted. Null if the sum would be no safe integer.
+ * Windows end by `nowMs`, and the add counts in that of `addMs`.
+ */
 export function nextShare(
   local: CausalRecord,
   dot: Dot,
   { by, windowMs }: Add,
   nowMs: number,
+  addMs = nowMs,
 ): NextShare | null {
   const sum = (sumOf(local, nowMs)?.total ?? 0n) + BigInt(by);
   if (sum > SUM_MAX || sum < -SUM_MAX) return null;
   // A new epoch is a new column, so its share begins at 0. The old column may have a later total somewhere else.
   const own = siblingIn(local, dot);
-  const continued = own !== undefined && isLive(own, nowMs) ? own : undefined;
+  const continued = own !== undefined && isLive(own, addMs) ? own : undefined;
   let context = expiredDots(local, nowMs);
   if (dot.counter > 1) {
     const previous = { actor: dot.actor, epoch: dot.epoch, counter: dot.counter - 1 };
@@ -124,7 +128,7 @@ export function nextShare(
   return {
     metadata: String(BigInt(continued?.metadata ?? 0) + BigInt(by)),
     // A total never moves to another window, even if the clock is set back.
-    expiresAtMs: continued?.expiresAtMs ?? (Math.floor(nowMs / windowMs) + 1) * windowMs,
+    expiresAtMs: continued?.expiresAtMs ?? (Math.floor(addMs / windowMs) + 1) * windowMs,
     context,
   };
 }

@@ -8,13 +8,13 @@ import { checkKeyText, isKeyTooLong } from "../../core/base/key-rules.ts";
 import {
   CLOUDFLARE_CACHE_SECONDS_MIN,
   CLOUDFLARE_TTL_SECONDS_MIN,
+  EXPIRES_AT_LAST_MS,
   KEY_BYTES_MAX,
   METADATA_BYTES_MAX,
   STALE_SECONDS_MAX,
 } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { Expiry } from "../../service/inputs.ts";
-import { EXPIRES_AT_LAST_MS } from "../../service/writes.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import type { Query } from "../request/target.ts";
 import { badBody, CodedProblem } from "./errors.ts";

@@ -116,14 +116,14 @@ export class AtomicKeys {
   async #write(
     request: Pick<
       PutRequest,
-      "key" | "ifMatch" | "ifNoneMatch" | "context" | "retry" | "timeoutMs" | "isBulk"
+      "key" | "ifMatch" | "ifNoneMatch" | "context" | "retry" | "ttlMs" | "timeoutMs" | "isBulk"
     >,
     change: AtomicWrite["change"],
   ): Promise<JobOutcome> {
-    const { key, ifMatch, ifNoneMatch, timeoutMs, isBulk = false } = request;
+    const { key, ifMatch, ifNoneMatch, timeoutMs, isBulk = false, ttlMs = 0 } = request;
     const retry = request.retry ?? this.#lanes.lend(key.id, this.#r.clock.nowForExpiryMs());
     const seenRevision = request.context?.newestStamp ?? null;
-    const operation = { change, ifMatch, ifNoneMatch, seenRevision, retry };
+    const operation = { change, ifMatch, ifNoneMatch, seenRevision, retry, ttlMs };
     try {
       const outcome = await this.run({ key, operation, timeoutMs, isBulk, hops: 0 });
       if (outcome.status === "quorum-not-reached" && outcome.indeterminate) {

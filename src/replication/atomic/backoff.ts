@@ -1,4 +1,5 @@
 /** How long to wait after a lost round. */
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Route } from "../routing/route.ts";
 
@@ -16,6 +17,15 @@ export function contentionMs(r: Needs<"env" | "membership" | "self">, { owners }
     roundTripMs = Math.max(roundTripMs, r.membership.roundTripMs(owner));
   }
   return r.env.random.below(Math.ceil(2 * Math.min(roundTripMs, ROUND_TRIP_MAX_MS)) + 1);
+}
+
+/** How long a slow response of the node takes. A stall that is over must not lengthen a wait that has an alternative. */
+export function slowResponseMs(
+  r: Needs<"patienceMs" | "patienceMaxMs">,
+  node: NodeId,
+  leftMs = Number.POSITIVE_INFINITY,
+): number {
+  return Math.min(r.patienceMs(node, leftMs), r.patienceMaxMs(node));
 }
 
 /** Waits and timeouts double with each attempt that reached too few owners. */

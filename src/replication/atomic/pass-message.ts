@@ -2,6 +2,7 @@
 import { messageKind, type WireFields } from "../../cluster/peers/peer-channel.ts";
 import { readArray } from "../../cluster/peers/wire-read.ts";
 import {
+  appended,
   boolean,
   bytes,
   int,
@@ -96,6 +97,7 @@ const write = nested(
     retry: nested(
       wireStruct<RetryId>({ lane: digest, sequence: count, digest, issuedMs: nullable(count) }),
     ),
+    ttlMs: appended(count, 0),
   }),
 );
 

@@ -5,6 +5,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
 import type { Waiting } from "../replica/sweeper.ts";
 import type { Route } from "../routing/route.ts";
+import { slowResponseMs } from "./backoff.ts";
 import type { Job, JobOutcome } from "./job.ts";
 import { decodePassOutcome, encodePass, PASS } from "./pass-message.ts";
 import { type RoundDeps, seemsUp } from "./round.ts";
@@ -36,7 +37,7 @@ export class Passing {
     });
     const nowMs = r.env.clock.monotonicMs();
     const timeoutMs = job.dueMs - nowMs;
-    const patienceMs = PATIENCE_FACTOR * r.patienceMs(node, timeoutMs / PATIENCE_FACTOR);
+    const patienceMs = PATIENCE_FACTOR * slowResponseMs(r, node, timeoutMs / PATIENCE_FACTOR);
     const waiting: Waiting = {
       position: NO_POSITION,
       dueMs: nowMs + patienceMs,

@@ -10,6 +10,7 @@ import {
 import { assert } from "../../core/base/assert.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_BATCH_MAX } from "../../core/base/limits.ts";
+import type { AgreedTime } from "../../core/records/clock.ts";
 import { mergeRecords } from "../../core/records/record.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -67,7 +68,12 @@ export class Proposer {
   async #run(): Promise<void> {
     try {
       for (let route = this.#nextRoute(); route !== null; route = this.#nextRoute()) {
-        const footing = this.#heldFooting() ?? (await this.#prepare(route));
+        const time = this.#r.time.now(route.owners.all);
+        if (time === null) {
+          await this.#sampleClocks(route);
+          continue;
+        }
+        const footing = this.#heldFooting() ?? (await this.#prepare(route, time));
         const lost = "status" in footing ? footing : await this.#write(footing);
         if (lost !== null) await this.#rest(lost, route);
       }
@@ -97,12 +103,21 @@ export class Proposer {
     return ballot % TERM_STEPS === 0 ? null : { base, ballot };
   }
 
+  /** Rule 12: nothing is written by this node's clock alone. Owners that do not tell their time would not vote either. */
+  async #sampleClocks(route: Route): Promise<void> {
+    const { all } = route.owners;
+    await this.#r.time.sample(all);
+    if (this.#r.time.now(all) !== null) return;
+    const acks = { primary: 0, fallback: 0, of: all.length };
+    await this.#rest({ status: "unavailable", acks, highestPromise: 0, full: [] }, route);
+  }
+
   /** Rule 4: takes a term. */
-  async #prepare(route: Route): Promise<Footing | LostRound> {
+  async #prepare(route: Route, { passedMs }: AgreedTime): Promise<Footing | LostRound> {
     const r = this.#r;
     const own = ownRow(r, this.#key);
     const highest = Math.max(promiseOf(own), reapedTerm(r, route), this.#highestPromise);
-    const term = Math.max(Math.floor(r.clock.nowForExpiryMs()), highest + 1);
+    const term = Math.max(Math.floor(passedMs), highest + 1);
     r.counters.atomicPrepares++;
     const round = await this.#ask(this.#queue, route, promiseRecord(term), {
       knownBallot: ballotOf(own),
@@ -118,15 +133,16 @@ export class Proposer {
 
   /** Rule 5: applies the waiting jobs, and decides them if the round is won. */
   async #write({ base, ballot }: Footing): Promise<LostRound | null> {
-    const { clock, counters, env } = this.#r;
+    const { counters, env, graceMs, receipts } = this.#r;
     const route = this.#nextRoute();
-    if (route === null) return null;
+    const time = route === null ? null : this.#r.time.now(route.owners.all);
+    if (route === null || time === null) return null;
     const batch = this.#queue.splice(0, ATOMIC_BATCH_MAX);
     this.#batch = batch;
     const { record, results } = applyOperations(
       base,
       batch.map(({ request }) => request.operation),
-      { hasher: env.hasher, ballot, nowMs: clock.nowForExpiryMs(), receipts: this.#r.receipts },
+      { hasher: env.hasher, ballot, time, graceMs, receipts },
     );
     const sent = ballotOf(record);
     // The owners that were not asked for the promise get it now, so that anti-entropy finds equal rows.

@@ -8,9 +8,11 @@ import {
   valueSiblingOf,
 } from "../../core/atomic/columns.ts";
 import { assert } from "../../core/base/assert.ts";
+import { isSplit } from "../../core/records/clock.ts";
 import { isLive } from "../../core/records/record.ts";
+import type { Sibling } from "../../core/records/version.ts";
 import { sleep } from "../../env/worker.ts";
-import type { Needs } from "../replica/context.ts";
+import type { Route } from "../routing/route.ts";
 import { setbackMs } from "./backoff.ts";
 import type { Job } from "./job.ts";
 import { type RoundDeps, runRound } from "./round.ts";
@@ -23,8 +25,15 @@ function choiceOf({ ballot, promise }: Vote): number | null {
   return promise === termOf(ballot) ? ballot : null;
 }
 
+/** Without a sample, or with clocks that are split, the decision is left to a writer. */
+function mayHaveExpired(r: RoundDeps, { owners }: Route, value: Sibling): boolean {
+  if (value.deleted || value.expiresAtMs === 0) return false;
+  const time = r.time.now(owners.all);
+  return time === null || !isLive(value, isSplit(time) ? time.startMs : time.passedMs);
+}
+
 /** Ends the job, unless only a write can tell the value. */
-export async function readInOneRound(r: RoundDeps & Needs<"clockIsOff">, job: Job): Promise<void> {
+export async function readInOneRound(r: RoundDeps, job: Job): Promise<void> {
   const { key } = job.request;
   for (let route = job.route(); route !== null; route = job.route()) {
     const own = route.owners.all.includes(r.self) ? ownRow(r, key) : null;
@@ -45,9 +54,8 @@ export async function readInOneRound(r: RoundDeps & Needs<"clockIsOff">, job: Jo
       if (ballot === 0) return job.decide(NEVER_WRITTEN, round.acks);
       const value = valueSiblingOf(ballot === knownBallot ? own : record);
       assert(value !== undefined, "a vote must show a value that the reader lacks");
-      // Rule 8: expiry is a write. A wrong clock leaves the decision to another owner.
-      const mayExpire = !value.deleted && value.expiresAtMs !== 0;
-      if (mayExpire && (r.clockIsOff() || !isLive(value, r.clock.nowForExpiryMs()))) return;
+      // Rule 8: expiry is a write.
+      if (mayHaveExpired(r, route, value)) return;
       return job.decide({ status: "read", value }, round.acks);
     }
     r.counters.atomicRoundsLost++;

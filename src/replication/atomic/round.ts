@@ -2,7 +2,7 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { ATOMIC_ROUND_MIN_MS } from "../../core/base/limits.ts";
+import { ATOMIC_DISPUTE_MAX_MS, ATOMIC_ROUND_MIN_MS } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
 import { blockOf, majorityOf } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
@@ -10,14 +10,16 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
-import { growthOf } from "./backoff.ts";
+import { growthOf, slowResponseMs } from "./backoff.ts";
 import { castVote, durableVote, type Proposal, showRow, type Vote, type Voter } from "./vote.ts";
 import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
 import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
   Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "membership" | "patienceMs"> &
-  Needs<"receipts" | "region" | "self" | "sweeper" | "usualMs">;
+  Needs<
+    "graceMs" | "patienceMaxMs" | "receipts" | "region" | "self" | "sweeper" | "time" | "usualMs"
+  >;
 
 export interface Question {
   readonly key: Key;
@@ -118,8 +120,11 @@ class Round implements Waiting {
 
   /** A lost message must not hold up the key's queue until the deadline, but a slow owner must get its time. */
   #endMs(): number {
-    const { deadlineMs, setbacks } = this.#question;
+    const { deadlineMs, proposal, setbacks } = this.#question;
     const patienceMs = this.#patienceMs();
+    if (proposal === null && this.#tally.isDisputed) {
+      return Math.min(deadlineMs, this.#startedMs + Math.min(patienceMs, ATOMIC_DISPUTE_MAX_MS));
+    }
     const waitMs = this.#isDoubtful() ? patienceMs : Math.max(ATOMIC_ROUND_MIN_MS, 2 * patienceMs);
     return Math.min(deadlineMs, this.#startedMs + waitMs * growthOf(setbacks));
   }
@@ -168,7 +173,8 @@ class Round implements Waiting {
     if (isThrifty && writes.length === 1) {
       const owners = nearestFirst(r, route.layout, all);
       this.#spares = owners.splice(majorityOf(all.length));
-      const usualMs = owners.reduce((mostMs, owner) => Math.max(mostMs, r.usualMs(owner)), 0);
+      const usualOf = (owner: NodeId): number => Math.min(r.usualMs(owner), r.patienceMaxMs(owner));
+      const usualMs = owners.reduce((mostMs, owner) => Math.max(mostMs, usualOf(owner)), 0);
       this.dueMs = Math.min(this.dueMs, r.env.clock.monotonicMs() + SPARE_AFTER_FACTOR * usualMs);
       r.sweeper.hasten(this);
       this.#ask(owners);
@@ -259,7 +265,7 @@ class Round implements Waiting {
   #patienceMs(): number {
     let mostMs = 0;
     for (const owner of this.#question.route.owners.all) {
-      mostMs = Math.max(mostMs, this.#r.patienceMs(owner, Number.POSITIVE_INFINITY));
+      mostMs = Math.max(mostMs, slowResponseMs(this.#r, owner));
     }
     return mostMs;
   }

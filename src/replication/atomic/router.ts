@@ -1,6 +1,7 @@
 /** Decides which node writes a job (rule 10 of docs/internals/atomic.md). Any choice is safe: this is about speed. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import { isSplit } from "../../core/records/clock.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
@@ -32,10 +33,11 @@ export class Router implements ProposerHost {
     this.#passing = new Passing(single.env.random.bytes(8), (job) => this.reroute(job));
   }
 
-  /** A wrong clock would expire values early or late. */
+  /** Clocks that are split make values expire late, and another owner may know which half is right. */
   get isFit(): boolean {
     const r = this.single;
-    return r.may.coordinate && !r.clockIsOff();
+    const time = r.time.now([r.self]);
+    return r.may.coordinate && !r.clockIsOff() && (time === null || !isSplit(time));
   }
 
   reroute(job: Job): void {

@@ -84,7 +84,7 @@ export function reapedTerm(r: Voter, { policy, partition }: Route): number {
   const horizon = r.reapHorizon(policy, partition);
   if (horizon < STAMP_MAX) return termOf(horizon);
   // The horizon is damaged, and would refuse every term. A row is reaped only after several quiet message lifetimes.
-  return Math.floor(r.clock.nowForExpiryMs() - r.lifeMs);
+  return Math.floor(r.clock.nowForStartMs() - r.lifeMs);
 }
 
 /** Null if there is none, or it cannot be trusted. */

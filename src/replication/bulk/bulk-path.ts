@@ -41,7 +41,12 @@ export function bulkPath(single: Replication, singles: SingleRequests): RequestP
     usualMs: () => 0,
   };
   const reader = new Reader(reading);
-  const r = { ...shared, patienceMs: patience(SLICE_FALLBACK_AFTER_MIN_MS) };
+  const r = {
+    ...shared,
+    patienceMs: patience(SLICE_FALLBACK_AFTER_MIN_MS),
+    // The median of single requests says nothing about slices.
+    patienceMaxMs: () => Number.POSITIVE_INFINITY,
+  };
   return { r, reader, gets: new SliceReader(reading, reader), putPath: new PutPath(r, reader) };
 }
 

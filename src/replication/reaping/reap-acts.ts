@@ -87,7 +87,10 @@ export function sweepLedger(
   const sweep = isAtomicRecord(record) ? ledgerSweep(record, r.clock.nowForReapingMs()) : null;
   const key = sweep === null ? null : keyOf(r, row.namespace, row.keyBytes);
   if (sweep === null || key === null) return false;
-  if (routeOf(layout, key)?.owners.all.includes(r.self) !== true) return false;
+  const owners = routeOf(layout, key)?.owners.all ?? [];
+  // The sweep spreads to the other owners, so this node's clock alone must not decide it.
+  const time = owners.includes(r.self) ? r.time.now(owners) : null;
+  if (time === null || ledgerSweep(record, time.passedMs) === null) return false;
   // The merge must not overwrite a row whose values are damaged.
   if (r.replica.read(key).state !== "record") return false;
   try {

@@ -10,7 +10,7 @@ import type { QuietWatch } from "./quiet-watch.ts";
 import type { ReapItem } from "./reap-messages.ts";
 import type { Retention } from "./retention.ts";
 
-type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica">;
+type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica" | "time">;
 
 export interface Judge {
   readonly r: Deps;

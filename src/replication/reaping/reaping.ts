@@ -15,7 +15,7 @@ import { Reaper, type ReaperStatus } from "./reaper.ts";
 import { RestoredWorker, restoredHandlers } from "./restored.ts";
 import { Retention } from "./retention.ts";
 
-type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica">;
+type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica" | "time">;
 
 /** For operators: the reaper's status and the remaining rows of a restored backup. */
 export interface ReapingView extends ReaperStatus {

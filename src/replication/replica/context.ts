@@ -1,6 +1,7 @@
 /** All that the modules of replication share. Each module declares the part that it uses, as `Needs` or a group. */
 
 import type { Membership } from "../../cluster/members/membership.ts";
+import type { TimeSource } from "../../cluster/members/time-source.ts";
 import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
 import type { ReceiptLimits } from "../../core/atomic/ledger.ts";
 import type { NodeId, PartitionId, RegionId } from "../../core/base/ids.ts";
@@ -30,6 +31,8 @@ export interface Replication {
   readonly store: RecordStore;
   readonly replica: Replica;
   readonly clock: HybridClock;
+  /** The time of atomic keys, which no stamp moves. */
+  readonly time: TimeSource;
   readonly sweeper: Sweeper;
   readonly counters: Counters;
   /** Schedules rebalancing and repair around client requests. */
@@ -47,6 +50,8 @@ export interface Replication {
   /** The highest stamp that was reaped in the shard; 0 for none (reaping/horizons.ts). */
   readonly reapHorizon: (policy: string, partition: PartitionId) => Stamp;
   readonly receipts: ReceiptLimits;
+  /** How long a dead row is kept. */
+  readonly graceMs: number;
   readonly hints: Hints;
   /** Large values that are read, sent or fetched now. */
   readonly underWay: ValuesUnderWay;
@@ -57,6 +62,8 @@ export interface Replication {
   readonly usualMs: (node: NodeId) => number;
   /** How long to wait for a node before a hedged request: max(2 x its p99, 150 ms), at most half of `leftMs`. */
   readonly patienceMs: (node: NodeId, leftMs: number) => number;
+  /** Caps the two above for atomic keys, where a long wait holds up the key: ten times its median, at least 150 ms. */
+  readonly patienceMaxMs: (node: NodeId) => number;
   /** How long the node may take to respond to a slice of a batch: twice its p99 for slices. */
   readonly sliceMs: (node: NodeId) => number;
   /** The round trip to the node without any queueing; 0 if unknown. */

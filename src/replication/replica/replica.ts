@@ -9,7 +9,7 @@ import type { Key } from "../../core/base/key.ts";
 import { RECORD_BYTES_MAX, SIBLINGS_MAX } from "../../core/base/limits.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
 import { type Add, nextShare } from "../../core/records/counter.ts";
-import { counterTimeMs } from "../../core/records/counter-time.ts";
+import { addTimeMs, counterTimeMs } from "../../core/records/counter-time.ts";
 import { decideDot, mintedAfterReplication } from "../../core/records/mint.ts";
 import {
   EMPTY_RECORD,
@@ -186,7 +186,8 @@ export class Replica {
     dot: Dot,
   ): CoordinatedPut | null {
     const record = local ?? EMPTY_RECORD;
-    const share = nextShare(record, dot, add, counterTimeMs(this.#clock, record, put.session));
+    const nowMs = counterTimeMs(this.#clock, record, put.session);
+    const share = nextShare(record, dot, add, nowMs, addTimeMs(this.#clock, nowMs));
     if (share === null) return null;
     const { metadata, expiresAtMs, context: entries } = share;
     const content = { ...put.content, metadata, expiresAtMs };

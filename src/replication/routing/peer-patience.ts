@@ -9,7 +9,7 @@ import type { Needs } from "../replica/context.ts";
 /** Timeouts for hedged requests, derived from the latencies that this node has measured. */
 export function peerPatience(
   client: Pick<PeerClient, "latencyMs" | "silentForMs" | "sessionLostMs">,
-): Needs<"usualMs" | "patienceMs" | "isSilent" | "sessionLostMs"> {
+): Needs<"usualMs" | "patienceMs" | "patienceMaxMs" | "isSilent" | "sessionLostMs"> {
   return {
     usualMs: (node) => Math.max(client.latencyMs(node, 95), SPARE_READ_AFTER_MIN_MS),
     // One stall stays in the p99 for up to 256 requests. Without the cap at half of the remaining time, requests to an
@@ -18,6 +18,8 @@ export function peerPatience(
       const mostMs = Math.max(2 * client.latencyMs(node, 99), FALLBACK_AFTER_MIN_MS);
       return Math.min(mostMs, Math.max(0, leftMs) / 2);
     },
+    // A past stall does not move the median.
+    patienceMaxMs: (node) => Math.max(10 * client.latencyMs(node, 50), FALLBACK_AFTER_MIN_MS),
     isSilent: (node) => client.silentForMs(node) >= PEER_SILENT_MS,
     sessionLostMs: () => client.sessionLostMs,
   };

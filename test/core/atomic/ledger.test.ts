@@ -1,17 +1,22 @@
 import { describe, expect, test } from "bun:test";
 import type { AtomicWrite } from "../../../src/core/atomic/apply.ts";
 import { LaneLender } from "../../../src/core/atomic/lanes.ts";
-import { decodeLedger } from "../../../src/core/atomic/ledger-codec.ts";
+import { Ledger } from "../../../src/core/atomic/ledger.ts";
+import { decodeLedger, encodeLedger } from "../../../src/core/atomic/ledger-codec.ts";
 import type { RetryId } from "../../../src/core/atomic/operations.ts";
+import { ledgerSweep } from "../../../src/core/atomic/sweep.ts";
 import { bytesToHex, utf8Encode } from "../../../src/core/base/bytes.ts";
 import { FormatError } from "../../../src/core/base/errors.ts";
 import {
   ATOMIC_VALUE_BYTES_MAX,
+  GRACE_DEFAULT_MS,
+  ISSUED_FAR_AHEAD_MS,
   LARGE_VALUE_BYTES,
   RECEIPT_LIFE_MS,
   RECEIPTS_MAX,
 } from "../../../src/core/base/limits.ts";
 import { LEDGER_COLUMN, siblingIn } from "../../../src/core/records/atomic-columns.ts";
+import { mergeRecords } from "../../../src/core/records/record.ts";
 import { encodeBody, encodeHead } from "../../../src/core/records/record-codec.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { AtomicKey, addOf, putOf, retryOf, START_MS, writeOf } from "../../support/atomic-key.ts";
@@ -108,7 +113,7 @@ describe("lanes with an issue time", () => {
     expect(key.run(first).status).toBe("receipt-dropped");
   });
 
-  test("a slow clock is told a time that any node accepts, and needs none once the key is quiet", () => {
+  test("a slow clock is told a time that any node accepts, also once the key is quiet", () => {
     const key = new AtomicKey();
     crowd(key, START_MS - 2);
     crowd(key, START_MS - 1);
@@ -119,10 +124,12 @@ describe("lanes with an issue time", () => {
     key.nowMs -= 60_000;
     expect(key.run(add({ issuedMs: START_MS + 1 })).status).toBe("added");
     expect(decodeLedger(ledgerOf(key)).pinned.receipts.size).toBe(0);
-    key.nowMs = START_MS + RECEIPT_LIFE_MS - 1;
-    key.run(add());
-    key.nowMs += 1;
-    expect(key.run(add({ issuedMs: 5 })).status).toBe("added");
+    key.nowMs = START_MS + YEAR_MS;
+    expect(key.run(add({ issuedMs: 5 }))).toEqual({
+      status: "receipt-dropped",
+      horizonMs: key.nowMs,
+    });
+    expect(key.run(add({ issuedMs: key.nowMs + 1 })).status).toBe("added");
   });
 
   test("clocks far ahead block nobody, and are told a better time when they are many", () => {
@@ -133,6 +140,102 @@ describe("lanes with an issue time", () => {
     expect(key.run(add({ issuedMs: START_MS + 1 })).status).toBe("added");
     expect(key.run(add()).status).toBe("added");
   });
+});
+
+describe("a late copy of a dated write", () => {
+  const HOUR_MS = 3_600_000;
+  const sweep = (key: AtomicKey): void => {
+    const row = key.row as CausalRecord;
+    key.row = mergeRecords(row, ledgerSweep(row, key.nowMs) ?? row);
+  };
+  const cases = [-HOUR_MS, 0, 6_000, 2 * HOUR_MS, ISSUED_FAR_AHEAD_MS].flatMap((offsetMs) =>
+    [RECEIPT_LIFE_MS, HOUR_MS, 3 * HOUR_MS, YEAR_MS].map((lateMs) => ({ offsetMs, lateMs })),
+  );
+
+  test("takes nothing again, whatever the client's clock, and also after a sweep", () => {
+    for (const { offsetMs, lateMs } of cases) {
+      for (const isSwept of [false, true]) {
+        const key = new AtomicKey();
+        const take = writeOf({ op: "take" }, { retry: retryOf({ issuedMs: START_MS + offsetMs }) });
+        key.batch([writeOf(putOf("first")), take, writeOf(putOf("second"))]);
+        key.nowMs += lateMs;
+        if (isSwept) sweep(key);
+        else key.run(add());
+        key.run(take);
+        expect([offsetMs, lateMs, key.text()]).toEqual([offsetMs, lateMs, "second"]);
+      }
+    }
+  });
+
+  test("is refused after its key was reaped, but a clock that is hours behind may write a new key", () => {
+    const key = new AtomicKey(START_MS + RECEIPT_LIFE_MS + GRACE_DEFAULT_MS);
+    expect(key.run(add({ issuedMs: START_MS })).status).toBe("receipt-dropped");
+    expect(key.run(add({ issuedMs: key.nowMs - 20 * HOUR_MS })).status).toBe("added");
+  });
+
+  test("is refused by a writer whose clocks are split, and which finds the ledger swept", () => {
+    const key = new AtomicKey();
+    const take = writeOf({ op: "take" }, { retry: retryOf({ issuedMs: START_MS }) });
+    key.batch([writeOf(putOf("first")), take, writeOf(putOf("second"))]);
+    key.nowMs += HOUR_MS;
+    sweep(key);
+    key.splitMs = 2 * HOUR_MS;
+    expect(key.run(take).status).toBe("receipt-dropped");
+  });
+
+  test("is refused after its lane has gone on without issue times", () => {
+    const key = new AtomicKey();
+    const first = add({ lane: "a", issuedMs: START_MS });
+    key.batch([first, add({ lane: "a", sequence: 1 })]);
+    key.nowMs += RECEIPT_LIFE_MS;
+    expect(key.run(first).status).toBe("receipt-dropped");
+  });
+
+  test("is refused after an older node has dropped its receipt", () => {
+    // The ledger that such a node leaves after one add at START_MS: it has no horizon.
+    const bytes = Buffer.from(
+      "0180a0f1c2b134000100006e6f64652d7374617274010080a0f1c2b134018180e2c4f2a299030700000000",
+      "hex",
+    );
+    expect(encodeLedger(decodeLedger(bytes))).toEqual(new Uint8Array(bytes));
+    const ledger = new Ledger(bytes, { passedMs: START_MS + HOUR_MS, startMs: START_MS + HOUR_MS });
+    const statusOf = (issuedMs: number) =>
+      ledger.once(retryOf({ issuedMs }), () => ({ status: "absent" })).status;
+    expect([statusOf(START_MS - RECEIPT_LIFE_MS), statusOf(START_MS)]).toEqual([
+      "receipt-dropped",
+      "absent",
+    ]);
+  });
+
+  test("from many clocks that are ahead never moves the horizon past the correct ones", () => {
+    const key = new AtomicKey();
+    key.batch(many(2 * RECEIPTS_MAX, () => add({ issuedMs: START_MS + HOUR_MS })));
+    expect(key.text()).toBe(`${RECEIPTS_MAX}`);
+    crowd(key);
+    expect(key.run(add({ issuedMs: START_MS + 2 })).status).toBe("added");
+  });
+});
+
+describe("while the clocks are split", () => {
+  test("values and receipts end by the earlier time, and a TTL starts at the later", () => {
+    const key = new AtomicKey();
+    const write = writeOf(addOf(1), { ttlMs: 1_000 });
+    const first = key.run(write);
+    key.nowMs += YEAR_MS;
+    key.splitMs = YEAR_MS;
+    expect([key.run(write), key.text()]).toEqual([first, "1"]);
+    const touch = writeOf({ op: "touch", expiresAtMs: 1 }, { ttlMs: 1_000 });
+    expect(key.run(touch)).toMatchObject({ expiresAtMs: key.nowMs + 1_000 });
+  });
+});
+
+test("a TTL starts when its write is applied, so adds that have waited share one window", () => {
+  const key = new AtomicKey();
+  const change = addOf(1, { max: 5, expiresAtMs: START_MS + 1_000 });
+  key.nowMs += 2_000;
+  const results = key.batch(many(100, () => writeOf(change, { ttlMs: 1_000 })));
+  expect(results.filter(({ status }) => status === "added")).toHaveLength(5);
+  expect(results[0]).toMatchObject({ expiresAtMs: START_MS + 3_000 });
 });
 
 describe("lent lanes", () => {

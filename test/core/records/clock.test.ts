@@ -1,6 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { CLOCK_AHEAD_MAX_MS, CLOCK_JUMP_MIN_MS, STAMP_MAX } from "../../../src/core/base/limits.ts";
+import {
+  CLOCK_AHEAD_MAX_MS,
+  CLOCK_JUMP_MIN_MS,
+  CLOCK_SKEW_TOLERATED_MS,
+  STAMP_MAX,
+} from "../../../src/core/base/limits.ts";
 import { HybridClock } from "../../../src/core/records/clock.ts";
 
 function clockAt(startMs: number) {
@@ -60,10 +65,27 @@ describe("HybridClock", () => {
   test("judges expiry by what the requester has seen, within the bound, and for that call only", () => {
     const { clock } = clockAt(1_000);
     expect(clock.nowForExpiryMs(1_500_000)).toBe(1_500);
-    const boundMs = 1_000 + CLOCK_AHEAD_MAX_MS;
+    const boundMs = 1_000 + CLOCK_SKEW_TOLERATED_MS;
     expect(clock.nowForExpiryMs(boundMs * 1000)).toBe(boundMs);
     expect(clock.nowForExpiryMs((boundMs + 1) * 1000)).toBe(1_000);
     expect(clock.nowForExpiryMs()).toBe(1_000);
+  });
+
+  test("a stamp beyond the tolerated skew orders later writes, but expires nothing", () => {
+    const { clock } = clockAt(1000);
+    clock.observe(31_000_000);
+    expect([clock.nowForExpiryMs(), clock.nowForStartMs()]).toEqual([1000, 1000]);
+    expect(clock.stampAfter()).toBe(31_000_001);
+  });
+
+  test("values end by the earlier agreed time, and start at the later", () => {
+    const clock = new HybridClock(() => 900_000, {
+      agreed: () => ({ passedMs: 1000, startMs: 900_000 }),
+      beforeJumpsMs: () => Number.POSITIVE_INFINITY,
+      sawFutureStamp: () => undefined,
+    });
+    clock.stampAfter();
+    expect([clock.nowForExpiryMs(), clock.nowForStartMs()]).toEqual([1000, 900_000]);
   });
 
   test("a received stamp within the bound is followed", () => {
