@@ -217,6 +217,32 @@ describe("a jump of the local clock", () => {
     }
   });
 
+  test("to a wrong time that it has had before is no return, and is ignored again", () => {
+    const node = new Watched();
+    for (let round = 0; round < 3; round++) {
+      node.respond(A, 0);
+      node.wallMs += HOUR_MS;
+      expect(node.correctionMs()).toBe(-HOUR_MS);
+      node.wallMs -= HOUR_MS;
+      expect(node.correctionMs()).toBe(0);
+    }
+  });
+
+  test("forward may be a sleep, so the samples no longer say when a TTL starts", () => {
+    const node = new Watched();
+    for (const peer of [A, B]) node.respond(peer, 0);
+    expect(node.watch.isSampled).toBe(true);
+    node.wallMs += 3_000;
+    const { passedMs, startMs } = node.watch.agreed();
+    expect([node.watch.isSampled, passedMs <= node.wallMs - 3_000, startMs]).toEqual([
+      false,
+      true,
+      node.wallMs,
+    ]);
+    node.respond(A, 0);
+    expect([node.watch.isSampled, node.watch.agreed().passedMs]).toEqual([true, node.wallMs]);
+  });
+
   test("counts for reaping after an hour, however many follow it", () => {
     const node = new Watched();
     const lagMs = (): number => node.watch.wallMs() - node.watch.beforeJumpsMs();
@@ -228,6 +254,12 @@ describe("a jump of the local clock", () => {
     node.pass(1);
     expect(lagMs()).toBe(HOUR_MS);
   });
+});
+
+test("stamps use the peers' time also below the alarm, and slow samples count", () => {
+  const node = new Watched();
+  for (const peer of [A, B]) node.respond(peer, -4_000, 1_500);
+  expect([node.watch.isOff, node.watch.stampMs() - node.wallMs]).toEqual([false, -4_000 + 751]);
 });
 
 test("stamps from the future are all counted, and logged once an hour", () => {
