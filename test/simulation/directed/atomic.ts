@@ -43,8 +43,8 @@ const COUNTER_WORLD: Partial<SimOptions> = {
   kinds: { ...KINDS, atomicKeys: 0, counterKeys: 1, windowSeconds: 86_400 },
 };
 
-/** A round waits four times as long as the slowest recent response took. */
-const SLOW_RESPONSE_MS = 4_500;
+/** A round waits four times as long as the slowest recent response took, but at most twenty times the median. */
+const SLOW_RESPONSES_MS = [...Array.from({ length: 60 }, () => 900), 4_500];
 
 /** Votes that `asker` requests of these owners, and their responses. */
 export function votes(asker: number, ...owners: number[]): Match {
@@ -61,13 +61,24 @@ export async function begin(stage: Stage): Promise<void> {
   await stage.write([A]);
 }
 
-/** Delays one response, so that the asker's later rounds stay open while an owner rebuilds. */
+/** The same under a term that is ahead of all clocks. */
+export async function beginAhead(stage: Stage): Promise<void> {
+  for (const node of stage.world.nodes) node.jump(60_000);
+  await stage.allow();
+  await begin(stage);
+  for (const node of stage.world.nodes) node.jump(-60_000);
+  await stage.allow();
+}
+
+/** Delays responses, so that the asker's later rounds stay open while an owner rebuilds. */
 async function makePatient(stage: Stage, asker: number, owner: number): Promise<void> {
-  const slow = stage.traffic.hold(votes(asker, owner));
-  await stage.beginRead(asker)();
-  await stage.allow(undefined, SLOW_RESPONSE_MS);
-  slow.lift();
-  await stage.allow(undefined, 100);
+  for (const delayMs of SLOW_RESPONSES_MS) {
+    const slow = stage.traffic.hold(({ from, to }) => from === asker && to === owner);
+    await stage.beginRead(asker)();
+    await stage.allow(undefined, delayMs);
+    slow.lift();
+    await stage.allow(undefined, 20);
+  }
 }
 
 export async function rebuild(stage: Stage, node: number): Promise<void> {
@@ -328,14 +339,15 @@ export const ATOMIC_SCHEDULES = [
     },
   },
   {
-    // The value has expired on the clock of B, and not yet on that of C.
+    // The value has expired by the time of B. C has not heard yet that all other clocks were set forward.
     name: "expiry-on-two-clocks",
     owners: [A, B, C],
     world: ATOMIC_WORLD,
     async play(stage) {
-      await stage.write([A], STRICT_READ, "put", { ttlSeconds: 2 });
-      await stage.allow(undefined, 1_000);
-      stage.world.node(B).jump(1_500);
+      await stage.write([A], STRICT_READ, "put", { ttlSeconds: 7 });
+      stage.traffic.lose(({ kind, from }) => kind === "gossip" && from === C);
+      for (const node of [Z, A, B, D]) stage.world.node(node).jump(4_000);
+      await stage.allow();
       await stage.beginRead(B)();
       await stage.beginRead(C)();
     },
@@ -346,9 +358,7 @@ export const ATOMIC_SCHEDULES = [
     owners: [A, B, C],
     world: { ...ATOMIC_WORLD, network: { ...NETWORK, nearMs: 0.1 } },
     async play(stage) {
-      stage.world.node(A).jump(4_000);
-      await begin(stage);
-      stage.world.node(A).jump(-4_000);
+      await beginAhead(stage);
       await stage.writeInTurn(A, TERM_STEPS - 1);
       const deaf = stage.traffic.lose(votes(B, A));
       await stage.write([B]);
@@ -363,10 +373,8 @@ export const ATOMIC_SCHEDULES = [
     owners: [A, B, C],
     world: ATOMIC_WORLD,
     async play(stage) {
-      const { traffic, world } = stage;
-      world.node(A).jump(4_000);
-      await begin(stage);
-      world.node(A).jump(-4_000);
+      const { traffic } = stage;
+      await beginAhead(stage);
       traffic.lose(votes(B, C));
       traffic.lose(votes(C, B));
       const slow = traffic.hold(responses(B, A));
