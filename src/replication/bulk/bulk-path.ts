@@ -44,7 +44,7 @@ export function bulkPath(single: Replication, singles: SingleRequests): RequestP
   const r = {
     ...shared,
     patienceMs: patience(SLICE_FALLBACK_AFTER_MIN_MS),
-    // The median of single requests says nothing about slices.
+    // The latency of single requests says nothing about slices.
     patienceMaxMs: () => Number.POSITIVE_INFINITY,
   };
   return { r, reader, gets: new SliceReader(reading, reader), putPath: new PutPath(r, reader) };

@@ -62,7 +62,7 @@ export interface Replication {
   readonly usualMs: (node: NodeId) => number;
   /** How long to wait for a node before a hedged request: max(2 x its p99, 150 ms), at most half of `leftMs`. */
   readonly patienceMs: (node: NodeId, leftMs: number) => number;
-  /** Caps the two above for atomic keys, where a long wait holds up the key: ten times its median, at least 150 ms. */
+  /** Caps the two above for atomic keys, where a long wait holds up the key: ten times its p10, at least 150 ms. */
   readonly patienceMaxMs: (node: NodeId) => number;
   /** How long the node may take to respond to a slice of a batch: twice its p99 for slices. */
   readonly sliceMs: (node: NodeId) => number;

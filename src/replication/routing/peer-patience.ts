@@ -18,8 +18,8 @@ export function peerPatience(
       const mostMs = Math.max(2 * client.latencyMs(node, 99), FALLBACK_AFTER_MIN_MS);
       return Math.min(mostMs, Math.max(0, leftMs) / 2);
     },
-    // A past stall does not move the median.
-    patienceMaxMs: (node) => Math.max(10 * client.latencyMs(node, 50), FALLBACK_AFTER_MIN_MS),
+    // Every request during a stall is a slow sample, so repeated stalls move even the median.
+    patienceMaxMs: (node) => Math.max(10 * client.latencyMs(node, 10), FALLBACK_AFTER_MIN_MS),
     isSilent: (node) => client.silentForMs(node) >= PEER_SILENT_MS,
     sessionLostMs: () => client.sessionLostMs,
   };

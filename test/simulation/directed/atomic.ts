@@ -43,8 +43,8 @@ const COUNTER_WORLD: Partial<SimOptions> = {
   kinds: { ...KINDS, atomicKeys: 0, counterKeys: 1, windowSeconds: 86_400 },
 };
 
-/** A round waits four times as long as the slowest recent response took, but at most twenty times the median. */
-const SLOW_RESPONSES_MS = [...Array.from({ length: 60 }, () => 900), 4_500];
+/** A round waits four times as long as the slowest recent response took, but at most twenty times the fast ones. */
+const SLOW_RESPONSES_MS = [...Array.from({ length: 240 }, () => 600), 4_500];
 
 /** Votes that `asker` requests of these owners, and their responses. */
 export function votes(asker: number, ...owners: number[]): Match {
