@@ -253,6 +253,7 @@ function createMembership(
       incarnation: data.incarnation,
       config,
       mayVote: () => !dataPlane.get().copyCheck.isPending,
+      blocksWrites: () => dataPlane.get().copyCheck.blocksWrites,
       onReplaced: () => setApart(dataPlane.get().replication, () => undefined),
       onRemoved,
       load: () => {
@@ -323,7 +324,7 @@ function createHttpApp(
       restore: plane.gapCheck.view(),
     }),
     acceptGaps: () => plane.gapCheck.accept(),
-    ready: () => readiness(cluster, data.nodeId, replication.may.showRows, options.tls),
+    ready: () => readiness(cluster, data.nodeId, plane.copyCheck, options.tls),
     backup: backup === undefined ? null : () => backup(VERSION, () => store.commitNow()),
     clusterBackup: {
       syncAll: () => cluster.syncAll(),

@@ -60,6 +60,11 @@ export interface NodeOptions {
   readonly copyBytesPerSecond?: number | string | undefined;
   /** What an acknowledged write survives: a `power` cut (the default), or only a crash of the `process`. */
   readonly durability?: "power" | "process" | undefined;
+  /**
+   * After a restart, serve nothing until every co-owner has confirmed that this database was not rolled back. `ready`
+   * then waits as long as one of them is down. Default: false.
+   */
+  readonly waitForCoOwners?: boolean | undefined;
   /** Origins whose web pages may call this node from a browser, or `*`. */
   readonly corsOrigin?: string | readonly string[] | undefined;
   /** Default: 5000. */

@@ -191,7 +191,7 @@ export class Cluster implements Membership {
   refusesWrites(): boolean {
     const layout = this.layout();
     if (layout === undefined || !layout.document.formed || this.#parts.layouts.frozen) return true;
-    return layout.member(this.self) === undefined;
+    return layout.member(this.self) === undefined || this.#options.blocksWrites?.() === true;
   }
 
   createNamespace(

@@ -196,6 +196,13 @@ export const SERVE_OPTIONS = {
     help: "power: an acknowledged write survives a power cut; process: it survives only a process crash",
     fallback: "power",
   }),
+  waitForCoOwners: option({
+    schema: yesOrNo,
+    want: "true or false",
+    hint: "",
+    help: "After a restart, serve nothing until every co-owner has confirmed that this database was not rolled back",
+    fallback: "false",
+  }),
   corsOrigin: option({
     schema: listOf(webOrigin),
     want: "origins separated by commas, such as https://app.example, or *",

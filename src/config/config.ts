@@ -102,6 +102,7 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       antiEntropyBytesPerSecond: values.antiEntropyBytesPerSecond,
       copyBytesPerSecond: values.copyBytesPerSecond,
       durability: values.durability,
+      waitForCoOwners: values.waitForCoOwners,
       corsOrigins: values.corsOrigin ?? [],
       requestTimeoutMs: values.requestTimeoutMs,
       graceMs: values.graceMs,

@@ -27,6 +27,8 @@ export interface NodeConfig extends ClusterConfig {
   /** STALE_CACHE_BYTES_DEFAULT unless given. */
   readonly staleCacheBytes?: number;
   readonly durability: "power" | "process";
+  /** After a restart the node takes no part in reads or writes until every co-owner has checked its database. */
+  readonly waitForCoOwners?: boolean;
   readonly corsOrigins: readonly string[];
   readonly requestTimeoutMs: number;
   /** How long tombstones and expired values are kept at least: GRACE_DEFAULT_MS unless given. */

@@ -66,7 +66,9 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     mayBeCopy: () => check.get().isPending,
     reapHorizon: (policy, partition) => horizons.get().of(policy, partition),
   });
-  const copyCheck = check.set(new CopyCheck(r, () => cluster.beginRecovery(), awakeClock));
+  // At its first start a node has no earlier state to be rolled back to.
+  const waits = config.waitForCoOwners === true && parts.data.incarnation > 1;
+  const copyCheck = check.set(new CopyCheck(r, () => cluster.beginRecovery(), awakeClock, waits));
   const reaping = createReaping(r, awakeClock, r.graceMs, config.contextEntriesMax);
   horizons.set(reaping.reaping.horizons);
   const { syncHorizons } = reaping;

@@ -1,12 +1,13 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
+import type { CopyCheck } from "../replication/recovery/copy-check.ts";
 
 /** The state that `/readyz` reports: whether this node should get client requests, and if not, why. */
 export function readiness(
   cluster: Cluster,
   self: NodeId,
-  mayShowRows: boolean,
+  copyCheck: Pick<CopyCheck, "isPending" | "awaited">,
   tls?: PeerTlsStatus,
 ): { ready: boolean; reason?: string } {
   const trouble = cluster.trouble() ?? tls?.trouble(otherMembers(cluster, self)) ?? null;
@@ -22,10 +23,15 @@ export function readiness(
     const { members, expect } = layout.document;
     return { ready: false, reason: `waiting for members: ${members.length} of ${expect}` };
   }
+  const { awaited } = copyCheck;
+  if (awaited !== null) {
+    const reason = `waiting for co-owners to confirm that this database is current (--wait-for-co-owners): ${awaited}`;
+    return { ready: false, reason };
+  }
   if (cluster.isBehind || cluster.access.openness() === "unknown") {
     return { ready: false, reason: "fetching access tokens from the other members" };
   }
-  if (!mayShowRows) {
+  if (copyCheck.isPending) {
     return {
       ready: false,
       reason: "checking with the other members that this database is current",

@@ -102,6 +102,17 @@ describe("configuration of serve", () => {
     expect(sources.map((one) => resolve(one).node.autoJoin)).toEqual([true, false, false, false]);
   });
 
+  test("a node waits for its co-owners only if a flag, the environment or the file says so", () => {
+    const sources = [
+      {},
+      { flags: { waitForCoOwners: true } },
+      { environment: { GYRE_WAIT_FOR_CO_OWNERS: "true" } },
+      { file: file({ waitForCoOwners: true }) },
+    ];
+    const values = sources.map((one) => resolve(one).node.waitForCoOwners);
+    expect(values).toEqual([false, true, true, true]);
+  });
+
   test("--replace names one node, and is for a storage node that joins", () => {
     const flags = { replace: "http://[::1]:7071", join: "http://a:7071", clusterSecretFile: "s" };
     expect(resolve({ flags }).node.replace).toBe(flags.replace);

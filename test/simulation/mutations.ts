@@ -5,6 +5,7 @@ import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
 import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RESPONSE_MUTATIONS } from "./mutations-responses.ts";
+import { RESTART_MUTATIONS } from "./mutations-restart.ts";
 import { RING_MUTATIONS } from "./mutations-ring.ts";
 import { SHARD_COPY_MUTATIONS } from "./mutations-shard-copy.ts";
 import { SLICE_MUTATIONS } from "./mutations-slices.ts";
@@ -188,6 +189,7 @@ export const MUTATIONS: readonly Mutation[] = [
     replace: "missing += Math.max(0, 1 - answering);",
   },
   ...REPAIR_MUTATIONS,
+  ...RESTART_MUTATIONS,
   ...RESPONSE_MUTATIONS,
   ...VALUE_MUTATIONS,
   ...SLICE_MUTATIONS,

@@ -168,6 +168,8 @@ export interface SimOptions {
   readonly ring: RingOptions | null;
   /** Overrides the probability of the availability check after healing (availability.ts). */
   readonly outOfReach?: number;
+  /** All nodes run with `--wait-for-co-owners`. */
+  readonly waitForCoOwners?: boolean;
   readonly antiEntropyIntervalMs: number;
   /** 0 for the production interval, which is longer than any run. */
   readonly scrubIntervalMs: number;

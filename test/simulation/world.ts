@@ -353,6 +353,7 @@ export class World {
       secrets: [SECRET],
       cacheBytes: options.cacheBytes,
       durability: options.durability,
+      waitForCoOwners: options.waitForCoOwners === true,
       corsOrigins: [],
       requestTimeoutMs: options.requestTimeoutMs,
       gossipIntervalMs: options.gossipIntervalMs,

@@ -74,4 +74,6 @@ export interface ClusterOptions {
   readonly onRemoved: () => void;
   /** False while this node checks with its peers whether its database was rolled back, and so forgot promises. */
   readonly mayVote: () => boolean;
+  /** True while that check must also keep the node from acknowledging writes (`--wait-for-co-owners`). */
+  readonly blocksWrites?: () => boolean;
 }

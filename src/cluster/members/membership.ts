@@ -58,7 +58,10 @@ export interface Membership {
   /** Whether the node transfers large values in pieces. Others get them whole. Always true for self. */
   takesPieces(node: NodeId): boolean;
   members(): readonly MemberStatus[];
-  /** True while formation may replace the layout. Puts then get 503 `not_formed` with Retry-After. */
+  /**
+   * True while formation may replace the layout, or the node waits for its co-owners after a restart. Puts then get 503
+   * `not_formed` with Retry-After.
+   */
   refusesWrites(): boolean;
   /** Decides a layout with the new namespace. Resolves when this node has adopted it. */
   createNamespace(

@@ -39,7 +39,10 @@ function ofVoters({ document: { voters }, reports }: Poll): readonly Finding[] {
   const unable = voters.filter((node) => reports.get(node)?.mayVote !== true);
   if (voters.length - unable.length >= majorityOf(voters.length)) return [];
   return unable.map((node) => {
-    const state = reports.get(node) == null ? "is unreachable" : "is recovering its layout";
+    const state =
+      reports.get(node) == null
+        ? "is unreachable"
+        : "is recovering its layout, or waiting for its co-owners";
     return found("no-majority", node, `this voter ${state}`);
   });
 }

@@ -21,6 +21,7 @@ import type { Worker } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
 import { membersOf } from "../routing/storage-members.ts";
 import { ACTOR_SEEN, type Seen } from "./actors-seen.ts";
+import { CoOwnerWait } from "./co-owner-wait.ts";
 import { setApart } from "./set-apart.ts";
 
 type Deps = Needs<
@@ -30,6 +31,8 @@ type Deps = Needs<
 const ASK_TIMEOUT_MS = 1_000;
 /** The retry delay while a member has not responded (addresses are still unknown at startup) or the disk is full. */
 const ASK_AGAIN_MS = 100;
+/** The retry delay for a co-owner that has missed the usual wait, and may stay down for hours. */
+const ASK_LATE_AGAIN_MS = 500;
 
 /** Checks with all members at startup, then with a few at a time for as long as the node runs. */
 export class CopyCheck implements Worker {
@@ -44,6 +47,8 @@ export class CopyCheck implements Worker {
   readonly #clock: MachineClock;
   readonly #startedMs: number;
   readonly #met = new Set<NodeId>();
+  /** Null if co-owners get no more time than other members. */
+  readonly #coOwnerWait: CoOwnerWait | null;
   /** Never reset. On a full disk the process cannot exit until the mark is stored, and the check stays pending. */
   #isCopy = false;
   /** The epoch end last reported to members. */
@@ -55,8 +60,10 @@ export class CopyCheck implements Worker {
   /**
    * @param onCopy stores whatever else must be durable before a copy exits.
    * @param clock never overestimates a duration. The clock of `r` jumps when the wall clock is set at boot.
+   * @param waitsForCoOwners the startup check lasts until every co-owner has responded.
    */
-  constructor(r: Deps, onCopy: () => void, clock: MachineClock) {
+  constructor(r: Deps, onCopy: () => void, clock: MachineClock, waitsForCoOwners = false) {
+    this.#coOwnerWait = waitsForCoOwners ? new CoOwnerWait(r) : null;
     this.#r = r;
     this.#onCopy = onCopy;
     this.#opened = { epochEnd: r.store.epochEnd, sequence: r.store.lastSequence() };
@@ -75,6 +82,16 @@ export class CopyCheck implements Worker {
     return layout.member(self)?.role !== "gateway" && membersOf(layout, self).length > 0;
   }
 
+  /** True while a node that waits for its co-owners must not even acknowledge a write. */
+  get blocksWrites(): boolean {
+    return this.#coOwnerWait !== null && this.isPending;
+  }
+
+  /** Names the co-owners that keep the check pending beyond its usual time. Null if there are none. */
+  get awaited(): string | null {
+    return this.#coOwnerWait?.awaited ?? null;
+  }
+
   async step(): Promise<number> {
     if (this.#isCopy) this.#giveUp();
     const { membership, self } = this.#r;
@@ -86,6 +103,7 @@ export class CopyCheck implements Worker {
     if (this.#isAsking && unmet.some((node) => !this.#met.has(node)) && this.#isPatient()) {
       return ASK_AGAIN_MS;
     }
+    if (this.#isAsking && this.#coOwnerWait?.goesOn(this.#met) === true) return ASK_LATE_AGAIN_MS;
     this.#isAsking = false;
     // Announce the new start to all members at once.
     return this.#countStart() ? 1 : COPY_CHECK_INTERVAL_MS;

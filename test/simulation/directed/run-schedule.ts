@@ -14,6 +14,7 @@ import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
 import { REQUEST_SCHEDULES } from "./requests.ts";
+import { RESTART_WAIT_SCHEDULES } from "./restart-wait.ts";
 import { ROLLBACK_SCHEDULES } from "./rollbacks.ts";
 import { type Schedule, worldOf } from "./schedule.ts";
 import { SLICE_SCHEDULES } from "./slices.ts";
@@ -33,6 +34,7 @@ export const SCHEDULES = [
   ...CLOCK_SCHEDULES,
   ...BACKUP_SCHEDULES,
   ...ROLLBACK_SCHEDULES,
+  ...RESTART_WAIT_SCHEDULES,
   ...SLICE_SCHEDULES,
   ...ATOMIC_SCHEDULES,
   ...WATCH_SOURCE_SCHEDULES,
