@@ -150,7 +150,8 @@ function loggerOf(
 /** Under @hono/node-server, abort through its response object: the adapter would log a stream error to the console. */
 function infoOf(context: unknown): Parameters<ClientFetch>[1] {
   const { outgoing } = (context ?? {}) as { readonly outgoing?: { destroy?(): void } };
-  return outgoing?.destroy === undefined ? {} : { breakOff: () => outgoing.destroy?.() };
+  if (outgoing?.destroy === undefined) return { isDirect: true };
+  return { isDirect: true, breakOff: () => outgoing.destroy?.() };
 }
 
 /** `fetch` without a network. */

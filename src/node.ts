@@ -171,7 +171,7 @@ export function createNode(options: NodeOptions): GyreNode {
     admitPeer: peer.admit,
     start: () => {
       cluster.start();
-      const workers = [...plane.workers(), ...markWorkers];
+      const workers = [...plane.workers(), ...markWorkers, app.worker];
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
     announceStop: () => cluster.announceStop(),

@@ -37,6 +37,7 @@ export interface PeerListenOptions {
  * `breakOff`: closes the connection in mid-response, where a failing stream would have side effects.
  * `isBodyOurs`: the handler owns the chunks of a streamed body.
  * `isHost`: the request comes from the embedding application, not from a client.
+ * `isDirect`: the embedding application has passed the request on, so it has not waited in a socket of the node.
  */
 export type ClientFetch = (
   request: Request,
@@ -56,6 +57,7 @@ export type ClientFetch = (
     readonly breakOff?: () => void;
     readonly isBodyOurs?: true;
     readonly isHost?: true;
+    readonly isDirect?: true;
   },
 ) => Promise<Response> | Response;
 

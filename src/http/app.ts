@@ -8,6 +8,7 @@ import { TrieRouter } from "hono/router/trie-router";
 import { bytesToHex } from "../core/base/bytes.ts";
 import { UPLOADS_BYTES_MAX } from "../core/base/limits.ts";
 import type { Logger } from "../env/logger.ts";
+import type { Worker } from "../env/worker.ts";
 import type { Operation } from "../service/metrics.ts";
 import { Auth } from "./auth/auth.ts";
 import { parseCorsOrigin } from "./auth/cors-origins.ts";
@@ -31,6 +32,7 @@ import {
   thrownResponse,
 } from "./message/http-request.ts";
 import { BATCH_PREFIX, KEYS_PREFIX, KV_PREFIX, WATCH_PREFIX } from "./message/paths.ts";
+import { PauseBacklog } from "./message/pause-backlog.ts";
 import { HttpProblem } from "./message/problem.ts";
 import { UploadBudget } from "./message/upload-budget.ts";
 import { targetOf } from "./request/target.ts";
@@ -59,6 +61,8 @@ export interface HttpApp {
   fetch(request: Request, info?: RequestInfo): Response | Promise<Response>;
   /** All routes. /openapi.json must list the same. */
   readonly routes: readonly Route[];
+  /** Must run for the app to notice a pause of the process. */
+  readonly worker: Worker;
 }
 
 interface Bindings {
@@ -70,7 +74,8 @@ export function createApp(given: HttpDeps): HttpApp {
   const auth = new Auth(deps);
   const parts: HttpParts = { deps, auth, representations: new Representations(deps.env.hasher) };
   const kv = new KvRoutes(parts);
-  const openRequest = createRequestOpener(deps);
+  const backlog = new PauseBacklog(deps.env);
+  const openRequest = createRequestOpener(deps, backlog);
   const routes = [
     ...kv.routes(),
     listRoute(parts),
@@ -103,7 +108,7 @@ export function createApp(given: HttpDeps): HttpApp {
       releaseBody(req);
     }
   };
-  return { fetch, routes: [...routes, ...cloudflareRoutes(parts)] };
+  return { fetch, routes: [...routes, ...cloudflareRoutes(parts)], worker: backlog };
 }
 
 /** Requests that match no route count too, under the operation that they were meant for. */
@@ -184,7 +189,7 @@ type RequestOpener = (
 ) => HttpRequest | Response | Promise<Response>;
 
 /** Gives every request its id and start time before anything can fail. */
-function createRequestOpener(deps: HttpDeps): RequestOpener {
+function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpener {
   const { env, config } = deps;
   const guard = createOriginGuard({
     ownUrl: config.url,
@@ -211,6 +216,7 @@ function createRequestOpener(deps: HttpDeps): RequestOpener {
       requestId: prefix + (count++).toString(36),
       startedMs: env.clock.monotonicMs(),
       isHost: info?.isHost === true,
+      backlog: info?.isHost === true || info?.isDirect === true ? null : backlog,
       respond: info?.respond ?? respondPlainly,
       respondLive: info?.respondLive,
       env,

@@ -8,6 +8,7 @@ import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica
 import { changeRequest, demandChanges } from "./changes.ts";
 import type { ServiceParts } from "./deps.ts";
 import type {
+  Arrival,
   BatchOperation,
   ChangeFields,
   NamespaceInput,
@@ -15,6 +16,7 @@ import type {
   ValueFields,
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
+import { refuseIfLate } from "./late-writes.ts";
 import {
   type Changed,
   changeOutcome,
@@ -46,7 +48,7 @@ export interface BatchInput<Result> extends NamespaceInput {
   open(): BatchSource<Result>;
 }
 
-export interface BatchSource<Result> {
+export interface BatchSource<Result> extends Arrival {
   readonly reads?: Options;
   readonly writes?: Options;
   /** Each operation that starts in time gets a whole timeout, for a caller that waits longer than one batch. */
@@ -265,6 +267,7 @@ class BatchRun<Result> {
     const plain = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
     const request =
       target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, fields) : plain;
+    refuseIfLate(request, this.#batch.source);
     const done = await parts.store.put(request);
     this.#noteUnsettled(target, done);
     return this.#finish(writeOutcome(parts, target, this.#session, request, done));
@@ -278,6 +281,7 @@ class BatchRun<Result> {
     const request = changeRequest(parts, permit, target, head, fields);
     // A value that was taken must be delivered, even beyond the limit. So a take is refused before it starts, or never.
     if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
+    refuseIfLate(request, source);
     const done = await parts.resentAdds.change(request, fields);
     if (done.status === "taken") {
       this.#responseBytes +=

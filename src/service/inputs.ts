@@ -26,7 +26,12 @@ export interface NamespaceInput {
   readonly session?: string | null;
 }
 
-export interface KeyInput extends NamespaceInput {
+export interface Arrival {
+  /** Whether the request may have waited through a long pause of this node. Absent if it cannot have. */
+  mayPredatePause?(): boolean;
+}
+
+export interface KeyInput extends NamespaceInput, Arrival {
   readonly key: string;
   readonly options?: Options | null;
 }

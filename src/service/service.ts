@@ -25,6 +25,7 @@ import type {
   WatchInput,
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
+import { refuseIfLate } from "./late-writes.ts";
 import { listPage, type Page } from "./list.ts";
 import { OperationMetrics } from "./metrics.ts";
 import {
@@ -157,6 +158,7 @@ export class Service {
       const plain = { ...head, context, ifMatch, ifNoneMatch, content };
       const request =
         target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, input) : plain;
+      refuseIfLate(request, input);
       return writeOutcome(parts, target, target.session, request, await parts.store.put(request));
     } catch (error) {
       return refused(error);
@@ -177,6 +179,7 @@ export class Service {
       const request = changeRequest(parts, permit, target, head, input);
       const finished = input.finish?.();
       if (finished !== undefined) await finished;
+      refuseIfLate(request, input);
       const done = await parts.resentAdds.change(request, input);
       return changeOutcome(parts, target, target.session, request, done);
     } catch (error) {

@@ -140,6 +140,15 @@ export const RECEIPT_LIFE_MS = 120_000;
  * client's write without an issue time, 503 overloaded.
  */
 export const RECEIPTS_MAX = 1024;
+/**
+ * After a longer pause a node refuses the undated atomic writes that may have waited through it. A shorter one, added
+ * to the minute of retries, ends well within a receipt's life.
+ */
+export const LONG_PAUSE_MS = 30_000;
+/** How long it goes on refusing them once it has emptied its accept queue. */
+export const BACKLOG_MIN_MS = 2_000;
+/** The longest that it does so if they keep arriving. Then it accepts them again. */
+export const BACKLOG_MAX_MS = 20_000;
 /** Counter adds whose write id a node remembers: 2 MB, or seconds of a busy node. More: it forgets the oldest. */
 export const RESENT_ADDS_MAX = 4096;
 /** Bytes of taken values that a key keeps for retries: one of the largest. More: retries of the oldest get 409. */

@@ -1,4 +1,5 @@
 /** Bulk puts and deletes. The whole body is checked before the first write, and then runs as a series of batches. */
+
 import {
   BATCH_OPS_MAX,
   CLOUDFLARE_BULK_BYTES_MAX,
@@ -11,6 +12,7 @@ import { allowKey, demandNamespace } from "../../service/permissions.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import { feedBody } from "../body/feed-body.ts";
+import { mayPredatePause } from "../message/http-request.ts";
 import { inItem, KeysParser, PairsParser } from "./bulk-bodies.ts";
 import type { Call } from "./call.ts";
 import { CallOptions } from "./keys.ts";
@@ -105,6 +107,7 @@ async function writeSome(
       writes: new CallOptions(call),
       mayEndLate: true,
       receive: () => Promise.resolve({ operations, bytes }),
+      mayPredatePause: () => mayPredatePause(call.req),
       valueCost: () => 0,
       render: (outcome) => (outcome.kind === "refused" ? outcome : null),
     }),

@@ -1,4 +1,5 @@
 /** Operations on single keys, and listings, as both protocols need them. All throw an HttpProblem or a Refusal. */
+
 import { concatBytes } from "../../core/base/bytes.ts";
 import {
   CLOUDFLARE_FORM_EXTRA_BYTES,
@@ -18,7 +19,12 @@ import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import { announcedBytes } from "../body/body-stream.ts";
 import { feedBody } from "../body/feed-body.ts";
 import { readValue } from "../body/value-body.ts";
-import { type HeaderRecord, plainHeaders, segmentsResponse } from "../message/http-request.ts";
+import {
+  type HeaderRecord,
+  mayPredatePause,
+  plainHeaders,
+  segmentsResponse,
+} from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
 import { VALUE_CSP } from "../response/representation.ts";
 import type { Call } from "./call.ts";
@@ -50,7 +56,9 @@ export class CallOptions implements Options {
 }
 
 function keyInput(call: Call, staleSeconds: number | null = null): KeyInput {
-  return { namespace: call.namespace, key: call.key, options: new CallOptions(call, staleSeconds) };
+  const { namespace, key, req } = call;
+  const options = new CallOptions(call, staleSeconds);
+  return { namespace, key, options, mayPredatePause: () => mayPredatePause(req) };
 }
 
 export async function readKey(call: Call, staleSeconds: number | null): Promise<Read> {

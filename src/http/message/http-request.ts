@@ -6,6 +6,7 @@ import type { LiveBody } from "../../env/live-body.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
 import { type Refusal, refusalOf } from "../../service/refusal.ts";
 import type { HeaderReader, WireHeaders } from "./header-reader.ts";
+import type { PauseBacklog } from "./pause-backlog.ts";
 import { HttpProblem, PROBLEM_CODES, problemOf } from "./problem.ts";
 import {
   beginSegments,
@@ -40,6 +41,8 @@ export interface RequestInfo {
   readonly isBodyOurs?: true;
   /** The request comes from the application that embeds this node, and needs no access token. */
   readonly isHost?: boolean;
+  /** The application has passed it on by a call, so it has not waited in a socket of this node. Implied by `isHost`. */
+  readonly isDirect?: boolean;
 }
 
 /**
@@ -76,6 +79,8 @@ export interface HttpRequest {
   readonly requestId: string;
   readonly startedMs: number;
   readonly isHost: boolean;
+  /** Null for a direct call. */
+  readonly backlog: PauseBacklog | null;
   readonly respond: Respond;
   /** These five are described in RequestInfo. */
   readonly respondLive?: RequestInfo["respondLive"];
@@ -92,6 +97,11 @@ export interface HttpRequest {
   lease: UploadLease | null;
   /** Headers for every response; null unless the request came from an allowed foreign origin. */
   readonly cors: Readonly<Record<string, string>> | null;
+}
+
+/** See Arrival in src/service/inputs.ts. */
+export function mayPredatePause({ backlog, startedMs }: HttpRequest): boolean {
+  return backlog?.includes(startedMs) === true;
 }
 
 export type HeaderRecord = Record<string, string>;

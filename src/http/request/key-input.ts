@@ -8,7 +8,7 @@ import type { WriteId } from "../../service/resent-adds.ts";
 import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import { metadataTooLong } from "../../service/writes.ts";
 import { readValue } from "../body/value-body.ts";
-import type { HttpRequest } from "../message/http-request.ts";
+import { type HttpRequest, mayPredatePause } from "../message/http-request.ts";
 import { parseIfMatch, parseIfNoneMatch } from "./entity-tags.ts";
 import { isEncodedLonger, type KeyPath } from "./key-path.ts";
 import { parseExpiry, parseInteger, QueryOptions } from "./options.ts";
@@ -98,6 +98,10 @@ export class HttpWriteInput extends HttpKeyInput implements PutInput {
 
   get announcedBytes(): number {
     return Number(this.req.headers.get("content-length"));
+  }
+
+  mayPredatePause(): boolean {
+    return mayPredatePause(this.req);
   }
 
   /** Only this sends `100 Continue`, so a client that is refused earlier need not upload the body. */

@@ -1,4 +1,5 @@
 /** `POST /v1/batch/{ns}`: up to 1,000 independent operations, each with its own status. */
+
 import type { Permit } from "../../core/access/permit.ts";
 import { BATCH_BYTES_MAX } from "../../core/base/limits.ts";
 import type { ItemOutcome } from "../../service/batch.ts";
@@ -9,6 +10,7 @@ import { HttpBatchOperation } from "../batch/batch-item.ts";
 import { feedBody } from "../body/feed-body.ts";
 import {
   type HttpRequest,
+  mayPredatePause,
   plainHeaders,
   problemResponse,
   segmentsResponse,
@@ -47,6 +49,7 @@ async function batch(parts: HttpParts, req: HttpRequest, permit: Permit): Promis
         reads: new QueryOptions(query, "r"),
         writes: new QueryOptions(query, "w"),
         receive: () => readOperations(req, form),
+        mayPredatePause: () => mayPredatePause(req),
         valueCost: form.valueCost,
         render: (outcome) => itemJson(parts, form, outcome),
       };
