@@ -3,7 +3,7 @@
  * and one nemesis. Needs root on Linux.
  *
  *     npm run chaos -- [--nemesis NAME,...|all] [--runs 1] [--seconds 60] [--runtime node|bun] [--seed N]
- *                      [--released none,07863ab,4469833] [--keep DIR] [--results FILE] [--docs docs/development/chaos.md]
+ *                      [--released none,COMMIT,...] [--keep DIR] [--results FILE] [--docs docs/development/chaos.md]
  *     npm run chaos -- --nemesis stall [--seconds 600]     no healthy node is ever believed down (stall.ts)
  *
  * `--results` adds each run to a file, one line of JSON for each; the table is then of all runs in it, so that a long
@@ -16,7 +16,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../e2e/released-program.ts";
+import { RELEASE_0_1, RELEASES, takeReleased } from "../e2e/released-program.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { type KeptRun, keepRun, keptRuns } from "./kept-runs.ts";
 import { NEMESES, type Nemesis } from "./nemeses.ts";
@@ -37,7 +37,7 @@ const values = await readCommandLine({
     },
     released: {
       type: "choices",
-      of: ["none", RELEASE_0_1, RELEASE_0_2],
+      of: ["none", ...RELEASES],
       default: "none",
       description: "The release that one node in each region still runs, one run for each",
     },

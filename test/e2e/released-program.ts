@@ -10,6 +10,10 @@ import { gyreCommand, type Runtime } from "./dev-cluster.ts";
 export const RELEASE_0_1 = "07863ab";
 /** Version 0.2.0, storage format 4. */
 export const RELEASE_0_2 = "4469833";
+/** The first release with atomic keys, counters and watch. Storage format 5, once a namespace has a kind. */
+export const RELEASE_KINDS = "6917e790";
+/** Oldest first. */
+export const RELEASES = [RELEASE_0_1, RELEASE_0_2, RELEASE_KINDS] as const;
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export interface ReleasedProgram {

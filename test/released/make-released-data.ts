@@ -7,15 +7,19 @@
 import {
   RELEASE_0_1,
   RELEASE_0_2,
+  RELEASE_KINDS,
+  RELEASES,
   type ReleasedProgram,
   takeReleased,
 } from "../e2e/released-program.ts";
-import { publicNames, writeReleasedNames } from "./public-names.ts";
+import { NAMED_RELEASES, publicNames, writeReleasedNames } from "./public-names.ts";
 import { writeReleasedData } from "./released-data.ts";
 import { makeCluster, makeMemberAndRestored, makeSingleNode, type Release } from "./scenarios.ts";
 
-async function makeData(program: ReleasedProgram, commit: string): Promise<string> {
-  const release: Release = { program, format: commit === RELEASE_0_1 ? 2 : 4 };
+const FORMATS = { [RELEASE_0_1]: 2, [RELEASE_0_2]: 4, [RELEASE_KINDS]: 5 } as const;
+
+async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
+  const release: Release = { program, format: FORMATS[commit] };
   const nodes = { sole: await makeSingleNode(release), ...(await makeMemberAndRestored(release)) };
   const cluster = release.format === 2 ? undefined : await makeCluster(release);
   return `${writeReleasedData(commit, { madeAtMs: Date.now(), nodes, cluster })} bytes`;
@@ -36,9 +40,8 @@ async function makeNames({ root }: ReleasedProgram, commit: string): Promise<str
 }
 
 const FIXTURES = [
-  { file: `${RELEASE_0_1}.json.br`, commit: RELEASE_0_1, make: makeData },
-  { file: `${RELEASE_0_2}.json.br`, commit: RELEASE_0_2, make: makeData },
-  { file: `${RELEASE_0_2}.names.txt`, commit: RELEASE_0_2, make: makeNames },
+  ...RELEASES.map((commit) => ({ file: `${commit}.json.br`, commit, make: makeData })),
+  ...NAMED_RELEASES.map((commit) => ({ file: `${commit}.names.txt`, commit, make: makeNames })),
 ];
 
 async function main(files: readonly string[]): Promise<number> {

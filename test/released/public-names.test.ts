@@ -6,14 +6,13 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { fileURLToPath } from "node:url";
 import { loadAll } from "../../src/cli/catalog.ts";
 import { environmentName, SERVE_OPTION_KEYS } from "../../src/config/config-options.ts";
-import { RELEASE_0_2 } from "../e2e/released-program.ts";
-import { publicNames, readReleasedNames } from "./public-names.ts";
+import { NAMED_RELEASES, publicNames, readReleasedNames } from "./public-names.ts";
 
 setDefaultTimeout(180_000);
 
 // The names are the same on every runtime, and the compiler's API needs Node.
 test.skipIf("Bun" in globalThis || "Deno" in globalThis)(
-  `today's program offers every public name of ${RELEASE_0_2}`,
+  `today's program offers every public name of ${NAMED_RELEASES.join(" and ")}`,
   async () => {
     const root = fileURLToPath(new URL("../../", import.meta.url));
     const today = new Set(
@@ -21,6 +20,8 @@ test.skipIf("Bun" in globalThis || "Deno" in globalThis)(
         ...{ root, loadCommands: loadAll, configKeys: SERVE_OPTION_KEYS, environmentName },
       }),
     );
-    expect(readReleasedNames(RELEASE_0_2).filter((name) => !today.has(name))).toEqual([]);
+    expect(NAMED_RELEASES.flatMap(readReleasedNames).filter((name) => !today.has(name))).toEqual(
+      [],
+    );
   },
 );

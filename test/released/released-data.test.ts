@@ -12,7 +12,7 @@ import { restoreData, verifyData } from "../../src/offline/data-tools.ts";
 import { dotText } from "../../src/replication/get/explain.ts";
 import type { Store } from "../../src/storage/store.ts";
 import { HEADER_BYTES, readFileHeader } from "../../src/storage/values/piece-format.ts";
-import { RELEASE_0_1, RELEASE_0_2 } from "../e2e/released-program.ts";
+import { RELEASES } from "../e2e/released-program.ts";
 import { until } from "../e2e/requests.ts";
 import { openTestDirectory } from "../support/data-directories.ts";
 import { createTestHasher } from "../support/hasher.ts";
@@ -32,6 +32,7 @@ import {
   unpack,
 } from "./released-data.ts";
 import { HINTED_KEYS, hintedValue } from "./sample-data.ts";
+import { COUNTER, NUMBER } from "./sample-kinds.ts";
 import { clockAfter, type GetWithToken, ORIGIN, TodaysNodes } from "./todays-nodes.ts";
 
 /** Five nodes share one thread in the cluster test. It takes seconds, but a minute on an overloaded machine. */
@@ -41,7 +42,7 @@ setDefaultTimeout(TIMEOUT_MS);
 const EXPLAIN = "/v1/cluster/explain/";
 const hasher = await createTestHasher();
 const drivers = await sqliteDrivers();
-const releases = [RELEASE_0_1, RELEASE_0_2].map((commit) => ({
+const releases = RELEASES.map((commit) => ({
   commit,
   ...readReleasedData(commit),
 }));
@@ -93,6 +94,14 @@ async function expectAccess(get: GetWithToken, checks: readonly AccessCheck[] = 
   }
 }
 
+/** Adds to an atomic key and to a counter, if the release stored any. Both must go on from their old totals. */
+async function expectAddsGoOn(send: GetWithToken, responses: Responses): Promise<void> {
+  for (const { path, total } of [NUMBER, COUNTER].filter(({ path }) => path in responses)) {
+    const response = await send(`${path}&add=1`, undefined, { method: "POST" });
+    expect({ path, body: await response.text() }).toEqual({ path, body: String(total + 1) });
+  }
+}
+
 /** The fields of `/v1/cluster/change` and `/v1/cluster` that say whether background work is left. */
 interface Progress {
   readonly state?: string;
@@ -117,9 +126,9 @@ async function untilSettled(get: Get): Promise<void> {
 
 /** A node responds with 503 while it starts or takes back restored rows, and after its process has stalled for a second. */
 function waitingForReady(get: GetWithToken): GetWithToken {
-  return (path, token) =>
+  return (path, token, asked) =>
     until(`${path} to be served`, async () => {
-      const response = await get(path, token);
+      const response = await get(path, token, asked);
       if (response.status !== 503) return response;
       await response.arrayBuffer();
       return undefined;
@@ -159,6 +168,7 @@ describe.each(
     unpack(sole, directory.path);
     const get = waitingForReady(today.start(directory.path, sole));
     await expectResponses(get, sole.answers);
+    await expectAddsGoOn(get, sole.answers);
     await expectAccess(get, sole.access);
   });
 
@@ -219,6 +229,7 @@ describe.each(
     }
     // The last two are the node that was down and the one that was joining.
     for (const get of gets.slice(-2)) await expectResponses(get, cluster.responses);
+    for (const get of gets.slice(-1)) await expectAddsGoOn(get, cluster.responses);
   });
 });
 

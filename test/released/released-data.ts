@@ -20,7 +20,7 @@ const BODY_BYTES_MAX = 200;
 /** What a client sees of a value besides its bytes. */
 const HEADERS = [
   ...["content-type", "etag", "cache-control", "gyre-metadata", "gyre-expires"],
-  ...["gyre-siblings", "gyre-deleted-siblings"],
+  ...["gyre-siblings", "gyre-deleted-siblings", "gyre-revision"],
 ];
 
 export interface ReleasedData {

@@ -4,7 +4,7 @@ import type { AccessCheck } from "./released-data.ts";
 
 /** Written while one node is down, so that some of them are stored as hints for it. */
 export const HINTED_KEYS = Array.from({ length: 24 }, (_, i) => `hinted-${i}`);
-const TEN_YEARS_SECONDS = 315_360_000;
+export const TEN_YEARS_SECONDS = 315_360_000;
 /** Numbers that JSON.parse and JSON.stringify would change. */
 const METADATA = [
   '{"big":9007199254740993,"huge":1e308,"tiny":5e-324,"exponent":1E5,"decimal":1.10,"minus":-0}',
@@ -74,7 +74,7 @@ export class Writer {
   }
 }
 
-/** Stores every kind of row that both releases know. */
+/** Stores every kind of row that all releases know. */
 export async function writeSampleData(writer: Writer): Promise<void> {
   await writer.put("expired", "for a moment", { query: "consistency=all&ttl=0.2" });
   const values = {

@@ -25,6 +25,7 @@ import {
   writeSampleData,
   writeTokens,
 } from "./sample-data.ts";
+import { writeKinds } from "./sample-kinds.ts";
 
 const FLAGS = ["--partitions", "16", "--request-timeout-ms", "3000"];
 const REGIONS = ["eu", "us"];
@@ -34,8 +35,8 @@ const SLOW_COPY_BYTES_PER_SECOND = 64 * 1024;
 
 export interface Release {
   readonly program: ReleasedProgram;
-  /** Format 4 added files for large values, access tokens and rebalancing. */
-  readonly format: 2 | 4;
+  /** Format 4 added files for large values, access tokens and rebalancing. Format 5 added atomic keys and counters. */
+  readonly format: 2 | 4 | 5;
 }
 
 /** A cluster of one on Node, backed up and then killed, so that its last writes are only in the WAL. */
@@ -49,21 +50,22 @@ export async function makeSingleNode({ program, format }: Release): Promise<Rele
     const node = cluster.node(0);
     const writer = new Writer(node.url);
     await writeSampleData(writer);
+    const kinds = format >= 5 ? await writeKinds(writer) : [];
     let access: AccessCheck[] = [];
-    if (format === 4) {
+    if (format >= 4) {
       await writeLargeValues(writer);
       writer.token = await createAdminToken(command, cluster);
       access = await writeTokens(writer);
     }
     await writer.send("/v1/backups", 201, { method: "POST" });
     await writer.put("after-the-backup", "in the log");
-    if (format === 4) await writer.put("after-the-backup-large", largeValue("late"));
+    if (format >= 4) await writer.put("after-the-backup-large", largeValue("late"));
     const paths = [
       ...[...writer.keys].flatMap((key) => [
         `/v1/kv/${key}&conflict=siblings`,
         `/v1/cluster/explain/${key}`,
       ]),
-      ...[...LISTS, "/v1/cluster", ...(format === 4 ? ["/v1/tokens"] : [])],
+      ...[...kinds, ...LISTS, "/v1/cluster", ...(format >= 4 ? ["/v1/tokens"] : [])],
     ];
     const responses = await read(node, paths, writer.token);
     await kill([node]);
@@ -85,7 +87,7 @@ export async function makeMemberAndRestored({ program, format }: Release) {
     const node = cluster.node(0);
     const writer = new Writer(node.url);
     await writeSampleData(writer);
-    if (format === 4) await writeLargeValues(writer);
+    if (format >= 4) await writeLargeValues(writer);
     const backup = await writer.send("/v1/backups", 201, { method: "POST" });
     const restored = join(cluster.directory, "restored");
     await runGyre(command, "restore", jsonOf<{ path: string }>(backup).path, "--data", restored);
@@ -129,9 +131,9 @@ async function runAlone(command: readonly string[], cluster: ServeCluster, data:
 
 /**
  * A cluster that has grown from three nodes to four, and is killed while it rebalances to five. One node went down first, so the
- * others hold hints for it, large values among them. REQUIRES: format 4.
+ * others hold hints for it, large values among them. REQUIRES: format 4 or later.
  */
-export async function makeCluster({ program }: Release): Promise<ReleasedCluster> {
+export async function makeCluster({ program, format }: Release): Promise<ReleasedCluster> {
   const command = program.command("bun");
   const cluster = new ServeCluster({
     ...{ nodes: 5, founders: 3, regions: REGIONS, program: () => command },
@@ -144,6 +146,7 @@ export async function makeCluster({ program }: Release): Promise<ReleasedCluster
     const writer = new Writer(node.url);
     await writeSampleData(writer);
     await writeLargeValues(writer);
+    const kinds = format >= 5 ? await writeKinds(writer) : [];
     const body = JSON.stringify({ policy: { regions: { eu: 1, us: 1 } } });
     await writer.send("/v1/namespaces/regional", 201, { method: "PUT", body });
     await writer.put("text", "in both regions", { namespace: "regional" });
@@ -160,7 +163,7 @@ export async function makeCluster({ program }: Release): Promise<ReleasedCluster
       await writer.put(key, i % 4 === 0 ? largeValue(key) : hintedValue(key), { query: "w=3" });
     }
     const gets = [...writer.keys].map((key) => `/v1/kv/${key}&conflict=siblings&r=1`);
-    const responses = await read(node, [...gets, ...LISTS, "/v1/tokens"], writer.token);
+    const responses = await read(node, [...gets, ...kinds, ...LISTS, "/v1/tokens"], writer.token);
     await untilChangeShows(node, /"state":"copying"/);
     await kill(cluster.nodes);
     const nodes = [];

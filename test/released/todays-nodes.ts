@@ -9,6 +9,7 @@ import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { type Transport, TransportError } from "../../src/env/transport.ts";
 import { createNode, type GyreNode } from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
+import type { Asked } from "../e2e/requests.ts";
 import { recordingLogger } from "../support/store-bench.ts";
 import type { ReleasedNode } from "./released-data.ts";
 
@@ -25,8 +26,8 @@ export function clockAfter(madeAtMs: number): Env["clock"] {
   };
 }
 
-/** Sends a GET with an access token; an empty one is not sent. */
-export type GetWithToken = (path: string, token?: string) => Promise<Response>;
+/** Sends a request, by default a GET, with an access token; an empty one is not sent. */
+export type GetWithToken = (path: string, token?: string, asked?: Asked) => Promise<Response>;
 
 type World = Pick<Env, "clock" | "hasher"> & { readonly driver: SqliteDriver };
 
@@ -72,10 +73,10 @@ export class TodaysNodes {
     });
     this.#byPeerUrl.set(place.peerUrl, node);
     node.start();
-    return async (target, token = defaultToken) => {
+    return async (target, token = defaultToken, asked = {}) => {
       const auth = token ? { authorization: `Bearer ${token}` } : {};
-      const headers = { accept: "application/json", ...auth };
-      return await node.fetch(new Request(ORIGIN + target, { headers }));
+      const headers = { accept: "application/json", ...auth, ...asked.headers };
+      return await node.fetch(new Request(ORIGIN + target, { ...asked, headers }));
     };
   }
 
