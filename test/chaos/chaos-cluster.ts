@@ -20,6 +20,7 @@ export interface NodeView {
   readonly self: string;
   readonly nodes: readonly {
     readonly id: string;
+    readonly url: string;
     readonly state: string;
     readonly hints?: { readonly count: number };
   }[];
@@ -104,12 +105,14 @@ export class ChaosCluster {
     await Promise.all(this.nodes.map((node) => node.ready()));
   }
 
-  async untilAllUp(timeoutMs: number): Promise<void> {
-    for (const node of this.nodes) {
+  /** Resolves when all nodes but the `dead` see each other up. */
+  async untilAllUp(timeoutMs: number, dead: readonly number[] = []): Promise<void> {
+    const alive = this.nodes.filter(({ number }) => !dead.includes(number));
+    for (const node of alive) {
       const probe = async (): Promise<true | undefined> => {
         const view = await this.viewOf(node);
-        const up = view?.nodes.filter(({ state }) => state === "up").length ?? 0;
-        return up === NODES ? true : undefined;
+        const up = view?.nodes.filter(({ state }) => state === "up").map(({ url }) => url) ?? [];
+        return alive.every(({ url }) => up.includes(url)) ? true : undefined;
       };
       await until(`node ${node.number} to see all nodes up`, probe, timeoutMs);
     }

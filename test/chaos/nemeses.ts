@@ -1,8 +1,16 @@
 /** The faults injected while the clients run. Each nemesis strikes repeatedly until it is stopped. */
+import { RECEIPT_LIFE_MS } from "../../src/core/base/limits.ts";
 import { type ChaosCluster, NODES, REGIONS } from "./chaos-cluster.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import { resized } from "./resized.ts";
-import type { Strike } from "./strike.ts";
+import { below, between, impair, rest, type Strike, shuffled } from "./strike.ts";
+import {
+  brieflyAhead,
+  restartedWrong,
+  strobed,
+  wrongBesideDead,
+  wrongWithOnePeer,
+} from "./wrong-clocks.ts";
 
 export interface Nemesis {
   readonly name: string;
@@ -15,24 +23,8 @@ export interface Nemesis {
   readonly strike: (strike: Strike) => Promise<void>;
 }
 
-const ALL = Array.from({ length: NODES }, (_, number) => number);
-
-function below({ random }: Strike, limit: number): number {
-  return Math.floor(random() * limit);
-}
-
-function between({ random }: Strike, least: number, most: number): number {
-  return least + random() * (most - least);
-}
-
-function shuffled(strike: Strike): number[] {
-  const order = [...ALL];
-  for (let i = order.length - 1; i > 0; i--) {
-    const j = below(strike, i + 1);
-    [order[i], order[j]] = [order[j] as number, order[i] as number];
-  }
-  return order;
-}
+/** The requests that reach the node in the first 15 s wait for longer than a receipt lives. */
+const LONG_PAUSE_MS = RECEIPT_LIFE_MS + 15_000;
 
 function anyNode(strike: Strike): ChaosNode {
   return strike.cluster.node(below(strike, NODES));
@@ -42,11 +34,8 @@ function regionNodes(region: string, cluster: ChaosCluster): number[] {
   return cluster.nodes.filter((node) => node.region === region).map((node) => node.number);
 }
 
-function rest(nodes: readonly number[]): number[] {
-  return ALL.filter((number) => !nodes.includes(number));
-}
-
 async function parted(strike: Strike, group: readonly number[]): Promise<void> {
+  await impair(strike, group);
   strike.note(`cut off ${group.join()}`);
   strike.cluster.network.partition([group, rest(group)]);
   await strike.wait(between(strike, 2_000, 8_000));
@@ -55,6 +44,10 @@ async function parted(strike: Strike, group: readonly number[]): Promise<void> {
 }
 
 async function restarted(strike: Strike, nodes: readonly ChaosNode[]): Promise<void> {
+  await impair(
+    strike,
+    nodes.map((node) => node.number),
+  );
   strike.note(`kill -9 ${nodes.map((node) => node.number).join()}`);
   await Promise.all(nodes.map((node) => node.kill()));
   await strike.wait(between(strike, 200, 5_000));
@@ -92,6 +85,7 @@ async function bridged(strike: Strike): Promise<void> {
 
 async function flapping(strike: Strike): Promise<void> {
   const { number } = anyNode(strike);
+  await impair(strike, [number]);
   strike.note(`the link of ${number} flaps`);
   for (let flap = 0; flap < 8; flap++) {
     strike.cluster.network.setLink(number, false);
@@ -101,11 +95,12 @@ async function flapping(strike: Strike): Promise<void> {
   }
 }
 
-async function paused(strike: Strike): Promise<void> {
+async function paused(strike: Strike, pauseMs = between(strike, 500, 8_000)): Promise<void> {
   const node = anyNode(strike);
-  strike.note(`SIGSTOP ${node.number}`);
+  await impair(strike, [node.number]);
+  strike.note(`SIGSTOP ${node.number} for ${Math.round(pauseMs)} ms`);
   node.pause();
-  await strike.wait(between(strike, 500, 8_000));
+  await strike.wait(pauseMs);
   node.resume();
   await strike.wait(between(strike, 500, 3_000));
 }
@@ -136,6 +131,7 @@ async function skewed(strike: Strike): Promise<void> {
 
 async function fullDisk(strike: Strike): Promise<void> {
   const node = anyNode(strike);
+  await impair(strike, [node.number]);
   strike.note(`disk of ${node.number} full`);
   node.fillDisk();
   await strike.wait(between(strike, 2_000, 6_000));
@@ -152,6 +148,7 @@ async function fullDisk(strike: Strike): Promise<void> {
 /** Always the same node: only W - 1 disks may be lost, and a second one only after the first has been rebuilt. */
 async function damaged(strike: Strike, harm: (node: ChaosNode) => string): Promise<void> {
   const node = strike.cluster.node(NODES - 1);
+  await impair(strike, [node.number]);
   if (strike.random() < 0.5) await node.kill();
   else await node.stop();
   strike.note(`node ${node.number}: ${harm(node)}`);
@@ -164,6 +161,7 @@ async function damaged(strike: Strike, harm: (node: ChaosNode) => string): Promi
 
 async function stalled(strike: Strike): Promise<void> {
   const node = anyNode(strike);
+  await impair(strike, [node.number]);
   strike.note(`event loop of ${node.number} stalls 2 s again and again`);
   node.control({ stallMs: 2_000, stallEveryMs: 1_000 });
   await strike.wait(between(strike, 5_000, 10_000));
@@ -249,8 +247,26 @@ export const NEMESES: readonly Nemesis[] = [
     },
   },
   { name: "pause", what: "SIGSTOP and SIGCONT of a node", strike: paused },
+  {
+    name: "long-pause",
+    what: "a node is paused for 135 s, while requests wait for it",
+    strike: (strike) => paused(strike, LONG_PAUSE_MS),
+  },
   { name: "restarts", what: "all nodes stopped and started in turn", strike: rolling },
   { name: "skew", what: "wall clocks off by up to 288 s, jumping and strobing", strike: skewed },
+  { name: "clock-restart", what: "a node restarts with a wrong clock", strike: restartedWrong },
+  { name: "clock-dead-peer", what: "the same while another node is down", strike: wrongBesideDead },
+  {
+    name: "clock-one-peer",
+    what: "a node restarts hours ahead, and reaches only one peer",
+    strike: wrongWithOnePeer,
+  },
+  {
+    name: "clock-strobe",
+    what: "a clock jumps to the same wrong time repeatedly",
+    strike: strobed,
+  },
+  { name: "clock-ahead", what: "a clock is ahead for a moment", strike: brieflyAhead },
   { name: "disk-full", what: "a node's disk is full for some seconds", strike: fullDisk },
   {
     name: "bit-flip",

@@ -14,6 +14,7 @@ import { checkStaleReads } from "./checkers/stale-reads.ts";
 import { checkStrictReads } from "./checkers/strict-reads.ts";
 import type { Violation } from "./checkers/violation.ts";
 import { type Coverage, coverageOf, uncovered } from "./coverage.ts";
+import { Health } from "./health.ts";
 import { History, mayBeStale } from "./history.ts";
 import type { Nemesis } from "./nemeses.ts";
 import { finalValues, ringOf, untilAgreed, untilHandedOver } from "./settle.ts";
@@ -163,7 +164,13 @@ class Run {
       this.#history.note("strike", { text });
       say(`  ${text}`);
     };
-    const strike = { cluster: this.#cluster, random: generator(seed + 1), wait, note };
+    const strike = {
+      cluster: this.#cluster,
+      random: generator(seed + 1),
+      wait,
+      note,
+      health: new Health(),
+    };
     await wait(1_000);
     while (performance.now() < endMs) {
       await nemesis.strike(strike);

@@ -7,18 +7,30 @@ import type { Runtime } from "../e2e/dev-cluster.ts";
 import { sleep } from "./atomic/scene.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import type { Violation } from "./checkers/violation.ts";
+import { Health } from "./health.ts";
 import { NEMESES } from "./nemeses.ts";
 import { generator } from "./run.ts";
+import { ALL } from "./strike.ts";
 
-/** The checks of leases and expiry compare the nodes' clocks with the clients'. */
-const SHIFTS_CLOCKS = ["skew", "mixed"];
+/** These can set most clocks wrong at once, and expiry is then not promised. */
+const SHIFTS_MANY_CLOCKS = ["skew", "mixed"];
+
+/** The usual nemeses of every trial include these. */
+export const TIME_FAULTS = [
+  "clock-ahead",
+  "clock-restart",
+  "clock-strobe",
+  "clock-dead-peer",
+  "clock-one-peer",
+  "long-pause",
+];
 
 export const TRIAL_OPTIONS = {
   nemesis: {
     type: "choices",
     of: [
       "usual",
-      ...NEMESES.map(({ name }) => name).filter((name) => !SHIFTS_CLOCKS.includes(name)),
+      ...NEMESES.map(({ name }) => name).filter((name) => !SHIFTS_MANY_CLOCKS.includes(name)),
     ],
     default: "usual",
     description: "The faults, which take turns; each strikes at least once",
@@ -43,6 +55,7 @@ export interface TrialResult {
 export interface Stage {
   readonly urls: readonly string[];
   readonly random: () => number;
+  readonly health: Health;
   /** Injects faults, and resolves when the cluster is healed. `progress` tells how much work is done. */
   readonly torment: (progress: () => number) => Promise<void>;
 }
@@ -72,18 +85,23 @@ export async function runTrialCommand(
   const directory = join(keep, `${name}-${runtime}-${seed}`);
   rmSync(directory, { recursive: true, force: true });
   const cluster = new ChaosCluster(directory, runtime);
+  const health = new Health();
   const torment = async (progress: () => number): Promise<void> => {
     const strike = {
       cluster,
       random: generator(seed + 1),
       wait: (delayMs: number) => sleep(delayMs).then(() => true),
+      health,
       note: (text: string) =>
         say(
           `${(performance.now() / 1000).toFixed(0).padStart(4)} s, ${progress()} ${unit}: ${text}`,
         ),
     };
     for (let turn = 0; turn < nemeses.length || progress() < goal; turn++) {
+      await cluster.untilAllUp(60_000);
+      await health.declare(ALL);
       await sleep(2_000);
+      await health.declare([]);
       await nemeses[turn % nemeses.length]?.strike(strike);
     }
     await cluster.heal();
@@ -96,6 +114,7 @@ export async function runTrialCommand(
     const { lines, violations, histories } = await trial({
       urls,
       random: generator(seed),
+      health,
       torment,
     });
     writeFileSync(join(directory, "histories.json"), JSON.stringify(Object.fromEntries(histories)));

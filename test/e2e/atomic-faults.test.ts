@@ -2,6 +2,7 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../chaos/atomic/scene.ts";
 import { runTrial } from "../chaos/atomic/trial.ts";
+import { Health } from "../chaos/health.ts";
 import { until } from "./requests.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 
@@ -13,18 +14,24 @@ afterAll(() => cluster.close());
 
 test("atomic keys, locks, limits and counters keep their promises under kill -9 and a pause", async () => {
   await cluster.start();
+  const health = new Health();
   const { violations } = await runTrial({
     urls: cluster.nodes.map(({ url }) => url),
     random: Math.random,
+    health,
     adds: ADDS,
     torment: async (drawn) => {
+      await health.declare([1, 2]);
       await until("the first numbers", () => (drawn() >= ADDS / 5 ? true : undefined), 120_000);
       cluster.node(0).signal("SIGKILL");
       await cluster.restart(0);
+      await cluster.untilAllUp();
+      await health.declare([0, 2]);
       cluster.node(1).signal("SIGSTOP");
       await sleep(1_500);
       cluster.node(1).signal("SIGCONT");
       await cluster.untilAllUp();
+      await until("all numbers", () => drawn() >= ADDS || undefined, 120_000);
     },
   });
   expect(violations).toEqual([]);

@@ -54,6 +54,22 @@ export const EXCUSES = {
       "An issue time does not count if it is more than a day ahead, or if the key already holds 512 receipts from clocks that are ahead.",
     accepts: "the same as without an issue time",
   },
+  "receipt dropped": {
+    page: "docs/reference/api.md",
+    sentence: "refuses writes that are too old to tell with 409 `receipt_dropped`",
+    accepts: "a write whose outcome stays unknown, in the chaos tests",
+  },
+  "too many idempotency keys": {
+    page: "docs/reference/limits.md",
+    sentence: "idempotency keys that an atomic key remembers",
+    accepts: "a 503 for a new key without sequence or issue time, in the chaos tests",
+  },
+  "owner not upgraded": {
+    page: "docs/operations/upgrading.md",
+    sentence:
+      "Until all owners of a key are upgraded, an old one may apply a late copy again, start a TTL on arrival, and expire values by its own clock.",
+    accepts: "a TTL that starts when the request begins, during a rolling upgrade",
+  },
   "undetectable loss, atomic key or counter": {
     page: ATOMIC,
     sentence:

@@ -1,7 +1,5 @@
-/** Bursts of 120 concurrent requests through three nodes against a limit of 20. */
-import { GyreError } from "../../../src/client/client.ts";
-import { createRateLimiter } from "../../../src/client/coordination/rate-limit.ts";
-import { type Scene, sleep, type Workload } from "./scene.ts";
+/** Bursts of 120 concurrent requests through three nodes against a limit of 20, within one window. See also windows.ts. */
+import { ATOMIC, type Scene, sleep, type Workload } from "./scene.ts";
 import { judgeLimit } from "./verdicts.ts";
 
 const LIMIT = 20;
@@ -50,13 +48,16 @@ export class Limits implements Workload {
   async #burst(): Promise<number> {
     const { algorithm, shared } = FORMS[++this.#bursts % FORMS.length] ?? FORMS[0];
     const key = `limit-${this.#bursts}`;
-    const limiterAt = (node: number) =>
-      createRateLimiter(this.#scene.client(Math.floor((node * this.#scene.urls.length) / NODES)), {
+    const limiterAt = (node: number) => {
+      const library = this.#scene.library(node);
+      const first = Math.floor((node * this.#scene.urls.length) / NODES);
+      return library.createRateLimiter(this.#scene.client(first, ATOMIC, library), {
         algorithm,
         limit: LIMIT,
         windowSeconds: 600,
         timeoutMs: 20_000,
       });
+    };
     const limiters = Array.from({ length: NODES }, (_, node) => limiterAt(node));
     const results = await Promise.allSettled(
       Array.from({ length: REQUESTS }, (_, i) =>
@@ -67,10 +68,7 @@ export class Limits implements Workload {
       (each) => each.status === "fulfilled" && each.value.allowed,
     ).length;
     const errors = results.flatMap((each) => (each.status === "rejected" ? [each.reason] : []));
-    // A sliding window gives up with its last conflict when its time is over.
-    for (const error of errors)
-      if (!(error instanceof GyreError && error.status === 412))
-        this.#scene.isUncertain(key, error);
+    for (const error of errors) this.#scene.noteLimiterError(key, error);
     for (const text of judgeLimit(LIMIT, allowed, errors.length))
       this.#scene.report("limits", key, `${algorithm}: ${text}`);
     if (errors.length === 0) this.#undisturbed++;

@@ -1,11 +1,13 @@
 /** Contenders for two locks. Some hold one beyond its first lease, and some crash with it. */
 import type { GyreClient } from "../../../src/client/client.ts";
-import { acquireLock, LockTimeoutError } from "../../../src/client/coordination/lock.ts";
-import { type Scene, sleep, type Workload } from "./scene.ts";
+import { isError } from "./library.ts";
+import { ATOMIC, type Scene, sleep, type Workload } from "./scene.ts";
 import { type Holding, judgeHoldings } from "./verdicts.ts";
 
 const WORKERS = 6;
-const KEYS = ["lock-0", "lock-1"] as const;
+const KEYS_AT_ONCE = 2;
+/** The workers then move on to new keys, because a lease that began under a wrong clock may last for hours. */
+const ROUND_MS = 20_000;
 const LEASE_MS = 1_000;
 /** Nodes count whole milliseconds on another clock. */
 const CLOCK_SLACK_MS = 5;
@@ -24,13 +26,16 @@ export class Locks implements Workload {
     return this.#scene.workers(
       WORKERS,
       30,
-      (worker) => () => this.#hold(worker, KEYS[worker % KEYS.length] ?? ""),
+      (worker) => () =>
+        this.#hold(
+          worker,
+          `lock-${Math.floor(performance.now() / ROUND_MS)}-${worker % KEYS_AT_ONCE}`,
+        ),
     );
   }
 
   check(): Promise<string> {
-    for (const key of KEYS) {
-      const holdings = this.#holdings.filter((holding) => holding.key === key);
+    for (const [key, holdings] of Map.groupBy(this.#holdings, (holding) => holding.key)) {
       for (const text of judgeHoldings(holdings)) this.#scene.report("locks", key, text);
     }
     const { length } = this.#holdings;
@@ -44,11 +49,12 @@ export class Locks implements Workload {
     const luck = this.#scene.random();
     const crashes = luck < 0.05;
     let leaseEndMs = 0;
-    const client = watched(this.#scene.client(worker), (sentMs) => {
+    const library = this.#scene.library(worker >> 1);
+    const client = watched(this.#scene.client(worker, ATOMIC, library), (sentMs) => {
       leaseEndMs = sentMs + LEASE_MS - CLOCK_SLACK_MS;
     });
     try {
-      const lock = await acquireLock(client, key, {
+      const lock = await library.acquireLock(client, key, {
         leaseMs: LEASE_MS,
         waitMs: 2_000,
         renew: !crashes,
@@ -67,7 +73,7 @@ export class Locks implements Workload {
       });
       if (!crashes && !(await lock.release())) this.#lost++;
     } catch (error) {
-      if (!(error instanceof LockTimeoutError)) this.#scene.isUncertain(key, error);
+      if (!isError(error, "LockTimeoutError")) this.#scene.isUncertain(key, error);
     }
   }
 }

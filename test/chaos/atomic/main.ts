@@ -3,10 +3,13 @@
  * Linux. Exit code 1 on any violation.
  */
 import { readCommandLine } from "../../support/command-line.ts";
-import { runTrialCommand, TRIAL_OPTIONS } from "../trial-command.ts";
+import { runTrialCommand, TIME_FAULTS, TRIAL_OPTIONS } from "../trial-command.ts";
 import { runTrial } from "./trial.ts";
 
-const USUAL = ["kill", "pause", "halves", "resize", "kill-two", "bridge", "isolate", "one-way"];
+const USUAL = [
+  ...["kill", "pause", "halves", "resize", "kill-two", "bridge", "isolate", "one-way"],
+  ...TIME_FAULTS,
+];
 
 const values = await readCommandLine({
   name: "npm run chaos:atomic --",

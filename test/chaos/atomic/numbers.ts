@@ -1,18 +1,21 @@
 /** Adds to atomic keys and to counters. */
-import { Agent, type OutgoingHttpHeaders, request } from "node:http";
+import { Agent } from "node:http";
 import { until } from "../../e2e/requests.ts";
-import { ATOMIC, COUNTERS, type Scene, sleep, type Workload } from "./scene.ts";
+import { isOutage, post } from "./post.ts";
+import { ATOMIC, COUNTERS, DAY_SECONDS, type Scene, sleep, type Workload } from "./scene.ts";
 import { judgeNumbers } from "./verdicts.ts";
 
 /** At most; a short run has fewer. */
 const LANES = 256;
 const ADD_TIMEOUT_MS = 3_000;
+/** Once enough numbers are out. A lane that ended would lose its receipt, which refuses the late copies of its adds. */
+const IDLE_LANE_PAUSE_MS = 5_000;
 const WORKERS = 8;
 const COUNTER_KEYS = 3;
 /** Hints and anti-entropy bring each node's share to the other owners within this time. */
 const CONVERGED_WITHIN_MS = 60_000;
 
-/** Each add is repeated under its idempotency key until it has a result, so the numbers must be exactly 1 to `count`. */
+/** Each add is repeated under its idempotency key until it has a result, so the numbers must be exactly 1 to their count. */
 export class UniqueNumbers implements Workload {
   readonly #scene: Scene;
   readonly #count: number;
@@ -30,7 +33,6 @@ export class UniqueNumbers implements Workload {
     return this.#numbers.length;
   }
 
-  /** Ends by itself. */
   run(): Promise<unknown> {
     return Promise.all(
       Array.from({ length: Math.min(LANES, Math.ceil(this.#count / 50)) }, (_, lane) =>
@@ -47,58 +49,44 @@ export class UniqueNumbers implements Workload {
     return `unique numbers: ${this.done} adds, ${this.#repeated} repeated after an error, total ${total}`;
   }
 
+  async #mayGoOn(): Promise<boolean> {
+    const scene = this.#scene;
+    const pauseMs = this.#begun++ < this.#count ? 0 : scene.below(2 * IDLE_LANE_PAUSE_MS);
+    for (let waitedMs = 0; waitedMs < pauseMs && scene.isRunning; waitedMs += 500) await sleep(500);
+    return scene.isRunning;
+  }
+
   async #work(lane: number): Promise<void> {
     const { urls } = this.#scene;
     let node = lane;
-    for (let sequence = 1; this.#begun < this.#count; sequence++) {
-      this.#begun++;
+    for (let sequence = 1; await this.#mayGoOn(); sequence++) {
       const headers = { "idempotency-key": `lane-${lane}`, "gyre-sequence": sequence };
       // Now and then back to the first node, or all lanes would end up at those that never failed.
       if (sequence % 20 === 0) node = lane;
-      while (this.#scene.isRunning) {
-        const { status, body } = await post(
+      for (let failedWhenHealed = 0; ; ) {
+        const response = await post(
           `${urls[node % urls.length]}/v1/kv/${ATOMIC}/invoice?add=1`,
           headers,
           this.#agent,
+          ADD_TIMEOUT_MS,
         );
-        if (status === 200) {
-          this.#numbers.push(Number(body));
+        if (response.status === 200) {
+          this.#numbers.push(Number(response.body));
           break;
         }
-        // A node that has come back empty does not know the namespace yet.
-        if (status <= 500 && status !== 0 && status !== 404)
-          this.#scene.report("bug", "invoice", `${status} ${body}`);
+        if (!isOutage(response)) this.#scene.report("bug", "invoice", JSON.stringify(response));
+        if (!this.#scene.isRunning && ++failedWhenHealed > urls.length)
+          return this.#scene.report(
+            "unique numbers",
+            "invoice",
+            "no node of the healed cluster adds",
+          );
         this.#repeated++;
         node++;
         await sleep(200);
       }
     }
   }
-}
-
-/** Status 0 means no response. With Node's fetch, the sender would need more CPU than the six nodes. */
-function post(
-  url: string,
-  headers: OutgoingHttpHeaders,
-  agent: Agent,
-): Promise<{ readonly status: number; readonly body: string }> {
-  return new Promise((resolve) => {
-    const sent = request(
-      url,
-      { method: "POST", headers, agent, timeout: ADD_TIMEOUT_MS },
-      (response) => {
-        let body = "";
-        response.on("data", (chunk) => {
-          body += chunk;
-        });
-        response.on("end", () => resolve({ status: response.statusCode ?? 0, body }));
-        response.on("error", () => resolve({ status: 0, body: "" }));
-      },
-    );
-    sent.on("timeout", () => sent.destroy(new Error("timed out")));
-    sent.on("error", () => resolve({ status: 0, body: "" }));
-    sent.end();
-  });
 }
 
 /** Adds that only the client repeats, under its own write ids. */
@@ -132,6 +120,11 @@ export class ManagedNumbers implements Workload {
   }
 }
 
+/** In seconds since 1970. */
+function windowEndAt(timeMs: number): number {
+  return (Math.floor(timeMs / 1000 / DAY_SECONDS) + 1) * DAY_SECONDS;
+}
+
 /** A counter's total must lie between the adds that were acknowledged and those that may have arrived. */
 export class Counters implements Workload {
   readonly #scene: Scene;
@@ -147,10 +140,13 @@ export class Counters implements Workload {
       const client = this.#scene.clientsOf(worker, COUNTERS);
       return async () => {
         const key = `hits-${this.#scene.below(COUNTER_KEYS)}`;
+        const beganMs = Date.now();
         try {
           const { expires } = await client().add(key, 1, {
             consistency: worker < WORKERS / 2 ? "one" : "quorum",
           });
+          if (expires !== windowEndAt(beganMs) && expires !== windowEndAt(Date.now()))
+            this.#scene.report("counters", key, `an add at ${beganMs} counted until ${expires}`);
           this.#adds.push({ key, expires });
         } catch (error) {
           if (this.#scene.isUncertain(key, error)) this.#adds.push({ key, expires: null });
@@ -168,7 +164,7 @@ export class Counters implements Workload {
       const hasAll = async (): Promise<true | undefined> => {
         const got = await this.#scene.client(0, COUNTERS).get(key, { consistency: "all" });
         // A run may cross the end of a window.
-        const endSeconds = Math.ceil(Date.now() / 86_400_000) * 86_400;
+        const endSeconds = windowEndAt(Date.now());
         [total, least] = [got.status === "found" ? Number(got.value.text()) : 0, count(endSeconds)];
         return total >= least || undefined;
       };

@@ -1,20 +1,20 @@
 /** Every operation on a few atomic keys at a time. Each key's history must be linearizable. */
-import { type GyreClient, GyreError } from "../../../src/client/client.ts";
+import type { GyreClient } from "../../../src/client/client.ts";
 import {
   checkLinearizable,
   type KeyOperation,
   type KeyRequest,
   type KeyResult,
 } from "../../support/linearizability.ts";
+import { isError } from "./library.ts";
 import type { Scene, Workload } from "./scene.ts";
+import { CLOCK_SLACK_MS } from "./verdicts.ts";
 
 const WORKERS = 8;
 const KEYS_AT_ONCE = 2;
 /** The workers then move on to new keys, which bounds the search. */
 const OPERATIONS_PER_ROUND = 200;
 const TTL_MS = 150;
-/** Nodes count whole milliseconds on another clock. */
-const CLOCK_SLACK_MS = 10;
 
 interface Seen {
   readonly revision: number;
@@ -59,11 +59,13 @@ export class Registers implements Workload {
     const request = this.#choose(number, seen);
     const expires = (request.op === "put" || request.op === "touch") && this.#scene.random() < 0.3;
     const began = performance.now();
+    const { hasReleasedNodes } = this.#scene;
+    if (expires && hasReleasedNodes) this.#scene.excuse("owner not upgraded");
     let result: KeyResult | null = null;
     try {
       result = await this.#send(client, key, request, seen, expires ? TTL_MS / 1000 : 0);
     } catch (error) {
-      if (error instanceof GyreError && error.status === 412) {
+      if (isError(error, "GyreError") && error.status === 412) {
         const isRange = error.problem["reason"] === "out_of_range";
         const refusal: KeyResult = isRange
           ? { status: "out-of-range", value: String(error.problem["value"]) }
@@ -72,8 +74,12 @@ export class Registers implements Workload {
       } else if (!this.#scene.isUncertain(key, error) || request.op === "get") return;
     }
     const ended = performance.now();
-    const latest = result === null ? Number.POSITIVE_INFINITY : ended + TTL_MS + CLOCK_SLACK_MS;
-    const lifetime = expires && { lifetime: { earliest: began + TTL_MS - CLOCK_SLACK_MS, latest } };
+    const mayLast = result === null || (expires && this.#scene.excusesLateExpiry(began));
+    const latest = mayLast ? Number.POSITIVE_INFINITY : ended + TTL_MS + CLOCK_SLACK_MS;
+    const shortest = TTL_MS - CLOCK_SLACK_MS;
+    const lifetime = expires && {
+      lifetime: { earliest: began + shortest, latest, ...(!hasReleasedNodes && { shortest }) },
+    };
     const history = this.histories.get(key) ?? [];
     history.push({
       request: { ...request, ...lifetime },

@@ -1,16 +1,14 @@
 /** What the workloads on atomic keys, counters and watches share. Most use the real client, retries and failover included. */
-import {
-  createClient,
-  type GyreClient,
-  GyreConnectionError,
-  GyreError,
-} from "../../../src/client/client.ts";
+import type { GyreClient } from "../../../src/client/client.ts";
 import { until } from "../../e2e/requests.ts";
+import type { ExcuseName } from "../../simulation/excuses.ts";
 import type { Violation } from "../checkers/violation.ts";
+import { Health } from "../health.ts";
+import { isError, type Library, TODAYS_LIBRARY } from "./library.ts";
 
 export const ATOMIC = "atomic";
 export const COUNTERS = "counters";
-const DAY_SECONDS = 86_400;
+export const DAY_SECONDS = 86_400;
 const KINDS = {
   [ATOMIC]: { kind: "atomic" },
   [COUNTERS]: { kind: "counters", windowSeconds: DAY_SECONDS },
@@ -28,18 +26,51 @@ export interface Workload {
 export class Scene {
   readonly urls: readonly string[];
   readonly random: () => number;
+  readonly health: Health;
   readonly violations: Violation[] = [];
   /** How often each error has reached a workload. */
   readonly errors = new Map<string, number>();
   isRunning = true;
+  /** A released node starts a TTL when the write arrives, and not when it is applied. */
+  hasReleasedNodes = false;
+  readonly #excused = new Map<ExcuseName, number>();
+  readonly #libraries: readonly Library[];
 
-  constructor(urls: readonly string[], random: () => number) {
+  constructor(
+    urls: readonly string[],
+    random: () => number,
+    { health = new Health(), libraries = [TODAYS_LIBRARY] } = {},
+  ) {
+    this.health = health;
+    this.#libraries = libraries;
     this.urls = urls;
     this.random = random;
   }
 
   get errorLine(): string {
     return `errors: ${[...this.errors].map(([name, count]) => `${count} ${name}`).join(", ")}`;
+  }
+
+  get excuseLine(): string {
+    const counts = [...this.#excused].map(([name, count]) => `${name}: ${count}`);
+    return `excused: ${counts.join("; ") || "nothing"}`;
+  }
+
+  /** Counts an operation that a check let pass because of a limit that the manual states. */
+  excuse(name: ExcuseName): void {
+    this.#excused.set(name, (this.#excused.get(name) ?? 0) + 1);
+  }
+
+  /** Whether a TTL that was set since then may last longer than asked. */
+  excusesLateExpiry(sinceMs: number): boolean {
+    const wereSplit = this.health.wereClocksSplitSince(sinceMs);
+    if (wereSplit) this.excuse("clocks evenly split");
+    return wereSplit;
+  }
+
+  /** The libraries take turns. */
+  library(turn: number): Library {
+    return this.#libraries[turn % this.#libraries.length] ?? TODAYS_LIBRARY;
   }
 
   /** `kinds` has the settings by name. */
@@ -64,17 +95,18 @@ export class Scene {
   }
 
   /** A new client that prefers the node `first`, counted round the cluster. */
-  client(first: number, namespace = ATOMIC): GyreClient {
+  client(first: number, namespace = ATOMIC, { createClient } = TODAYS_LIBRARY): GyreClient {
     const endpoints = this.urls.map((_, i) => this.urls[(first + i) % this.urls.length] ?? "");
     return createClient({ endpoints, namespace, timeoutMs: TIMEOUT_MS });
   }
 
   /** Odd workers make a new client for each request, as a Worker does. */
   clientsOf(worker: number, namespace = ATOMIC): () => GyreClient {
-    const kept = this.client(worker >> 1, namespace);
+    const library = this.library(worker >> 1);
+    const kept = this.client(worker >> 1, namespace, library);
     return worker % 2 === 0
       ? () => kept
-      : () => this.client(this.below(this.urls.length), namespace);
+      : () => this.client(this.below(this.urls.length), namespace, library);
   }
 
   below(limit: number): number {
@@ -87,15 +119,21 @@ export class Scene {
 
   /** Whether a write that failed may have taken effect. Reports an error that no fault explains. */
   isUncertain(key: string, error: unknown): boolean {
-    const name = error instanceof GyreError ? error.code : "no response";
+    const name = isError(error, "GyreError") ? error.code : "no response";
     this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
-    if (error instanceof GyreConnectionError) return error.maybeSent;
+    if (isError(error, "GyreConnectionError")) return error.maybeSent;
+    if (name === "receipt_dropped") this.excuse("receipt dropped");
     const isFault =
-      error instanceof GyreError && (error.status > 500 || error.code === "receipt_dropped");
+      name === "receipt_dropped" || (isError(error, "GyreError") && error.status > 500);
     // A node that has come back empty does not know the namespaces yet.
-    const isNewcomer = error instanceof GyreError && error.code === "namespace_not_found";
+    const isNewcomer = name === "namespace_not_found";
     if (!isFault && !isNewcomer) this.report("bug", key, String(error));
-    return !(error instanceof GyreError) || error.indeterminate;
+    return !isError(error, "GyreError") || error.indeterminate;
+  }
+
+  /** Reports an error that no fault explains. A sliding window gives up with its last conflict when its time is over. */
+  noteLimiterError(key: string, error: unknown): void {
+    if (!(isError(error, "GyreError") && error.status === 412)) this.isUncertain(key, error);
   }
 
   /** Runs `count` workers until the scene stops. `make` returns one step of a worker. */

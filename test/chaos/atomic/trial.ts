@@ -1,42 +1,47 @@
 /** All workloads on atomic keys and counters at once, under the caller's faults. */
 import type { Stage, TrialResult } from "../trial-command.ts";
+import { Availability } from "./availability.ts";
 import { Limits } from "./limits.ts";
 import { Locks } from "./locks.ts";
 import { Counters, ManagedNumbers, UniqueNumbers } from "./numbers.ts";
+import { OwnKeyNumbers } from "./own-keys.ts";
 import { Registers } from "./registers.ts";
 import { Scene } from "./scene.ts";
+import { Windows } from "./windows.ts";
 
 export interface TrialOptions extends Stage {
-  /** How many unique numbers to draw. Those that are out are the trial's progress. */
+  /** How many unique numbers to draw at full speed. Those that are out are the trial's progress. */
   readonly adds: number;
 }
 
-export async function runTrial({
-  urls,
-  random,
-  adds,
-  torment,
-}: TrialOptions): Promise<TrialResult> {
-  const scene = new Scene(urls, random);
+export async function runTrial(options: TrialOptions): Promise<TrialResult> {
+  const { urls, random, health, adds, torment } = options;
+  const scene = new Scene(urls, random, { health });
   await scene.createNamespaces();
   const numbers = new UniqueNumbers(scene, adds);
   const registers = new Registers(scene);
-  const others = [
+  const workloads = [
+    numbers,
     registers,
     new ManagedNumbers(scene),
+    new OwnKeyNumbers(scene, "dated"),
+    new OwnKeyNumbers(scene, "undated"),
     new Counters(scene),
     new Locks(scene),
     new Limits(scene),
+    new Windows(scene, "fixed"),
+    new Windows(scene, "sliding"),
+    new Availability(scene),
   ];
-  const running = Promise.all(others.map((workload) => workload.run()));
+  const running = Promise.all(workloads.map((workload) => workload.run()));
   try {
-    await Promise.all([numbers.run(), torment(() => numbers.done)]);
+    await torment(() => numbers.done);
   } finally {
     scene.isRunning = false;
     await running;
   }
   const lines: string[] = [];
-  for (const workload of [numbers, ...others]) lines.push(await workload.check());
-  lines.push(scene.errorLine);
+  for (const workload of workloads) lines.push(await workload.check());
+  lines.push(scene.errorLine, scene.excuseLine);
   return { lines, violations: scene.violations, histories: registers.histories };
 }

@@ -45,3 +45,51 @@ export function judgeLimit(limit: number, allowed: number, failed: number): stri
     ? []
     : [`a limit of ${limit} allowed ${allowed}, and ${failed} failed`];
 }
+
+export interface LimitedRequest {
+  readonly began: number;
+  readonly ended: number;
+  /** Null if it failed. */
+  readonly allowed: boolean | null;
+  /** It may have opened a window that ends late. */
+  readonly mayLast?: boolean;
+}
+
+interface WindowedLimit {
+  readonly algorithm: "fixed" | "sliding";
+  readonly limit: number;
+  readonly windowMs: number;
+}
+
+/** Nodes count whole milliseconds on another clock. */
+export const CLOCK_SLACK_MS = 10;
+
+/** No period may allow more than its windows hold, and a refusal needs a full window. Reports the first of each. */
+export function judgeWindows(
+  { algorithm, limit, windowMs }: WindowedLimit,
+  requests: readonly LimitedRequest[],
+): string[] {
+  const allowed = requests.filter((one) => one.allowed).toSorted((a, b) => a.ended - b.ended);
+  const excess = allowed.flatMap(({ began }) =>
+    allowed
+      .filter((other) => other.began >= began)
+      .flatMap(({ ended }, before) => {
+        // A period may begin at the very end of a fixed window.
+        const windows =
+          Math.ceil((ended - began + CLOCK_SLACK_MS) / windowMs) + (algorithm === "fixed" ? 1 : 0);
+        return before < limit * windows
+          ? []
+          : [`${before + 1} were allowed in the ${(ended - began).toFixed(0)} ms from ${began}`];
+      }),
+  );
+  const mayFill = (one: LimitedRequest, refused: LimitedRequest): boolean =>
+    one.began <= refused.ended &&
+    (one.allowed === null ||
+      one.mayLast === true ||
+      (one.allowed && one.ended + windowMs + CLOCK_SLACK_MS >= refused.began));
+  const needless = requests
+    .filter((one) => one.allowed === false)
+    .filter((refused) => requests.filter((one) => mayFill(one, refused)).length < limit)
+    .map(({ began }) => `the request at ${began} was refused, although its window had room`);
+  return [...excess.slice(0, 1), ...needless.slice(0, 1)];
+}

@@ -1,6 +1,6 @@
 /** Watches and mirrors on six real nodes, under faults (docs/development/chaos.md). Needs root on Linux. */
 import { readCommandLine } from "../../support/command-line.ts";
-import { runTrialCommand, TRIAL_OPTIONS } from "../trial-command.ts";
+import { runTrialCommand, TIME_FAULTS, TRIAL_OPTIONS } from "../trial-command.ts";
 import { runTrial } from "./trial.ts";
 
 const USUAL = [
@@ -14,6 +14,7 @@ const USUAL = [
   "bridge",
   "one-way",
   "kill-all",
+  ...TIME_FAULTS,
 ];
 
 const values = await readCommandLine({

@@ -4,7 +4,11 @@ import type { Stage, TrialResult } from "../trial-command.ts";
 import { Watched } from "./watched.ts";
 import { NAMESPACES, type Namespace } from "./writers.ts";
 
-export async function runTrial({ urls, random, torment }: Stage): Promise<TrialResult> {
+export async function runTrial({
+  urls,
+  random,
+  torment,
+}: Omit<Stage, "health">): Promise<TrialResult> {
   const scene = new Scene(urls, random);
   await scene.createNamespaces(NAMESPACES);
   const all = Object.keys(NAMESPACES).map((name) => new Watched(scene, name as Namespace));
@@ -23,7 +27,7 @@ export async function runTrial({ urls, random, torment }: Stage): Promise<TrialR
     await running;
     const lines = await Promise.all(all.map((watched) => watched.check()));
     return {
-      lines: [...lines, scene.errorLine],
+      lines: [...lines, scene.errorLine, scene.excuseLine],
       violations: scene.violations,
       histories: new Map(all.map(({ namespace, history }) => [namespace, history])),
     };
