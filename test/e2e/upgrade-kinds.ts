@@ -1,5 +1,6 @@
 /** Atomic and counters namespaces during and after an upgrade. Each check returns its faults. */
 import { spawnSync } from "node:child_process";
+import { runGyre } from "../released/operator.ts";
 import { ask, jsonOf, until } from "./requests.ts";
 import type { ServeCluster } from "./serve-cluster.ts";
 
@@ -9,6 +10,11 @@ const KINDS = {
   hits: { kind: "counters", windowSeconds: 31_622_400 },
 } as const;
 const REFUSAL_MS = 60_000;
+
+export async function hasKinds(program: readonly string[]): Promise<boolean> {
+  const help = await runGyre(program, "namespace", "create", "--help").catch(() => "");
+  return help.includes("--kind");
+}
 
 function headersOf(admin: string | undefined): Record<string, string> {
   return admin === undefined ? {} : { authorization: `Bearer ${admin}` };

@@ -1,28 +1,31 @@
 /**
  * Upgrades a cluster of a released program to today's, node by node, while clients put, get, delete, batch and list. No acknowledged
  * write may be lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped.
- * If the release has access tokens, the clients use one, and more are created and revoked along the way. Atomic and counters
- * namespaces are refused until the last node is upgraded, and then work. At the end a fourth node joins and takes its share of the
- * data, and the release must refuse a data directory. Watches work from the time when a majority is upgraded.
+ * If the release has access tokens, the clients use one, and more are created and revoked along the way. If it has atomic keys and
+ * counters, its client and today's use them throughout. Otherwise they are refused until the last node is upgraded, and then work,
+ * and the release must refuse the data directory. At the end a fourth node joins and takes its share of the data. Watches work
+ * from the time when a majority is upgraded.
  *
  *     npm run e2e:upgrade -- [--runtime node|bun|deno] [--from COMMIT]
  */
 import process from "node:process";
+import { releasedLibrary } from "../chaos/atomic/library.ts";
 import { checkRows } from "../chaos/checkers/convergence.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { hintsAt } from "./hints-kept.ts";
 import { untilOwnersAgree } from "./owners-agree.ts";
-import {
-  RELEASE_0_1,
-  RELEASE_0_2,
-  type ReleasedProgram,
-  takeReleased,
-} from "./released-program.ts";
+import { RELEASES, type ReleasedProgram, takeReleased } from "./released-program.ts";
 import { until } from "./requests.ts";
 import { changeOf, idOf, orderRing, ownersAt, setCopyRate, untilSettled } from "./ring-orders.ts";
 import { ServeCluster } from "./serve-cluster.ts";
-import { checkKinds, checkKindsRefused, checkOldProgramRefuses } from "./upgrade-kinds.ts";
+import { UpgradeAtomic } from "./upgrade-atomic.ts";
+import {
+  checkKinds,
+  checkKindsRefused,
+  checkOldProgramRefuses,
+  hasKinds,
+} from "./upgrade-kinds.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
 import { ALLOW_ANONYMOUS, hasTokens, UpgradeTokens } from "./upgrade-tokens.ts";
 import { UpgradeWatch } from "./upgrade-watch.ts";
@@ -67,79 +70,122 @@ export interface UpgradeFigures {
 
 /** @throws Error when a node does not start. */
 export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> {
-  const { released, runtime, steps = STEPS, say } = options;
-  const programs = Array.from({ length: NODES }, () => released.command(runtime));
-  programs.push(gyreCommand(runtime));
-  const program = (index: number): readonly string[] => programs[index] ?? [];
-  const usesTokens = await hasTokens(released.command(runtime));
-  const cluster = new ServeCluster({
-    ...{ nodes: NODES + 1, founders: NODES, regions: ["eu", "us", "ap"], program },
-    flags: usesTokens ? [...LONG_DEADLINE, ALLOW_ANONYMOUS] : LONG_DEADLINE,
-  });
-  const load = new UpgradeLoad();
-  let watch: UpgradeWatch | undefined;
+  const command = options.released.command(options.runtime);
+  const run = new Upgrade(options, await hasTokens(command), await hasKinds(command));
   try {
+    return await run.whole();
+  } finally {
+    await run.close();
+  }
+}
+
+class Upgrade {
+  readonly #options: UpgradeOptions;
+  readonly #hasTokens: boolean;
+  readonly #hasKinds: boolean;
+  readonly #cluster: ServeCluster;
+  /** The nodes that start with today's program. */
+  readonly #upgraded = new Set<number>();
+  readonly #load = new UpgradeLoad();
+  readonly #faults: string[] = [];
+  #tokens: UpgradeTokens | undefined;
+  #watch: UpgradeWatch | undefined;
+  #atomic: UpgradeAtomic | undefined;
+
+  constructor(options: UpgradeOptions, withTokens: boolean, withKinds: boolean) {
+    const { released, runtime } = options;
+    this.#options = options;
+    this.#hasTokens = withTokens;
+    this.#hasKinds = withKinds;
+    this.#cluster = new ServeCluster({
+      ...{ nodes: NODES + 1, founders: NODES, regions: ["eu", "us", "ap"] },
+      program: (node) =>
+        node === NODES || this.#upgraded.has(node)
+          ? gyreCommand(runtime)
+          : released.command(runtime),
+      flags: withTokens ? [...LONG_DEADLINE, ALLOW_ANONYMOUS] : LONG_DEADLINE,
+    });
+  }
+
+  async whole(): Promise<UpgradeFigures> {
+    const { released, runtime, steps = STEPS, grows } = this.#options;
+    const [cluster, load] = [this.#cluster, this.#load];
     await cluster.start();
-    for (const { url } of cluster.nodes) load.add(url);
-    watch = await UpgradeWatch.start(cluster.nodes.map(({ url }) => url));
-    const tokens = usesTokens ? await UpgradeTokens.create(program(0), cluster) : null;
-    await load.start(await tokens?.issue(0));
-    const kindFaults: string[] = [];
-    const upgraded = new Set<number>();
-    const admin = tokens?.admin;
-    for (const { node, by } of steps) {
-      const faultsBefore = load.faults.length;
-      await load.untilAnswered(RESPONSES_BETWEEN);
-      programs[node] = gyreCommand(runtime);
+    const urls = cluster.nodes.map(({ url }) => url);
+    for (const url of urls) load.add(url);
+    this.#watch = await UpgradeWatch.start(urls);
+    if (this.#hasKinds)
+      this.#atomic = await UpgradeAtomic.start(urls, releasedLibrary(released.root));
+    if (this.#hasTokens)
+      this.#tokens = await UpgradeTokens.create(released.command(runtime), cluster);
+    await load.start(await this.#tokens?.issue(0));
+    for (const step of steps) await this.#step(step);
+    this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
+    this.#atomic ??= await UpgradeAtomic.start(urls, null);
+    this.#atomic.noteAllUpgraded();
+    if (grows === true) await this.#grow();
+    await load.untilAnswered(RESPONSES_BETWEEN);
+    await this.#verify();
+    return { steps: steps.length, acknowledged: load.acknowledged, faults: this.#faults };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#load.stop(), this.#atomic?.stop(), this.#watch?.close()]);
+    await this.#cluster.close();
+  }
+
+  async #step({ node, by }: Step): Promise<void> {
+    const [cluster, load, tokens] = [this.#cluster, this.#load, this.#tokens];
+    const faultsBefore = load.faults.length;
+    await load.untilAnswered(RESPONSES_BETWEEN);
+    this.#upgraded.add(node);
+    const restart = async (): Promise<void> => {
       await load.whileRestarting(node, async () => {
         cluster.node(node).signal(by);
         await cluster.restart(node);
       });
       await cluster.untilAllUp();
-      upgraded.add(node);
-      if (upgraded.size < NODES)
-        kindFaults.push(...(await checkKindsRefused(cluster, node, admin)));
-      if (upgraded.size === NODES - 1) await watch.checkProgress();
-      await tokens?.exchange(node, (node + 1) % NODES);
-      await tokens?.check();
-      await load.untilAnswered(RESPONSES_BETWEEN);
-      say?.(
-        `node ${node} runs today's program after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
-          `being restarted so far, ${load.faults.length - faultsBefore} faults`,
-      );
-    }
-    kindFaults.push(...(await checkKinds(cluster, admin, 0)));
-    if (options.grows === true) {
-      const faultsBefore = load.faults.length;
-      await grow(cluster, load);
-      kindFaults.push(...(await checkKinds(cluster, admin, NODES)));
-      await load.untilAnswered(RESPONSES_BETWEEN);
-      say?.(
-        `${NODES + 1} nodes share the data: ${load.answered} responses so far, fallbacks counted for ` +
-          `${load.fallbackPuts} puts, ${load.faults.length - faultsBefore} faults`,
-      );
-    }
+    };
+    await (this.#atomic?.whileRestarting(node, restart) ?? restart());
+    if (!this.#hasKinds && this.#upgraded.size < NODES)
+      this.#faults.push(...(await checkKindsRefused(cluster, node, tokens?.admin)));
+    if (this.#upgraded.size === NODES - 1) await this.#watch?.checkProgress();
+    await tokens?.exchange(node, (node + 1) % NODES);
+    await tokens?.check();
+    await load.untilAnswered(RESPONSES_BETWEEN);
+    this.#options.say?.(
+      `node ${node} runs today's program after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
+        `being restarted so far, ${load.faults.length - faultsBefore} faults`,
+    );
+  }
+
+  async #grow(): Promise<void> {
+    const load = this.#load;
+    const faultsBefore = load.faults.length;
+    await grow(this.#cluster, load);
+    this.#faults.push(...(await checkKinds(this.#cluster, this.#tokens?.admin, NODES)));
+    this.#options.say?.(
+      `${NODES + 1} nodes share the data: ${load.answered} responses so far, fallbacks counted for ` +
+        `${load.fallbackPuts} puts, ${load.faults.length - faultsBefore} faults`,
+    );
+  }
+
+  async #verify(): Promise<void> {
+    const { released, runtime, grows, say } = this.#options;
+    const [cluster, load, faults] = [this.#cluster, this.#load, this.#faults];
     await load.stop();
-    const watchFaults = await watch.finish();
+    faults.push(...((await this.#atomic?.finish(say)) ?? []));
+    faults.push(...((await this.#watch?.finish()) ?? []));
     await until("all hints to be handed over", async () =>
       (await hintsAt(cluster.nodes)) === 0 ? true : undefined,
     );
     await load.verify();
-    await tokens?.check();
-    const faults = [
-      ...load.faults,
-      ...(load.batched === 0 ? ["no item of a batch succeeded"] : []),
-      ...(tokens?.faults ?? []),
-      ...kindFaults,
-      ...watchFaults,
-      ...(options.grows === true ? await faultsInFiles(cluster) : []),
-      ...(await checkOldProgramRefuses(cluster, released.command(runtime))),
-    ];
-    return { steps: steps.length, acknowledged: load.acknowledged, faults };
-  } finally {
-    await load.stop();
-    await watch?.close();
-    await cluster.close();
+    await this.#tokens?.check();
+    faults.push(...load.faults, ...(this.#tokens?.faults ?? []));
+    if (load.batched === 0) faults.push("no item of a batch succeeded");
+    if (grows === true) faults.push(...(await faultsInFiles(cluster)));
+    if (!this.#hasKinds)
+      faults.push(...(await checkOldProgramRefuses(cluster, released.command(runtime))));
   }
 }
 
@@ -183,13 +229,13 @@ async function main(): Promise<number> {
       from: {
         type: "text",
         hint: "COMMIT",
-        description: `Instead of ${RELEASE_0_1} and ${RELEASE_0_2}`,
+        description: `Instead of ${RELEASES.join(", ")}`,
       },
     },
   });
   let passed = 0;
   let failed = 0;
-  for (const commit of from === undefined ? [RELEASE_0_1, RELEASE_0_2] : [from]) {
+  for (const commit of from === undefined ? RELEASES : [from]) {
     const released = takeReleased(commit);
     if (released === null) {
       console.error(
