@@ -7,6 +7,9 @@ import { OwnKeyNumbers } from "../chaos/atomic/own-keys.ts";
 import { Registers } from "../chaos/atomic/registers.ts";
 import { Scene, type Workload } from "../chaos/atomic/scene.ts";
 
+/** The plain load runs beside this one, and each step of the upgrade waits for it. */
+const SLOWDOWN = 8;
+
 export class UpgradeAtomic {
   readonly #scene: Scene;
   readonly #workloads: readonly Workload[];
@@ -17,6 +20,7 @@ export class UpgradeAtomic {
     const scene = new Scene(urls, Math.random, {
       libraries: [TODAYS_LIBRARY, released ?? TODAYS_LIBRARY],
     });
+    scene.slowdown = SLOWDOWN;
     scene.hasReleasedNodes = released !== null;
     await scene.createNamespaces();
     await scene.health.declare([...urls.keys()]);

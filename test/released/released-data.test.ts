@@ -39,6 +39,8 @@ import { clockAfter, type GetWithToken, ORIGIN, TodaysNodes } from "./todays-nod
 const TIMEOUT_MS = 300_000;
 setDefaultTimeout(TIMEOUT_MS);
 
+/** Longer than it takes to make a fixture. */
+const GENERATION_MS = 600_000;
 const EXPLAIN = "/v1/cluster/explain/";
 const hasher = await createTestHasher();
 const drivers = await sqliteDrivers();
@@ -171,6 +173,18 @@ describe.each(
     await expectAddsGoOn(get, sole.answers);
     await expectAccess(get, sole.access);
   });
+
+  if (NUMBER.path in sole.answers)
+    test("a late copy of an add that the release applied is refused", async () => {
+      unpack(sole, directory.path);
+      const send = waitingForReady(today.start(directory.path, sole));
+      const headers = {
+        "idempotency-key": "dated",
+        "gyre-issued": String(madeAtMs - GENERATION_MS),
+      };
+      const response = await send(`${NUMBER.path}&add=1`, undefined, { method: "POST", headers });
+      expect(await response.json()).toMatchObject({ code: "receipt_dropped" });
+    });
 
   test("a cluster member keeps its rows, and its hints for a node that is down", async () => {
     unpack(member, directory.path);

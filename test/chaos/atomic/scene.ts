@@ -31,6 +31,8 @@ export class Scene {
   /** How often each error has reached a workload. */
   readonly errors = new Map<string, number>();
   isRunning = true;
+  /** Multiplies the workers' pauses, to leave the machine to another load. */
+  slowdown = 1;
   /** A released node starts a TTL when the write arrives, and not when it is applied. */
   hasReleasedNodes = false;
   readonly #excused = new Map<ExcuseName, number>();
@@ -145,7 +147,7 @@ export class Scene {
     const work = async (step: () => Promise<void>): Promise<void> => {
       while (this.isRunning) {
         await step();
-        if (pauseMs > 0) await sleep(this.random() * 2 * pauseMs);
+        if (pauseMs > 0) await sleep(this.random() * 2 * pauseMs * this.slowdown);
       }
     };
     return Promise.all(Array.from({ length: count }, (_, worker) => work(make(worker))));
