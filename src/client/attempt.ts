@@ -11,6 +11,8 @@ const SERVER_RESPONDS_MS = 6_000;
 const SERVER_SHARE = 0.6;
 /** The slowest upload that the server tolerates (64 KiB/s). The client does not fail over sooner. */
 const UPLINK_BYTES_PER_MS = 64;
+/** How long a server may take to send its response headers before the next one is asked too. */
+export const HEDGE_MS = 1_000;
 
 /** Their fetch resends a request when a kept-alive connection dies, unless the body is a stream. */
 const RESENDS = "Bun" in globalThis || "Deno" in globalThis;
@@ -21,6 +23,15 @@ export interface Attempt {
   readonly leftMs: number;
   /** How many more servers may be tried after this one. */
   readonly othersLeft: number;
+  readonly hedge?: Hedge | undefined;
+}
+
+/** Links an attempt to the race that it is part of. */
+export interface Hedge {
+  /** Called if the response headers are late. */
+  onSlow(): void;
+  /** Set by the attempt. Ends it, also if it has already returned a stream. */
+  cancel?: (reason?: unknown) => void;
 }
 
 /** Returns a response of any status. @throws GyreConnectionError, GyreHeaderError, or the reason of an abort. */
@@ -29,7 +40,7 @@ export async function exchange(
   request: Outgoing,
   attempt: Attempt,
 ): Promise<HttpResponse> {
-  const { endpoint } = attempt;
+  const { endpoint, hedge } = attempt;
   const { body, signal } = request;
   if (signal?.aborted) throw signal.reason;
   const headers = headersOf({ ...attempt.headers, ...request.headers });
@@ -40,6 +51,8 @@ export async function exchange(
   const stopTimeout = onAbort(world.timeout(leftMs), abort);
   const stopHeaderTimeout = onAbort(waitMs < leftMs ? world.timeout(waitMs) : undefined, abort);
   const stopSignal = onAbort(signal, abort);
+  const stopHedge = hedge && onAbort(world.timeout(HEDGE_MS + uploadMs(request)), hedge.onSlow);
+  if (hedge) hedge.cancel = abort;
   const failure = (error: unknown): unknown => {
     if (signal?.aborted) return signal.reason;
     if (body instanceof Upload && body.failure) return body.failure.error;
@@ -61,6 +74,7 @@ export async function exchange(
         : bodyOptions(body, request.isChange)),
     });
     stopHeaderTimeout();
+    stopHedge?.();
     if (body instanceof Upload && body.failure) throw body.failure.error;
     const { status, type } = response;
     if (request.streamed && status === 200 && response.body)
@@ -68,7 +82,7 @@ export async function exchange(
     return {
       status,
       headers: response.headers,
-      body: new Uint8Array(stream ? new ArrayBuffer(0) : await response.arrayBuffer()),
+      body: new Uint8Array(stream ? [] : await response.arrayBuffer()),
       endpoint,
       hidesHeaders: type === "cors",
       ...(stream && { stream }),
@@ -77,6 +91,7 @@ export async function exchange(
     throw failure(error);
   } finally {
     stopHeaderTimeout();
+    stopHedge?.();
     stopTimeout();
     if (!stream) stopSignal();
   }
@@ -110,11 +125,14 @@ function guarded(
  * up the timeout, but no less than a healthy server may need. A request that cannot go elsewhere gets all the time.
  */
 export function headerTimeoutMs(request: Outgoing, leftMs: number, othersLeft: number): number {
-  const { body } = request;
-  if (!request.repeatable || body instanceof Upload) return leftMs;
-  const uploadMs = sizeOf(body) / UPLINK_BYTES_PER_MS;
+  if (!request.repeatable || request.body instanceof Upload) return leftMs;
   const healthyMs = Math.min(SERVER_RESPONDS_MS, leftMs * SERVER_SHARE);
-  return Math.ceil(Math.max(leftMs / (othersLeft + 1), uploadMs, healthyMs));
+  return Math.ceil(Math.max(leftMs / (othersLeft + 1), uploadMs(request), healthyMs));
+}
+
+/** REQUIRES: the body is no stream. */
+function uploadMs({ body }: Outgoing): number {
+  return Math.ceil(sizeOf(body as HttpRequest["body"]) / UPLINK_BYTES_PER_MS);
 }
 
 export function sizeOf(body: Exclude<Outgoing["body"], Upload>): number {

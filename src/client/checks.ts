@@ -22,10 +22,14 @@ const FILTER = new Map([
   ["pattern", "prefix, or start and end"],
 ]);
 
+/** Such as "String" or "Blob". */
+export function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
+}
+
 export function wrongType(name: string, value: unknown, want: string): TypeError {
   // The value itself is not shown: it may be a secret.
-  const type = Object.prototype.toString.call(value).slice(8, -1);
-  return new TypeError(`Cannot use a value of type ${type} as ${name}: want ${want}`);
+  return new TypeError(`Cannot use a value of type ${tagOf(value)} as ${name}: want ${want}`);
 }
 
 export function checkFunction(name: string, value: unknown): void {

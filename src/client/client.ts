@@ -3,6 +3,7 @@
 import { WrittenKeys } from "./caching.ts";
 import { checkTimeout, wrongType } from "./checks.ts";
 import type { ClientWorld } from "./http.ts";
+import { createIssueClock } from "./issue-clock.ts";
 import { Client } from "./methods.ts";
 import { createRequester } from "./request.ts";
 import { onAbort } from "./signals.ts";
@@ -30,6 +31,8 @@ export function createClient(options: ClientOptions): GyreClient {
   const create = (options.coalesce || createRequester) as typeof createRequester;
   if (typeof create !== "function")
     throw wrongType("coalesce", create, "the export of gyre/client/coalesce");
+  const world = { ...systemWorld(), ...options.world };
+  const clock = createIssueClock(world);
   const transport = {
     endpoints: [options.endpoints].flat(),
     timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
@@ -38,11 +41,11 @@ export function createClient(options: ClientOptions): GyreClient {
       ...(options.token && { authorization: `Bearer ${options.token}` }),
       ...options.headers,
     },
-    world: { ...systemWorld(), ...options.world },
+    world: { ...world, fetch: clock.fetch },
   };
   const requester = create(transport);
   const namespace = options.namespace ?? "default";
-  const ids = new WriteIds(requester);
+  const ids = new WriteIds(requester, clock);
   if (options.atomic) ids.atomic.add(namespace);
   return new Client(requester, {
     namespace,

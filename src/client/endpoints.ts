@@ -53,9 +53,7 @@ export function createEndpoints(addresses: readonly string[], nowMs: () => numbe
       if (last === undefined || last.endMs <= nowMs())
         begin(endpoint, last?.lengthMs ?? COOL_DOWN_MS);
     },
-    succeeded: (endpoint) => {
-      if (coolDowns.size > 0) coolDowns.delete(endpoint);
-    },
+    succeeded: (endpoint) => coolDowns.delete(endpoint),
   };
 }
 

@@ -7,20 +7,20 @@ interface ResponseHead {
 /** The server responded with an error. The fields come from its problem document (RFC 9457). */
 export class GyreError extends Error {
   override readonly name = "GyreError";
-  readonly status: number;
+  declare readonly status: number;
   /** A stable code such as `quorum_not_reached`, or `http_<status>` without a problem document (from a proxy). */
-  readonly code: string;
-  readonly requestId: string | null;
+  declare readonly code: string;
+  declare readonly requestId: string | null;
   /** True if the write may have taken effect, or still may. Read the key to find out, or repeat the same write. */
-  readonly indeterminate: boolean;
+  declare readonly indeterminate: boolean;
   /** The Retry-After header as seconds from now, also if the server sent a date. */
-  readonly retryAfterSeconds: number | null;
+  declare readonly retryAfterSeconds: number | null;
   /** True if no Gyre route responded: the endpoint has an extra path, or is not a Gyre server. */
-  readonly wrongAddress: boolean;
+  declare readonly wrongAddress: boolean;
   /** The whole problem document. */
-  readonly problem: Readonly<Record<string, unknown>>;
+  declare readonly problem: Readonly<Record<string, unknown>>;
   /** The base URL of the server that responded. */
-  readonly endpoint: string;
+  declare readonly endpoint: string;
 
   constructor(
     { status, headers, endpoint }: ResponseHead,
@@ -56,6 +56,17 @@ function readRetryAfter(headers: Headers): number | null {
   return Number.isNaN(seconds) ? null : Math.max(0, seconds);
 }
 
+export type ClientError = GyreConnectionError | GyreError;
+
+/** False for an abort, and for the errors of the caller's own code. */
+export function isClientError(error: unknown): error is ClientError {
+  return error instanceof GyreConnectionError || error instanceof GyreError;
+}
+
+export function retryAfterMs(error: ClientError): number {
+  return error instanceof GyreError ? (error.retryAfterSeconds ?? 0) * 1000 : 0;
+}
+
 /** Whether a 404 or 405 comes from a Gyre route. Version 0.1.0 used `not_found` for unknown routes too. */
 function isKnownRoute({ type, code, detail }: Readonly<Record<string, unknown>>): boolean {
   if (typeof type !== "string" || !type.startsWith("/docs#")) return false;
@@ -74,7 +85,7 @@ export class GyreMirrorError extends Error {
    * `stale`: older than `maxStaleMs`, until it catches up. `value_too_large`: the value is above 256 KiB.
    * `outside_prefix`: the key lacks the prefix. `full`: it outgrew `maxBytes`. `closed`: closed, or ended by `cause`.
    */
-  readonly code: "stale" | "value_too_large" | "outside_prefix" | "full" | "closed";
+  declare readonly code: "stale" | "value_too_large" | "outside_prefix" | "full" | "closed";
 
   constructor(
     code: GyreMirrorError["code"],
@@ -89,9 +100,9 @@ export class GyreMirrorError extends Error {
 /** No response arrived: the connection was refused, broke or timed out. */
 export class GyreConnectionError extends Error {
   override readonly name = "GyreConnectionError";
-  readonly endpoint: string;
+  declare readonly endpoint: string;
   /** False only if the server certainly received nothing, which only Node can tell. If true, a write may be stored. */
-  readonly maybeSent: boolean;
+  declare readonly maybeSent: boolean;
 
   constructor(endpoint: string, options: { readonly cause: unknown }) {
     super(`Cannot reach ${endpoint}: ${reasonOf(options.cause)}`, options);
@@ -101,7 +112,7 @@ export class GyreConnectionError extends Error {
 }
 
 /** Error codes that mean that no connection was made. */
-const NOT_CONNECTED_CODES: ReadonlySet<unknown> = new Set([
+const NOT_CONNECTED_CODES: readonly unknown[] = [
   "ECONNREFUSED",
   "ENOTFOUND",
   "EAI_AGAIN",
@@ -110,7 +121,7 @@ const NOT_CONNECTED_CODES: ReadonlySet<unknown> = new Set([
   // Bun
   "ConnectionRefused",
   "FailedToOpenSocket",
-]);
+];
 
 /** Deno reports this only in the message. */
 const NOT_CONNECTED_MESSAGES =
@@ -134,7 +145,7 @@ export function failedToConnect(error: unknown): boolean {
     withCauses(error.cause).some(
       ({ code, message, syscall }) =>
         syscall === undefined &&
-        (NOT_CONNECTED_CODES.has(code) || NOT_CONNECTED_MESSAGES.test(String(message))),
+        (NOT_CONNECTED_CODES.includes(code) || NOT_CONNECTED_MESSAGES.test(String(message))),
     )
   );
 }

@@ -142,6 +142,7 @@ export class Client implements GyreClient {
         ...(ifNoneMatch && { "if-none-match": ifNoneMatch }),
       },
       repeatable: true,
+      isGet: true,
       accept: ifNoneMatch ? [200, 300, 304, 404] : [200, 300, 404],
       fresh: options.fresh || this.#defaults.written.has(this.#namespace(options), key),
       streamed,
@@ -155,8 +156,8 @@ export class Client implements GyreClient {
   async #onKey(options: WriteOptions, request: Outgoing): Promise<HttpResponse> {
     const { ids } = this.#defaults;
     const namespace = this.#namespace(options);
-    const needsId = request.method !== "GET" && options.idempotencyKey === undefined;
-    const response = await (needsId ? ids.send(this, namespace, request) : this.send(request));
+    const isDated = !request.isGet && (options.issuedMs || options.idempotencyKey === undefined);
+    const response = await (isDated ? ids.send(this, namespace, request) : this.send(request));
     if (response.headers.has("gyre-revision")) ids.atomic.add(namespace);
     else if (response.status === 204) ids.atomic.delete(namespace);
     return response;
@@ -283,7 +284,9 @@ export class Client implements GyreClient {
     // One id serves all operations. It would override a key of the caller's.
     const needsId = writes.length > 0 && writes.every((each) => each.idempotencyKey === undefined);
     const response = await (needsId ? ids.send(this, namespace, request) : this.send(request));
-    return readBatch(response, this.#defaults.numbers, operations);
+    const results = readBatch(response, this.#defaults.numbers, operations);
+    for (const { error } of results) if (error && needsId) ids.clock.refused(error);
+    return results;
   }
 
   update(

@@ -4,10 +4,10 @@ import type { ListOptions, ListPage } from "./types.ts";
 import { namespacePath, withQuery } from "./wire.ts";
 
 export function listRequest(namespace: string, options: ListOptions): HttpRequest {
-  const { prefix, start, end, reverse, limit, cursor, conflict, consistency } = options;
+  const { prefix, start, end, reverse, limit, cursor, conflict, consistency, timeoutMs, signal } =
+    options;
   const query = { prefix, start, end, reverse, limit, cursor, conflict, consistency };
   const target = withQuery(namespacePath("keys", namespace), query);
-  const { timeoutMs, signal } = options;
   return { method: "GET", target, repeatable: true, accept: [200], timeoutMs, signal };
 }
 

@@ -40,16 +40,17 @@ export function batchRequest(
   if (!Array.isArray(operations as unknown)) throw wrongType("operations", operations, "an array");
   const { consistency, conflict, sloppy } = options;
   const ops = operations.map(wireOperation);
-  const onlyReads = operations.every(({ op }) => op === "get");
+  const isGet = operations.every(({ op }) => op === "get");
   return {
     method: "POST",
     target: withQuery(namespacePath("batch", namespace), { consistency, conflict, sloppy }),
     headers: { "content-type": "application/json", accept: "application/json" },
     body: JSON.stringify({ ops }),
-    repeatable: onlyReads,
+    repeatable: isGet,
+    isGet,
     isChange: operations.some(({ op }) => ["add", "touch", "take"].includes(op)),
     accept: [200],
-    subject: { namespace, keys: operations.map(({ key }) => key), onlyReads },
+    subject: { namespace, keys: operations.map(({ key }) => key) },
     timeoutMs: options.timeoutMs,
     signal: options.signal,
   };

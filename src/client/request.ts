@@ -1,14 +1,22 @@
-/** Sends one request, with retries and failover where they are safe, within the timeout and the retry budget. */
+/** Sends one request, with retries, failover and hedging where they are safe, within the timeout and the retry budget. */
 
-import { exchange } from "./attempt.ts";
+import { exchange, type Hedge } from "./attempt.ts";
 import { checkCall } from "./checks.ts";
 import { createEndpoints, type Endpoints } from "./endpoints.ts";
-import { failedToConnect, GyreConnectionError, GyreError } from "./errors.ts";
+import {
+  type ClientError,
+  failedToConnect,
+  GyreConnectionError,
+  GyreError,
+  isClientError,
+  retryAfterMs,
+} from "./errors.ts";
+import { createRace, type Race } from "./hedge.ts";
 import type { ClientWorld, HttpResponse } from "./http.ts";
 import { createRetryBudget, type RetryBudget } from "./retry-budget.ts";
 import { unlessAborted } from "./signals.ts";
 import { type Outgoing, Upload } from "./upload.ts";
-import { fromUtf8 } from "./wire.ts";
+import { fromUtf8, ISSUED } from "./wire.ts";
 
 export interface Requester {
   /** @throws GyreError, GyreConnectionError or GyreHeaderError; an abort by `signal` rejects with its reason. */
@@ -37,10 +45,10 @@ const BACKOFF_BASE_MS = 50;
 const BACKOFF_CAP_MS = 2_000;
 
 /** The request may succeed on another server, or later. */
-const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([408, 429, 502, 503, 504, 507]);
+const RETRYABLE_STATUSES = [408, 429, 502, 503, 504, 507];
 
 /** The server or its proxy is unhealthy, so other requests should avoid it too. */
-const UNHEALTHY_STATUSES: ReadonlySet<number> = new Set([502, 503, 504]);
+const UNHEALTHY_STATUSES = [502, 503, 504];
 
 /** Coalescing substitutes its own `send`, which makes one attempt, and its own `budget`. */
 export function createRequester(
@@ -54,7 +62,7 @@ export function createRequester(
     const endMs = world.nowMs() + (timeoutMs ?? options.timeoutMs);
     return () => endMs - world.nowMs();
   };
-  const context = { ...options, endpoints, budget, send };
+  const context = { ...options, endpoints, budget, send, race: createRace(endpoints) };
   return {
     send: async (request) => {
       checkCall(request);
@@ -69,6 +77,7 @@ interface SendContext extends Omit<RequesterOptions, "endpoints"> {
   readonly endpoints: Endpoints;
   readonly budget: RetryBudget;
   readonly send: typeof exchange;
+  readonly race: Race;
 }
 
 async function sendWithRetries(
@@ -76,65 +85,89 @@ async function sendWithRetries(
   context: SendContext,
   leftMs: () => number,
 ): Promise<HttpResponse> {
-  const { world, budget, endpoints, headers } = context;
+  const { world, budget, endpoints, headers, retries } = context;
+  const { confirmAtomic, signal } = request;
   budget.deposit();
   /** The Retry-After of each server tried, in ms; least recently tried first. */
   const tried = new Map<string, number>();
   const leastBusy = (): readonly [string, number] =>
     [...tried].reduce((a, b) => (b[1] < a[1] ? b : a));
+  const untried = (): string[] =>
+    endpoints.order(request.repeatable).filter((each) => !tried.has(each));
+  let attempts = 0;
   /** The error of an attempt that may have been executed. */
-  let uncertain: Retryable | undefined;
-  let isConfirmed: boolean | undefined;
-  for (let attempt = 0; ; attempt++) {
-    const fresh = endpoints.order(request.repeatable).filter((each) => !tried.has(each));
-    const endpoint = fresh[0] ?? leastBusy()[0];
-    const othersLeft = Math.min(Math.max(0, fresh.length - 1), context.retries - attempt);
+  let uncertain: ClientError | undefined;
+  /** The server that has confirmed that the namespace is atomic. */
+  let witness: string | undefined;
+  const othersLeft = (): number => Math.min(untried().length, retries - attempts + 1);
+  // Only an atomic key's 412 speaks for all attempts, because the key keeps a receipt of each outcome.
+  const isVerdict = (error: unknown): boolean =>
+    !isClientError(error) || (!!witness && (error as GyreError).status === 412);
+  const send = async (endpoint: string, hedge?: Hedge): Promise<HttpResponse> => {
+    attempts++;
+    tried.set(endpoint, 0);
     try {
       refuseKeyAddress(endpoint);
       endpoints.attempted(endpoint);
-      const response = await context.send(world, request, {
-        endpoint,
-        headers,
-        leftMs: leftMs(),
-        othersLeft,
-      });
+      const attempt = { endpoint, headers, leftMs: leftMs(), othersLeft: othersLeft(), hedge };
+      const response = await context.send(world, request, attempt);
       if (!request.accept.includes(response.status)) throw errorOf(response);
       endpoints.succeeded(endpoint);
       return uncertain ? { ...response, isRepeat: true } : response;
     } catch (error) {
+      if (!isClientError(error)) throw error;
       noteFailure(endpoints, endpoint, error);
-      // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
-      // Only an atomic key's 412 speaks for all attempts, because the key keeps a receipt of each outcome.
-      const isVerdict = isConfirmed && error instanceof GyreError && error.status === 412;
-      if (!isRetryable(error)) throw uncertain && !isVerdict ? asIndeterminate(error) : error;
+      tried.delete(endpoint);
+      tried.set(endpoint, retryAfterMs(error));
       if (request.method !== "GET" && mayBeExecuted(error)) uncertain = asIndeterminate(error);
+      throw error;
+    }
+  };
+  const askNext = async (start: (endpoint: string) => void, over: AbortSignal): Promise<void> => {
+    // A write goes only to a server that has just responded. One that is paused would keep a copy for later.
+    const endpoint = confirmAtomic ? await confirmAtomic(leftMs(), over) : untried()[0];
+    if (!endpoint || over.aborted || attempts > retries || tried.has(endpoint)) return;
+    if (confirmAtomic) witness = endpoint;
+    start(endpoint);
+  };
+  const mayHedge = (request.isGet || confirmAtomic) && !(request.body instanceof Upload);
+  for (;;) {
+    const endpoint = untried()[0] ?? leastBusy()[0];
+    try {
+      return await (mayHedge && othersLeft() > 1
+        ? context.race(endpoint, send, askNext, isVerdict)
+        : send(endpoint));
+    } catch (thrown) {
+      if (isVerdict(thrown)) throw thrown;
+      const error = thrown as ClientError;
+      // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
+      if (!isRetryable(error)) throw uncertain ? asIndeterminate(error) : error;
       const final = uncertain ?? error;
-      if (attempt >= context.retries || !mayRetry(request, error)) throw final;
-      if (request.confirmRepeat && uncertain) {
-        isConfirmed ||= await request.confirmRepeat(leftMs());
-        if (request.signal?.aborted) throw request.signal.reason;
-        if (!isConfirmed && !mayRetry({ ...request, repeatable: false }, error)) throw final;
+      if (attempts > retries || !mayRetry(request, error)) throw final;
+      if (confirmAtomic && uncertain) {
+        witness ??= await confirmAtomic(leftMs(), signal);
+        if (signal?.aborted) throw signal.reason;
+        // The caller's own idempotency key allows a repeat in a plain namespace too.
+        if (!witness && !mayRetry({ ...request, repeatable: !!request.headers?.[ISSUED] }, error))
+          throw final;
       }
       // Failover costs neither backoff nor budget. Both only protect servers that were already tried.
-      if (othersLeft === 0 && !budget.withdraw(request)) throw final;
-      tried.delete(endpoint);
-      const afterSeconds = error instanceof GyreError ? error.retryAfterSeconds : null;
-      tried.set(endpoint, (afterSeconds ?? 0) * 1000);
-      const pauseMs = othersLeft > 0 ? 0 : Math.max(backoffMs(world, attempt), leastBusy()[1]);
-      if (pauseMs >= leftMs()) throw final;
-      if (pauseMs > 0) await unlessAborted(world.sleep(pauseMs), request.signal);
+      const isFailover = othersLeft() > 0;
+      const pauseMs = isFailover ? 0 : Math.max(backoffMs(world, attempts - 1), leastBusy()[1]);
+      if (!(isFailover || budget.withdraw(request)) || pauseMs >= leftMs()) throw final;
+      if (pauseMs > 0) await unlessAborted(world.sleep(pauseMs), signal);
     }
   }
 }
 
-function mayRetry({ repeatable, body }: Outgoing, error: Retryable): boolean {
+function mayRetry({ repeatable, body }: Outgoing, error: ClientError): boolean {
   if (body instanceof Upload && !body.canReplay) return false;
   // Bun and Deno may have sent a write before they report a refused connection. They had then already decided to send
   // it again, so trying another server adds no risk.
   return repeatable || !mayBeExecuted(error) || failedToConnect(error);
 }
 
-function asIndeterminate<T>(error: T): T {
+function asIndeterminate(error: ClientError): ClientError {
   return error instanceof GyreError ? Object.assign(error, { indeterminate: true }) : error;
 }
 
@@ -142,28 +175,26 @@ function asIndeterminate<T>(error: T): T {
 function refuseKeyAddress(endpoint: string): void {
   if (!`${endpoint}/`.includes("/v1/kv/")) return;
   const detail = `Cannot use the endpoint ${endpoint}: want the address without /v1/kv`;
-  const headers = new Headers();
-  throw new GyreError({ status: 404, headers, endpoint }, { code: "route_not_found", detail });
+  throw new GyreError(
+    { status: 404, headers: new Headers(), endpoint },
+    { code: "route_not_found", detail },
+  );
 }
 
-function noteFailure(endpoints: Endpoints, endpoint: string, error: unknown): void {
-  if (error instanceof GyreConnectionError) endpoints.failed(endpoint);
-  if (!(error instanceof GyreError)) return;
-  if (UNHEALTHY_STATUSES.has(error.status)) endpoints.failed(endpoint);
+function noteFailure(endpoints: Endpoints, endpoint: string, error: ClientError): void {
+  if (error instanceof GyreConnectionError || UNHEALTHY_STATUSES.includes(error.status))
+    endpoints.failed(endpoint);
   else endpoints.succeeded(endpoint);
 }
 
-type Retryable = GyreConnectionError | GyreError;
-
-function isRetryable(error: unknown): error is Retryable {
-  if (error instanceof GyreConnectionError) return true;
-  return error instanceof GyreError && RETRYABLE_STATUSES.has(error.status);
+function isRetryable(error: ClientError): boolean {
+  return error instanceof GyreConnectionError || RETRYABLE_STATUSES.includes(error.status);
 }
 
-function mayBeExecuted(error: Retryable): boolean {
+function mayBeExecuted(error: ClientError): boolean {
   if (error instanceof GyreConnectionError) return error.maybeSent;
   // A proxy's 502 or 504 does not say whether the write went through. Gyre's problem document does.
-  return error.indeterminate || error.code.startsWith("http_");
+  return error.indeterminate || (isRetryable(error) && error.code.startsWith("http_"));
 }
 
 function backoffMs(world: ClientWorld, attempt: number): number {

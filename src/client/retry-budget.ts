@@ -2,8 +2,8 @@
  * Limits retries to a tenth of the requests, because unlimited retries multiply the load on a struggling server.
  * Failover to another server is free. This is the token bucket of gRPC's retry throttling (gRFC A6).
  */
-const TOKENS_MAX = 10;
-const TOKENS_PER_REQUEST = 0.1;
+export const TOKENS_MAX = 10;
+export const TOKENS_PER_REQUEST = 0.1;
 
 export interface RetryBudget {
   /** Call once per request, not per attempt. */

@@ -11,13 +11,14 @@ export interface ClientOptions {
   /**
    * Base URLs, nearest first. The client fails over to the next one when a server is unreachable, unhealthy (502, 503,
    * 504) or full (507). An idempotent request also fails over when a server uses up its share of the timeout.
+   * After a second without a response, a get or a write to an atomic key also goes to the next server.
    */
   readonly endpoints: string | readonly string[];
   /** Default: `default`. */
   readonly namespace?: string;
   /**
-   * Says that the default namespace is atomic, so that even the first put or delete fails over after a lost response.
-   * Otherwise the client learns that from its first response. A wrong hint repeats no write.
+   * Says that the default namespace is atomic, so that even the first put or delete is hedged, and fails over after
+   * a lost response. Otherwise the client learns that from its first response. A wrong hint repeats no write.
    */
   readonly atomic?: boolean | undefined;
   /**
@@ -185,6 +186,11 @@ export interface WriteOptions extends CallOptions {
   readonly idempotencyKey?: string | undefined;
   /** For atomic keys: numbers the writes that share an `idempotencyKey`, which must be sent one after another. */
   readonly sequence?: number | undefined;
+  /**
+   * For atomic keys: when the write was first sent, in ms since 1970. Store it with your `idempotencyKey`, and pass the
+   * same time in every repeat. A repeat that comes too late is then refused with `receipt_dropped`, and not applied again.
+   */
+  readonly issuedMs?: number | undefined;
 }
 
 /** Counters take no conditions, bounds, expiry or idempotency key. */
@@ -320,6 +326,7 @@ interface BatchConditions {
   readonly ifNoneMatch?: string;
   readonly idempotencyKey?: string;
   readonly sequence?: number;
+  readonly issuedMs?: number;
 }
 
 export type BatchOperation =

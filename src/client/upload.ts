@@ -17,13 +17,19 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
     readonly keys: readonly string[];
     /** The read of an update, which needs the header Gyre-Default-Ttl if the value expires. */
     readonly forUpdate?: true | undefined;
-    /** A batch of gets. */
-    readonly onlyReads?: boolean;
   };
   /** An add, touch or take, or a batch with one. The runtime must not resend it. */
   readonly isChange?: boolean;
-  /** Asked before a repeatable request is repeated after an attempt that may have been executed. Never rejects. */
-  readonly confirmRepeat?: (leftMs: number) => Promise<boolean>;
+  /** A get, or a batch of gets. It may be sent to several servers at once. */
+  readonly isGet?: boolean;
+  /**
+   * Only for a dated write. Asked before it is hedged, or repeated after an attempt that may have been executed.
+   * Resolves with a server that has just said that the namespace is atomic. Never rejects.
+   */
+  readonly confirmAtomic?: (
+    leftMs: number,
+    signal: AbortSignal | undefined,
+  ) => Promise<string | undefined>;
 }
 
 export function isStream(value: unknown): value is ByteStream {

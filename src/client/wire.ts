@@ -1,9 +1,12 @@
 /** Wire encodings: paths, headers and base64. */
 import { type KeptNumbers, parseJson } from "../core/base/json-numbers.ts";
-import { wrongType } from "./checks.ts";
+import { tagOf, wrongType } from "./checks.ts";
 
 /** A Uint8Array over an ArrayBuffer, as Blob and fetch require, in a form that TypeScript before 5.7 accepts. */
 export type Bytes = ReturnType<typeof Uint8Array.of>;
+
+/** The header with the caller's `issuedMs`. */
+export const ISSUED = "gyre-issued";
 
 export type ByteStream = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array | string>;
 
@@ -84,7 +87,7 @@ export function toBytes(value: string | Uint8Array | ArrayBuffer): Bytes {
 
 /** Unlike instanceof, this also recognizes objects of another realm, as in Jest or Next.js. */
 export function hasTag(value: unknown, tag: string): boolean {
-  return Object.prototype.toString.call(value) === `[object ${tag}]`;
+  return tagOf(value) === tag;
 }
 
 export function fromUtf8(bytes: Uint8Array): string {

@@ -4,10 +4,11 @@
  */
 import { GyreError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
+import type { IssueClock } from "./issue-clock.ts";
 import type { Pacer, Requester } from "./request.ts";
 import type { CallOptions } from "./types.ts";
 import { IS_BROWSER, type Outgoing, Upload } from "./upload.ts";
-import { fromUtf8, namespacePath, randomId } from "./wire.ts";
+import { fromUtf8, ISSUED, namespacePath, randomId } from "./wire.ts";
 
 export const WRITE_ID = "gyre-write-id";
 
@@ -23,42 +24,49 @@ interface Lane {
 export class WriteIds {
   /** The namespaces whose last response showed a revision. Only a hint: a namespace can be deleted and made again. */
   readonly atomic = new Set<string>();
+  readonly clock: IssueClock;
   readonly #idle: Lane[] = [];
   readonly #plain: Requester & Pacer;
 
   /** `plain` has no session, whose queue would make a lookup wait for the write that waits for it. */
-  constructor(plain: Requester & Pacer) {
+  constructor(plain: Requester & Pacer, clock: IssueClock) {
     this.#plain = plain;
+    this.clock = clock;
   }
 
+  /** A write that the caller has dated keeps its idempotency key and its time. */
   async send(sender: Requester, namespace: string, request: Outgoing): Promise<HttpResponse> {
+    const confirmAtomic: Outgoing["confirmAtomic"] = (timeoutMs, signal) =>
+      fetchNamespace(this.#plain, namespace, { timeoutMs, signal }).then(
+        ({ kind, endpoint }) => (kind === "atomic" ? endpoint : undefined),
+        () => undefined,
+      );
+    if (request.headers?.[ISSUED]) return await sender.send({ ...request, confirmAtomic });
     const repeatable = request.isChange || this.atomic.has(namespace);
     // The CORS policy of nodes up to version 0.2.0 does not allow the header.
     if (IS_BROWSER && !repeatable) return await sender.send(request);
     const lane = this.#idle.pop() ?? { id: randomId(), sequence: 0 };
-    const confirmRepeat = (timeoutMs: number): Promise<boolean> =>
-      fetchNamespace(this.#plain, namespace, { timeoutMs, signal: request.signal }).then(
-        ({ kind }) => kind === "atomic",
-        () => false,
-      );
     const leftMs = this.#plain.countdown(request.timeoutMs);
     let { timeoutMs } = request;
-    let issuedMs = Date.now();
+    let issuedMs = this.clock.nowMs();
     lane.sequence++;
     try {
       for (let redated = 0; ; redated++) {
-        const id = `${lane.id}.${lane.sequence}.${issuedMs}`;
-        const headers = { ...request.headers, [WRITE_ID]: id };
+        const headers = {
+          ...request.headers,
+          [WRITE_ID]: `${lane.id}.${lane.sequence}.${issuedMs}`,
+        };
         try {
           return await sender.send({
             ...request,
             headers,
             timeoutMs,
-            ...(repeatable && { repeatable, confirmRepeat }),
+            ...(repeatable && { repeatable, confirmAtomic }),
           });
         } catch (error) {
           if (redated === REDATES_MAX || !mayRedate(request, error)) throw error;
           issuedMs = Number(error.problem["horizonMs"]) + 1;
+          this.clock.refused(error.problem);
           timeoutMs = leftMs();
         }
       }
@@ -69,7 +77,7 @@ export class WriteIds {
   }
 }
 
-/** True if a crowded key refused the time on this client's clock, and no attempt has taken effect. */
+/** True if the key refused the time on this client's clock, and no attempt has taken effect or is still open. */
 function mayRedate({ body }: Outgoing, error: unknown): error is GyreError {
   if (body instanceof Upload && !body.canReplay) return false;
   return error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
@@ -79,15 +87,19 @@ export async function fetchNamespace(
   sender: Pick<Requester, "send">,
   namespace: string,
   { timeoutMs, signal }: CallOptions,
-): Promise<{ readonly kind?: string; readonly defaultTtlSeconds?: number }> {
-  const target = namespacePath("namespaces", namespace);
-  const { body } = await sender.send({
+): Promise<{
+  readonly endpoint: string;
+  readonly kind?: string;
+  readonly defaultTtlSeconds?: number;
+}> {
+  const { body, endpoint } = await sender.send({
     method: "GET",
-    target,
+    target: namespacePath("namespaces", namespace),
     repeatable: true,
+    isGet: true,
     accept: [200],
     timeoutMs,
     signal,
   });
-  return JSON.parse(fromUtf8(body));
+  return { ...JSON.parse(fromUtf8(body)), endpoint };
 }

@@ -3,7 +3,7 @@ import { sizeOf } from "./attempt.ts";
 import { wrongType } from "./checks.ts";
 import type { BatchOperation, PutValue, WriteOptions } from "./types.ts";
 import { type Outgoing, Upload } from "./upload.ts";
-import { randomId, toBase64, toBytes } from "./wire.ts";
+import { ISSUED, randomId, toBase64, toBytes } from "./wire.ts";
 
 export const DEFAULT_TIMEOUT_MS = 10_000;
 /** The server allows a large put one extra second per MiB. The client allows two, to cover the upload. */
@@ -11,6 +11,8 @@ const BODY_BYTES_PER_MS = 512;
 const SHORT_BODY_BYTES = 256 * 1024;
 /** A stream gets the time of the largest value. */
 const STREAM_BYTES = 25 * 1024 * 1024;
+/** Whole milliseconds from 2001 to 2286, which rules out seconds and microseconds. */
+const ISSUED_MS = /^\d{13}$/;
 
 /** The default timeout of a large put. Undefined for other writes. */
 export function longTimeoutMs(body: Outgoing["body"]): number | undefined {
@@ -18,29 +20,38 @@ export function longTimeoutMs(body: Outgoing["body"]): number | undefined {
   return bytes > SHORT_BODY_BYTES ? DEFAULT_TIMEOUT_MS + bytes / BODY_BYTES_PER_MS : undefined;
 }
 
-type Conditions = Pick<WriteOptions, "ifMatch" | "ifNoneMatch" | "idempotencyKey">;
+type Conditions = Pick<WriteOptions, "ifMatch" | "ifNoneMatch" | "idempotencyKey" | "issuedMs">;
 
 /**
  * The caller's key, or a fresh one for a conditional write. Bun, Deno and browsers resend a request by themselves when
  * a kept-alive connection dies. Without a key the second copy would fail the condition that the first has changed.
+ * @throws TypeError for a wrong `issuedMs`.
  */
 function idempotencyKeyOf({
   ifMatch,
   ifNoneMatch,
   idempotencyKey,
+  issuedMs,
 }: Conditions): string | undefined {
+  if (issuedMs !== undefined && !(idempotencyKey && ISSUED_MS.test(String(issuedMs))))
+    throw new TypeError("Cannot use issuedMs: want a time from Date.now(), and an idempotencyKey");
   if (idempotencyKey !== undefined || (ifMatch ?? ifNoneMatch) === undefined) return idempotencyKey;
   return randomId();
 }
 
 export function writeHeaders(options: WriteOptions): Record<string, string> {
+  const { context, ifMatch, ifNoneMatch, sequence, issuedMs } = options;
+  const all = {
+    "gyre-context": typeof context === "string" ? context : undefined,
+    "if-match": ifMatch,
+    "if-none-match": ifNoneMatch,
+    "idempotency-key": idempotencyKeyOf(options),
+    "gyre-sequence": sequence,
+    [ISSUED]: issuedMs,
+  };
   const headers: Record<string, string> = {};
-  const idempotencyKey = idempotencyKeyOf(options);
-  if (typeof options.context === "string") headers["gyre-context"] = options.context;
-  if (options.ifMatch !== undefined) headers["if-match"] = options.ifMatch;
-  if (options.ifNoneMatch !== undefined) headers["if-none-match"] = options.ifNoneMatch;
-  if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
-  if (options.sequence !== undefined) headers["gyre-sequence"] = String(options.sequence);
+  for (const [name, value] of Object.entries(all))
+    if (value !== undefined) headers[name] = String(value);
   return headers;
 }
 
@@ -49,7 +60,8 @@ export function wireOperation(operation: BatchOperation): object {
   if (typeof operation !== "object" || operation === null)
     throw wrongType("an operation", operation, 'an object such as { op: "get", key }');
   if (operation.op === "get") return operation;
-  const keyed = { ...operation, idempotencyKey: idempotencyKeyOf(operation) };
+  const { issuedMs, ...fields } = operation;
+  const keyed = { issued: issuedMs, ...fields, idempotencyKey: idempotencyKeyOf(operation) };
   if (keyed.op !== "put" || typeof keyed.value === "string") return keyed;
   // JSON cannot hold bytes.
   const { text, value, ...rest } = keyed;

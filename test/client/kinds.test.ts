@@ -120,6 +120,19 @@ describe("after a lost response", () => {
   });
 });
 
+claim("a hedged add counts once although its first copy arrives, and a counter waits", async () => {
+  for (const [namespace, copies] of [
+    ["atomic", 2],
+    ["counters", 1],
+  ] as const) {
+    const client = cluster.client(0, { namespace, atomic: true });
+    client.onNextWrite((deliver) => cluster.sleep(3_000).then(deliver));
+    await client.add("hedged");
+    await cluster.sleep(4_000);
+    expect([await client.getText("hedged"), writesOf(client).length]).toEqual(["1", copies]);
+  }
+});
+
 claim("an add that the runtime sends twice counts once, on either kind", async () => {
   for (const namespace of ["atomic", "counters"]) {
     const client = cluster.client(0, { namespace });

@@ -23,8 +23,8 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships less than 13.5 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThan(13.5 * 1024);
+test("a bundler ships less than 13.75 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThan(13.75 * 1024);
 });
 
 test("coalescing adds less than 4 KiB", () => {

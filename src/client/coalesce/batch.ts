@@ -119,7 +119,8 @@ export class Batch {
   #writeId(): Record<string, string> {
     const writes = [...this.#waiting.keys()].filter(({ request }) => request.method !== "GET");
     const needsId = writes.length > 0 && writes.every(({ request }) => request.headers?.[WRITE_ID]);
-    return needsId ? { [WRITE_ID]: `${randomId()}.1.${Date.now()}` } : {};
+    const issuedMs = writes[0]?.request.headers?.[WRITE_ID]?.split(".")[2];
+    return needsId ? { [WRITE_ID]: `${randomId()}.1.${issuedMs}` } : {};
   }
 
   #exchange(world: ClientWorld): Promise<HttpResponse> {
@@ -145,6 +146,6 @@ export class Batch {
       this.hasResponded = true;
       return response;
     };
-    return exchange({ ...world, fetch }, request, { ...attempt, leftMs });
+    return exchange({ ...world, fetch }, request, { ...attempt, leftMs, hedge: undefined });
   }
 }

@@ -2,7 +2,7 @@
  * A requester that coalesces. Above the ordinary retry loop it orders calls by key, and below it, it gathers their
  * attempts into batches. Each call therefore retries and fails over as it would alone.
  */
-import { type Attempt, exchange, headerTimeoutMs } from "../attempt.ts";
+import { type Attempt, exchange, HEDGE_MS, headerTimeoutMs } from "../attempt.ts";
 import { checkCall } from "../checks.ts";
 import { createEndpoints } from "../endpoints.ts";
 import { GyreConnectionError } from "../errors.ts";
@@ -64,7 +64,7 @@ export class CoalescingRequester implements Requester, Pacer {
     const tick = this.#currentTick();
     const keys = subject.keys.map((key) => `${subject.namespace}/${key}`);
     // The read of an update counts as a write, so that its put cannot overtake the reads before it.
-    const isRead = method === "GET" ? !subject.forUpdate : subject.onlyReads === true;
+    const isRead = method === "GET" ? !subject.forUpdate : request.isGet === true;
     const operation = this.#canBatch ? operationOf(request) : null;
     const call: Call = { ...request, operation };
     const start = (ahead: Promise<unknown> | undefined): Promise<HttpResponse> => {
@@ -121,15 +121,24 @@ export class CoalescingRequester implements Requester, Pacer {
     };
     const timeOut = (cause: unknown): void =>
       leave(new GyreConnectionError(attempt.endpoint, { cause }));
-    const { leftMs, othersLeft } = attempt;
+    const { leftMs, othersLeft, hedge } = attempt;
     const stops = [onAbort(call.signal, leave), this.#onTimeout(leftMs, timeOut)];
     const waitMs = headerTimeoutMs(call, leftMs, othersLeft);
     if (waitMs < leftMs)
       stops.push(this.#onTimeout(waitMs, (cause) => member.batch?.hasResponded || timeOut(cause)));
+    let hasLost = false;
+    if (hedge) {
+      stops.push(this.#onTimeout(HEDGE_MS, () => member.batch?.hasResponded || hedge.onSlow()));
+      hedge.cancel = () => {
+        hasLost = true;
+        timeOut(undefined);
+      };
+    }
     try {
       return await promise;
     } finally {
-      call.batch = member.batch;
+      // The next call on the key need not wait for a get that has lost its race.
+      if (!hasLost) call.batch = member.batch;
       for (const stop of stops) stop();
     }
   }

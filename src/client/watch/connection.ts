@@ -2,7 +2,7 @@
 import { type KeptNumbers, parseJson } from "../../core/base/json-numbers.ts";
 import { exchange } from "../attempt.ts";
 import { Value } from "../content.ts";
-import { GyreConnectionError, GyreError } from "../errors.ts";
+import { GyreConnectionError, GyreError, isClientError } from "../errors.ts";
 import type { ClientWorld, HttpResponse } from "../http.ts";
 import { errorOf, type RequesterOptions } from "../request.ts";
 import { onAbort } from "../signals.ts";
@@ -75,7 +75,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
       }
     }
   } catch (cause) {
-    if (cause instanceof GyreError || cause instanceof GyreConnectionError) throw cause;
+    if (isClientError(cause)) throw cause;
     throw new GyreConnectionError(endpoint, { cause });
   } finally {
     stopSignal();

@@ -3,9 +3,9 @@ import type { Bytes } from "../wire.ts";
 
 /** A value that all readers of a mirror share. It decodes once, and no reader can change it for the others. */
 export class MirroredValue implements GyreValue {
-  readonly contentType: string;
-  readonly metadata: unknown;
-  readonly expires: number | null;
+  declare readonly contentType: string;
+  declare readonly metadata: unknown;
+  declare readonly expires: number | null;
   readonly #value: GyreValue;
   #text: string | undefined;
   #json: unknown;

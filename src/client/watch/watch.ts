@@ -2,7 +2,7 @@
 import type { KeptNumbers } from "../../core/base/json-numbers.ts";
 import { checkCall, checkFunction, checkList, checkType } from "../checks.ts";
 import { createEndpoints } from "../endpoints.ts";
-import { GyreConnectionError, GyreError } from "../errors.ts";
+import { GyreConnectionError, GyreError, retryAfterMs } from "../errors.ts";
 import type { RequesterOptions } from "../request.ts";
 import { onAbort, unlessAborted } from "../signals.ts";
 import { namespacePath, withQuery } from "../wire.ts";
@@ -126,10 +126,6 @@ async function* reconnecting(
 function isTransient(error: unknown): error is Failure {
   if (!(error instanceof GyreError)) return error instanceof GyreConnectionError;
   return error.wrongAddress || error.status >= 500 || [408, 429].includes(error.status);
-}
-
-function retryAfterMs(error: Failure): number {
-  return error instanceof GyreError ? (error.retryAfterSeconds ?? 0) * 1000 : 0;
 }
 
 /** A node's refusal says more than a server that is down. A missing route is the cause only if all lack it. */

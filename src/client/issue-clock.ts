@@ -1,0 +1,50 @@
+/** The clock that dates writes: the client's own, or the cluster's where the two differ (decision 0072). */
+import type { ClientWorld } from "./http.ts";
+
+/** The Date header has steps of one second, and takes a while to arrive. */
+const TOLERANCE_MS = 3_000;
+
+export interface IssueClock {
+  /** Whole ms since 1970. */
+  nowMs(): number;
+  /** The world's fetch, which also reads the cluster's time from each response. */
+  readonly fetch: ClientWorld["fetch"];
+  /** Call with the problem document of a write that this clock has dated. */
+  refused(problem: { readonly horizonMs?: number }): void;
+}
+
+/**
+ * Of two clocks, either can be the wrong one. A time that is too early costs this client one request, whereas one that
+ * is too late makes the key refuse its other writers. So the earlier clock counts, until a key refuses it.
+ */
+export function createIssueClock(world: ClientWorld): IssueClock {
+  /** The cluster's time minus the monotonic time, so that a step of the client's clock does not move it. */
+  let offsetMs = Number.NaN;
+  let hasDate = false;
+  let takesLater = false;
+  const nowMs = (): number => {
+    const ownMs = Date.now();
+    const aheadMs = Math.round(offsetMs + world.nowMs() - ownMs);
+    return (takesLater ? aheadMs : -aheadMs) > TOLERANCE_MS ? ownMs + aheadMs : ownMs;
+  };
+  return {
+    nowMs,
+    fetch: async (url, init) => {
+      const response = await world.fetch(url, init);
+      const { headers } = response;
+      const dateMs = Date.parse(headers.get("date") ?? "");
+      // A response from a cache has the date of the original.
+      if (dateMs && !headers.get("cache-control")?.includes("max-age")) {
+        offsetMs = dateMs - world.nowMs();
+        hasDate = true;
+      }
+      return response;
+    },
+    refused: ({ horizonMs }) => {
+      if (!horizonMs) return;
+      takesLater ||= horizonMs > nowMs() + TOLERANCE_MS;
+      // A browser may hide Date. The horizon is second best, because another client's clock can have moved it.
+      if (!hasDate) offsetMs = horizonMs - world.nowMs();
+    },
+  };
+}
