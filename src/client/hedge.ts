@@ -20,7 +20,8 @@ export type Race = (
 
 /**
  * A hedge is wasted if the first server wins after all. Those are limited to a tenth of the races, so that a slow
- * cluster does not get twice the load. The others are free, like failover: a paused server may hold any number of calls.
+ * cluster does not get twice the load. The others are free, like failover: a paused server may hold any number of
+ * calls.
  */
 export function createRace(endpoints: Endpoints): Race {
   let tokens = TOKENS_MAX;

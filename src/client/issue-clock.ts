@@ -14,8 +14,8 @@ export interface IssueClock {
 }
 
 /**
- * Of two clocks, either can be the wrong one. A time that is too early costs this client one request, whereas one that
- * is too late makes the key refuse its other writers. So the earlier clock counts, until a key refuses it.
+ * Of two clocks, either can be the wrong one. A time that is too early costs one request, whereas one that is too late
+ * can make a write count as undated. So the earlier clock counts, until a key refuses it.
  */
 export function createIssueClock(world: ClientWorld): IssueClock {
   /** The cluster's time minus the monotonic time, so that a step of the client's clock does not move it. */

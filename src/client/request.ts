@@ -1,4 +1,6 @@
-/** Sends one request, with retries, failover and hedging where they are safe, within the timeout and the retry budget. */
+/**
+ * Sends one request, with retries, failover and hedging where they are safe, within the timeout and the retry budget.
+ */
 
 import { exchange, type Hedge } from "./attempt.ts";
 import { checkCall } from "./checks.ts";

@@ -188,7 +188,8 @@ export interface WriteOptions extends CallOptions {
   readonly sequence?: number | undefined;
   /**
    * For atomic keys: when the write was first sent, in ms since 1970. Store it with your `idempotencyKey`, and pass the
-   * same time in every repeat. A repeat that comes too late is then refused with `receipt_dropped`, and not applied again.
+   * same time in every repeat. A repeat that comes too late is then refused with `receipt_dropped`, and not applied
+   * again.
    */
   readonly issuedMs?: number | undefined;
 }

@@ -144,7 +144,9 @@ function atomicRefusal(failure: AtomicRefusal): Refusal {
         { horizonMs: failure.horizonMs },
       );
     case "too-many-lanes":
-      return overloaded("The key holds too many idempotency keys. Nothing was done; retry later");
+      return overloaded(
+        "The key holds too many idempotency keys. Nothing was done. Retry later, or avoid the limit: use one idempotency key for each worker with a rising sequence (Gyre-Sequence), or send an issue time (Gyre-Issued, issuedMs in gyre/client)",
+      );
   }
 }
 

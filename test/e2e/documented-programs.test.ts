@@ -292,8 +292,19 @@ test("the examples of the guide to atomic keys run one after the other", async (
   const kinds = { exact: { kind: "atomic" }, hits: { kind: "counters", windowSeconds: 60 } };
   for (const [name, settings] of Object.entries(kinds))
     await fetch(`${url}/v1/namespaces/${name}`, { method: "PUT", body: JSON.stringify(settings) });
-  const said = execFileSync(join(PINNED, "node"), [build("atomic", ATOMIC)], { encoding: "utf8" });
-  expect(said).toBe("only 2 left\nreleased in time: true\n4 990\nlogged in: false\n[ 'ann' ]\n");
+  // More numbers than a key has receipts, from the guide's recipe.
+  const program = `${ATOMIC}
+    const numbers = await Promise.all(Array.from({ length: 12 }, async (_, worker) => {
+      const mine = [];
+      for (let sequence = 1; sequence <= 100; sequence++)
+        mine.push(await numberFor({ idempotencyKey: "w" + worker, sequence, issuedMs: Date.now() }));
+      return mine;
+    }));
+    console.log(new Set(numbers.flat()).size, "up to", Math.max(...numbers.flat()));`;
+  const said = execFileSync(join(PINNED, "node"), [build("atomic", program)], { encoding: "utf8" });
+  expect(said).toBe(
+    "only 2 left\nnumber 1 and again 1\nreleased in time: true\n4 990\nlogged in: false\n[ 'ann' ]\n1200 up to 1201\n",
+  );
 });
 
 test("all programs type-check", () => {

@@ -2,7 +2,7 @@
 import { type ClientOptions, createClient, type GyreClient } from "../../src/client/client.ts";
 import { createNet, EU, type Net, US } from "./client-net.ts";
 
-export const AP = "http://ap:1";
+const AP = "http://ap:1";
 
 export interface HeldRequest {
   /** Such as `us GET /v1/kv/default/k`. */
@@ -58,7 +58,9 @@ export class HeldNet {
   }
 }
 
-/** Lets the client do all that needs neither time nor a response. Reading a body takes a few turns of the event loop. */
+/**
+ * Lets the client do all that needs neither time nor a response. Reading a body takes a few turns of the event loop.
+ */
 async function idle(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,4 +1,5 @@
 /** Atomic keys and counters, with the resends and timers of each runtime. */
+import { createClient } from "../../../src/client/client.ts";
 import { withLock } from "../../../src/client/coordination/lock.ts";
 import { createRateLimiter } from "../../../src/client/coordination/rate-limit.ts";
 import { type Cases, check, errorOf, same } from "./context.ts";
@@ -35,6 +36,24 @@ export const KIND_CASES: Cases = {
     await (await lossy()).put(key, "10", { ifNoneMatch: "*" });
     same((await (await lossy()).add(key)).value, 11);
     same((await (await lossy()).take(key))?.text(), "11");
+  },
+
+  "new clients hedge past a server that hangs, and close their requests to it": async ({
+    key,
+    nodeUrl,
+    relay,
+  }) => {
+    const hanging = await relay({ reads: ["hang"], writes: ["hang", "hang"] });
+    // Failover alone would come after half of this, when the case has long failed.
+    const options = { namespace: "atomic", atomic: true, timeoutMs: 3_600_000 };
+    const fresh = () => createClient({ ...options, endpoints: [hanging.url, nodeUrl] });
+    await fresh().put(key, "10");
+    same(
+      (await fresh().add(key, 1, { idempotencyKey: key.slice(-64), issuedMs: Date.now() })).value,
+      11,
+    );
+    same(await fresh().getText(key), "11");
+    await hanging.untilIdle();
   },
 
   "a lock and a sliding limiter work": async ({ gyre, key }) => {
