@@ -91,12 +91,10 @@ function withReaping(drawn: KindWorld, random: SeededRandom): SimOptions {
     network: { ...network, farMs, turnMs: Math.min(network.turnMs, 1) },
     faults: { ...faults, clockJumpMs: random.chance(0.4) ? safetyMs / 4 : 0 },
   });
-  // A clock that is wrong by more than the grace period can show an expired value again.
-  const expiring = forgetting.faults.clockJumpMs > 0 ? 0 : kinds.expiring;
   return {
     ...forgetting,
     copies: drawn.copies,
     faults: { ...forgetting.faults, absence: random.pick([0, 0, 0.6]) },
-    kinds: { ...kinds, expiring, receipts: { ...kinds.receipts, lifeMs: RECEIPT_LIFE_MS } },
+    kinds: { ...kinds, receipts: { ...kinds.receipts, lifeMs: RECEIPT_LIFE_MS } },
   };
 }

@@ -49,16 +49,12 @@ function withPlainKeys(shaped: SimOptions, random: SeededRandom): SimOptions {
   };
 }
 
-/** An id lives for a third of the grace period. Wall clocks judge its age, so their jumps shrink with it. */
+/** An id lives for a third of the grace period. */
 function withLongerGrace(drawn: SimOptions, random: SeededRandom): SimOptions {
-  const { reaping, faults } = drawn;
+  const { reaping } = drawn;
   if (reaping === null) return drawn;
   const graceMs = random.integer(2_400, 3_600);
-  return {
-    ...drawn,
-    reaping: { ...reaping, graceMs },
-    faults: { ...faults, clockJumpByMs: Math.floor(graceMs / 60) },
-  };
+  return { ...drawn, reaping: { ...reaping, graceMs } };
 }
 
 function drawReaders(drawn: SimOptions, random: SeededRandom): WatchOptions {

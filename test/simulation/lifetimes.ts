@@ -1,26 +1,38 @@
-/** Decides whether a value with a TTL is certainly live or certainly expired, given the world's clock skew. */
+/** Decides whether a plain value with a TTL is certainly live or certainly expired, given what the clocks did. */
+import type { ClockBook } from "./clocks/clock-book.ts";
 import type { Op } from "./history.ts";
-import type { SimOptions } from "./options.ts";
 
-/** A margin for rounding, and for stamps that run ahead of their clock. */
-const STEPS_MS = 10;
-
-/** The largest possible difference between two clocks at that time. Null in worlds with clock jumps. */
-function clockGapMs({ faults, skewMs, driftPpm }: SimOptions, nowMs: number): number | null {
-  if (faults.clockJumpMs > 0) return null;
-  return 2 * (skewMs + (driftPpm * nowMs) / 1_000_000) + STEPS_MS;
+interface World {
+  readonly clocks: ClockBook;
+  readonly nowMs: number;
 }
 
-/** True if the value has expired on no clock. Its TTL started after the client sent the put. */
-export function isSurelyLive(options: SimOptions, put: Op, atMs: number): boolean {
+/** A get, a list or a backup that has ended. */
+export interface Reading {
+  readonly id: number | string;
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+/** True if the value has expired at no node. Its TTL started after the client sent the put. */
+export function isSurelyLive({ clocks }: World, put: Op, reading: Reading): boolean {
   if (put.ttlMs === 0) return true;
-  const gapMs = clockGapMs(options, atMs);
-  return gapMs !== null && atMs < put.startMs + put.ttlMs - gapMs;
+  const [sentMs, readMs] = [clocks.wallAt(put.startMs), clocks.wallAt(reading.endMs)];
+  // Any attempt may have set the expiry, unless the only one was acknowledged.
+  const setMs = put.status === "ok" && put.repeats === 0 ? clocks.wallAt(put.endMs) : readMs;
+  return clocks.ensures(reading.id, (during) => {
+    const endMs = sentMs + put.ttlMs - during(sentMs, setMs).startBehindMs;
+    return readMs + during(sentMs, readMs).endAheadMs < endMs;
+  });
 }
 
-/** True if the value has expired on every clock. Without retries, its TTL started before the acknowledgement. */
-export function isSurelyOver(options: SimOptions, put: Op, atMs: number): boolean {
-  if (put.ttlMs === 0 || put.status !== "ok" || put.repeats > 0) return false;
-  const gapMs = clockGapMs(options, atMs);
-  return gapMs !== null && atMs > put.endMs + put.ttlMs + gapMs;
+/** True if the value has expired at every node. REQUIRES: the put was executed once. */
+export function isSurelyOver({ clocks, nowMs }: World, put: Op, reading: Reading): boolean {
+  if (put.ttlMs === 0 || put.status !== "ok") return false;
+  const [sentMs, ackedMs] = [clocks.wallAt(put.startMs), clocks.wallAt(put.endMs)];
+  const readMs = clocks.wallAt(reading.startMs);
+  return clocks.ensures(reading.id, (during) => {
+    const endMs = ackedMs + put.ttlMs + during(sentMs, ackedMs).startAheadMs;
+    return readMs - during(readMs, clocks.wallAt(nowMs)).endBehindMs > endMs;
+  });
 }

@@ -56,6 +56,21 @@ export interface FaultOptions {
   readonly absence: number;
 }
 
+/** Wrong clocks. The intervals are mean virtual ms between two faults of a kind; 0 for never. */
+export interface ClockOptions {
+  /** The only nodes whose clocks are ever wrong, also by `clockJumpMs`. */
+  readonly wrongNodes: readonly number[];
+  /** The largest error after a restart or in a strobe. */
+  readonly wrongByMs: number;
+  readonly restartMs: number;
+  /** A clock jumps to the same wrong time and back, several times. */
+  readonly strobeMs: number;
+  /** A clock is 5 to 90 s ahead until its node has written. */
+  readonly blipMs: number;
+  /** The probability that a peer dies just before such a fault. */
+  readonly besideDead: number;
+}
+
 export interface WorkloadOptions {
   readonly operations: number;
   readonly keys: number;
@@ -177,6 +192,7 @@ export interface SimOptions {
   readonly hintAgeMs: number;
   /** The disk size reported to the node, of which hints may use a tenth. 0 if unknown. */
   readonly diskBytes: number;
+  readonly clocks?: ClockOptions;
   readonly skewMs: number;
   readonly driftPpm: number;
   readonly namespace: NamespaceOptions | null;

@@ -3,6 +3,7 @@
  * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds.
  * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
  */
+import { withWrongClocks } from "./clocks/draw-clocks.ts";
 import { drawKinds } from "./draw-kinds.ts";
 import { drawOptions } from "./draw-options.ts";
 import { drawRing } from "./draw-ring.ts";
@@ -26,8 +27,12 @@ export const PROFILES = [
 const BACKUPS = 24;
 
 export function drawWorld(seed: number, profile: Profile): SimOptions {
+  return withWrongClocks(drawProfile(seed, profile));
+}
+
+function drawProfile(seed: number, profile: Profile): SimOptions {
   if (profile === "backup") {
-    return { ...drawWorld(seed, seed % 3 === 0 ? "ring" : "full"), backups: BACKUPS };
+    return { ...drawProfile(seed, seed % 3 === 0 ? "ring" : "full"), backups: BACKUPS };
   }
   if (profile === "atomic") return drawKinds(seed);
   if (profile === "watch") return drawWatch(seed);

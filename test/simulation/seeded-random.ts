@@ -24,6 +24,8 @@ const SALTS = {
   backups: 0x297a2d39,
   "stale reads": 0x4cf5ad43,
   "levels of lists": 0x52dce729,
+  "options of clocks": 0x71374491,
+  "wrong clocks": 0x59f111f1,
   "options of kinds": 0x38495ab5,
   "clients of kinds": 0x6c8e9cf5,
   "options of watch": 0x72e2a4d3,

@@ -51,6 +51,8 @@ export class SimNode {
   readonly backups: { readonly rows: DiskImage; readonly files: ValueFilesImage }[] = [];
   /** The largest error that jumps have ever caused in its wall clock. */
   farthestMs = 0;
+  rowsWritten = 0;
+  onJump: () => void = () => undefined;
   #jumpedMs = 0;
 
   /** `lazy`: its commits are not synced. */
@@ -100,6 +102,7 @@ export class SimNode {
     this.#jumpedMs += byMs;
     this.farthestMs = Math.max(this.farthestMs, Math.abs(this.#jumpedMs));
     this.process?.clock.jump(byMs);
+    this.onJump();
   }
 
   /** True if a large value of the row is missing or damaged. */

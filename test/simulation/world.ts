@@ -19,6 +19,7 @@ import { Losses } from "./checkers/losses.ts";
 import { ReapBook } from "./checkers/reaping.ts";
 import type { Violation } from "./checkers/report.ts";
 import { takeScans } from "./checkers/scan-responses.ts";
+import { ClockBook } from "./clocks/clock-book.ts";
 import { Custodian } from "./custodian.ts";
 import type { ExcuseName } from "./excuses.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
@@ -60,6 +61,7 @@ export class World {
   readonly setBacks: SetBacks;
   readonly weakOwners: WeakOwners;
   readonly kinds: KindBook;
+  readonly clocks: ClockBook;
   readonly violations: Violation[] = [];
   /** Faults injected and states reached, by name. */
   readonly counts = new Map<string, number>();
@@ -82,9 +84,11 @@ export class World {
     const report = (checker: string, text: string): void => this.violate(checker, text);
     this.ledger = new Ledger({ report, count });
     this.ledger.onMinted = (op, key, minted) => {
+      this.clocks.stamped(minted.record);
       judgeReplaced(this.ledger, report, op, key, minted);
     };
     this.ledger.onWrote = (index, row) => {
+      this.node(index).rowsWritten++;
       judgeNamed(report, this.node(index), row, options.durability === "process");
     };
     this.ledger.lacksValue = (index, row) => this.node(index).lacksValue(row);
@@ -94,6 +98,7 @@ export class World {
         new SimNode(index, index % options.regions, role, options.durability === "process"),
       );
     }
+    this.clocks = new ClockBook(this);
     this.#reaps = new ReapBook({
       ledger: this.ledger,
       nodes: this.nodes,
@@ -233,12 +238,13 @@ export class World {
     node.forgotten = false;
     node.incarnation++;
     node.join = this.#joinOf(index);
+    const { skewMs, driftPpm } = this.clocks.rightClockOf(index);
     const process = new SimProcess({
       index,
       clock: this.clock,
       random: this.#turns,
-      wallOffsetMs: this.#skewOf(index, options.skewMs) + node.jumpedMs,
-      driftPpm: this.#skewOf(index + 1, options.driftPpm),
+      wallOffsetMs: skewMs + node.jumpedMs,
+      driftPpm,
       turnMs: options.network.turnMs,
       onCrashPoint: (point) => this.#crashAt(index, point),
       hasUncommitted: (what) => this.ledger.hasUncommitted(index, what),
@@ -256,6 +262,7 @@ export class World {
     try {
       if (options.durability === "process" && disk.uncleanStop) forgetActor(disk);
       process.node = this.#createNode(process, disk, forgotten);
+      this.clocks.booted(node, process.node);
       process.node.start();
       void process.node.removed.then(() => this.#removed(process));
     } catch (error) {
@@ -310,6 +317,7 @@ export class World {
     this.trace.add(this.nowMs, `crash ${index}`);
     this.countStates(index);
     node.process?.kill();
+    this.clocks.crashed(node);
     node.disk.crash();
     node.valueFiles.crash();
     this.ledger.rolledBack(index);
@@ -328,12 +336,6 @@ export class World {
   #crashAt(index: number, point: CrashPoint): void {
     this.count(`crash ${point}`);
     this.crash(index);
-  }
-
-  /** Fixed for a node: its clock is wrong in the same way after each restart. */
-  #skewOf(index: number, max: number): number {
-    if (max === 0) return 0;
-    return ((Math.imul(index + this.options.seed, 0x9e3779b1) >>> 0) % (2 * max + 1)) - max;
   }
 
   #configOf(index: number): NodeConfig {

@@ -1,54 +1,163 @@
 /**
  * Checks that each atomic key is linearizable, that each write takes effect at most once, and that revisions rise. What
- * Gyre does not promise is excused only if the strict check fails, and each excuse is counted.
+ * Gyre does not promise is excused only if the strict check fails, and only for the operations that it concerns.
  */
-import { checkLinearizable, type KeyOperation } from "../../support/linearizability.ts";
+import {
+  checkLinearizable,
+  type KeyOperation,
+  type Lifetime,
+} from "../../support/linearizability.ts";
+import type { ExcuseName } from "../excuses.ts";
 import type { KeyState } from "../key-state.ts";
 import type { AtomicOp } from "../kinds/kind-history.ts";
 import type { World } from "../world.ts";
 
-/** Clocks that are further apart than this share of a receipt's life, 20 s of 120, can drop it before the last retry. */
-const RECEIPT_SKEW_SHARE = 1 / 6;
+/** The most copies of a write that a client sends after the first. */
+const REPEATS_MAX = 4;
+
+/** One operation as the search sees it. */
+interface Entry {
+  readonly op: AtomicOp;
+  readonly operation: KeyOperation;
+  /** For each further effect that it may have: the earliest time. */
+  readonly againMs: readonly number[];
+  /** Its results need not agree from this time on. */
+  readonly lostMs: number;
+  readonly excuses: readonly ExcuseName[];
+}
+
+/** Returns the entry itself if the limit does not concern it. */
+type Limit = (world: World, key: KeyState, entry: Entry) => Entry;
 
 export function judgeAtomicKeys(world: World): void {
   for (const [key, ops] of world.kinds.atomic) judgeKey(world, key, ops);
 }
 
 function judgeKey(world: World, key: KeyState, ops: readonly AtomicOp[]): void {
-  const { clockErrorMs, weakSince, contradictions } = world.kinds;
-  const gapMs = 2 * clockErrorMs;
-  let history = ops.filter(({ status }) => status !== "fail").map((op) => operationOf(op, gapMs));
-  let differing = contradictions.filter((one) => one.key === key);
-  let verdict = checkLinearizable(history);
-  const isViolated = () => verdict.status !== "linearizable" || differing.length > 0;
   world.count("atomic history checked");
-  const weakMs = weakSince.get(key);
-  if (isViolated() && weakMs !== undefined) {
-    for (const { id, ended } of ops) {
-      if (ended >= weakMs) world.excuse("undetectable loss, atomic key or counter", id);
-    }
-    history = history.map((op) => (op.ended < weakMs ? op : { ...op, result: null }));
-    differing = differing.filter(({ atMs }) => atMs < weakMs);
-    verdict = checkLinearizable(history);
+  const strict = ops.filter(({ status }) => status !== "fail").map((op) => entryOf(world, op));
+  let faults = faultsOf(world, key, strict);
+  const relaxed = (limits: readonly Limit[]): Entry[] =>
+    strict.map((entry) => limits.reduce((one, limit) => limit(world, key, one), entry));
+  if (faults.length === 0) return;
+  const limits = [withLateCopies, withWrongClocks, withLoss].filter((limit) =>
+    relaxed([limit]).some(({ excuses }) => excuses.length > 0),
+  );
+  // Each limit alone first, so that the counts name only the one that was needed.
+  for (const some of [...limits.map((one) => [one]), ...(limits.length > 1 ? [limits] : [])]) {
+    const entries = relaxed(some);
+    faults = faultsOf(world, key, entries);
+    if (faults.length > 0) continue;
+    for (const { op, excuses } of entries) for (const name of excuses) world.excuse(name, op.id);
+    return;
   }
-  if (isViolated() && gapMs > RECEIPT_SKEW_SHARE * (world.options.kinds?.receipts.lifeMs ?? 0)) {
-    world.count("atomic excused: clocks");
-    const again = history.map((op) => ({ ...op, result: null, label: `${op.label} again` }));
-    differing = [];
-    verdict = checkLinearizable([...history, ...again, ...again]);
-  }
-  for (const { text } of differing) world.violate("exactly-once", text);
-  if (verdict.status === "linearizable") return;
-  world.violate("linearizable", `${key.name}: ${verdict.explanation}`);
+  for (const [checker, text] of faults) world.violate(checker, text);
 }
 
-/** One clock sets an expiry and another judges it, so it may be off by `gapMs`. */
-function operationOf(op: AtomicOp, gapMs: number): KeyOperation {
-  const { id, request, ttlMs, began, ended, result } = op;
-  const lifetime = {
-    earliest: began + ttlMs - gapMs,
-    latest: result === null ? Number.POSITIVE_INFINITY : ended + ttlMs + gapMs,
+function faultsOf(world: World, key: KeyState, entries: readonly Entry[]): [string, string][] {
+  const faults: [string, string][] = [];
+  for (const { op, atMs, text } of world.kinds.contradictions.filter((one) => one.key === key)) {
+    const entry = entries.find((one) => one.op.id === op);
+    const freeMs = Math.min(entry?.lostMs ?? Infinity, ...(entry?.againMs ?? []));
+    if (atMs < freeMs) faults.push(["exactly-once", text]);
+  }
+  const verdict = checkLinearizable(
+    entries.flatMap(({ operation, againMs }) => [
+      operation,
+      ...againMs.map((began) => againOf(operation, began)),
+    ]),
+  );
+  if (verdict.status === "linearizable") return faults;
+  return [...faults, ["linearizable", `${key.name}: ${verdict.explanation}`]];
+}
+
+function entryOf(world: World, op: AtomicOp): Entry {
+  return {
+    op,
+    operation: operationOf(world, op, null),
+    againMs: [],
+    lostMs: Infinity,
+    excuses: [],
   };
-  const timed = ttlMs === 0 ? request : { ...request, lifetime };
+}
+
+function operationOf(world: World, op: AtomicOp, excuses: Set<ExcuseName> | null): KeyOperation {
+  const { id, request, ttlMs, began, ended, result } = op;
+  const timed = ttlMs === 0 ? request : { ...request, lifetime: lifetimeOf(world, op, excuses) };
   return { label: `op ${id}`, request: timed, began, ended, result };
+}
+
+/** One node's time starts the TTL, and another's ends it. */
+function lifetimeOf(world: World, op: AtomicOp, excuses: Set<ExcuseName> | null): Lifetime {
+  const { clocks, kinds } = world;
+  const { ttlMs, began, ended, result, lateCopiesMs } = op;
+  const during = clocks.errors("atomic", excuses);
+  const appliedMs = result === null || lateCopiesMs.length > 0 ? kinds.wallMs : ended;
+  const { startAheadMs, startBehindMs } = during(began, appliedMs);
+  const shortest = ttlMs - startBehindMs - during(began, appliedMs + ttlMs).endAheadMs;
+  const latest =
+    result === null ? Infinity : clocks.lastBefore(ended + ttlMs + startAheadMs, excuses);
+  return { earliest: began + shortest, latest, shortest };
+}
+
+/** A further effect of a write, of which no client was told. */
+function againOf(operation: KeyOperation, began: number): KeyOperation {
+  const again = { ...operation, began, result: null, label: `${operation.label} again` };
+  return withoutEnd(again);
+}
+
+function withoutEnd(operation: KeyOperation): KeyOperation {
+  const { request } = operation;
+  if (!("lifetime" in request) || request.lifetime === undefined) return operation;
+  const lifetime = { ...request.lifetime, latest: Infinity };
+  return { ...operation, request: { ...request, lifetime } };
+}
+
+function withLateCopies(_: World, __: KeyState, entry: Entry): Entry {
+  const { lateCopiesMs, began, ended, isDated } = entry.op;
+  if (lateCopiesMs.length === 0) return entry;
+  // The client may have got the result of a late copy. Then the first copy is the one that nobody was told of.
+  const againMs = lateCopiesMs.map((atMs) => (atMs < ended ? began : atMs));
+  const excuse = isDated ? "issue time that does not count" : "late copy without an issue time";
+  return { ...entry, againMs: [...entry.againMs, ...againMs], excuses: [...entry.excuses, excuse] };
+}
+
+function withWrongClocks(world: World, _: KeyState, entry: Entry): Entry {
+  const { op } = entry;
+  const excuses = new Set<ExcuseName>();
+  const operation = operationOf(world, op, excuses);
+  const isRelaxed = JSON.stringify(operation) !== JSON.stringify(operationOf(world, op, null));
+  if (!isRelaxed) excuses.clear();
+  const mayRepeat = op.request.op !== "get" && !op.isDated && mayLoseReceipt(world, op);
+  if (mayRepeat) excuses.add("most clocks wrong");
+  return {
+    ...entry,
+    operation,
+    againMs: [...entry.againMs, ...Array<number>(mayRepeat ? REPEATS_MAX : 0).fill(op.began)],
+    excuses: [...entry.excuses, ...excuses],
+  };
+}
+
+/** True if clocks beyond the promise can have ended the write's receipt early. */
+function mayLoseReceipt({ clocks, options }: World, { began, ended }: AtomicOp): boolean {
+  const untilMs = ended + (options.kinds?.receipts.lifeMs ?? 0);
+  const earlyMs = (excuses: Set<ExcuseName> | null): number => {
+    const during = clocks.errors("atomic", excuses);
+    return during(began, untilMs).startBehindMs + during(began, untilMs).endAheadMs;
+  };
+  return earlyMs(new Set()) > earlyMs(null);
+}
+
+function withLoss(world: World, key: KeyState, entry: Entry): Entry {
+  const lostMs = world.kinds.weakSince.get(key);
+  if (lostMs === undefined) return entry;
+  const isAsked = world.kinds.contradictions.some(({ op }) => op === entry.op.id);
+  if (entry.op.ended < lostMs && !isAsked) return entry;
+  const { operation } = entry;
+  return {
+    ...entry,
+    operation: entry.op.ended < lostMs ? operation : withoutEnd({ ...operation, result: null }),
+    lostMs,
+    excuses: [...entry.excuses, "undetectable loss, atomic key or counter"],
+  };
 }

@@ -7,7 +7,7 @@ import { decodeHead } from "../../../src/core/records/record-codec.ts";
 import type { Op } from "../history.ts";
 import { isHintSideTable } from "../holdings.ts";
 import { isDoubled, type KeyState, metWeakOwner } from "../key-state.ts";
-import { isSurelyLive, isSurelyOver } from "../lifetimes.ts";
+import { isSurelyLive, isSurelyOver, type Reading } from "../lifetimes.ts";
 import { asksMajority, setsDuring } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
 import { majority } from "../terms.ts";
@@ -69,23 +69,27 @@ export class BackupPromise {
       const values = held.get(key) ?? [];
       for (const id of values) this.#judgeValue(key, id);
       if (new Set(values).size < values.length) this.#report(`holds a value of ${key.name} twice`);
-      if (metWeakOwner(ledger, key, { id: this.#name, startMs: this.startMs })) continue;
+      if (metWeakOwner(ledger, key, this.#reading)) continue;
       for (const write of key.acked) if (this.#owed.has(write)) this.#judgeOwed(key, write, values);
     }
+  }
+
+  get #reading(): Reading {
+    return { id: this.#name, startMs: this.startMs, endMs: this.#world.nowMs };
   }
 
   #judgeValue(key: KeyState, id: number): void {
     const put = this.#world.ledger.ops[id];
     if (put?.kind !== "put" || put.key !== key.name || put.status === "fail") {
       this.#report(`holds a value of ${key.name} that nobody put there`);
-    } else if (isSurelyOver(this.#world.options, put, this.startMs)) {
+    } else if (!isDoubled(key, id) && isSurelyOver(this.#world, put, this.#reading)) {
       this.#report(`holds op ${id} of ${key.name}, which had expired`);
     }
   }
 
   #judgeOwed(key: KeyState, write: Op, values: readonly number[]): void {
     const world = this.#world;
-    const { ledger, options, nowMs } = world;
+    const { ledger } = world;
     for (const id of values) {
       if (write.past?.has(id) !== true || isDoubled(key, id) || isDoubled(key, write.id)) continue;
       this.#report(`holds op ${id} of ${key.name}, which op ${write.id} had replaced`);
@@ -99,7 +103,7 @@ export class BackupPromise {
     }
     // A backup leaves out deletes and expired values, so any that may have happened explains an absence.
     const isAccountedFor = (op: Op): boolean =>
-      values.includes(op.id) || op.kind === "delete" || !isSurelyLive(options, op, nowMs);
+      values.includes(op.id) || op.kind === "delete" || !isSurelyLive(world, op, this.#reading);
     const replaces = (op: Op): boolean => op.past?.has(write.id) === true;
     if (isAccountedFor(write) || ledger.ops.filter(replaces).some(isAccountedFor)) return;
     this.#report(

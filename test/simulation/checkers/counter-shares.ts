@@ -2,6 +2,7 @@
 import { isMirror } from "../../../src/core/records/counter.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { DiskRow } from "../../../src/env/disk.ts";
+import type { ClockBook } from "../clocks/clock-book.ts";
 import { addsIn, addsOf, type CounterOp } from "../kinds/kind-history.ts";
 import type { Report } from "./report.ts";
 
@@ -12,12 +13,12 @@ export interface Commit {
   /** The last dot that the node minted for the key. A merge keeps it. */
   readonly minted: DiskRow["minted"];
   readonly wallMs: number;
-  readonly clockErrorMs: number;
+  readonly clocks: ClockBook;
   readonly windowMs: number;
 }
 
 export function judgeShares(report: Report, ops: readonly CounterOp[], commit: Commit): void {
-  const { where, record, minted, wallMs, clockErrorMs, windowMs } = commit;
+  const { where, record, minted, wallMs, clocks } = commit;
   const wrong = (text: string): void => report("counter-totals", `${where}: ${text}`);
   let newAdd: CounterOp | null = null;
   for (const sibling of record.siblings) {
@@ -31,17 +32,33 @@ export function judgeShares(report: Report, ops: readonly CounterOp[], commit: C
         if (!ops.some(({ kind }) => kind === "delete")) wrong(`nobody has deleted op ${add.id}`);
       }
       if (isOwn && add.expiresAtMs === null) newAdd = add;
-      add.expiresAtMs ??= expiresAtMs;
       const isInWindow =
-        expiresAtMs === add.expiresAtMs &&
-        expiresAtMs % windowMs === 0 &&
-        expiresAtMs > add.began - clockErrorMs &&
-        expiresAtMs <= wallMs + windowMs + clockErrorMs;
+        add.expiresAtMs === null
+          ? mayFallIn(expiresAtMs, add, ops, commit)
+          : add.expiresAtMs === expiresAtMs;
+      add.expiresAtMs ??= expiresAtMs;
       if (!isInWindow) wrong(`op ${add.id} is in a wrong window`);
     }
   }
   if (newAdd === null) return;
-  const overMs = newAdd.began - clockErrorMs;
-  if (record.siblings.every(({ expiresAtMs }) => expiresAtMs >= overMs)) return;
+  const oldestMs = Math.min(...record.siblings.map(({ expiresAtMs }) => expiresAtMs));
+  if (!clocks.isPast(newAdd.id, oldestMs, newAdd.began, wallMs)) return;
   report("siblings-bounded", `${where}: op ${newAdd.id} keeps a share of an ended window`);
+}
+
+/** True if an add that is committed for the first time may belong to the window that ends at `endMs`. */
+function mayFallIn(
+  endMs: number,
+  add: CounterOp,
+  ops: readonly CounterOp[],
+  commit: Commit,
+): boolean {
+  const { wallMs, clocks, windowMs } = commit;
+  if (endMs % windowMs !== 0 || clocks.isPast(add.id, endMs, add.began, wallMs)) return false;
+  // A share stays in its window, even if the clock that chose it was ahead.
+  if (ops.some(({ expiresAtMs }) => expiresAtMs === endMs)) return true;
+  return !clocks.ensures(
+    add.id,
+    (during) => wallMs + during(add.began, wallMs).startAheadMs < endMs - windowMs,
+  );
 }

@@ -31,19 +31,20 @@ function* faultsOf(
   op: CounterOp,
   held: readonly CounterOp[],
 ): Generator<string> {
-  const { clockErrorMs, counters, weakSince } = world.kinds;
+  const { clocks } = world;
+  const { counters, weakSince } = world.kinds;
   const ops = counters.get(key) ?? [];
   const isBefore = (a: CounterOp, b: CounterOp) => a.isStrict && b.isStrict && a.ended < b.began;
   for (const add of addsOf(ops)) {
     const isHeld = held.includes(add);
     const endMs = add.expiresAtMs;
-    if (endMs === null || add.began > op.ended || endMs + clockErrorMs < op.began) {
+    if (endMs === null || add.began > op.ended || clocks.isPast(op.id, endMs, op.began, op.ended)) {
       if (isHeld) yield `counts op ${add.id}, which is not stored or whose window has ended`;
       else if (endMs !== null && add.began < op.began) world.count("counter add out of its window");
       continue;
     }
-    // On some clock its window has ended.
-    if (endMs - clockErrorMs <= op.ended) continue;
+    // At some node its window may have ended.
+    if (!clocks.isAhead(op.id, endMs, add.began, op.ended)) continue;
     const isDeleted = add.deletedMs <= op.ended;
     if (op.isFinal && isHeld === isDeleted) {
       yield `${isHeld ? "counts the deleted" : "lacks"} op ${add.id} after convergence`;

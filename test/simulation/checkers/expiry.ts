@@ -12,7 +12,7 @@ export function judgeExpiry(world: World, op: Op, key: KeyState, response: ReadR
   const live = new Set<number>();
   for (const mint of world.ledger.maximal(key, response.context)) {
     const put = world.ledger.op(mint.op);
-    const isLive = put.kind === "put" && isSurelyLive(world.options, put, op.endMs);
+    const isLive = put.kind === "put" && isSurelyLive(world, put, op);
     if (isLive && !isDoubled(key, put.id)) live.add(put.id);
   }
   if (live.size <= response.live) return;
@@ -25,8 +25,7 @@ export function judgeExpiry(world: World, op: Op, key: KeyState, response: ReadR
 /** Checks that a write which a read or a list returned had not expired. */
 export function judgeShown(world: World, op: Op, key: KeyState, id: number): void {
   const put = world.ledger.ops[id];
-  if (put === undefined || !isSurelyOver(world.options, put, op.startMs)) return;
-  if (isDoubled(key, id)) return;
+  if (put === undefined || isDoubled(key, id) || !isSurelyOver(world, put, op)) return;
   world.violate(
     "expiry",
     `${op.kind} ${op.id} of ${key.name} shows op ${id}, acknowledged at ${put.endMs} for ${put.ttlMs} ms`,

@@ -230,9 +230,7 @@ export function judgeCreation(world: World, op: Op, key: KeyState): void {
  */
 export function isAlive(world: World, key: KeyState, put: Op, op: Op): boolean {
   const isMortal = (write: Op): boolean =>
-    write.kind === "delete"
-      ? write.status !== "fail"
-      : !isSurelyLive(world.options, write, op.endMs);
+    write.kind === "delete" ? write.status !== "fail" : !isSurelyLive(world, write, op);
   if (put.kind !== "put" || isMortal(put) || isDoubled(key, put.id)) return false;
   return world.ledger.ops.every((other) => {
     if (other.key !== key.name || other.id === op.id || !isMortal(other)) return true;

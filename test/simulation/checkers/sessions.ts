@@ -8,24 +8,24 @@ import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import { isSurelyLive } from "../lifetimes.ts";
-import type { SimOptions } from "../options.ts";
 import type { World } from "../world.ts";
 import type { Report } from "./report.ts";
 import type { ReadResponse } from "./responses.ts";
 
 export function judgeSession(
-  { ledger, options }: Pick<World, "ledger" | "options">,
+  world: World,
   report: Report,
   op: Op,
   key: KeyState,
   seen: Iterable<number>,
   response: Pick<ReadResponse, "context">,
 ): void {
+  const { ledger } = world;
   const { context } = response;
   for (const id of seen) {
     const mints = key.mintsOf.get(id) ?? [];
     if (context !== null && mints.some((mint) => covers(context, mint.dot))) continue;
-    if (context === null && leavesNothing(ledger, options, op, key, id)) continue;
+    if (context === null && leavesNothing(world, op, key, id)) continue;
     if (ledger.mayBeReaped(key, id)) continue;
     report(
       "sessions",
@@ -38,16 +38,10 @@ export function judgeSession(
  * True if an empty response is valid for a session that has seen this write: it is a delete, may have expired, or was
  * replaced by such a write. The session may have seen another client's tombstone, so all writes are considered.
  */
-function leavesNothing(
-  ledger: Ledger,
-  options: SimOptions,
-  op: Op,
-  key: KeyState,
-  seen: number,
-): boolean {
+function leavesNothing(world: World, op: Op, key: KeyState, seen: number): boolean {
   for (const id of key.mintsOf.keys()) {
-    const write = ledger.op(id);
-    if (write.kind === "put" && isSurelyLive(options, write, op.endMs)) continue;
+    const write = world.ledger.op(id);
+    if (write.kind === "put" && isSurelyLive(world, write, op)) continue;
     if (id === seen || write.past?.has(seen) === true) return true;
   }
   return false;

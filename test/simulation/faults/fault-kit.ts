@@ -39,10 +39,10 @@ export class FaultKit {
   }
 
   /** Runs `act` at random intervals with mean `meanMs` until `end`. 0 means never. */
-  repeat(meanMs: number, act: () => void): void {
+  repeat(meanMs: number, act: () => void, random = this.random): void {
     if (meanMs === 0) return;
     const next = (): void => {
-      this.later(this.random.between(0, 2 * meanMs), () => {
+      this.later(random.between(0, 2 * meanMs), () => {
         act();
         next();
       });

@@ -4,10 +4,11 @@ import { StepCuts } from "../ring/step-cuts.ts";
 import type { Workload } from "../workload/workload.ts";
 import type { World } from "../world.ts";
 import { absences } from "./absence.ts";
+import { jumpClock, wrongClocks } from "./clock-faults.ts";
 import { cutPower, fillDisk, forgetRow, loseDatabase } from "./disk-faults.ts";
 import { FaultKit } from "./fault-kit.ts";
 import { flap, partition, refusePasses, slowNode } from "./network-faults.ts";
-import { crash, jumpClock, stall } from "./process-faults.ts";
+import { crash, stall } from "./process-faults.ts";
 import { loseNewest, restoreBackup, rollBack, takeBackup } from "./restore-faults.ts";
 
 /** Backups taken for each restore. With fewer, the chosen node would rarely have one. */
@@ -43,6 +44,7 @@ export class Faults {
     kit.repeat(faults.diskFullMs, () => fillDisk(kit));
     kit.repeat(faults.stallMs, () => stall(kit));
     kit.repeat(faults.clockJumpMs, () => jumpClock(kit));
+    wrongClocks(kit);
     absences(kit);
     refusePasses(kit);
     this.stepCuts.start();

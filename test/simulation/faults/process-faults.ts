@@ -1,4 +1,4 @@
-/** Crashes, stalls and clock jumps. */
+/** Crashes and stalls. */
 import type { SimNode } from "../sim-node.ts";
 import { CRASH_POINTS } from "../sim-process.ts";
 import type { FaultKit } from "./fault-kit.ts";
@@ -44,15 +44,4 @@ export function stall(kit: FaultKit): void {
     });
     afterMs += forMs + random.integer(100, 800);
   }
-}
-
-/** Sets the wall clock forwards or backwards, by up to days. The monotonic clock is unaffected. */
-export function jumpClock(kit: FaultKit): void {
-  const { world, random } = kit;
-  const node = random.pick(world.nodes);
-  const max = world.options.faults.clockJumpByMs;
-  const byMs = Math.round(random.between(-max, max));
-  world.count("clock jump");
-  kit.trace(`jump ${node.index} ${byMs}`);
-  node.jump(byMs);
 }

@@ -1,11 +1,11 @@
-/** The ground truth about atomic keys and counters: their histories, what the disks have committed, and the clocks. */
+/** The ground truth about atomic keys and counters: their histories, and what the disks have committed. */
 import type { CausalRecord, Sibling } from "../../../src/core/records/version.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import { judgeShares } from "../checkers/counter-shares.ts";
+import type { ClockBook } from "../clocks/clock-book.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { SimOptions } from "../options.ts";
-import type { SimNode } from "../sim-node.ts";
 import type { WeakOwners } from "../weak-owners.ts";
 import type { AtomicOp, CounterOp } from "./kind-history.ts";
 
@@ -13,15 +13,11 @@ import type { AtomicOp, CounterOp } from "./kind-history.ts";
 interface World {
   readonly options: SimOptions;
   readonly clock: Clock;
-  readonly nowMs: number;
-  readonly nodes: readonly SimNode[];
+  readonly clocks: ClockBook;
   readonly ledger: Ledger;
   readonly weakOwners: WeakOwners;
   violate(checker: string, text: string): void;
 }
-
-/** A margin for rounding. */
-const STEPS_MS = 10;
 
 export class KindBook {
   readonly atomic = new Map<KeyState, AtomicOp[]>();
@@ -40,12 +36,13 @@ export class KindBook {
       this.#judgeDots(node, key, record);
       const ops = this.counters.get(key);
       if (ops === undefined) return;
+      world.clocks.stamped(record);
       judgeShares((checker, text) => world.violate(checker, text), ops, {
         where: `${key.name} at node ${node}`,
         record,
         minted,
         wallMs: this.wallMs,
-        clockErrorMs: this.clockErrorMs,
+        clocks: world.clocks,
         windowMs: 1_000 * (world.options.kinds?.windowSeconds ?? 0),
       });
     };
@@ -57,13 +54,6 @@ export class KindBook {
   /** The true time. */
   get wallMs(): number {
     return this.#world.clock.wallMs();
-  }
-
-  /** The most that any node's clock has been wrong so far. */
-  get clockErrorMs(): number {
-    const { options, nodes, nowMs } = this.#world;
-    const jumpedMs = Math.max(...nodes.map(({ farthestMs }) => farthestMs));
-    return options.skewMs + (options.driftPpm * nowMs) / 1_000_000 + jumpedMs + STEPS_MS;
   }
 
   get totals(): { readonly operations: number; readonly acknowledged: number } {

@@ -2,12 +2,11 @@
  * The events of an atomic key are ordered by their revisions. Each value also joins the key's history as a get, so the
  * check of linearizability finds one that had lost its round.
  */
-import { isLive } from "../../../src/core/records/record.ts";
 import type { KeyState } from "../key-state.ts";
 import { type KeyData, textOf } from "./events.ts";
 import type { KeyJudge } from "./key-judge.ts";
 import { storedState } from "./stored-state.ts";
-import type { WatchBook } from "./watch-book.ts";
+import type { Revision, WatchBook } from "./watch-book.ts";
 
 export class AtomicJudge implements KeyJudge {
   readonly #book: WatchBook;
@@ -61,10 +60,19 @@ export class AtomicJudge implements KeyJudge {
 
   /** A key without a row has revision 0. */
   #lastReapable(): number {
-    const { world, latestClockMs } = this.#book;
-    if (world.options.reaping === null) return 0;
-    const values = this.#book.revisionsOf(this.#key).map(({ value }) => value);
-    return Math.max(0, ...values.map((value) => (isLive(value, latestClockMs) ? 0 : value.stamp)));
+    const { clocks, kinds, options } = this.#book.world;
+    if (options.reaping === null) return 0;
+    const isGone = ({ value, committedMs }: Revision): boolean =>
+      value.deleted ||
+      (value.expiresAtMs !== 0 &&
+        !clocks.isAhead(
+          `revision ${value.stamp}`,
+          value.expiresAtMs,
+          clocks.wallAt(committedMs),
+          kinds.wallMs,
+        ));
+    const gone = this.#book.revisionsOf(this.#key).filter(isGone);
+    return Math.max(0, ...gone.map(({ value }) => value.stamp));
   }
 
   #addGet(revision: number, value: string, openedMs: number): void {

@@ -11,8 +11,8 @@ export class CounterJudge implements KeyJudge {
   /** The adds that the reader has had, and those whose delete it has had. */
   readonly #had = new Set<CounterOp>();
   readonly #deleted = new Set<CounterOp>();
-  /** The last event, and the clocks when it arrived. */
-  #view = { held: [] as readonly CounterOp[], wallMs: 0, latestClockMs: 0 };
+  /** The last event, and when it arrived. */
+  #view = { held: [] as readonly CounterOp[], wallMs: 0 };
 
   constructor(book: WatchBook, key: KeyState) {
     this.#book = book;
@@ -27,9 +27,9 @@ export class CounterJudge implements KeyJudge {
   }
 
   told(data: KeyData): string | null {
-    const { world, latestClockMs } = this.#book;
+    const { world } = this.#book;
     const held = addsIn(totalOf(data), addsOf(this.#ops)) ?? [];
-    this.#view = { held, wallMs: world.kinds.wallMs, latestClockMs };
+    this.#view = { held, wallMs: world.kinds.wallMs };
     for (const add of held) this.#had.add(add);
     return this.#lacked();
   }
@@ -54,17 +54,17 @@ export class CounterJudge implements KeyJudge {
     return addsOf(this.#ops).some(({ began, status }) => began > since && status === "ok");
   }
 
-  #isOpenAt({ expiresAtMs }: CounterOp, wallMs: number): boolean {
-    return (expiresAtMs ?? 0) > wallMs + this.#book.world.kinds.clockErrorMs;
+  #isOpenAt({ id, began, expiresAtMs }: CounterOp, wallMs: number): boolean {
+    return this.#book.world.clocks.isAhead(id, expiresAtMs ?? 0, began, wallMs);
   }
 
   #lacked(): string | null {
-    const { held, wallMs, latestClockMs } = this.#view;
+    const { held, wallMs } = this.#view;
     for (const add of this.#had) {
       if (add.began > wallMs) return `op ${add.id}`;
       if (held.includes(add)) {
         if (this.#deleted.has(add)) return `the delete of op ${add.id}`;
-      } else if ((add.expiresAtMs ?? 0) > latestClockMs) {
+      } else if (this.#isOpenAt(add, wallMs)) {
         if (add.deletedMs > wallMs) return `op ${add.id}`;
         this.#deleted.add(add);
       }

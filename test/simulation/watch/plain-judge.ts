@@ -5,7 +5,7 @@
 import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
 import { newestOf } from "../../../src/core/records/conflict.ts";
 import { covers } from "../../../src/core/records/context.ts";
-import { holds, isLive } from "../../../src/core/records/record.ts";
+import { holds } from "../../../src/core/records/record.ts";
 import { idOfValue } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import { type KeyData, textOf } from "./events.ts";
@@ -20,7 +20,7 @@ interface View {
   winners: readonly (Version | null)[];
   readonly versions: readonly Version[];
   readonly forgotten: KeyState["forgotten"];
-  readonly latestClockMs: number;
+  readonly wallMs: number;
 }
 
 export class PlainJudge implements KeyJudge {
@@ -29,7 +29,7 @@ export class PlainJudge implements KeyJudge {
   /** The reader has had at least one version of each entry. */
   readonly #had: (readonly Version[])[] = [];
   readonly #markedOps = new Set<number>();
-  #view: View = { isPut: false, winners: [], versions: [], forgotten: new Set(), latestClockMs: 0 };
+  #view: View = { isPut: false, winners: [], versions: [], forgotten: new Set(), wallMs: 0 };
 
   constructor(book: WatchBook, key: KeyState) {
     this.#book = book;
@@ -47,14 +47,14 @@ export class PlainJudge implements KeyJudge {
   }
 
   told(data: KeyData): string | null {
-    const { latestClockMs } = this.#book;
+    const { wallMs } = this.#book.world.kinds;
     const versions = this.#book.versionsOf(this.#key);
     const isPut = data.etag !== undefined;
     const winners = isPut
       ? this.#versionsOf(data.metadata)
-      : [null, ...versions.filter(({ sibling }) => !isLive(sibling, latestClockMs))];
+      : [null, ...versions.filter((one) => !this.#book.isSurelyLive(one, wallMs))];
     const forgotten = new Set(this.#key.forgotten);
-    this.#view = { isPut, winners, versions, forgotten, latestClockMs };
+    this.#view = { isPut, winners, versions, forgotten, wallMs };
     const lacked = this.#had.findLast((had) => !this.#narrowTo(had));
     if (lacked !== undefined) return `op ${lacked.map(({ mint }) => mint.op).join(" or ")}`;
     const left = this.#view.winners;
@@ -109,7 +109,7 @@ export class PlainJudge implements KeyJudge {
   #winsOver(winner: Version, other: Version): boolean {
     if (replaces(other, winner)) return false;
     if (this.#book.showsSiblings(this.#key)) {
-      if (!isLive(other.sibling, this.#view.latestClockMs)) return true;
+      if (!this.#book.isSurelyLive(other, this.#view.wallMs)) return true;
       if (!this.#view.isPut) return false;
     }
     return newestOf([winner.sibling, other.sibling]) === winner.sibling;

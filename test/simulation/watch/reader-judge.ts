@@ -17,6 +17,8 @@ interface Watched {
   readonly judge: KeyJudge;
   /** The last event since the reader was without an id. */
   data: KeyData | null;
+  /** The true wall time at which the connection of that event began. */
+  toldSinceMs: number;
 }
 
 export class ReaderJudge {
@@ -41,7 +43,7 @@ export class ReaderJudge {
       .filter((key) =>
         "key" in subject ? key.name === subject.key : key.name.startsWith(subject.prefix),
       )
-      .map((key) => ({ key, judge: new JUDGES[key.kind](book, key), data: null }));
+      .map((key) => ({ key, judge: new JUDGES[key.kind](book, key), data: null, toldSinceMs: 0 }));
   }
 
   /** A request with the last id arrives at a node. */
@@ -109,13 +111,14 @@ export class ReaderJudge {
   /** Promise 1: how the reader differs from the store, or null. REQUIRES: the owners have converged. */
   difference(): string | null {
     const book = this.#book;
+    const { clocks } = book.world;
     const { wallMs } = book.world.kinds;
-    for (const { key, judge, data } of this.#watched) {
+    for (const { key, judge, data, toldSinceMs } of this.#watched) {
       if (!this.#plan.state && !judge.hasChanged(this.#sinceMs)) continue;
-      // A node whose clock was ahead may have told an expiry early.
+      // A node whose time was ahead may have told an expiry early.
       const early = (storedRecord(book.world, key)?.siblings ?? [])
         .map(({ expiresAtMs }) => expiresAtMs)
-        .filter((atMs) => atMs > wallMs && atMs <= book.latestClockMs);
+        .filter((atMs) => atMs > wallMs && !clocks.isAhead(this.#name, atMs, toldSinceMs, wallMs));
       if (data !== null && [wallMs, ...early].some((atMs) => this.#isStored(key, data, atMs)))
         continue;
       const stored = describeKey(storedState(book, key, wallMs));
@@ -136,7 +139,8 @@ export class ReaderJudge {
       this.#plan.values && data.size !== undefined && data.size <= LARGE_VALUE_BYTES;
     if (wantsValue !== (data.value !== undefined))
       return `it wants ${wantsValue ? "the" : "no"} value`;
-    if (expiryMsOf(data) + book.world.kinds.clockErrorMs < book.wallAt(this.#openedMs)) {
+    const { clocks, kinds } = book.world;
+    if (clocks.isPast(this.#name, expiryMsOf(data), book.wallAt(this.#openedMs), kinds.wallMs)) {
       return "that had expired before it connected";
     }
     return judge.invented(data, this.#openedMs);
@@ -144,6 +148,7 @@ export class ReaderJudge {
 
   #apply(watched: Watched, data: KeyData, checker: string): void {
     watched.data = data;
+    watched.toldSinceMs = this.#book.wallAt(this.#openedMs);
     const lacked = watched.judge.told(data);
     if (lacked === null) return;
     const text = `steps back to ${describeKey(data)} of ${data.key}, after ${lacked}`;

@@ -3,6 +3,7 @@ import { byteString } from "../../../src/core/base/bytes.ts";
 import { CLOCK_AHEAD_MAX_MS, GRACE_DEFAULT_MS } from "../../../src/core/base/limits.ts";
 import { decodeId, nodeTagOf } from "../../../src/replication/watch/position.ts";
 import { ACTOR_META } from "../../../src/storage/contract/meta-names.ts";
+import type { ErrorsDuring } from "../clocks/clock-book.ts";
 import type { KeyState } from "../key-state.ts";
 import { setsDuring } from "../ring/owner-sets.ts";
 import { majority } from "../terms.ts";
@@ -16,10 +17,17 @@ export interface LastMark {
 
 /** Null if the watch should have gone on. `key` is any key of its namespace. */
 export function causeOfReset(world: World, key: KeyState, last: LastMark): string | null {
-  const gapMs = 2 * world.kinds.clockErrorMs;
+  const { clocks, nowMs } = world;
   const lifeMs = (world.options.reaping?.graceMs ?? GRACE_DEFAULT_MS) / 3;
-  if (gapMs > CLOCK_AHEAD_MAX_MS) return "clocks";
-  if (world.nowMs - last.asOfMs + gapMs > lifeMs) return "age";
+  const ageMs = nowMs - last.asOfMs;
+  // One node's time dates the id, and another's judges its age.
+  const isValid = (during: ErrorsDuring): boolean => {
+    const errors = during(clocks.wallAt(last.asOfMs), clocks.wallAt(nowMs));
+    const gapMs = errors.startAheadMs + errors.endBehindMs;
+    return gapMs <= CLOCK_AHEAD_MAX_MS && ageMs + gapMs <= lifeMs;
+  };
+  if (!isValid(clocks.errors("plain", null))) return "age";
+  if (!clocks.ensures(`reset at ${nowMs}`, isValid)) return "clocks";
   if (world.weakOwners.everWeakened.size > 0 && hasRollback(world)) return "rollback";
   if (isAheadOfRollback(world, last)) return "rollback";
   return hasLostMajority(world, key, last) ? "databases" : null;

@@ -57,14 +57,17 @@ export class WatchBook {
     return namespace?.name === key.space && namespace.conflict === "siblings";
   }
 
-  /** No node's wall clock has ever been beyond this. */
-  get latestClockMs(): number {
-    return this.world.kinds.wallMs + this.world.kinds.clockErrorMs;
+  /** True if the version is no tombstone, and had expired at no node by the true wall time `atMs`. */
+  isSurelyLive({ sibling, mint }: Version, atMs: number): boolean {
+    if (sibling.deleted || sibling.expiresAtMs === 0) return !sibling.deleted;
+    const { clocks, ledger } = this.world;
+    const sentMs = this.wallAt(ledger.op(mint.op).startMs);
+    return clocks.isAhead(mint.op, sibling.expiresAtMs, sentMs, atMs);
   }
 
   /** The true wall time of a virtual time. */
   wallAt(atMs: number): number {
-    return this.world.kinds.wallMs - this.world.nowMs + atMs;
+    return this.world.clocks.wallAt(atMs);
   }
 }
 

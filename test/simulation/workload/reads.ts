@@ -125,7 +125,7 @@ function page(desk: Desk, listing: Listing, node: number, before: PreviousPage |
     const after = before?.lastKey ?? null;
     const upTo = lastScanned(desk, listing, after, shown);
     judgeList(world, op, { reverse, after, upTo }, shown);
-    if (shown.cursor === undefined || upTo === null || world.options.faults.clockJumpMs > 0) return;
+    if (shown.cursor === undefined || upTo === null) return;
     const pages = (before?.pages ?? 0) + 1;
     world.count("page with a cursor");
     nextPage(desk, listing, { cursor: shown.cursor, lastKey: upTo, pages });
@@ -137,13 +137,10 @@ function lastScanned(
   desk: Desk,
   { key, reverse }: Listing,
   after: string | null,
-  { keys, cursor }: Page,
+  { cursor }: Page,
 ): string | null {
   if (cursor === undefined) return null;
-  // A clock jump can make a cursor expire at once.
-  const isReadable = desk.world.options.faults.clockJumpMs === 0;
-  const last = isReadable ? desk.readCursor(key, reverse, cursor) : keys.at(-1)?.name;
-  return last || (after ?? (reverse ? ABOVE_ALL_KEYS : ""));
+  return desk.readCursor(key, reverse, cursor) || (after ?? (reverse ? ABOVE_ALL_KEYS : ""));
 }
 
 /** Requests the next page at a random node. */
