@@ -147,6 +147,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
     title: "atomic keys",
     states: {
       "atomic history checked": "history of a key checked",
+      "atomic history checked after a loss": "history checked again from a recovered value",
       "atomic get ok": "get of a value",
       "atomic put ok": "put",
       "atomic put refused": "put whose condition failed",

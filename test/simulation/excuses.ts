@@ -74,7 +74,7 @@ export const EXCUSES = {
     page: ATOMIC,
     sentence:
       "**Anything after a loss that no node can detect:** a machine that is rolled back to a snapshot unnoticed, or a power cut with",
-    accepts: "any result of an atomic key from then on, and a stale total of a counter",
+    accepts: "any result of an atomic key until all its owners hold one value of a new term, and a stale total of a counter",
   },
   "undetectable loss, plain key": {
     page: "docs/internals/data-model.md",

@@ -2,6 +2,7 @@
  * Checks that each atomic key is linearizable, that each write takes effect at most once, and that revisions rise. What
  * Gyre does not promise is excused only if the strict check fails, and only for the operations that it concerns.
  */
+import { utf8Decode } from "../../../src/core/base/bytes.ts";
 import {
   checkLinearizable,
   type KeyOperation,
@@ -10,6 +11,7 @@ import {
 import type { ExcuseName } from "../excuses.ts";
 import type { KeyState } from "../key-state.ts";
 import type { AtomicOp } from "../kinds/kind-history.ts";
+import type { Recovery } from "../kinds/recoveries.ts";
 import type { World } from "../world.ts";
 
 /** The most copies of a write that a client sends after the first. */
@@ -21,7 +23,7 @@ interface Entry {
   readonly operation: KeyOperation;
   /** For each further effect that it may have: the earliest time. */
   readonly againMs: readonly number[];
-  /** Its results need not agree from this time on. */
+  /** An undetectable loss at this time excuses the results that came later. Infinity if there is none. */
   readonly lostMs: number;
   readonly excuses: readonly ExcuseName[];
 }
@@ -56,19 +58,45 @@ function judgeKey(world: World, key: KeyState, ops: readonly AtomicOp[]): void {
 
 function faultsOf(world: World, key: KeyState, entries: readonly Entry[]): [string, string][] {
   const faults: [string, string][] = [];
+  const recovery = world.kinds.recoveries.found.get(key);
   for (const { op, atMs, text } of world.kinds.contradictions.filter((one) => one.key === key)) {
     const entry = entries.find((one) => one.op.id === op);
-    const freeMs = Math.min(entry?.lostMs ?? Infinity, ...(entry?.againMs ?? []));
-    if (atMs < freeMs) faults.push(["exactly-once", text]);
+    const isRecovered = (entry?.op.began ?? 0) > (recovery?.atMs ?? Infinity);
+    const lostMs = isRecovered ? Infinity : (entry?.lostMs ?? Infinity);
+    if (atMs < Math.min(lostMs, ...(entry?.againMs ?? []))) faults.push(["exactly-once", text]);
   }
-  const verdict = checkLinearizable(
-    entries.flatMap(({ operation, againMs }) => [
-      operation,
-      ...againMs.map((began) => againOf(operation, began)),
-    ]),
-  );
-  if (verdict.status === "linearizable") return faults;
-  return [...faults, ["linearizable", `${key.name}: ${verdict.explanation}`]];
+  const histories = [historyOf(entries, ({ op, lostMs }) => op.ended < lostMs)];
+  if (recovery !== undefined) {
+    world.count("atomic history checked after a loss");
+    const later = historyOf(entries, ({ op }) => op.began > recovery.atMs);
+    histories.push(historyFrom(recovery, later));
+  }
+  for (const verdict of histories.map((history) => checkLinearizable(history))) {
+    if (verdict.status === "linearizable") continue;
+    faults.push(["linearizable", `${key.name}: ${verdict.explanation}`]);
+  }
+  return faults;
+}
+
+/** The results of the operations that are not `isChecked` count as unknown. */
+function historyOf(entries: readonly Entry[], isChecked: (entry: Entry) => boolean): KeyOperation[] {
+  return entries.flatMap((entry) => [
+    isChecked(entry) ? entry.operation : unanswered(entry.operation, entry.op.began),
+    ...entry.againMs.map((began) => unanswered(entry.operation, began)),
+  ]);
+}
+
+/** Begins with the recovered value. Any earlier write may take effect again, because its receipt may be lost. */
+function historyFrom({ atMs, value }: Recovery, history: readonly KeyOperation[]): KeyOperation[] {
+  const lifetime = { earliest: value.expiresAtMs === 0 ? Infinity : 0, latest: Infinity };
+  const recovered: KeyOperation = {
+    label: "recovered",
+    request: value.deleted ? { op: "delete" } : { op: "put", value: utf8Decode(value.value), lifetime },
+    began: 0,
+    ended: 0,
+    result: value.stamp === 0 ? { status: "ok" } : { status: "ok", revision: value.stamp },
+  };
+  return [recovered, ...history.map((one) => ({ ...one, began: Math.max(one.began, atMs) }))];
 }
 
 function entryOf(world: World, op: AtomicOp): Entry {
@@ -100,17 +128,11 @@ function lifetimeOf(world: World, op: AtomicOp, excuses: Set<ExcuseName> | null)
   return { earliest: began + shortest, latest, shortest };
 }
 
-/** A further effect of a write, of which no client was told. */
-function againOf(operation: KeyOperation, began: number): KeyOperation {
-  const again = { ...operation, began, result: null, label: `${operation.label} again` };
-  return withoutEnd(again);
-}
-
-function withoutEnd(operation: KeyOperation): KeyOperation {
-  const { request } = operation;
-  if (!("lifetime" in request) || request.lifetime === undefined) return operation;
-  const lifetime = { ...request.lifetime, latest: Infinity };
-  return { ...operation, request: { ...request, lifetime } };
+/** An effect of which no client was told, at any time from `began` on. */
+function unanswered({ request, ...rest }: KeyOperation, began: number): KeyOperation {
+  const lifetime = "lifetime" in request && request.lifetime;
+  const endless = lifetime && { lifetime: { ...lifetime, latest: Infinity } };
+  return { ...rest, request: { ...request, ...endless }, began, result: null };
 }
 
 function withLateCopies(_: World, __: KeyState, entry: Entry): Entry {
@@ -148,16 +170,12 @@ function mayLoseReceipt({ clocks, options }: World, { began, ended }: AtomicOp):
   return earlyMs(new Set()) > earlyMs(null);
 }
 
-function withLoss(world: World, key: KeyState, entry: Entry): Entry {
-  const lostMs = world.kinds.weakSince.get(key);
+function withLoss({ kinds }: World, key: KeyState, entry: Entry): Entry {
+  const { id, began, ended } = entry.op;
+  const lostMs = kinds.weakSince.get(key);
   if (lostMs === undefined) return entry;
-  const isAsked = world.kinds.contradictions.some(({ op }) => op === entry.op.id);
-  if (entry.op.ended < lostMs && !isAsked) return entry;
-  const { operation } = entry;
-  return {
-    ...entry,
-    operation: entry.op.ended < lostMs ? operation : withoutEnd({ ...operation, result: null }),
-    lostMs,
-    excuses: [...entry.excuses, "undetectable loss, atomic key or counter"],
-  };
+  if (began > (kinds.recoveries.found.get(key)?.atMs ?? Infinity)) return { ...entry, lostMs };
+  if (ended < lostMs && !kinds.contradictions.some(({ op }) => op === id)) return entry;
+  const excuses = [...entry.excuses, "undetectable loss, atomic key or counter" as const];
+  return { ...entry, lostMs, excuses };
 }

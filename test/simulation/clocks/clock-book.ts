@@ -84,7 +84,7 @@ export class ClockBook {
   }
 
   /** Follows the samples of a new process. */
-  booted(node: SimNode, { clocks }: GyreNode): void {
+  booted(node: SimNode, { clocks }: Pick<GyreNode, "clocks">): void {
     const listener: Listener = { samples: new Map() };
     this.#listeners.set(node, listener);
     const observe = clocks.observe.bind(clocks);

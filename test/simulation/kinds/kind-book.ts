@@ -8,6 +8,7 @@ import type { Ledger } from "../ledger.ts";
 import type { SimOptions } from "../options.ts";
 import type { WeakOwners } from "../weak-owners.ts";
 import type { AtomicOp, CounterOp } from "./kind-history.ts";
+import { Recoveries } from "./recoveries.ts";
 
 /** The part of the world that this module needs. */
 interface World {
@@ -24,6 +25,7 @@ export class KindBook {
   readonly counters = new Map<KeyState, CounterOp[]>();
   /** When an owner first counted in quorums after a loss that no node can detect (weak-owners.ts). */
   readonly weakSince = new Map<KeyState, number>();
+  readonly recoveries = new Recoveries();
   /** Writes that got two different results. */
   readonly contradictions: { key: KeyState; op: number; atMs: number; text: string }[] = [];
   readonly #world: World;
@@ -34,6 +36,7 @@ export class KindBook {
     this.#world = world;
     world.ledger.onKindCommitted = (node, key, record, minted) => {
       this.#judgeDots(node, key, record);
+      if (key.kind === "atomic") this.recoveries.committed(node, key, record, this.wallMs);
       const ops = this.counters.get(key);
       if (ops === undefined) return;
       world.clocks.stamped(record);
@@ -48,6 +51,7 @@ export class KindBook {
     };
     world.weakOwners.onKindWeakened = (key) => {
       if (!this.weakSince.has(key)) this.weakSince.set(key, this.wallMs);
+      this.recoveries.lost(key);
     };
   }
 
@@ -69,7 +73,6 @@ export class KindBook {
 
   /** One ballot has one value and one ledger, and one dot of a counter has one total. */
   #judgeDots(node: number, key: KeyState, record: CausalRecord): void {
-    if (key.kind === "atomic" && this.weakSince.has(key)) return;
     for (const sibling of record.siblings) {
       const { actor, epoch, counter } = sibling.dot;
       const name = `${key.name} ${actor}/${epoch}/${counter}`;
@@ -77,6 +80,10 @@ export class KindBook {
       const first = this.#identities.get(name) ?? identity;
       this.#identities.set(name, first);
       if (first === identity) continue;
+      if (key.kind === "atomic" && this.weakSince.has(key)) {
+        this.#world.ledger.excused.add("undetectable loss, atomic key or counter", name);
+        continue;
+      }
       this.#world.violate("dot-reuse", `one dot, two values: ${name}, committed at node ${node}`);
     }
   }
