@@ -86,8 +86,6 @@ export interface GyreNode {
   readonly counters: Readonly<Counters>;
   /** The figures of anti-entropy and its Merkle trees. */
   readonly repair: Pick<DataPlane, "antiEntropy" | "trees">;
-  /** Takes the samples of the peers' clocks. */
-  readonly clocks: Pick<ClockWatch, "observe">;
   /** The operator's interface to rebalancing. */
   readonly rebalancer: RebalanceControl;
   /** Takes every sample of a peer's clock. */
@@ -164,7 +162,6 @@ export function createNode(options: NodeOptions): GyreNode {
     nodeId: data.nodeId,
     removed,
     repair: plane,
-    clocks: cluster.clocks,
     rebalancer: cluster.rebalancer,
     clocks: cluster.clocks,
     counters: plane.replication.counters,

@@ -145,6 +145,7 @@ function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService)
   return new Hub({
     r,
     clock: parts.awakeClock,
+    agreedTime: () => cluster.clocks.agreed(),
     sources,
     conflictOf: (namespace) => cluster.settings.get(namespace).conflict,
     graceMs: r.graceMs,

@@ -21,7 +21,7 @@ export const EXCUSES = {
   "most clocks wrong": {
     page: ATOMIC,
     sentence:
-      "If more than half of the clocks that a node hears are wrong, values and receipts can end early or late by that error.",
+      "If more than half of the clocks that a node hears are wrong, values and receipts can end early or late by that error. If they were wrong alike, that lasts until more than half are right again.",
     accepts:
       "an expiry that is off by the error, and a repeat of a write whose receipt may have ended",
   },
@@ -73,7 +73,7 @@ export const EXCUSES = {
   "undetectable loss, atomic key or counter": {
     page: ATOMIC,
     sentence:
-      "**Anything after a loss that no node can detect:** a machine that is rolled back to a snapshot unnoticed, or a power cut with",
+      "**Anything after a loss that no reachable node knows of:** a machine that is rolled back to a snapshot unnoticed, or a power cut with",
     accepts: "any result of an atomic key until all its owners hold one value of a new term, and a stale total of a counter",
   },
   "undetectable loss, plain key": {

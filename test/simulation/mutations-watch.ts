@@ -223,7 +223,7 @@ const BUGS: readonly Mutation[] = [
     name: "an id lacks its time",
     schedule: "watch-resume",
     file: WATCHER,
-    find: "asOfMs: this.#asOfMs,",
+    find: "asOfMs: passedMs - (nowMs - untilMs),",
     replace: "asOfMs: 0,",
   },
   {

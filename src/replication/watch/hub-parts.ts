@@ -8,6 +8,7 @@ import {
 } from "../../core/base/limits.ts";
 import type { Counts } from "../../core/base/metrics.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
+import type { AgreedTime } from "../../core/records/clock.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Owners } from "./owners.ts";
@@ -40,6 +41,8 @@ export interface HubDeps {
   readonly r: Needs<"clock" | "distanceMs" | "env" | "membership">;
   /** The machine's clock, which times the requests. Jumps of the wall clock must not move a mark. */
   readonly clock: Clock;
+  /** Dates the ids. One wrong clock must neither reset a reader nor keep an old id valid. */
+  readonly agreedTime: () => AgreedTime;
   readonly sources: WatchSources;
   readonly conflictOf: (namespace: NamespaceId) => ConflictPolicy;
   readonly graceMs: number;

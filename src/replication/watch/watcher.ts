@@ -170,7 +170,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const { clock, r } = this.#hub;
     const { withState, withExpiries } = this.request;
     this.#progress = new Progress(id?.positions ?? (withState ? "beginning" : "now"));
-    this.#asOfMs = id?.asOfMs ?? clock.wallMs();
+    this.#asOfMs = id?.asOfMs ?? this.#hub.agreedTime().startMs;
     // Rule 14: without the state, only a scan can find the next expiry.
     const dueMs = withState || !withExpiries ? NONE : r.clock.nowForExpiryMs();
     this.#expiries = new Expiries(withExpiries, id?.dueMs ?? dueMs);
@@ -189,7 +189,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
 
   /** Rule 15: tombstones that the reader has not seen may have been reaped. The age of a future id is unknown. */
   #isTooOld(): boolean {
-    const ageMs = this.#hub.clock.wallMs() - this.#asOfMs;
+    const ageMs = this.#hub.agreedTime().startMs - this.#asOfMs;
     return ageMs > this.#hub.idLifeMs || ageMs < -CLOCK_AHEAD_MAX_MS;
   }
 
@@ -324,15 +324,17 @@ export class Watcher implements WatchHandle, Listener, Dependant {
 
   /** A mark goes through the queue, behind all events that it covers. */
   #mark(untilMs: number, nowMs: number): void {
-    const { clock, r } = this.#hub;
+    const { r } = this.#hub;
+    const { passedMs, startMs } = this.#hub.agreedTime();
     this.#markedMs = untilMs;
-    this.#asOfMs = clock.wallMs() - (nowMs - untilMs);
+    this.#asOfMs = startMs - (nowMs - untilMs);
     this.#owesMarkSinceMs = null;
     this.#beatAtMs = nowMs;
     this.#beatIn(this.#beatMs);
     const id = encodeId(r.env.hasher, {
       scope: this.#scope,
-      asOfMs: this.#asOfMs,
+      // Another node may judge the id, so it gets the earlier time: while clocks disagree it looks older, never newer.
+      asOfMs: passedMs - (nowMs - untilMs),
       dueMs: this.#expiries.dueMs,
       positions: this.#progress.mark(this.#hub.followersOf(this.#coverage)),
     });

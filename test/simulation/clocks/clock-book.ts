@@ -26,8 +26,8 @@ interface World {
   excuse(name: ExcuseName, operation: number | string): void;
 }
 
-/** Counters use the time of plain keys. */
-export type TimeKind = "atomic" | "plain";
+/** Counters use the time of plain keys. So do the ids of watch, except that no stamp moves theirs. */
+export type TimeKind = "atomic" | "plain" | "id";
 
 /** The largest errors that any node's time can have had in an interval. */
 export type ErrorsDuring = (fromMs: number, untilMs: number) => TimeErrors;
@@ -47,6 +47,7 @@ interface Sample extends HeardClock {
 
 interface Listener {
   readonly samples: Map<SimNode, Sample>;
+  wasMisled: boolean;
   episode?: Episode;
   timer?: Timer;
 }
@@ -85,13 +86,17 @@ export class ClockBook {
 
   /** Follows the samples of a new process. */
   booted(node: SimNode, { clocks }: Pick<GyreNode, "clocks">): void {
-    const listener: Listener = { samples: new Map() };
+    const listener: Listener = { samples: new Map(), wasMisled: false };
     this.#listeners.set(node, listener);
     const observe = clocks.observe.bind(clocks);
     clocks.observe = (id, wallMs, sentMs) => {
       const peer = this.#world.nodes.find((one) => one.id === id);
       const sample = peer && this.#sampleOf(peer, wallMs, this.wallAt(sentMs));
-      if (peer && sample) listener.samples.set(peer, sample);
+      if (peer && sample) {
+        listener.samples.set(peer, sample);
+        const balance = this.#heardBy(node).reduce((sum, one) => sum + (one.wrongByMs === 0 ? -1 : 1), 0);
+        if (balance !== 0) listener.wasMisled = balance > 0;
+      }
       this.#review(node);
       observe(id, wallMs, sentMs);
     };
@@ -136,13 +141,13 @@ export class ClockBook {
   }
 
   /**
-   * True if the claim about the time of plain keys holds whatever the clocks did. If only clocks beyond the promise
+   * True if the claim about the time holds whatever the clocks did. If only clocks beyond the promise
    * keep it from holding, the operation counts as excused.
    */
-  ensures(operation: number | string, claim: (during: ErrorsDuring) => boolean): boolean {
+  ensures(operation: number | string, claim: (during: ErrorsDuring) => boolean, kind: TimeKind = "plain"): boolean {
     const excuses = new Set<ExcuseName>();
-    if (claim(this.errors("plain", excuses))) return true;
-    if (excuses.size > 0 && claim(this.errors("plain", null))) {
+    if (claim(this.errors(kind, excuses))) return true;
+    if (excuses.size > 0 && claim(this.errors(kind, null))) {
       for (const name of excuses) this.#world.excuse(name, operation);
     }
     return false;
@@ -181,7 +186,7 @@ export class ClockBook {
 
   /** A node that hears no other clock does not use its own for an atomic key, unless it is the only owner. */
   #excuseOf({ excuse, node }: Episode, kind: TimeKind): ExcuseName | null {
-    if (kind === "plain" || excuse !== "no other clock") return excuse;
+    if (kind !== "atomic" || excuse !== "no other clock") return excuse;
     const wasOnlyOwner = [...this.#world.ledger.keys.values()]
       .flatMap(({ owners, moves }) => [owners, ...moves.flatMap(({ writes }) => writes)])
       .some((owners) => owners.length === 1 && owners[0] === node);
@@ -232,21 +237,27 @@ export class ClockBook {
     return { wrongByMs, widthMs, untilMs: nowMs + CLOCK_SAMPLE_LIFE_MS };
   }
 
+  #heardBy(node: SimNode): Sample[] {
+    const nowMs = this.#world.clock.wallMs();
+    const samples = [...(this.#listeners.get(node)?.samples.values() ?? [])];
+    const own = { wrongByMs: node.jumpedMs, widthMs: 0, untilMs: Infinity };
+    return [own, ...samples.filter(({ untilMs }) => untilMs > nowMs)];
+  }
+
   /** Begins a new episode if the clocks that the node hears have changed. */
   #review(node: SimNode): void {
     const listener = this.#listeners.get(node);
     if (listener === undefined) return;
     const { clock } = this.#world;
     const nowMs = clock.wallMs();
-    const samples = [...listener.samples.values()].filter(({ untilMs }) => untilMs > nowMs);
-    const heard = [{ wrongByMs: node.jumpedMs, widthMs: 0 }, ...samples];
+    const heard = this.#heardBy(node);
     const isAnyWrong = heard.some(({ wrongByMs }) => wrongByMs !== 0);
     listener.timer?.cancel();
-    if (isAnyWrong && samples.length > 0) {
-      const nextMs = Math.min(...samples.map(({ untilMs }) => untilMs));
+    if (isAnyWrong && heard.length > 1) {
+      const nextMs = Math.min(...heard.map(({ untilMs }) => untilMs));
       listener.timer = clock.after(Math.ceil(nextMs - nowMs), () => this.#review(node));
     }
-    const deviation = deviationOf(heard);
+    const deviation = deviationOf(heard, listener.wasMisled);
     const name = JSON.stringify(deviation);
     if (name === listener.episode?.name) return;
     if (listener.episode) listener.episode.untilMs = nowMs;

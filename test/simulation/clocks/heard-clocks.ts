@@ -29,7 +29,8 @@ export interface Deviation {
 /** Round trips are rounded up to this, so that a node's deviation rarely changes. */
 const WIDTH_STEP_MS = 20;
 
-export function deviationOf(heard: readonly HeardClock[]): Deviation {
+/** `wasMisled`: most clocks were wrong, and most have not been right since. An even split may then follow the wrong ones. */
+export function deviationOf(heard: readonly HeardClock[], wasMisled: boolean): Deviation {
   const wrong = heard.map(({ wrongByMs }) => wrongByMs).filter((ms) => ms !== 0);
   const widestMs = Math.max(...heard.map(({ widthMs }) => widthMs));
   const lateMs = Math.ceil(widestMs / WIDTH_STEP_MS) * WIDTH_STEP_MS;
@@ -44,7 +45,7 @@ export function deviationOf(heard: readonly HeardClock[]): Deviation {
   const aheadMs = lateMs + Math.max(0, ...wrong);
   const behindMs = lateMs - Math.min(0, ...wrong);
   const late = { ...promised, endBehindMs: behindMs, startAheadMs: aheadMs };
-  if (2 * wrong.length === heard.length)
+  if (2 * wrong.length === heard.length && !wasMisled)
     return { promised, excuse: "clocks evenly split", excused: late };
   return {
     promised,

@@ -26,8 +26,8 @@ export function causeOfReset(world: World, key: KeyState, last: LastMark): strin
     const gapMs = errors.startAheadMs + errors.endBehindMs;
     return gapMs <= CLOCK_AHEAD_MAX_MS && ageMs + gapMs <= lifeMs;
   };
-  if (!isValid(clocks.errors("plain", null))) return "age";
-  if (!clocks.ensures(`reset at ${nowMs}`, isValid)) return "clocks";
+  if (!isValid(clocks.errors("id", null))) return "age";
+  if (!clocks.ensures(`reset at ${nowMs}`, isValid, "id")) return "clocks";
   if (world.weakOwners.everWeakened.size > 0 && hasRollback(world)) return "rollback";
   if (isAheadOfRollback(world, last)) return "rollback";
   return hasLostMajority(world, key, last) ? "databases" : null;
