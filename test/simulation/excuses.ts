@@ -74,7 +74,8 @@ export const EXCUSES = {
     page: ATOMIC,
     sentence:
       "**Anything after a loss that no reachable node knows of:** a machine that is rolled back to a snapshot unnoticed, or a power cut with",
-    accepts: "any result of an atomic key until all its owners hold one value of a new term, and a stale total of a counter",
+    accepts:
+      "any result of an atomic key until all its owners hold one value of a new term, and a stale total of a counter",
   },
   "undetectable loss, plain key": {
     page: "docs/internals/data-model.md",

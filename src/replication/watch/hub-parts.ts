@@ -7,8 +7,8 @@ import {
   WATCHERS_MAX,
 } from "../../core/base/limits.ts";
 import type { Counts } from "../../core/base/metrics.ts";
-import type { ConflictPolicy } from "../../core/records/conflict.ts";
 import type { AgreedTime } from "../../core/records/clock.ts";
+import type { ConflictPolicy } from "../../core/records/conflict.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Owners } from "./owners.ts";

@@ -24,6 +24,7 @@ function start() {
   const hub: HubParts = {
     r: c.node(4).replication,
     clock: c.clock,
+    agreedTime: () => ({ passedMs: c.clock.wallMs(), startMs: c.clock.wallMs() }),
     sources: s.services[4] as WatchSources,
     conflictOf: () => "latest",
     graceMs: 0,

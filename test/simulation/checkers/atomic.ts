@@ -79,7 +79,10 @@ function faultsOf(world: World, key: KeyState, entries: readonly Entry[]): [stri
 }
 
 /** The results of the operations that are not `isChecked` count as unknown. */
-function historyOf(entries: readonly Entry[], isChecked: (entry: Entry) => boolean): KeyOperation[] {
+function historyOf(
+  entries: readonly Entry[],
+  isChecked: (entry: Entry) => boolean,
+): KeyOperation[] {
   return entries.flatMap((entry) => [
     isChecked(entry) ? entry.operation : unanswered(entry.operation, entry.op.began),
     ...entry.againMs.map((began) => unanswered(entry.operation, began)),
@@ -91,7 +94,9 @@ function historyFrom({ atMs, value }: Recovery, history: readonly KeyOperation[]
   const lifetime = { earliest: value.expiresAtMs === 0 ? Infinity : 0, latest: Infinity };
   const recovered: KeyOperation = {
     label: "recovered",
-    request: value.deleted ? { op: "delete" } : { op: "put", value: utf8Decode(value.value), lifetime },
+    request: value.deleted
+      ? { op: "delete" }
+      : { op: "put", value: utf8Decode(value.value as Uint8Array), lifetime },
     began: 0,
     ended: 0,
     result: value.stamp === 0 ? { status: "ok" } : { status: "ok", revision: value.stamp },

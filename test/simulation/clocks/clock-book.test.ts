@@ -25,13 +25,20 @@ function hearing(ownMs: number, ...peersMs: number[]) {
   book.booted(own, process);
   own.jump(ownMs);
   const sample = (at: number, wrongByMs: number): void =>
-    process.clocks.observe((peers[at] as SimNode).id, clock.wallMs() + wrongByMs, clock.monotonicMs());
+    process.clocks.observe(
+      (peers[at] as SimNode).id,
+      clock.wallMs() + wrongByMs,
+      clock.monotonicMs(),
+    );
   for (const [at, wrongByMs] of peersMs.entries()) sample(at, wrongByMs);
   /** Whether a second before and after the present are sure, once the states of the setup are over. */
   const isSureAfter = async (waitMs: number): Promise<boolean[]> => {
     await clock.run(clock.monotonicMs() + waitMs);
     const nowMs = clock.wallMs();
-    return [book.isAhead(1, nowMs + 1_000, nowMs, nowMs), book.isPast(1, nowMs - 1_000, nowMs, nowMs)];
+    return [
+      book.isAhead(1, nowMs + 1_000, nowMs, nowMs),
+      book.isPast(1, nowMs - 1_000, nowMs, nowMs),
+    ];
   };
   return { book, clock, excused, sample, isSureAfter };
 }

@@ -94,7 +94,10 @@ export class ClockBook {
       const sample = peer && this.#sampleOf(peer, wallMs, this.wallAt(sentMs));
       if (peer && sample) {
         listener.samples.set(peer, sample);
-        const balance = this.#heardBy(node).reduce((sum, one) => sum + (one.wrongByMs === 0 ? -1 : 1), 0);
+        const balance = this.#heardBy(node).reduce(
+          (sum, one) => sum + (one.wrongByMs === 0 ? -1 : 1),
+          0,
+        );
         if (balance !== 0) listener.wasMisled = balance > 0;
       }
       this.#review(node);
@@ -144,7 +147,11 @@ export class ClockBook {
    * True if the claim about the time holds whatever the clocks did. If only clocks beyond the promise
    * keep it from holding, the operation counts as excused.
    */
-  ensures(operation: number | string, claim: (during: ErrorsDuring) => boolean, kind: TimeKind = "plain"): boolean {
+  ensures(
+    operation: number | string,
+    claim: (during: ErrorsDuring) => boolean,
+    kind: TimeKind = "plain",
+  ): boolean {
     const excuses = new Set<ExcuseName>();
     if (claim(this.errors(kind, excuses))) return true;
     if (excuses.size > 0 && claim(this.errors(kind, null))) {

@@ -1,8 +1,8 @@
 /** Wrong wall clocks. The monotonic clocks are unaffected. */
 import type { ClockOptions } from "../options.ts";
+import { copiesOf } from "../ring/owner-sets.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
-import { copiesOf } from "../ring/owner-sets.ts";
 import { defaultTerms } from "../terms.ts";
 import type { FaultKit } from "./fault-kit.ts";
 
