@@ -15,7 +15,6 @@ const listener = readFileSync(
   new URL("../runtimes/http-server/listen-node.ts", import.meta.url),
   "utf8",
 );
-const writes = readFileSync(new URL("../src/service/writes.ts", import.meta.url), "utf8");
 const bodies = readFileSync(
   new URL("../runtimes/http-server/listener.ts", import.meta.url),
   "utf8",
@@ -70,7 +69,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "grants of an access token": count(core.TOKEN_GRANTS_MAX),
   "name of an access token": count(core.TOKEN_NAME_CHARACTERS_MAX, "characters"),
   "all siblings of a key together": bytes(core.RECORD_BYTES_MAX),
-  "expiry of a value": `year ${new Date(constantIn(writes, "EXPIRES_AT_LAST_MS")).getUTCFullYear()}`,
+  "expiry of a value": `year ${new Date(core.EXPIRES_AT_LAST_MS).getUTCFullYear()}`,
   "default TTL of a namespace": count(TTL_SECONDS_MAX, "s"),
   "path and query of a request": count(TARGET_CHARS_MAX, "characters"),
   "headers of a request": bytes(constantIn(listener, "maxHeaderSize")),
@@ -141,6 +140,10 @@ const FIGURES: Readonly<Record<string, string>> = {
   "clock offset from peers": time(CLOCK_OFFSET_ALARM_MS),
   "step of the clock": time(core.CLOCK_JUMP_MIN_MS),
   "lead of a timestamp over the clock": time(core.CLOCK_AHEAD_MAX_MS),
+  "lead of an issue time over the nodes' time": time(core.ISSUED_FAR_AHEAD_MS),
+  "lead of a timestamp that moves the expiry of plain keys and counters": time(
+    core.CLOCK_SKEW_TOLERATED_MS,
+  ),
   members: count(core.MEMBERS_MAX),
   namespaces: count(core.NAMESPACES_MAX),
   "window of a counters namespace": count(core.WINDOW_SECONDS_MAX / 86_400, "days"),

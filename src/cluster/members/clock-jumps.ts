@@ -10,6 +10,8 @@ export interface ClockJump {
   readonly fromAtZeroMs: number;
   /** The clock is back at a time that was trusted until another recent jump. */
   readonly isReturn: boolean;
+  /** The time that it has left was ahead of an earlier trusted one, so another recent jump had led there. */
+  readonly leavesLead: boolean;
 }
 
 export class ClockJumps {
@@ -39,6 +41,9 @@ export class ClockJumps {
     const isReturn = this.#recent.some(
       (before) => before.wasTrusted && Math.abs(before.atZeroMs - atZeroMs) <= CLOCK_JUMP_MIN_MS,
     );
+    const leavesLead = this.#recent.some(
+      (before) => before.wasTrusted && fromAtZeroMs - before.atZeroMs > CLOCK_JUMP_MIN_MS,
+    );
     this.#recent.push({
       atZeroMs: fromAtZeroMs,
       wasTrusted: this.#isTrusted(fromAtZeroMs),
@@ -51,7 +56,7 @@ export class ClockJumps {
         "this machine's clock was set (positive: forward), or the machine was suspended. If neither was intended, " +
         "check its time service",
     });
-    return { byMs, fromAtZeroMs, isReturn };
+    return { byMs, fromAtZeroMs, isReturn, leavesLead };
   }
 
   /** The earliest time that the clock would show now without one of its recent jumps; Infinity if there were none. */

@@ -1,8 +1,8 @@
 /**
  * Estimates this node's clock offset from the times in gossip responses. Causality does not depend on clocks, but
  * expiry and the order of concurrent writes do. So a node far from its peers' median raises an alarm and lets others
- * coordinate. Expiry and stamps use the median of all clocks (heard-clocks.ts). Without samples a node falls back on its
- * own clock, corrected by what it has learned before.
+ * coordinate. Expiry and stamps use the median of all clocks (heard-clocks.ts). Without samples a node falls back on
+ * its own clock, corrected by what it has learned before.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { AgreedTime, ClockGuard } from "../../core/records/clock.ts";
@@ -203,14 +203,15 @@ export class ClockWatch implements ClockGuard {
   }
 
   /**
-   * Keeps the previous time after a jump back, unless that undoes an earlier jump. A jump forward may be a suspended
+   * Keeps the previous time after a jump back, unless that corrects an earlier jump. A jump forward may be a suspended
    * machine, so the previous time is kept only if a peer had confirmed it: that peer will soon show which is right.
    */
   #checkForJump(wallMs: number, nowMs: number): void {
     if (this.#held !== null && nowMs > this.#held.untilMs) this.#held = null;
     const jump = this.#jumps.check(wallMs, nowMs);
     if (jump === null || jump.isReturn || this.#held !== null) return;
-    if (jump.byMs > 0 && (this.#alarm || !this.#hasPeerNear(jump.fromAtZeroMs, nowMs))) return;
+    const isConfirmed = this.#hasPeerNear(jump.fromAtZeroMs, nowMs);
+    if (jump.byMs > 0 ? this.#alarm || !isConfirmed : jump.leavesLead && !isConfirmed) return;
     this.#held = { wallAtZeroMs: jump.fromAtZeroMs, untilMs: nowMs + CLOCK_JUMP_HOLD_MS };
   }
 

@@ -157,7 +157,7 @@ export const TAKEN_BYTES_MAX = ATOMIC_VALUE_BYTES_MAX + METADATA_BYTES_MAX + CON
 export const LEDGER_KEPT_BYTES_MAX = 512;
 /** How far an issue time may lead the agreed time. Further: its receipt shares half of a pool, and is never evicted. */
 export const ISSUED_AHEAD_MAX_MS = 5_000;
-/** A receipt is kept until after its issue time, so that may be this far ahead. Further: the write counts as undated. */
+/** A receipt is kept until after its issue time, which may be this far ahead. Further: it counts as undated. */
 export const ISSUED_FAR_AHEAD_MS = 24 * 3_600_000;
 /** The highest revision that a cluster backup may bring (the year 2112), so that later ones stay exact. Above: 400. */
 export const REVISION_RESTORED_MAX = 2 ** 52;

@@ -10,16 +10,20 @@ const SETBACK_FIRST_MS = 25;
 const DOUBLINGS_MAX = 3;
 
 /** A random time of up to two round trips, which lets one of two competing owners finish. */
-export function contentionMs(r: Needs<"env" | "membership" | "self">, { owners }: Route): number {
+export function contentionMs(
+  r: Needs<"env" | "membership" | "patienceMaxMs" | "self">,
+  { owners }: Route,
+): number {
   let roundTripMs = ROUND_TRIP_MIN_MS;
   for (const owner of owners.all) {
     if (owner === r.self || r.membership.liveness(owner) !== "up") continue;
-    roundTripMs = Math.max(roundTripMs, r.membership.roundTripMs(owner));
+    const measuredMs = Math.min(r.membership.roundTripMs(owner), r.patienceMaxMs(owner));
+    roundTripMs = Math.max(roundTripMs, measuredMs);
   }
   return r.env.random.below(Math.ceil(2 * Math.min(roundTripMs, ROUND_TRIP_MAX_MS)) + 1);
 }
 
-/** How long a slow response of the node takes. A stall that is over must not lengthen a wait that has an alternative. */
+/** How long a slow response of the node takes. A past stall must not lengthen a wait that has an alternative. */
 export function slowResponseMs(
   r: Needs<"patienceMs" | "patienceMaxMs">,
   node: NodeId,

@@ -103,7 +103,7 @@ export class Proposer {
     return ballot % TERM_STEPS === 0 ? null : { base, ballot };
   }
 
-  /** Rule 12: nothing is written by this node's clock alone. Owners that do not tell their time would not vote either. */
+  /** Rule 12: nothing is written by this node's clock alone. Owners that tell no time would not vote either. */
   async #sampleClocks(route: Route): Promise<void> {
     const { all } = route.owners;
     await this.#r.time.sample(all);

@@ -228,6 +228,14 @@ describe("a jump of the local clock", () => {
     }
   });
 
+  test("back is accepted if no peer has confirmed the jump forward before it", () => {
+    const node = new Watched();
+    for (const byMs of [33 * HOUR_MS, -34 * HOUR_MS]) {
+      node.wallMs += byMs;
+      expect(node.correctionMs()).toBe(0);
+    }
+  });
+
   test("forward may be a sleep, so the samples no longer say when a TTL starts", () => {
     const node = new Watched();
     for (const peer of [A, B]) node.respond(peer, 0);
