@@ -53,7 +53,7 @@ export async function staysAvailable(world: World, workload: Workload): Promise<
 }
 
 /** Waits until all owners count in reads. An owner whose row was corrupt must first check it with its peers. */
-async function untilSure(world: World, key: KeyState): Promise<void> {
+export async function untilSure(world: World, key: KeyState): Promise<void> {
   const coreKey = makeKey(world.hasher, parseNamespaceId(key.namespace), key.name);
   const endMs = world.nowMs + LIMIT_MS;
   for (;;) {

@@ -29,14 +29,16 @@ export class Calls {
   /** Responses that arrived at the current virtual instant. */
   #finished: { readonly order: number; readonly act: () => void }[] = [];
   #open = 0;
+  /** Requests that a process has got and not answered, even if their clients have given up. */
+  readonly #underWay = new Set<{ readonly process: SimProcess }>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Operations that have been neither answered nor given up. */
+  /** Operations that have been neither answered nor given up, and requests that a running node has not answered. */
   get open(): number {
-    return this.#open;
+    return this.#open + [...this.#underWay].filter(({ process }) => process.alive).length;
   }
 
   /** Runs `act` if the operation never gets a response. */
@@ -112,36 +114,50 @@ export class Calls {
   /** Sends the request to node `at`. After a timeout `onSilence` may retry, and returns true if it does. */
   call(ops: readonly Op[], request: Request, judge: Judge, attempt: Attempt = {}): void {
     const first = ops[0] as Op;
-    const { process } = this.#world.node(attempt.at ?? first.node);
-    this.#giveUpLater(ops, process, attempt.onSilence ?? (() => false));
-    process?.deliver(() => this.#run(ops, process, request, judge));
-  }
-
-  #giveUpLater(ops: readonly Op[], process: SimProcess | null, onSilence: () => boolean): void {
-    const attempt = ops[0]?.repeats;
-    const { clock, options } = this.#world;
-    const deadlines = options.workload.valuesInFiles > 0 ? PIECES_GRACE : 1;
-    clock.after(deadlines * options.requestTimeoutMs + GRACE_MS, () => {
-      const op = ops[0] as Op;
-      if (op.status !== "pending" || op.repeats !== attempt) return;
-      if (process?.alive === true && !process.stalled) {
-        this.#world.violate(
-          "honest-responses",
-          `${op.kind} ${op.id} (${op.terms}) got no response in time`,
-        );
-      }
-      if (!onSilence()) this.giveUp(ops);
+    const { repeats } = first;
+    const world = this.#world;
+    world.clock.after(this.#limitMs, () => {
+      if (first.status !== "pending" || first.repeats !== repeats) return;
+      if (attempt.onSilence?.() !== true) this.giveUp(ops);
     });
+    const deliver = (): void => {
+      const { process } = world.node(attempt.at ?? first.node);
+      if (process === null) return;
+      const taken = { process };
+      this.#underWay.add(taken);
+      process.afterRunning(this.#limitMs, () => {
+        if (!this.#underWay.delete(taken)) return;
+        const what = `${first.kind} ${first.id} (${first.terms})`;
+        world.violate("honest-responses", `${what} got no response in time`);
+      });
+      process.deliver(() => this.#run(ops, repeats, taken, request, judge));
+    };
+    if (world.network.proxy?.holds("client request", deliver) === true) {
+      world.trace.add(world.nowMs, `op ${first.id} is held`);
+    } else deliver();
   }
 
-  #run(ops: readonly Op[], process: SimProcess, request: Request, judge: Judge): void {
+  /** By then a node that was neither killed nor stalled has responded. */
+  get #limitMs(): number {
+    const { workload, requestTimeoutMs } = this.#world.options;
+    return (workload.valuesInFiles > 0 ? PIECES_GRACE : 1) * requestTimeoutMs + GRACE_MS;
+  }
+
+  #run(
+    ops: readonly Op[],
+    attempt: number,
+    taken: { readonly process: SimProcess },
+    request: Request,
+    judge: Judge,
+  ): void {
     const op = ops[0] as Op;
+    const { process } = taken;
     const { node } = process;
     if (node === null) return;
-    const attempt = op.repeats;
     const run = async (): Promise<void> => {
       const response = await node.fetch(request);
       const body = await this.#bodyOf(response);
+      this.#underWay.delete(taken);
       // Ignore the response if the client has already retried elsewhere.
       if (!process.alive || op.status !== "pending" || op.repeats !== attempt) return;
       if (body === null) {

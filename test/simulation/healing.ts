@@ -10,7 +10,7 @@ import { FORM_LIMIT_MS, membersNotUp, untilReady } from "./forming.ts";
 import type { KeyState } from "./key-state.ts";
 import { copiesOf } from "./ring/owner-sets.ts";
 import { ringComesToRest } from "./ring/rest.ts";
-import { majority, STRICT_READ } from "./terms.ts";
+import { majority, STRICT_READ, type Terms } from "./terms.ts";
 import type { Workload } from "./workload/workload.ts";
 import type { World } from "./world.ts";
 
@@ -89,7 +89,7 @@ async function tryStrictly(
   };
   for (const key of keys) {
     if (!hasMajorities(world, key)) continue;
-    const terms = { query: STRICT_READ, needed: majority(copiesOf(key)), strict: true };
+    const terms = strictTermsOf(key);
     // In rebalancing worlds some owners may be dead.
     const owners = key.owners.filter((owner) => world.node(owner).part === "here");
     for (const node of owners) {
@@ -104,6 +104,10 @@ async function tryStrictly(
   return refused;
 }
 
+export function strictTermsOf(key: KeyState): Terms {
+  return { query: STRICT_READ, needed: majority(copiesOf(key)), strict: true };
+}
+
 /** A key with dead owners may be unavailable until they are replaced. */
 function hasMajorities(world: World, key: KeyState): boolean {
   const sets = key.moves.at(-1)?.writes ?? [key.owners];
@@ -114,7 +118,7 @@ function hasMajorities(world: World, key: KeyState): boolean {
 }
 
 /** Waits until every node considers all members up. */
-async function membershipIsAtRest(world: World): Promise<void> {
+export async function membershipIsAtRest(world: World): Promise<void> {
   const endMs = world.nowMs + SETTLE_LIMIT_MS;
   for (;;) {
     const notUp = await membersNotUp(world);

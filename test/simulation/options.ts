@@ -158,6 +158,25 @@ export interface WatchOptions {
   readonly limits: Partial<WatchLimits>;
 }
 
+/** Requests arrive late, nodes are paused for long, and the clocks of clients are wrong (late/). */
+export interface LateOptions {
+  /** The probabilities that a proxy holds back a request of a client, and of a peer. */
+  readonly holdRequest: number;
+  readonly holdMessage: number;
+  /** After the faults one node is paused for at least this long. 0 for no pause. */
+  readonly pauseMs: number;
+  /** The other nodes run throughout that pause, and not only at its start and its end. */
+  readonly othersRun: boolean;
+  /** After healing, all nodes are paused for this long before the last held requests arrive. */
+  readonly idleMs: number;
+  /** The most that the clock of a client of atomic keys is wrong. */
+  readonly clientClockMs: number;
+  /** The share of lanes whose writes have an issue time. */
+  readonly datedLanes: number;
+  /** Checks after healing: `paused-owner` (paused-owner.ts) or `waiting-ttl` (waiting-ttl.ts). */
+  readonly trial: "paused-owner" | "waiting-ttl" | null;
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
@@ -177,6 +196,7 @@ export interface SimOptions {
   readonly backups?: number;
   readonly kinds?: KindOptions;
   readonly watch?: WatchOptions;
+  readonly late?: LateOptions;
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
   /** Null: no rebalancing. */

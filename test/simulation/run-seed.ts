@@ -10,6 +10,8 @@ import { Faults } from "./faults/faults.ts";
 import { formCluster } from "./forming.ts";
 import { converge, heal } from "./healing.ts";
 import { judgeKinds } from "./kinds/judge-kinds.ts";
+import { withLateness } from "./late/draw-lateness.ts";
+import { Lateness } from "./late/lateness.ts";
 import type { SimOptions } from "./options.ts";
 import { drawWorld, type Profile } from "./profile.ts";
 import { Readers } from "./watch/readers.ts";
@@ -37,7 +39,7 @@ export async function runSeed(
   profile: Profile = "full",
   keepTrace = false,
 ): Promise<SeedResult> {
-  const world = new World(drawWorld(seed, profile), hasher, keepTrace);
+  const world = new World(withLateness(drawWorld(seed, profile)), hasher, keepTrace);
   try {
     await run(world);
   } catch (error) {
@@ -71,18 +73,21 @@ async function run(world: World): Promise<void> {
   world.network.beginFaults();
   const faults = new Faults(world, workload);
   faults.start();
+  const lateness = new Lateness(world, workload);
   workload.schedule(options.safetyMs);
   const backups = new Backups(world);
   backups.schedule(options.safetyMs);
   const readers = options.watch && new Readers(world, options.watch, token);
   await clock.run(world.nowMs + options.safetyMs);
   faults.stop();
-  workload.stop();
   readers?.calm();
+  await lateness.afterFaults();
+  workload.stop();
   const isDone = (): boolean => workload.open === 0;
   await clock.runUntil(isDone, 60_000, "every operation has ended");
   if (world.violations.length > 0) return;
   await heal(world, workload, faults);
+  if (world.violations.length === 0) await lateness.afterHealing();
   if (readers !== undefined && world.violations.length === 0) {
     await readers.finish();
     // Healing is short here, so a rolled-back node may only now have begun to rebuild (seed 8084).

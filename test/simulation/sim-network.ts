@@ -8,6 +8,7 @@ import type { Timer } from "../../src/env/clock.ts";
 import type { PeerRequest, PeerResponse, Transport } from "../../src/env/transport.ts";
 import { TransportError } from "../../src/env/transport.ts";
 import type { VirtualClock } from "../support/virtual-clock.ts";
+import type { HangingProxy } from "./late/proxy.ts";
 import type { NetworkOptions } from "./options.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import type { SimProcess } from "./sim-process.ts";
@@ -86,6 +87,8 @@ export function peerUrlOf(index: number): string {
 export class SimNetwork {
   /** During the faults, these requests get no connection. */
   refuses: (request: PeerRequest) => boolean = () => false;
+  /** It also carries the requests of clients. Null in a directed schedule. */
+  proxy: HangingProxy | null = null;
   readonly #parts: NetworkParts;
   /** How many faults at once cut a link. */
   readonly #cut = new Map<string, number>();
@@ -171,11 +174,11 @@ export class SimNetwork {
     this.messages++;
     this.#parts.onRequest(from, to, request);
     const id = this.messages;
-    call.timeout = clock.after(request.timeoutMs, () =>
+    call.timeout = from.clock.after(request.timeoutMs, () =>
       this.#fail(call, true, "no answer in time"),
     );
     if (this.#faulty && this.refuses(request)) {
-      clock.after(0, () => this.#fail(call, false, "connection refused"));
+      from.clock.after(0, () => this.#fail(call, false, "connection refused"));
       return;
     }
     const lost =
@@ -191,10 +194,16 @@ export class SimNetwork {
       count("message lost");
       return;
     }
-    this.#travel(call, null, delayMs, () => this.#arrive(call, id));
+    const arrive = (): void => this.#arrive(call, id);
+    if (this.proxy?.holds("peer message", arrive) === true) {
+      trace.add(clock.monotonicMs(), `m${id} is held`);
+      // Half of these messages also arrive in time, so the late one is a duplicate.
+      if (id % 2 === 0) return;
+    }
+    this.#travel(call, null, delayMs, arrive);
     if (this.#faulty && random.chance(options.duplicate)) {
       count("message duplicated");
-      clock.afterPlainly(this.#delayMs(from.index, to) * 2, () => this.#arrive(call, id));
+      clock.afterPlainly(this.#delayMs(from.index, to) * 2, arrive);
     }
   }
 
@@ -218,7 +227,7 @@ export class SimNetwork {
     call.fate = target === undefined ? "refused" : "delivered";
     if (target === undefined) {
       const backMs = this.#delayMs(call.to, call.from.index);
-      clock.after(backMs, () => this.#fail(call, false, "connection refused"));
+      call.from.clock.after(backMs, () => this.#fail(call, false, "connection refused"));
       return;
     }
     call.takenBy ??= target;

@@ -36,13 +36,12 @@ export class SimProcess {
   readonly index: number;
   readonly clock: NodeClock;
   alive = true;
-  /** It has been stalled at some point, so its responses may be late. */
-  stalled = false;
   node: GyreNode | null = null;
   readonly #parts: ProcessParts;
   readonly #inbox: (() => void)[] = [];
   #armed: CrashPoint | null = null;
   #sendsLeft = 0;
+  #stalledUntilMs = 0;
 
   constructor(parts: ProcessParts) {
     this.index = parts.index;
@@ -92,8 +91,19 @@ export class SimProcess {
 
   /** Pauses the process, as a long garbage collection or a suspended machine would. */
   stall(durationMs: number): void {
-    this.stalled = true;
-    this.clock.stall(durationMs);
+    const nowMs = this.clock.monotonicMs();
+    this.#stalledUntilMs = Math.max(this.#stalledUntilMs, nowMs + durationMs);
+    this.clock.stall(this.#stalledUntilMs - nowMs);
+  }
+
+  /** Runs `act` once the process has run for `durationMs` without a stall, unless it dies first. */
+  afterRunning(durationMs: number, act: () => void): void {
+    const check = (): void => {
+      const leftMs = this.#stalledUntilMs + durationMs - this.clock.monotonicMs();
+      if (leftMs >= 1) this.clock.afterPlainly(leftMs, check);
+      else act();
+    };
+    this.clock.afterPlainly(durationMs, check);
   }
 
   kill(): void {

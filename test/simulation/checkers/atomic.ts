@@ -141,11 +141,13 @@ function unanswered({ request, ...rest }: KeyOperation, began: number): KeyOpera
 }
 
 function withLateCopies(_: World, __: KeyState, entry: Entry): Entry {
-  const { lateCopiesMs, began, ended, isDated } = entry.op;
+  const { lateCopiesMs, began, ended, hasIssueTime } = entry.op;
   if (lateCopiesMs.length === 0) return entry;
   // The client may have got the result of a late copy. Then the first copy is the one that nobody was told of.
   const againMs = lateCopiesMs.map((atMs) => (atMs < ended ? began : atMs));
-  const excuse = isDated ? "issue time that does not count" : "late copy without an issue time";
+  const excuse = hasIssueTime
+    ? "issue time that does not count"
+    : "late copy without an issue time";
   return { ...entry, againMs: [...entry.againMs, ...againMs], excuses: [...entry.excuses, excuse] };
 }
 

@@ -1,6 +1,7 @@
 /** One operation on an atomic key, with its retries through other nodes. All their responses must agree. */
 import type { KeyRequest, KeyResult } from "../../support/linearizability.ts";
 import type { KeyState } from "../key-state.ts";
+import type { LateCopies } from "../late/late-copies.ts";
 import type { SeededRandom } from "../seeded-random.ts";
 import type { World } from "../world.ts";
 import {
@@ -16,6 +17,7 @@ import type { AtomicOp } from "./kind-history.ts";
 export interface CallParts {
   readonly world: World;
   readonly attempts: Attempts;
+  readonly lateCopies: LateCopies;
   readonly random: SeededRandom;
   readonly pickNode: () => number;
   /** Runs `act` later. The operation counts as open until then. */
@@ -39,12 +41,15 @@ const DELAYED = 0.15;
 /** The share of answered writes that are sent once more, as if the response had been lost. */
 const REPEATED = 0.2;
 const DELAY_MAX_MS = 600;
+/** As in the client. */
+const REDATES_MAX = 5;
 
 export class AtomicCall {
   readonly #parts: CallParts;
   readonly #plan: AtomicPlan;
   #issuedMs: number | null;
   #sent = 0;
+  #redates = 0;
   /** Attempts that may have taken effect. */
   #unsure = 0;
 
@@ -89,11 +94,14 @@ export class AtomicCall {
 
   #send(node: number, number: number): void {
     const { key, op } = this.#plan;
+    const issuedMs = this.#issuedMs;
     const headers = { ...this.#plan.headers };
-    if (this.#issuedMs !== null) headers["gyre-issued"] = String(this.#issuedMs);
-    // A retry is safe for half of a receipt's life.
-    const untilMs = op.began + (this.#parts.world.options.kinds?.receipts.lifeMs ?? 0) / 2;
-    const call = { ...callOf(op), headers, untilMs };
+    if (issuedMs !== null) headers["gyre-issued"] = String(issuedMs);
+    const lane = headers["idempotency-key"];
+    const onTaken = (): void => {
+      if (lane !== undefined) this.#parts.lateCopies.taken({ key, op, lane, issuedMs });
+    };
+    const call = { ...callOf(op), headers, onTaken };
     this.#parts.attempts.send(op.id, key, node, call, (reply) => this.#replied(number, reply));
   }
 
@@ -109,7 +117,9 @@ export class AtomicCall {
     world.count(`atomic refused ${code}`);
     if (code === "receipt_dropped" && this.#issuedMs !== null && horizonMs !== undefined) {
       if (op.status !== "pending") return;
+      // Under a new issue time, an attempt that is open or lost could take effect as well.
       if (this.#unsure > 1) this.#end("info", reply);
+      else if (++this.#redates > REDATES_MAX) this.#end("fail", reply);
       else {
         world.count("atomic write issued again above the horizon");
         this.#unsure = 0;

@@ -1,6 +1,7 @@
 /** Draws the operations on atomic keys: their arguments, their conditions, and how they are retried. */
 import type { Condition, KeyRequest } from "../../support/linearizability.ts";
 import type { KeyState } from "../key-state.ts";
+import { ClientClocks } from "../late/client-clocks.ts";
 import type { KindOptions } from "../options.ts";
 import { AtomicCall, type AtomicPlan, type CallParts } from "./atomic-call.ts";
 import type { Reply } from "./attempts.ts";
@@ -33,6 +34,7 @@ type Retries = Pick<AtomicPlan, "headers" | "issuedMs" | "attemptsMax"> & {
 export class AtomicClients {
   readonly #parts: CallParts;
   readonly #options: KindOptions;
+  readonly #clocks: ClientClocks;
   readonly #seen = new Map<KeyState, Seen[]>();
   /** Long-lived clients that have no operation open. */
   readonly #idleLanes: string[] = [];
@@ -40,6 +42,7 @@ export class AtomicClients {
   constructor(parts: CallParts, options: KindOptions) {
     this.#parts = parts;
     this.#options = options;
+    this.#clocks = new ClientClocks(parts.world);
   }
 
   startRandom(id: number, key: KeyState, node: number, onEnd: AtomicPlan["onEnd"]): void {
@@ -100,7 +103,8 @@ export class AtomicClients {
       if (reply !== null) this.#remember(plan, reply);
       plan.onEnd(reply);
     };
-    plan.op.isDated = plan.issuedMs !== null;
+    plan.op.hasIssueTime = plan.issuedMs !== null;
+    plan.op.isDated = plan.op.hasIssueTime;
     const call = new AtomicCall(this.#parts, { ...plan, onEnd });
     call.attempt(node);
     return call;
@@ -136,20 +140,21 @@ export class AtomicClients {
   }
 
   #drawRetries(id: number, isGet: boolean): Retries {
-    const { random, world } = this.#parts;
+    const { random } = this.#parts;
     if (isGet) return { headers: {}, issuedMs: null, attemptsMax: 2 };
     const own = { headers: { "idempotency-key": `op-${id}` }, attemptsMax: ATTEMPTS_MAX };
     switch (random.weighted(this.#options.retries)) {
       case 0: {
         const lane = this.#idleLanes.shift() ?? `lane-${id}`;
         const headers = { "idempotency-key": lane, "gyre-sequence": String(id + 1) };
-        return { ...own, headers, issuedMs: null, release: () => this.#idleLanes.push(lane) };
+        const issuedMs = this.#clocks.issuedMsOn(lane);
+        return { ...own, headers, issuedMs, release: () => this.#idleLanes.push(lane) };
       }
       case 1:
         return { ...own, issuedMs: null };
       case 2: {
         const wrongByMs = random.pick([0, 0, 0, 500, 5_000]) * random.between(-1, 1);
-        return { ...own, issuedMs: Math.floor(world.kinds.wallMs + wrongByMs) };
+        return { ...own, issuedMs: Math.floor(this.#clocks.read() + wrongByMs) };
       }
       default:
         return { headers: {}, issuedMs: null, attemptsMax: 1 };

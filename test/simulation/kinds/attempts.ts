@@ -9,8 +9,8 @@ export interface HttpCall {
   readonly query: readonly string[];
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** The client closes the connection at this wall time, unless the node has taken the request by then. */
-  readonly untilMs?: number;
+  /** Called when a node takes the request, which may be hours after it was sent. */
+  readonly onTaken?: () => void;
 }
 
 export interface Reply {
@@ -52,6 +52,19 @@ export class Attempts {
 
   /** `onReply` is never called if the node is down or dies. */
   send(id: number, key: KeyState, node: number, call: HttpCall, onReply: (reply: Reply) => void) {
+    const { network, trace, nowMs } = this.#world;
+    const deliver = (): void => this.#deliver(id, key, node, call, onReply);
+    if (network.proxy?.holds("client request", deliver) !== true) deliver();
+    else trace.add(nowMs, `op ${id} is held on its way to ${node}`);
+  }
+
+  #deliver(
+    id: number,
+    key: KeyState,
+    node: number,
+    call: HttpCall,
+    onReply: (reply: Reply) => void,
+  ) {
     const world = this.#world;
     const { process } = world.node(node);
     const { method, headers, body = null } = call;
@@ -61,8 +74,8 @@ export class Attempts {
     if (process?.alive !== true) return;
     const number = this.#sent++;
     this.#underWay.set(number, process);
-    world.clock.afterPlainly(this.limitMs, () => {
-      if (!this.#underWay.has(number) || !process.alive || process.stalled) return;
+    process.afterRunning(this.limitMs, () => {
+      if (!this.#underWay.has(number)) return;
       world.violate("honest-responses", `${what} got no response in time`);
     });
     const url = urlOf(node, `/v1/kv/${key.space}/${key.name}`, query);
@@ -81,10 +94,7 @@ export class Attempts {
       });
     };
     process.deliver(() => {
-      if (world.kinds.wallMs > (call.untilMs ?? Number.POSITIVE_INFINITY)) {
-        this.#underWay.delete(number);
-        return;
-      }
+      call.onTaken?.();
       run().catch((error: unknown) => {
         if (process.alive) world.violate("honest-responses", `${what} got no response: ${error}`);
       });

@@ -2,6 +2,7 @@
 import type { KeyRequest } from "../../support/linearizability.ts";
 import { type KeyResponse, keyResponseOf } from "../client-call.ts";
 import type { KeyState } from "../key-state.ts";
+import { LateCopies } from "../late/late-copies.ts";
 import type { KindOptions } from "../options.ts";
 import { streamOf } from "../seeded-random.ts";
 import { STRICT_READ, type Terms } from "../terms.ts";
@@ -38,6 +39,7 @@ export class KindClients {
       world,
       random,
       attempts: new Attempts(world),
+      lateCopies: new LateCopies(world),
       pickNode: () => {
         const alive = world.nodes.filter((node) => node.alive);
         return random.pick(alive.length > 0 ? alive : world.nodes).index;
@@ -78,7 +80,9 @@ export class KindClients {
       const key = random.pick(keys);
       const withinMs = random.pick([0, 10, 100]);
       for (let burst = random.integer(1, options.workload.burst); burst > 0; burst--, left--) {
-        clock.after(atMs + random.between(0, withinMs), () => this.#startRandom(key));
+        clock.after(atMs + random.between(0, withinMs), () => {
+          if (!this.stopped) this.startRandom(key, this.#parts.pickNode());
+        });
       }
     }
     for (let period = 0; period < periods - 1; period++) {
@@ -114,10 +118,8 @@ export class KindClients {
     };
   }
 
-  #startRandom(key: KeyState): void {
-    if (this.stopped) return;
-    const { random, pickNode } = this.#parts;
-    const node = pickNode();
+  startRandom(key: KeyState, node: number): void {
+    const { random } = this.#parts;
     if (key.kind === "atomic") {
       this.#atomic.startRandom(this.begun++, key, node, this.#onEnd());
       return;
