@@ -64,6 +64,8 @@ export type Verdict =
 
 /** The limit on search steps since the longest order last grew: some seconds, and some hundred MB. */
 const STEPS_MAX = 1_000_000;
+/** The first searches allow only so many changes in a row that no client was told of. */
+const UNSEEN_IN_A_ROW = [2, 3, 5];
 /** How much of the longest order a counterexample shows. */
 const SHOWN_MAX = 8;
 
@@ -111,7 +113,12 @@ interface Prefix {
 
 /** REQUIRES: the key was absent at first, and the history has all its writes. */
 export function checkLinearizable(history: readonly KeyOperation[], stepsMax = STEPS_MAX): Verdict {
-  return new Search(history).run(stepsMax);
+  // In a dead end the full search tries every subset of the unanswered writes. Most valid orders need few in a row.
+  for (const unseenMax of UNSEEN_IN_A_ROW) {
+    const verdict = new Search(history, unseenMax).run(stepsMax / 10);
+    if (verdict.status === "linearizable") return verdict;
+  }
+  return new Search(history, Infinity).run(stepsMax);
 }
 
 class Search {
@@ -123,9 +130,11 @@ class Search {
   /** Queues by the number of answered operations ordered. A prefix is queued once for each kind of step. */
   readonly #agenda: { items: { prefix: Prefix; isStuck: boolean }[]; at: number }[] = [];
   readonly #visited = new Map<string, bigint[]>();
+  readonly #unseenMax: number;
   #steps = 0;
 
-  constructor(history: readonly KeyOperation[]) {
+  constructor(history: readonly KeyOperation[], unseenMax: number) {
+    this.#unseenMax = unseenMax;
     const sorted = history.toSorted((a, b) => a.began - b.began);
     this.#answered = sorted
       .flatMap(({ result, ...rest }) => (result === null ? [] : [{ ...rest, result }]))
@@ -219,6 +228,7 @@ class Search {
 
   /** Tries the changes that no client was told of: an expiry, and each unanswered write. */
   #tryUnseen(prefix: Prefix): void {
+    if (unseenAtEnd(prefix) >= this.#unseenMax) return;
     const { state, deadline, used } = prefix;
     if (state.lifetime !== undefined && state.lifetime.earliest <= deadline) {
       this.#offer({
@@ -265,6 +275,11 @@ class Search {
       ),
     ].join("\n");
   }
+}
+
+function unseenAtEnd(prefix: Prefix): number {
+  const { before } = prefix;
+  return before === null || lengthOf(before) < lengthOf(prefix) ? 0 : 1 + unseenAtEnd(before);
 }
 
 function lengthOf(prefix: Prefix): number {
