@@ -30,7 +30,10 @@ export function post(
   });
 }
 
-/** Whether a fault explains it. A node that has come back empty does not know the namespace yet, and responds 404. */
+/**
+ * Whether a fault explains it. A node that has come back empty does not know the namespace yet, and responds 404. One
+ * that is stopping closes its connections with 408.
+ */
 export function isOutage({ status }: Posted): boolean {
-  return status === 0 || status === 404 || status > 500;
+  return status === 0 || status === 404 || status === 408 || status > 500;
 }
