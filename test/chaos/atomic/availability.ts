@@ -33,7 +33,12 @@ export class Availability implements Workload {
     const key = `available-${scene.below(KEYS)}`;
     const url = `${scene.urls[node]}/v1/kv/${ATOMIC}/${key}`;
     const isGet = ++this.#requests % 2 === 0;
-    const failure = await (isGet ? ask(url) : ask(`${url}?add=1`, { method: "POST" })).then(
+    // As `gyre/client` sends it. After a pause or a jump of its clock, a node refuses writes without an issue time.
+    const headers = { "gyre-write-id": `probe-${this.#requests}.1.${Date.now()}` };
+    const failure = await (isGet
+      ? ask(url)
+      : ask(`${url}?add=1`, { method: "POST", headers })
+    ).then(
       ({ status, body }) =>
         status === 200 || (isGet && body.includes('"not_found"')) ? null : `${status} ${body}`,
       (error: Error) => `${error} ${error.cause ?? ""}`,
