@@ -9,6 +9,7 @@ import { RESTART_MUTATIONS } from "./mutations-restart.ts";
 import { RING_MUTATIONS } from "./mutations-ring.ts";
 import { SHARD_COPY_MUTATIONS } from "./mutations-shard-copy.ts";
 import { SLICE_MUTATIONS } from "./mutations-slices.ts";
+import { TIME_MUTATIONS } from "./mutations-time.ts";
 import { VALUE_MUTATIONS } from "./mutations-values.ts";
 import { WATCH_MUTATIONS } from "./mutations-watch.ts";
 
@@ -198,6 +199,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...SHARD_COPY_MUTATIONS,
   ...BACKUP_MUTATIONS,
   ...ATOMIC_MUTATIONS,
+  ...TIME_MUTATIONS,
   ...COUNTER_MUTATIONS,
   ...WATCH_MUTATIONS,
 ];

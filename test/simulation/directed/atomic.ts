@@ -8,7 +8,7 @@ import { A, B, C, D, NETWORK, type Schedule, WORKLOAD, Z } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
 import type { Match, Rule } from "./traffic.ts";
 
-const KINDS: KindOptions = {
+export const KINDS: KindOptions = {
   atomicKeys: 1,
   counterKeys: 0,
   windowSeconds: 0,
@@ -28,7 +28,7 @@ export const ATOMIC_WORLD: Partial<SimOptions> = {
   kinds: KINDS,
 };
 
-const REAPING_WORLD: Partial<SimOptions> = {
+export const REAPING_WORLD: Partial<SimOptions> = {
   ...ATOMIC_WORLD,
   nodes: 3,
   copies: 3,
@@ -37,7 +37,7 @@ const REAPING_WORLD: Partial<SimOptions> = {
   kinds: { ...KINDS, receipts: { ...RECEIPT_LIMITS, lifeMs: 2_000 } },
 };
 
-const COUNTER_WORLD: Partial<SimOptions> = {
+export const COUNTER_WORLD: Partial<SimOptions> = {
   ...ATOMIC_WORLD,
   requestTimeoutMs: 1_000,
   kinds: { ...KINDS, atomicKeys: 0, counterKeys: 1, windowSeconds: 86_400 },
@@ -62,7 +62,7 @@ export async function begin(stage: Stage): Promise<void> {
 }
 
 /** The same under a term that is ahead of all clocks. */
-export async function beginAhead(stage: Stage): Promise<void> {
+async function beginAhead(stage: Stage): Promise<void> {
   for (const node of stage.world.nodes) node.jump(60_000);
   await stage.allow();
   await begin(stage);
@@ -125,7 +125,7 @@ async function whileCopied(stage: Stage, act: () => Promise<void>): Promise<void
   await stage.beginRead(B)();
 }
 
-async function reap(stage: Stage): Promise<void> {
+export async function reap(stage: Stage): Promise<void> {
   await stage.write([A], STRICT_READ, "delete");
   await stage.until("the key is reaped", () => !stage.key.owners.some((one) => stage.hasRow(one)));
 }

@@ -19,6 +19,7 @@ import { ROLLBACK_SCHEDULES } from "./rollbacks.ts";
 import { type Schedule, worldOf } from "./schedule.ts";
 import { SLICE_SCHEDULES } from "./slices.ts";
 import { Stage } from "./stage.ts";
+import { TIME_SCHEDULES } from "./time.ts";
 import { WATCH_ATOMIC_SCHEDULES } from "./watch-atomic.ts";
 import { WATCH_CLIENT_SCHEDULES } from "./watch-client.ts";
 import { WATCH_HUB_SCHEDULES } from "./watch-hub.ts";
@@ -37,6 +38,7 @@ export const SCHEDULES = [
   ...RESTART_WAIT_SCHEDULES,
   ...SLICE_SCHEDULES,
   ...ATOMIC_SCHEDULES,
+  ...TIME_SCHEDULES,
   ...WATCH_SOURCE_SCHEDULES,
   ...WATCH_HUB_SCHEDULES,
   ...WATCH_POLL_SCHEDULES,

@@ -225,10 +225,10 @@ export class Stage {
   }
 
   /** Sends a write under an idempotency key. Returns a function that sends it again. */
-  async writeRepeatably(node: number, request: KeyRequest): Promise<() => void> {
+  async writeRepeatably(node: number, request: KeyRequest, issuedAheadMs?: number): Promise<() => void> {
     let repeat = (): void => undefined;
     await this.#begin((onResponse) => {
-      const asked = { key: this.key, node, onResponse, isKeyed: true };
+      const asked = { key: this.key, node, onResponse, isKeyed: true, issuedAheadMs };
       const call = this.#workload.kinds?.askAtomic(request, asked);
       repeat = () => call?.repeat(node);
     })();

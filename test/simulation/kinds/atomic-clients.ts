@@ -25,6 +25,8 @@ export interface PlainCall {
   readonly ttlSeconds?: number | undefined;
   /** It has an idempotency key. */
   readonly isKeyed?: boolean;
+  /** It has an issue time too, from a clock that is this far ahead. */
+  readonly issuedAheadMs?: number | undefined;
 }
 
 type Retries = Pick<AtomicPlan, "headers" | "issuedMs" | "attemptsMax"> & {
@@ -77,7 +79,9 @@ export class AtomicClients {
     const op = this.#begin(id, key, request, 1_000 * ttlSeconds);
     const headers: Record<string, string> = isKeyed ? { "idempotency-key": `op-${id}` } : {};
     if ("condition" in request) headers["if-none-match"] = "*";
-    return this.#start(node, { key, op, headers, issuedMs: null, attemptsMax: 1, onEnd });
+    const aheadMs = call.issuedAheadMs;
+    const issuedMs = aheadMs === undefined ? null : Math.floor(op.began + aheadMs);
+    return this.#start(node, { key, op, headers, issuedMs, attemptsMax: 1, onEnd });
   }
 
   #begin(id: number, key: KeyState, request: KeyRequest, ttlMs: number): AtomicOp {

@@ -1,0 +1,176 @@
+/** Schedules about late copies, waiting TTLs and the agreed time (docs/decisions/0070-agreed-time.md). */
+import type { KeyRequest } from "../../support/linearizability.ts";
+import type { SimOptions } from "../options.ts";
+import { STRICT_READ } from "../terms.ts";
+import { ATOMIC_WORLD, begin, COUNTER_WORLD, KINDS, REAPING_WORLD, reap } from "./atomic.ts";
+import { A, B, type Schedule, WORKLOAD, Z } from "./schedule.ts";
+import type { Stage } from "./stage.ts";
+import type { Rule } from "./traffic.ts";
+
+const HOUR_MS = 3_600_000;
+const ADD: KeyRequest = { op: "add", by: 1 };
+const THREE: Partial<SimOptions> = { nodes: 3 };
+
+/** Sends a dated write, and a copy of it after `meanwhile`. */
+async function copyLate(
+  stage: Stage,
+  request: KeyRequest,
+  issuedAheadMs: number,
+  meanwhile: () => Promise<unknown>,
+): Promise<void> {
+  await begin(stage);
+  const repeat = await stage.writeRepeatably(A, request, issuedAheadMs);
+  await meanwhile();
+  repeat();
+  await stage.allow(undefined, 500);
+  await stage.beginRead(A)();
+}
+
+function deafen(stage: Stage, node: number): Rule {
+  return stage.traffic.lose(({ kind, from }) => kind === "gossip" && from === node);
+}
+
+/** A starts with a wrong clock, and Z is its only live peer. */
+async function restartWrong(stage: Stage, byMs: number): Promise<void> {
+  const { traffic, world } = stage;
+  traffic.lose(({ kind }) => kind === "pass");
+  world.crash(B);
+  world.crash(A);
+  world.node(A).jump(byMs);
+  world.boot(A);
+  await stage.allow(undefined, 5_000);
+}
+
+/** A value that lives for an hour must survive a clock that is two hours wrong, whichever node writes or reads it. */
+async function besideDeadPeer(stage: Stage): Promise<void> {
+  await stage.write([Z, A, B], STRICT_READ, "put", { ttlSeconds: 3_600 });
+  await restartWrong(stage, 2 * HOUR_MS);
+  await stage.read([A, Z]);
+  await restartWrong(stage, -4 * HOUR_MS);
+  await stage.write([A, Z], STRICT_READ, "put", { ttlSeconds: 3_600 });
+  await stage.read([Z, A]);
+}
+
+/** Another key has a stamp that is 50 s ahead, and is written again while a TTL of 30 s runs. */
+async function meetFutureStamp(stage: Stage): Promise<void> {
+  const { nodes, ledger } = stage.world;
+  const other = { key: ledger.key("key-1") };
+  for (const node of nodes) node.jump(50_000);
+  await stage.allow();
+  await stage.write([A, Z, B], STRICT_READ, "put", other);
+  for (const node of nodes) node.jump(-50_000);
+  await stage.allow();
+  await stage.write([A, Z, B], STRICT_READ, "put", { ttlSeconds: 30 });
+  await stage.write([A, Z, B], STRICT_READ, "put", other);
+  await stage.read([A, Z, B]);
+}
+
+export const TIME_SCHEDULES = [
+  {
+    // The receipt has expired, and the key was written since.
+    name: "copy-after-receipt",
+    owners: null,
+    world: { ...REAPING_WORLD, reaping: null },
+    play: (stage) =>
+      copyLate(stage, ADD, 0, async () => {
+        await stage.allow();
+        await stage.write([A]);
+      }),
+  },
+  {
+    // The same, from a client whose clock is an hour ahead.
+    name: "copy-from-fast-clock",
+    owners: null,
+    world: { ...REAPING_WORLD, reaping: null },
+    play: (stage) => copyLate(stage, ADD, HOUR_MS, () => stage.allow()),
+  },
+  {
+    // The ledger held a taken value, so the reaper has removed it.
+    name: "copy-after-sweep",
+    owners: null,
+    world: REAPING_WORLD,
+    play: (stage) =>
+      copyLate(stage, { op: "take" }, 0, async () => {
+        await stage.write([A]);
+        await stage.allow(undefined, 12_000);
+      }),
+  },
+  {
+    name: "copy-after-reap",
+    owners: null,
+    world: REAPING_WORLD,
+    play: (stage) => copyLate(stage, ADD, 0, () => reap(stage)),
+  },
+  {
+    // Ten requests for a lock with a lease of a second wait three seconds at A, half of them passed on by B.
+    name: "ttl-waits",
+    owners: [A],
+    world: { ...ATOMIC_WORLD, ...THREE },
+    async play(stage) {
+      await stage.write([A], STRICT_READ, "delete");
+      const lock = { ttlSeconds: 1, condition: { name: "if-none-match", value: "*" } };
+      const slow = stage.traffic.hold(({ kind }) => kind === "pass");
+      const tries = Array.from({ length: 10 }, () => stage.beginWrite([B], STRICT_READ, "put", lock));
+      await stage.allow(undefined, 3_000);
+      slow.lift();
+      for (const answered of tries) await answered();
+    },
+  },
+  {
+    name: "atomic-beside-dead-peer",
+    owners: [Z, A, B],
+    world: { ...ATOMIC_WORLD, ...THREE },
+    play: besideDeadPeer,
+  },
+  { name: "plain-beside-dead-peer", owners: [Z, A, B], world: THREE, play: besideDeadPeer },
+  {
+    // The add of A must count in the present window, not in one that has ended.
+    name: "counter-beside-dead-peer",
+    owners: [Z, A, B],
+    world: { ...COUNTER_WORLD, ...THREE },
+    async play(stage) {
+      await restartWrong(stage, -48 * HOUR_MS);
+      await stage.write([A, Z]);
+      await stage.read([Z, A]);
+    },
+  },
+  {
+    // A starts two hours ahead, and is asked before it has heard any clock.
+    name: "atomic-without-sample",
+    owners: [Z, A, B],
+    world: { ...ATOMIC_WORLD, ...THREE },
+    async play(stage) {
+      await stage.write([Z], STRICT_READ, "put", { ttlSeconds: 3_600 });
+      const deaf = deafen(stage, A);
+      await restartWrong(stage, 2 * HOUR_MS);
+      await stage.beginRead(A)();
+      deaf.lift();
+      await stage.beginRead(Z)();
+    },
+  },
+  {
+    name: "atomic-future-stamp",
+    owners: [Z, A, B],
+    world: { ...ATOMIC_WORLD, ...THREE, kinds: { ...KINDS, atomicKeys: 2 } },
+    play: meetFutureStamp,
+  },
+  {
+    name: "plain-future-stamp",
+    owners: [Z, A, B],
+    world: { ...THREE, workload: { ...WORKLOAD, keys: 2 } },
+    play: meetFutureStamp,
+  },
+  {
+    // All machines sleep for two hours. A is asked before its next gossip, while all its samples are that far behind.
+    name: "atomic-after-sleep",
+    owners: [Z, A, B],
+    world: { ...ATOMIC_WORLD, ...THREE },
+    async play(stage) {
+      await begin(stage);
+      for (const node of stage.world.nodes) node.jump(2 * HOUR_MS);
+      await stage.tryWrite([A], STRICT_READ, "put", { ttlSeconds: 3_600 });
+      await stage.allow();
+      await stage.beginRead(Z)();
+    },
+  },
+] as const satisfies readonly Schedule[];

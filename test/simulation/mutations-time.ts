@@ -1,0 +1,145 @@
+/** Each rule about late copies, TTLs, clocks and stalls, left out once. */
+import type { Mutation } from "./mutation.ts";
+
+const APPLY = "src/core/atomic/apply.ts";
+const CLOCK = "src/core/records/clock.ts";
+const HEARD = "src/cluster/members/heard-clocks.ts";
+const LEDGER = "src/core/atomic/ledger.ts";
+const WATCH = "src/cluster/members/clock-watch.ts";
+
+const ASSUMED = {
+  file: APPLY,
+  find: "ledger.assumeHorizon(ballotOf(base) > 0 ? time.startMs : time.startMs - args.graceMs);",
+};
+const FAR_STAMPS = {
+  file: CLOCK,
+  find: "agreedMs + CLOCK_SKEW_TOLERATED_MS;",
+  replace: "agreedMs + CLOCK_AHEAD_MAX_MS;",
+};
+
+const BUGS: readonly Mutation[] = [
+  {
+    name: "an expired receipt leaves no horizon",
+    schedule: "copy-after-receipt",
+    file: LEDGER,
+    find: "raiseHorizon(dated, issuedMs);",
+    replace: "",
+  },
+  {
+    name: "a write from a clock that is ahead counts as undated",
+    schedule: "copy-from-fast-clock",
+    file: LEDGER,
+    find: "if (issuedMs > this.#presentMs + ISSUED_FAR_AHEAD_MS) return false;",
+    replace: "return false;",
+  },
+  {
+    name: "a swept ledger has no horizon",
+    schedule: "copy-after-sweep",
+    ...ASSUMED,
+    replace: "if (ballotOf(base) === 0) ledger.assumeHorizon(time.startMs - args.graceMs);",
+  },
+  {
+    name: "a reaped key has no horizon",
+    schedule: "copy-after-reap",
+    ...ASSUMED,
+    replace: "ledger.assumeHorizon(ballotOf(base) > 0 ? time.startMs : 0);",
+  },
+  {
+    name: "a TTL starts when its write arrives",
+    schedule: "ttl-waits",
+    file: APPLY,
+    find: "withTtlStarted(write, this.#time.startMs);",
+    replace: "write.change;",
+  },
+  {
+    name: "a write that is passed on loses its TTL's length",
+    schedule: "ttl-waits",
+    file: "src/replication/atomic/pass-message.ts",
+    find: "ttlMs: appended(count, 0),",
+    replace: "ttlMs: { write: () => 0, read: () => 0 },",
+  },
+  {
+    name: "atomic values end by the upper median",
+    schedule: "atomic-beside-dead-peer",
+    file: APPLY,
+    find: "isLive(this.value, this.#time.passedMs)",
+    replace: "isLive(this.value, this.#time.startMs)",
+  },
+  {
+    name: "atomic TTLs start at the lower median",
+    schedule: "atomic-beside-dead-peer",
+    file: APPLY,
+    find: "withTtlStarted(write, this.#time.startMs);",
+    replace: "withTtlStarted(write, this.#time.passedMs);",
+  },
+  {
+    name: "plain values end by the node's own clock",
+    schedule: "plain-beside-dead-peer",
+    file: CLOCK,
+    find: "this.#guard?.agreed().passedMs ?? this.#readWallMs()",
+    replace: "this.#readWallMs()",
+  },
+  {
+    name: "plain TTLs start at the lower median",
+    schedule: "plain-beside-dead-peer",
+    file: CLOCK,
+    find: "this.#guard?.agreed().startMs",
+    replace: "this.#guard?.agreed().passedMs",
+  },
+  {
+    name: "an add counts in the window of the lower median",
+    schedule: "counter-beside-dead-peer",
+    file: "src/core/records/counter-time.ts",
+    find: "? startMs : counterMs;",
+    replace: "? counterMs : counterMs;",
+  },
+  {
+    name: "a clock is trusted until two peers refute it",
+    schedule: "atomic-beside-dead-peer",
+    file: HEARD,
+    find: "if (this.#lows.length === 0) return null;",
+    replace:
+      "if (this.#lows.length === 0) return null; if (this.#lows.length === 1) return { passedMs: ownWallMs, startMs: ownWallMs };",
+  },
+  {
+    name: "an atomic key is written without a sample",
+    schedule: "atomic-without-sample",
+    file: "src/cluster/members/time-source.ts",
+    find: "isOnlyOwner && isAlone ? clocks.agreed() : null",
+    replace: "clocks.agreed()",
+  },
+  {
+    name: "samples stay current through a sleep",
+    schedule: "atomic-after-sleep",
+    file: WATCH,
+    find: "return wallMs - nowMs - this.#heardAtZeroMs > SLEEP_MIN_MS;",
+    replace: "return false;",
+    also: [{ file: "src/service/writes.ts", find: "parts.isClockUnsure()", replace: "false" }],
+  },
+  {
+    name: "stamps move the time of atomic keys",
+    schedule: "atomic-future-stamp",
+    file: "src/node/node-replication.ts",
+    find: "time: cluster.time,",
+    replace:
+      "time: { now: () => ({ passedMs: clock.nowForExpiryMs(), startMs: clock.nowForStartMs() }) },",
+    also: [FAR_STAMPS],
+  },
+  {
+    name: "stamps move the time of plain keys by a minute",
+    schedule: "plain-future-stamp",
+    ...FAR_STAMPS,
+  },
+  {
+    name: "a past stall lengthens the waits of atomic keys",
+    file: "src/replication/routing/peer-patience.ts",
+    find: "Math.max(10 * client.latencyMs(node, 10), FALLBACK_AFTER_MIN_MS)",
+    replace: "Infinity",
+  },
+];
+
+export const TIME_MUTATIONS: readonly Mutation[] = BUGS.map((bug) => ({
+  ...bug,
+  name: `time: ${bug.name}`,
+  profile: "atomic",
+}));
