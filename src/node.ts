@@ -299,7 +299,7 @@ function createHttpApp(
     watches: plane.hub,
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
-    confirmedWallMs: () => cluster.confirmedWallMs(),
+    confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
     nowForStartMs: (seen) => replication.clock.nowForStartMs(seen),
     isClockUnsure: () => cluster.clocks.isUnsure,
   });

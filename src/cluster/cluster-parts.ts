@@ -120,7 +120,7 @@ export class ClusterParts {
     // Finding the cluster and staying in touch with it.
     this.recovery = new Recovery({ ...this.#consensus(), mayBeAlone: () => this.joining.isDone });
     this.joining = this.#makeJoining(newcomers);
-    this.clocks = new ClockWatch(env);
+    this.clocks = new ClockWatch(env, () => this.#layoutMembers().every(({ id }) => id === self));
     this.gossip = this.#makeGossip();
     this.time = this.#makeTime();
     loadAddressBook(env, meta, members);
@@ -307,8 +307,13 @@ export class ClusterParts {
     return new AccessTokens({ env, self, layouts, members, store, isOpenAnyway, gossip });
   }
 
+  /** A node that waits to join a one-node cluster is not alone: its layout names another node. */
+  #layoutMembers(): readonly { readonly id: NodeId }[] {
+    return this.layouts.current()?.document.members ?? [];
+  }
+
   #makeTime(): TimeSource {
-    const members = () => this.layouts.current()?.document.members ?? [];
+    const members = () => this.#layoutMembers();
     const ask = (node: NodeId) => this.gossip.ask(node);
     return new SampledTime({ self: this.options.self, clocks: this.clocks, members, ask });
   }

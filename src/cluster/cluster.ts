@@ -161,14 +161,6 @@ export class Cluster implements Membership {
     return this.#parts.time;
   }
 
-  /** Null while no peer confirms this node's clock. */
-  confirmedWallMs(): number | null {
-    // A node that waits to join a one-node cluster is not alone.
-    const members = this.layout()?.document.members ?? [];
-    const isAlone = members.every(({ id }) => id === this.#options.self);
-    return this.clocks.confirmedWallMs(isAlone);
-  }
-
   members(): readonly MemberStatus[] {
     const { members, reachability, layouts } = this.#parts;
     return memberStatuses(this.#parts.own(), members, reachability, layouts.current());

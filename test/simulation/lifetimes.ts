@@ -14,15 +14,24 @@ export interface Reading {
   readonly endMs: number;
 }
 
-/** True if the value has expired at no node. Its TTL started after the client sent the put. */
-export function isSurelyLive({ clocks }: World, put: Op, reading: Reading): boolean {
+/**
+ * True if the value has expired at no node. Its TTL started after the client sent the put. `isStored`: the reading has
+ * found it, so that a wrong time before the reading has not removed it.
+ */
+export function isSurelyLive(
+  { clocks }: World,
+  put: Op,
+  reading: Reading,
+  isStored = false,
+): boolean {
   if (put.ttlMs === 0) return true;
   const [sentMs, readMs] = [clocks.wallAt(put.startMs), clocks.wallAt(reading.endMs)];
   // Any attempt may have set the expiry, unless the only one was acknowledged.
   const setMs = put.status === "ok" && put.repeats === 0 ? clocks.wallAt(put.endMs) : readMs;
   return clocks.ensures(reading.id, (during) => {
     const endMs = sentMs + put.ttlMs - during(sentMs, setMs).startBehindMs;
-    return readMs + during(sentMs, readMs).endAheadMs < endMs;
+    const fromMs = isStored ? clocks.wallAt(reading.startMs) : sentMs;
+    return readMs + during(fromMs, readMs).endAheadMs < endMs;
   });
 }
 

@@ -38,6 +38,7 @@ export class ClockWatch implements ClockGuard {
   futureStamps = 0;
   #futureStampLoggedMs = Number.NEGATIVE_INFINITY;
   readonly #jumps: ClockJumps;
+  readonly #isAlone: () => boolean;
   readonly #env: Pick<Env, "clock" | "logger">;
   /** The precise samples, for the alarm. */
   readonly #samples = new Map<NodeId, Sample>();
@@ -53,8 +54,10 @@ export class ClockWatch implements ClockGuard {
   /** The local time from before a jump, kept until a peer confirms the new time or `untilMs` passes. */
   #held: { readonly wallAtZeroMs: number; readonly untilMs: number } | null = null;
 
-  constructor(env: Pick<Env, "clock" | "logger">) {
+  /** `isAlone`: this node is the whole cluster. */
+  constructor(env: Pick<Env, "clock" | "logger">, isAlone: () => boolean) {
     this.#env = env;
+    this.#isAlone = isAlone;
     this.#jumps = new ClockJumps(env.logger, (atZeroMs) => {
       if (this.#hasPeerNear(atZeroMs, env.clock.monotonicMs())) return true;
       return this.#samples.size === 0 && this.#held === null && !this.#alarm;
@@ -96,10 +99,7 @@ export class ClockWatch implements ClockGuard {
     const wallMs = this.#env.clock.wallMs();
     const nowMs = this.#env.clock.monotonicMs();
     const ownMs = this.#corrected(wallMs, nowMs);
-    const agreed = this.#heard.agreed(wallMs, nowMs);
-    if (agreed === null) return { passedMs: ownMs, startMs: ownMs };
-    if (!this.#mayHaveSlept(wallMs, nowMs)) return agreed;
-    return { passedMs: agreed.passedMs, startMs: Math.max(agreed.startMs, ownMs) };
+    return this.#heard.agreed(wallMs, nowMs) ?? { passedMs: ownMs, startMs: ownMs };
   }
 
   /** Whether `agreed` rests on a current sample of a peer's clock. */
@@ -195,23 +195,27 @@ export class ClockWatch implements ClockGuard {
   }
 
   /** The local wall clock if it is close to the peers' median or this node is the whole cluster; otherwise null. */
-  confirmedWallMs(isAlone = false): number | null {
+  confirmedWallMs(): number | null {
     const isNear = (offsetMs: number): boolean => Math.abs(offsetMs) <= CLOCK_OFFSET_ALARM_MS;
     // Between two peers that disagree, the median may match neither.
     const isConfirmed = isNear(this.offsetMs() ?? 0) && this.#offsets().some(isNear);
-    return isAlone || isConfirmed ? this.#env.clock.wallMs() : null;
+    return this.#isAlone() || isConfirmed ? this.#env.clock.wallMs() : null;
   }
 
   /**
-   * Keeps the previous time after a jump back, unless that corrects an earlier jump. A jump forward may be a suspended
-   * machine, so the previous time is kept only if a peer had confirmed it: that peer will soon show which is right.
+   * Keeps the previous time after a jump if a peer had confirmed it: that peer will soon show which is right. A single
+   * node keeps it after a jump back, unless that corrects an earlier jump. A jump forward may be a suspended machine.
    */
   #checkForJump(wallMs: number, nowMs: number): void {
     if (this.#held !== null && nowMs > this.#held.untilMs) this.#held = null;
     const jump = this.#jumps.check(wallMs, nowMs);
     if (jump === null || jump.isReturn || this.#held !== null) return;
     const isConfirmed = this.#hasPeerNear(jump.fromAtZeroMs, nowMs);
-    if (jump.byMs > 0 ? this.#alarm || !isConfirmed : jump.leavesLead && !isConfirmed) return;
+    const isKept =
+      jump.byMs > 0
+        ? isConfirmed && !this.#alarm
+        : isConfirmed || (this.#isAlone() && !jump.leavesLead);
+    if (!isKept) return;
     this.#held = { wallAtZeroMs: jump.fromAtZeroMs, untilMs: nowMs + CLOCK_JUMP_HOLD_MS };
   }
 

@@ -13,20 +13,24 @@ const HOUR_MS = 3_600_000;
 class Watched {
   wallMs = 1_000_000;
   monotonicMs = 500;
+  isAlone = false;
   readonly said: string[] = [];
   readonly watch: ClockWatch;
 
   constructor() {
     const say = (event: string): void => void this.said.push(event);
-    this.watch = new ClockWatch({
-      clock: {
-        wallMs: () => this.wallMs,
-        monotonicMs: () => this.monotonicMs,
-        after: () => ({ cancel: () => undefined }),
-        endOfTurn: () => undefined,
+    this.watch = new ClockWatch(
+      {
+        clock: {
+          wallMs: () => this.wallMs,
+          monotonicMs: () => this.monotonicMs,
+          after: () => ({ cancel: () => undefined }),
+          endOfTurn: () => undefined,
+        },
+        logger: { debug: say, info: say, warn: say, error: say },
       },
-      logger: { debug: say, info: say, warn: say, error: say },
-    });
+      () => this.isAlone,
+    );
   }
 
   correctionMs(): number {
@@ -228,25 +232,28 @@ describe("a jump of the local clock", () => {
     }
   });
 
-  test("back is accepted if no peer has confirmed the jump forward before it", () => {
-    const node = new Watched();
+  test("back from a time that no peer has confirmed is ignored only by a single node", () => {
+    for (const isAlone of [false, true]) {
+      const node = Object.assign(new Watched(), { isAlone });
+      node.wallMs -= HOUR_MS;
+      expect(node.correctionMs()).toBe(isAlone ? HOUR_MS : 0);
+    }
+  });
+
+  test("back is accepted by a single node if it corrects a jump forward", () => {
+    const node = Object.assign(new Watched(), { isAlone: true });
     for (const byMs of [33 * HOUR_MS, -34 * HOUR_MS]) {
       node.wallMs += byMs;
       expect(node.correctionMs()).toBe(0);
     }
   });
 
-  test("forward may be a sleep, so the samples no longer say when a TTL starts", () => {
+  test("forward may be a sleep, so atomic keys need a new sample", () => {
     const node = new Watched();
     for (const peer of [A, B]) node.respond(peer, 0);
     expect(node.watch.isSampled).toBe(true);
     node.wallMs += 3_000;
-    const { passedMs, startMs } = node.watch.agreed();
-    expect([node.watch.isSampled, passedMs <= node.wallMs - 3_000, startMs]).toEqual([
-      false,
-      true,
-      node.wallMs,
-    ]);
+    expect(node.watch.isSampled).toBe(false);
     node.respond(A, 0);
     expect([node.watch.isSampled, node.watch.agreed().passedMs]).toEqual([true, node.wallMs]);
   });

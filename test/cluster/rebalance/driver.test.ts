@@ -21,7 +21,7 @@ describe("rebalancing", () => {
     await world.runFor(3_000);
     expect(layoutOf(late).members).toHaveLength(1);
     late.clock.jump(-86_400_000);
-    expect(late.cluster.confirmedWallMs()).toBeNull();
+    expect(late.cluster.clocks.confirmedWallMs()).toBeNull();
   });
 
   test("newcomers that arrive in sequence join together, the first after at most four pauses", async () => {

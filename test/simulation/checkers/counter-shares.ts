@@ -1,4 +1,5 @@
 /** Checks each committed record of a counter, and notes which adds it holds and which of them a delete had seen. */
+import { CLOCK_SKEW_TOLERATED_MS } from "../../../src/core/base/limits.ts";
 import { isMirror } from "../../../src/core/records/counter.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { DiskRow } from "../../../src/env/disk.ts";
@@ -54,7 +55,13 @@ function mayFallIn(
   commit: Commit,
 ): boolean {
   const { wallMs, clocks, windowMs } = commit;
-  if (endMs % windowMs !== 0 || clocks.isPast(add.id, endMs, add.began, wallMs)) return false;
+  const hasEnded = clocks.ensures(add.id, (during) => {
+    const { startBehindMs, endBehindMs } = during(add.began, wallMs);
+    // Only clocks that are a little apart let an add follow the earlier one.
+    const behindMs = Math.min(endBehindMs, startBehindMs + CLOCK_SKEW_TOLERATED_MS);
+    return add.began - behindMs > endMs;
+  });
+  if (endMs % windowMs !== 0 || hasEnded) return false;
   // A share stays in its window, even if the clock that chose it was ahead.
   if (ops.some(({ expiresAtMs }) => expiresAtMs === endMs)) return true;
   return !clocks.ensures(

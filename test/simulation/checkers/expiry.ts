@@ -12,7 +12,7 @@ export function judgeExpiry(world: World, op: Op, key: KeyState, response: ReadR
   const live = new Set<number>();
   for (const mint of world.ledger.maximal(key, response.context)) {
     const put = world.ledger.op(mint.op);
-    const isLive = put.kind === "put" && isSurelyLive(world, put, op);
+    const isLive = put.kind === "put" && isSurelyLive(world, put, op, true);
     if (isLive && !isDoubled(key, put.id)) live.add(put.id);
   }
   if (live.size <= response.live) return;

@@ -217,15 +217,19 @@ export class Stage {
   }
 
   /** Returns a function that waits for the response. REQUIRES: the key is atomic. */
-  beginAtomic(node: number, request: KeyRequest): () => Promise<boolean> {
+  beginAtomic(node: number, request: KeyRequest, ttlSeconds?: number): () => Promise<boolean> {
     const { key } = this;
     return this.#begin((onResponse) =>
-      this.#workload.kinds?.askAtomic(request, { key, node, onResponse }),
+      this.#workload.kinds?.askAtomic(request, { key, node, ttlSeconds, onResponse }),
     );
   }
 
   /** Sends a write under an idempotency key. Returns a function that sends it again. */
-  async writeRepeatably(node: number, request: KeyRequest, issuedAheadMs?: number): Promise<() => void> {
+  async writeRepeatably(
+    node: number,
+    request: KeyRequest,
+    issuedAheadMs?: number,
+  ): Promise<() => void> {
     let repeat = (): void => undefined;
     await this.#begin((onResponse) => {
       const asked = { key: this.key, node, onResponse, isKeyed: true, issuedAheadMs };

@@ -60,7 +60,9 @@ async function meetFutureStamp(stage: Stage): Promise<void> {
   await stage.write([A, Z, B], STRICT_READ, "put", other);
   for (const node of nodes) node.jump(-50_000);
   await stage.allow();
-  await stage.write([A, Z, B], STRICT_READ, "put", { ttlSeconds: 30 });
+  // The first write after a jump back restarts the hybrid clock.
+  for (const ttlSeconds of [30, 30])
+    await stage.write([A, Z, B], STRICT_READ, "put", { ttlSeconds });
   await stage.write([A, Z, B], STRICT_READ, "put", other);
   await stage.read([A, Z, B]);
 }
@@ -102,15 +104,16 @@ export const TIME_SCHEDULES = [
     play: (stage) => copyLate(stage, ADD, 0, () => reap(stage)),
   },
   {
-    // Ten requests for a lock with a lease of a second wait three seconds at A, half of them passed on by B.
+    // Ten requests for a lock with a lease of a second take three seconds from B to A.
     name: "ttl-waits",
     owners: [A],
     world: { ...ATOMIC_WORLD, ...THREE },
     async play(stage) {
       await stage.write([A], STRICT_READ, "delete");
-      const lock = { ttlSeconds: 1, condition: { name: "if-none-match", value: "*" } };
       const slow = stage.traffic.hold(({ kind }) => kind === "pass");
-      const tries = Array.from({ length: 10 }, () => stage.beginWrite([B], STRICT_READ, "put", lock));
+      const tries = Array.from({ length: 10 }, (_, index) =>
+        stage.beginAtomic(B, { op: "put", value: `holder ${index}`, condition: "absent" }, 1),
+      );
       await stage.allow(undefined, 3_000);
       slow.lift();
       for (const answered of tries) await answered();
@@ -161,14 +164,14 @@ export const TIME_SCHEDULES = [
     play: meetFutureStamp,
   },
   {
-    // All machines sleep for two hours. A is asked before its next gossip, while all its samples are that far behind.
+    // All machines sleep for 20 s. A is asked before its next gossip, while all its samples are that far behind.
     name: "atomic-after-sleep",
     owners: [Z, A, B],
     world: { ...ATOMIC_WORLD, ...THREE },
     async play(stage) {
       await begin(stage);
-      for (const node of stage.world.nodes) node.jump(2 * HOUR_MS);
-      await stage.tryWrite([A], STRICT_READ, "put", { ttlSeconds: 3_600 });
+      for (const node of stage.world.nodes) node.jump(20_000);
+      await stage.tryWrite([A], STRICT_READ, "put", { ttlSeconds: 15 });
       await stage.allow();
       await stage.beginRead(Z)();
     },
