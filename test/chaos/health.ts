@@ -1,5 +1,10 @@
+/** A node polls for its clock's offset, and may be slow to do so. */
+const JUMP_DELAY_MS = 1_000;
+
 /** What the faults declare about the cluster, so that the checks know which promises hold. */
 export class Health {
+  /** By node, when its clock was last set forward. */
+  readonly #jumpsMs = new Map<number, number>();
   #healthy: readonly number[] = [];
   readonly #checks = new Set<Promise<unknown>>();
   /** By `performance.now()`. */
@@ -25,6 +30,14 @@ export class Health {
     this.#splitUntilMs = Number.POSITIVE_INFINITY;
     await act();
     this.#splitUntilMs = performance.now();
+  }
+
+  noteForwardJump(node: number): void {
+    this.#jumpsMs.set(node, performance.now());
+  }
+
+  hasJumpedSince(node: number, sinceMs: number): boolean {
+    return (this.#jumpsMs.get(node) ?? Number.NEGATIVE_INFINITY) + JUMP_DELAY_MS >= sinceMs;
   }
 
   wereClocksSplitSince(sinceMs: number): boolean {

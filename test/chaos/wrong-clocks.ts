@@ -16,6 +16,11 @@ function anyOffsetMs(strike: Strike): number {
   return OFFSETS_MS[below(strike, OFFSETS_MS.length)] ?? 0;
 }
 
+function stepClock({ health }: Strike, node: ChaosNode, fromMs: number, skewMs: number): void {
+  if (skewMs > fromMs) health.noteForwardJump(node.number);
+  node.control({ skewMs });
+}
+
 async function restartWrong(strike: Strike, node: ChaosNode, dead: number[]): Promise<void> {
   // More often ahead, which ends values and receipts.
   const skewMs = anyOffsetMs(strike) * (strike.random() < 0.75 ? 1 : -1);
@@ -27,7 +32,7 @@ async function restartWrong(strike: Strike, node: ChaosNode, dead: number[]): Pr
   await strike.cluster.untilAllUp(60_000, dead);
   await impair(strike, dead);
   await strike.wait(between(strike, 4_000, 8_000));
-  node.control({});
+  stepClock(strike, node, skewMs, 0);
   await strike.wait(between(strike, 500, 3_000));
 }
 
@@ -74,7 +79,8 @@ export async function strobed(strike: Strike): Promise<void> {
   for (const skewMs of [anyOffsetMs(strike), -anyOffsetMs(strike)]) {
     strike.note(`clock of ${node.number} jumps by ${skewMs} ms and back, ${STROBES} times`);
     for (let jump = 0; jump < 2 * STROBES; jump++) {
-      node.control({ skewMs: jump % 2 === 0 ? skewMs : 0 });
+      if (jump % 2 === 0) stepClock(strike, node, 0, skewMs);
+      else stepClock(strike, node, skewMs, 0);
       await strike.wait(between(strike, 500, 1_500));
     }
   }
@@ -86,7 +92,7 @@ export async function brieflyAhead(strike: Strike): Promise<void> {
   const skewMs = Math.round(between(strike, 20_000, 120_000));
   await impair(strike, []);
   strike.note(`clock of ${node.number} ahead by ${skewMs} ms for a moment`);
-  node.control({ skewMs });
+  stepClock(strike, node, 0, skewMs);
   await strike.wait(between(strike, 300, 1_500));
   node.control({});
   await strike.wait(between(strike, 4_000, 8_000));

@@ -54,6 +54,11 @@ export const EXCUSES = {
       "An issue time does not count if it is more than a day ahead, or if the key already holds 512 receipts from clocks that are ahead.",
     accepts: "the same as without an issue time",
   },
+  "clock jumps forward": {
+    page: "docs/operations/troubleshooting.md",
+    sentence: "Requests that a node is serving when its clock jumps forward can fail with 503.",
+    accepts: "such a 503 from that node, in the chaos tests",
+  },
   "receipt dropped": {
     page: "docs/reference/api.md",
     sentence: "refuses writes that are too old to tell with 409 `receipt_dropped`",

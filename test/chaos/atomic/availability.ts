@@ -32,6 +32,7 @@ export class Availability implements Workload {
     const scene = this.#scene;
     const key = `available-${scene.below(KEYS)}`;
     const url = `${scene.urls[node]}/v1/kv/${ATOMIC}/${key}`;
+    const beganMs = performance.now();
     const isGet = ++this.#requests % 2 === 0;
     // As `gyre/client` sends it. After a pause or a jump of its clock, a node refuses writes without an issue time.
     const headers = { "gyre-write-id": `probe-${this.#requests}.1.${Date.now()}` };
@@ -44,6 +45,8 @@ export class Availability implements Workload {
       (error: Error) => `${error} ${error.cause ?? ""}`,
     );
     if (failure === null) return;
+    if (failure.startsWith("503") && scene.health.hasJumpedSince(node, beganMs))
+      return scene.excuse("clock jumps forward");
     this.#failed++;
     const when = `${(performance.now() / 1000).toFixed(0)} s`;
     scene.report("availability", key, `${isGet ? "get" : "add"} at ${node}, ${when}: ${failure}`);
