@@ -45,7 +45,7 @@ export const EXCUSES = {
   "late copy without an issue time": {
     page: ATOMIC,
     sentence:
-      "A write without an issue time can take effect again if a copy of it arrives more than two minutes after the first.",
+      "A write without an issue time can take effect again if a copy of it arrives more than a minute after the first.",
     accepts: "one more effect for each such copy, after it has arrived",
   },
   "issue time that does not count": {

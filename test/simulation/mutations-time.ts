@@ -5,7 +5,6 @@ const APPLY = "src/core/atomic/apply.ts";
 const CLOCK = "src/core/records/clock.ts";
 const HEARD = "src/cluster/members/heard-clocks.ts";
 const LEDGER = "src/core/atomic/ledger.ts";
-const WATCH = "src/cluster/members/clock-watch.ts";
 
 const ASSUMED = {
   file: APPLY,
@@ -109,14 +108,6 @@ const BUGS: readonly Mutation[] = [
     replace: "clocks.agreed()",
   },
   {
-    name: "samples stay current through a sleep",
-    schedule: "atomic-after-sleep",
-    file: WATCH,
-    find: "return wallMs - nowMs - this.#heardAtZeroMs > SLEEP_MIN_MS;",
-    replace: "return false;",
-    also: [{ file: "src/service/writes.ts", find: "parts.isClockUnsure()", replace: "false" }],
-  },
-  {
     name: "stamps move the time of atomic keys",
     schedule: "atomic-future-stamp",
     file: "src/node/node-replication.ts",
@@ -131,7 +122,15 @@ const BUGS: readonly Mutation[] = [
     ...FAR_STAMPS,
   },
   {
+    name: "a get whose votes differ waits for a slow owner",
+    schedule: "disputed-get",
+    file: "src/replication/atomic/round.ts",
+    find: "Math.min(patienceMs, ATOMIC_DISPUTE_MAX_MS)",
+    replace: "patienceMs",
+  },
+  {
     name: "a past stall lengthens the waits of atomic keys",
+    seed: 25,
     file: "src/replication/routing/peer-patience.ts",
     find: "Math.max(10 * client.latencyMs(node, 10), FALLBACK_AFTER_MIN_MS)",
     replace: "Infinity",

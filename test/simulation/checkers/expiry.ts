@@ -6,13 +6,20 @@ import type { World } from "../world.ts";
 import type { ReadResponse } from "./responses.ts";
 
 /** REQUIRES: called when the read has ended. */
-export function judgeExpiry(world: World, op: Op, key: KeyState, response: ReadResponse): void {
+export function judgeExpiry(
+  world: World,
+  op: Op,
+  key: KeyState,
+  response: ReadResponse & { readonly ageSeconds?: number | null },
+): void {
   for (const id of response.values) judgeShown(world, op, key, id);
   if (response.context === null) return;
+  // A response from the cache comes from an earlier read.
+  const isFresh = (response.ageSeconds ?? null) === null;
   const live = new Set<number>();
   for (const mint of world.ledger.maximal(key, response.context)) {
     const put = world.ledger.op(mint.op);
-    const isLive = put.kind === "put" && isSurelyLive(world, put, op, true);
+    const isLive = put.kind === "put" && isSurelyLive(world, put, op, isFresh);
     if (isLive && !isDoubled(key, put.id)) live.add(put.id);
   }
   if (live.size <= response.live) return;

@@ -71,7 +71,7 @@ async function beginAhead(stage: Stage): Promise<void> {
 }
 
 /** Delays responses, so that the asker's later rounds stay open while an owner rebuilds. */
-async function makePatient(stage: Stage, asker: number, owner: number): Promise<void> {
+export async function makePatient(stage: Stage, asker: number, owner: number): Promise<void> {
   for (const delayMs of SLOW_RESPONSES_MS) {
     const slow = stage.traffic.hold(({ from, to }) => from === asker && to === owner);
     await stage.beginRead(asker)();

@@ -97,9 +97,9 @@ export class Stage {
   }
 
   /** Waits for progress that the cluster promises. A timeout is a `liveness` violation. */
-  async expect(what: string, done: () => boolean): Promise<void> {
-    await this.allow(done, LIMIT_MS);
-    if (!done()) this.world.violate("liveness", `not within ${LIMIT_MS} ms: ${what}`);
+  async expect(what: string, done: () => boolean, withinMs = LIMIT_MS): Promise<void> {
+    await this.allow(done, withinMs);
+    if (!done()) this.world.violate("liveness", `not within ${withinMs} ms: ${what}`);
   }
 
   reach(phase: Phase): Promise<void> {

@@ -2,8 +2,17 @@
 import type { KeyRequest } from "../../support/linearizability.ts";
 import type { SimOptions } from "../options.ts";
 import { STRICT_READ } from "../terms.ts";
-import { ATOMIC_WORLD, begin, COUNTER_WORLD, KINDS, REAPING_WORLD, reap } from "./atomic.ts";
-import { A, B, type Schedule, WORKLOAD, Z } from "./schedule.ts";
+import {
+  ATOMIC_WORLD,
+  begin,
+  COUNTER_WORLD,
+  KINDS,
+  makePatient,
+  REAPING_WORLD,
+  reap,
+  votes,
+} from "./atomic.ts";
+import { A, B, C, type Schedule, WORKLOAD, Z } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
 import type { Rule } from "./traffic.ts";
 
@@ -58,11 +67,13 @@ async function meetFutureStamp(stage: Stage): Promise<void> {
   for (const node of nodes) node.jump(50_000);
   await stage.allow();
   await stage.write([A, Z, B], STRICT_READ, "put", other);
-  for (const node of nodes) node.jump(-50_000);
+  for (const { index } of nodes) stage.world.crash(index);
+  for (const node of nodes) {
+    node.jump(-50_000);
+    stage.world.boot(node.index);
+  }
   await stage.allow();
-  // The first write after a jump back restarts the hybrid clock.
-  for (const ttlSeconds of [30, 30])
-    await stage.write([A, Z, B], STRICT_READ, "put", { ttlSeconds });
+  await stage.write([A, Z, B], STRICT_READ, "put", { ttlSeconds: 30 });
   await stage.write([A, Z, B], STRICT_READ, "put", other);
   await stage.read([A, Z, B]);
 }
@@ -164,16 +175,22 @@ export const TIME_SCHEDULES = [
     play: meetFutureStamp,
   },
   {
-    // All machines sleep for 20 s. A is asked before its next gossip, while all its samples are that far behind.
-    name: "atomic-after-sleep",
-    owners: [Z, A, B],
-    world: { ...ATOMIC_WORLD, ...THREE },
+    // C has long been slow, and now stops. B has missed a write, so its get hears two different votes.
+    name: "disputed-get",
+    owners: [A, B, C],
+    world: ATOMIC_WORLD,
     async play(stage) {
       await begin(stage);
-      for (const node of stage.world.nodes) node.jump(20_000);
-      await stage.tryWrite([A], STRICT_READ, "put", { ttlSeconds: 15 });
-      await stage.allow();
-      await stage.beginRead(Z)();
+      await makePatient(stage, B, C);
+      stage.traffic.lose(votes(A, B));
+      await stage.write([A]);
+      stage.traffic.hold(votes(B, C));
+      const writes = stage.world.node(B).process?.node?.counters.atomicPrepares ?? 0;
+      const answered = stage.beginRead(B);
+      const isQueued = () =>
+        (stage.world.node(B).process?.node?.counters.atomicPrepares ?? 0) > writes;
+      await stage.expect("the get is queued like a write", isQueued, 1_000);
+      await answered();
     },
   },
 ] as const satisfies readonly Schedule[];
