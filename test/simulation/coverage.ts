@@ -144,8 +144,33 @@ export const STATE_GROUPS: readonly StateGroup[] = [
     },
   },
   {
+    title: "late requests and long pauses",
+    states: {
+      "client request seconds late": "client request held for up to two minutes",
+      "client request minutes late": "client request held for over two minutes",
+      "client request hours late": "client request held for over two hours",
+      "peer message seconds late": "peer message held for up to two minutes",
+      "peer message minutes late": "peer message held for over two minutes",
+      "peer message hours late": "peer message held for over two hours",
+      "node paused for seconds": "node paused for up to two minutes",
+      "node paused for minutes": "node paused for over two minutes",
+      "node paused for hours": "node paused for over two hours",
+      "node paused while the others run": "node paused while the others run throughout",
+    },
+  },
+  {
     title: "atomic keys",
     states: {
+      "client clock ahead": "client's clock ahead",
+      "client clock behind": "client's clock behind",
+      "atomic copy after its receipt's life, dated":
+        "copy of a dated write after its receipt's life",
+      "atomic copy after its receipt's life, undated":
+        "copy of an undated write after its receipt's life",
+      "atomic late copy finds no ledger": "late copy after the ledger was swept",
+      "atomic late copy finds no row": "late copy at an owner without a row",
+      "atomic availability checked": "availability checked beside a paused owner",
+      "atomic adds waited for longer than their TTL": "adds waited for longer than their TTL",
       "atomic history checked": "history of a key checked",
       "atomic history checked after a loss": "history checked again from a recovered value",
       "atomic get ok": "get of a value",
