@@ -58,6 +58,8 @@ function expectSuccess(
   kinds?.askAtomic(request, {
     key,
     node,
+    // As from the client. A node that has just been through a long pause itself refuses undated writes.
+    ...(request.op === "add" && { isKeyed: true, issuedAheadMs: 0 }),
     onResponse: (response) => {
       const tookMs = Math.ceil(world.nowMs - startMs);
       if (response !== null && response.status < 500 && tookMs <= LIMIT_MS) return;
