@@ -96,8 +96,8 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
   },
   "src/cli": {
     kit: [],
-    keys: ["kit"],
     bulk: ["kit"],
+    keys: ["kit", "bulk"],
     sources: ["kit", "bulk"],
     import: ["kit", "bulk", "sources"],
     rebalance: ["kit"],

@@ -378,10 +378,12 @@ function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">
     },
     deleteNamespace: (name: string) => {
       if (name === "default") return Promise.resolve("is-default");
-      const { namespaces } = world.layout as LayoutDocument;
+      const layout = world.layout as LayoutDocument;
+      const { namespaces, nextNamespaceId } = layout;
       const left = namespaces.filter((entry) => entry.name !== name);
       if (left.length === namespaces.length) return Promise.resolve("not-found");
-      withNamespaces(left);
+      // An id is never used again.
+      world.layout = { ...layout, namespaces: left, nextNamespaceId: nextNamespaceId + 1 };
       return Promise.resolve("deleted");
     },
   };

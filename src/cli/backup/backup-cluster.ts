@@ -36,7 +36,7 @@ export async function backupCluster(
   flags: BackupFlags,
 ): Promise<ExitCode> {
   const allowsGaps = flags["allow-gaps"] === true;
-  const manifest = await inSession(platform, flags, (session) =>
+  const manifest = await inSession(platform, flags, "The backup is unfinished", (session) =>
     run(session, directory, allowsGaps),
   );
   if (flags.json === true) await printJson(platform, summaryOf(directory, manifest));
@@ -63,11 +63,6 @@ async function run(session: Session, directory: string, allowsGaps: boolean): Pr
     await output.close();
   }
   const last = await readCatalog();
-  if (last.value.clusterId !== first.value.clusterId) {
-    throw new CliError(
-      "The servers of --url belong to different clusters: remove the backup and start over",
-    );
-  }
   const tokens = await readTokens(session, last.value, allowsGaps);
   output.addGaps([...last.gaps, ...tokens.gaps]);
   return await output.finish(last.value, tokens.value);

@@ -1,7 +1,10 @@
 /** What a cluster backup and a restore share: their flags, their connection, and their retries. */
 import type { GyreClient } from "../../client/client.ts";
+import { GyreError } from "../../client/errors.ts";
+import { assert } from "../../core/base/assert.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import { withRetries } from "../bulk/resume.ts";
+import { guardCluster, type TargetGuard } from "../bulk/target-guard.ts";
 import { type Backoff, createBackoff } from "../kit/backoff.ts";
 import { connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
@@ -48,18 +51,22 @@ export interface Session {
   useNextServer(): Promise<void>;
   /** A new client for the routes that need an admin token even on an open node. A sealed token soon expires. */
   admin(): Promise<GyreClient>;
-  /** Not retried the first time, so that a wrong address fails at once. */
+  /** The first one binds the session to its cluster. It is not retried, so that a wrong address fails at once. */
   catalog(): Promise<Catalog>;
   backoff(): Backoff;
-  retry<T>(request: () => Promise<T>, backoff?: Backoff): Promise<T>;
+  /** REQUIRES: a catalog was read. @throws TargetChangedError if the server now belongs to another cluster. */
+  retry<T>(request: () => Promise<T>): Promise<T>;
+  /** For loading tokens, after which the cluster may refuse `client`. A new cluster is open, and is still detected. */
+  retryClosing<T>(request: () => Promise<T>): Promise<T>;
   isStopped(): boolean;
   readonly isQuiet: boolean;
 }
 
-/** Runs `act` while stop signals only set `isStopped`. */
+/** Runs `act` while stop signals only set `isStopped`. `ifReplaced` tells the user what another cluster means. */
 export async function inSession<T>(
   platform: Platform,
   given: SessionFlags,
+  ifReplaced: string,
   act: (session: Session) => Promise<T>,
 ): Promise<T> {
   const { "token-file": tokenFile, "cluster-secret-file": secretFile } = given;
@@ -73,7 +80,11 @@ export async function inSession<T>(
   const budgetMs = retryBudgetMsOf(given);
   let client = await connect(platform, flags());
   const stop = watchForStop(platform);
-  let hasResponded = false;
+  let cluster: string | undefined;
+  const guard = (): TargetGuard => {
+    assert(cluster !== undefined, "a session must read the catalog first");
+    return guardCluster(client, cluster, ifReplaced);
+  };
   const session: Session = {
     platform,
     get client() {
@@ -93,13 +104,17 @@ export async function inSession<T>(
       );
     },
     catalog: async () => {
-      const backoff = createBackoff(platform, hasResponded ? budgetMs : 0);
-      const catalog = await session.retry(() => readCatalog(client), backoff);
-      hasResponded = true;
+      if (cluster !== undefined) return await session.retry(() => readCatalog(client));
+      const catalog = await readCatalog(client);
+      cluster = catalog.clusterId;
       return catalog;
     },
     backoff: () => createBackoff(platform, budgetMs),
-    retry: (request, backoff = session.backoff()) => withRetries(backoff, session, request),
+    retry: (request) => withRetries(session.backoff(), session, () => guard().run(request)),
+    retryClosing: (request) =>
+      withRetries(session.backoff(), session, () =>
+        guard().confirm().catch(ignoreUnauthorized).then(request),
+      ),
     isStopped: () => stop.asked,
     isQuiet: given.quiet === true || given.json === true,
   };
@@ -108,6 +123,10 @@ export async function inSession<T>(
   } finally {
     stop.forget();
   }
+}
+
+function ignoreUnauthorized(error: unknown): void {
+  if (!(error instanceof GyreError && error.code === "unauthorized")) throw error;
 }
 
 async function readCatalog(client: GyreClient): Promise<Catalog> {

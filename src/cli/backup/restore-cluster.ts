@@ -38,7 +38,10 @@ export async function restoreCluster(
     );
   }
   const backup = await openBackup(platform, directory);
-  const restored = await inSession(platform, flags, (session) => run(session, backup, flags));
+  const ifReplaced = "The restore is incomplete: check --url, and run the command again";
+  const restored = await inSession(platform, flags, ifReplaced, (session) =>
+    run(session, backup, flags),
+  );
   const { planned, tokens } = restored;
   if (flags.json === true) {
     const namespaces = planned.map(({ name, placement, source: { keys, bytes } }) => ({

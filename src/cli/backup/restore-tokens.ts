@@ -20,7 +20,7 @@ export interface ListedToken {
 export async function listTokens(session: Session): Promise<readonly ListedToken[]> {
   const admin = await session.admin();
   const list = () => getJson<{ readonly tokens: ListedToken[] }>(admin, "/v1/tokens");
-  return (await session.retry(list)).tokens;
+  return (await session.retryClosing(list)).tokens;
 }
 
 /** Returns the tokens as the cluster now has them. */
@@ -40,7 +40,7 @@ export async function loadTokens(
       repeatable: true,
       accept: [200],
     } as const;
-    await session.retry(async () => (await session.admin()).send(request));
+    await session.retryClosing(async () => (await session.admin()).send(request));
     batch = [];
   }
   const ids = new Set(tokens.map(({ id }) => id));

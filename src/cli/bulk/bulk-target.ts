@@ -1,12 +1,18 @@
 /** Identifies the store that a bulk command targets, so that it never resumes against a different one. */
-import type { GyreClient } from "../../client/client.ts";
+import type { GyreClient, HttpResponse } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/errors.ts";
 import { isTransient } from "../kit/backoff.ts";
-import { getJson } from "../kit/connection.ts";
-import { CliError, EXIT } from "../kit/errors.ts";
+import { getJson, jsonOf } from "../kit/connection.ts";
+import { CliError } from "../kit/errors.ts";
+
+/**
+ * Older nodes tell their cluster's id only to a token with the `metrics` right. Another cluster refuses the token
+ * itself, unless it was restored with the tokens of this one.
+ */
+const CLUSTER_UNKNOWN = "";
 
 export interface BulkTarget {
-  /** The cluster's id. */
+  /** The cluster's id, or CLUSTER_UNKNOWN. */
   readonly cluster: string;
   readonly namespace: string;
   /** Changes when the namespace is deleted and recreated. */
@@ -15,16 +21,29 @@ export interface BulkTarget {
 
 /** @throws GyreError (no such namespace), GyreConnectionError or CliError. */
 export async function findTarget(client: GyreClient, namespace: string): Promise<BulkTarget> {
-  const { id } = await getJson<Record<string, unknown>>(
-    client,
-    `/v1/namespaces/${encodeURIComponent(namespace)}`,
-  );
-  const { clusterId } = await getJson<Record<string, unknown>>(client, "/v1/cluster");
-  if (typeof id === "number" && typeof clusterId === "string")
-    return { cluster: clusterId, namespace, namespaceId: id };
-  throw new CliError("The server did not report its cluster id: try again shortly", {
-    exitCode: EXIT.notReached,
-  });
+  const response = await get(client, `/v1/namespaces/${encodeURIComponent(namespace)}`);
+  const { id } = jsonOf<Record<string, unknown>>(response);
+  if (typeof id !== "number") throw new CliError("The server did not report the namespace's id");
+  const cluster = response.headers.get("gyre-cluster") ?? (await findCluster(client));
+  return { cluster, namespace, namespaceId: id };
+}
+
+/** @throws GyreError; GyreConnectionError, also while the node belongs to no cluster. */
+export async function findCluster(client: GyreClient): Promise<string> {
+  try {
+    const response = await get(client, "/v1/cluster");
+    const { clusterId } = jsonOf<Record<string, unknown>>(response);
+    if (typeof clusterId === "string") return clusterId;
+    const cause = new Error("it has not joined a cluster yet");
+    throw new GyreConnectionError(response.endpoint, { cause });
+  } catch (error) {
+    if (error instanceof GyreError && error.code === "forbidden") return CLUSTER_UNKNOWN;
+    throw error;
+  }
+}
+
+function get(client: GyreClient, target: string): Promise<HttpResponse> {
+  return client.send({ method: "GET", target, repeatable: true, accept: [200] });
 }
 
 /** Passes if the kind cannot be read now: the store refuses each put to a counter too. @throws CliError */
@@ -42,10 +61,15 @@ export async function refuseCounters(client: GyreClient, namespace: string): Pro
 export function differenceOf(before: BulkTarget, now: BulkTarget): string | null {
   if (before.namespace !== now.namespace)
     return `the namespace ${before.namespace}, not ${now.namespace}`;
-  if (before.cluster !== now.cluster) return `the cluster ${before.cluster}, not ${now.cluster}`;
+  if (isOtherCluster(before.cluster, now.cluster))
+    return `the cluster ${before.cluster}, not ${now.cluster}`;
   if (before.namespaceId !== now.namespaceId)
     return `a namespace ${before.namespace} that has since been deleted and recreated`;
   return null;
+}
+
+export function isOtherCluster(before: string, now: string): boolean {
+  return before !== now && before !== CLUSTER_UNKNOWN && now !== CLUSTER_UNKNOWN;
 }
 
 export function isRetryable(error: unknown): error is GyreConnectionError | GyreError {

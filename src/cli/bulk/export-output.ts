@@ -63,14 +63,14 @@ export function openStdout(platform: Platform): ExportOutput {
 }
 
 /**
- * Opens a new file, or resumes an unfinished export with the same options. @throws CliError for any other file, and
- * whatever `findTarget` throws, before changing anything.
+ * Opens a new file, or resumes an unfinished export with the same options. @throws CliError for any other file,
+ * before changing anything.
  */
 export async function openOutput(
   platform: Platform,
   file: string,
   options: ExportIdentity,
-  findTarget: () => Promise<BulkTarget>,
+  target: BulkTarget,
 ): Promise<ExportOutput> {
   const statePath = `${file}.gyre-export`;
   const sizeBytes = await platform.files.sizeBytes(file);
@@ -83,7 +83,7 @@ export async function openOutput(
       `${file} exists and is not an unfinished export: choose another FILE or remove it`,
     );
   }
-  const identity = { ...(await findTarget()), ...options };
+  const identity = { ...target, ...options };
   const sum = platform.sha256();
   if (state !== undefined) refuseOther(statePath, state, identity);
   if (state !== undefined && state.bytes > 0) {

@@ -10,12 +10,13 @@ import type {
   GetResult,
   ListedKey,
 } from "../../client/types.ts";
-import { createBackoff, isTransient } from "../kit/backoff.ts";
+import { type Backoff, createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { getInParts } from "../kit/value-parts.ts";
 import type { ExportedValue } from "./bulk-write.ts";
 import { withRetries } from "./resume.ts";
+import type { TargetGuard } from "./target-guard.ts";
 
 const PAGE_KEYS = 1000;
 /** With BATCHES_AHEAD, a whole page is in flight at once. */
@@ -47,6 +48,8 @@ export interface ItemFormat {
 export interface ExportOptions {
   readonly client: GyreClient;
   readonly namespace: string;
+  /** Covers every read: another cluster or namespace would answer that the keys do not exist. */
+  readonly guard: TargetGuard;
   readonly prefix: string | undefined;
   readonly format: ItemFormat;
   readonly conflict: ConflictName;
@@ -88,7 +91,7 @@ export async function runExport(
     // Do not retry the first page: a wrong address should fail at once, and nothing has been written yet.
     const backoff = createBackoff(world, isFirst ? 0 : options.retryBudgetMs);
     isFirst = false;
-    return await withRetries(backoff, options, () => options.client.listPage(page));
+    return await read(backoff, options, () => options.client.listPage(page));
   });
   if (options.isStopped()) return { lastKey, items, leftOut, complete: false };
   for await (const page of pages) {
@@ -130,6 +133,10 @@ export async function runExport(
 type Fetched = readonly (readonly [ListedKey, ExportedValue])[];
 type World = Pick<Platform, "clock" | "random">;
 
+function read<T>(backoff: Backoff, options: ExportOptions, request: () => Promise<T>): Promise<T> {
+  return withRetries(backoff, options, () => options.guard.run(request));
+}
+
 /** Starts a batch now, but a large value only on demand, so that at most one large value is in memory. */
 function fetch(
   world: World,
@@ -148,7 +155,7 @@ function fetch(
 async function fetchLong(world: World, options: ExportOptions, key: ListedKey): Promise<Fetched> {
   const { client, namespace, conflict, consistency } = options;
   const backoff = createBackoff(world, options.retryBudgetMs);
-  return await withRetries(backoff, options, async () => {
+  return await read(backoff, options, async () => {
     const parts: Uint8Array[] = [];
     let about: GetResult | undefined;
     for await (const part of getInParts(client, {
@@ -200,9 +207,7 @@ async function fetchBatch(
     const gets = open.map(({ name }) => ({ op: "get", key: name }) as const);
     const { conflict, consistency } = options;
     const batchOptions = { conflict, consistency, timeoutMs: BATCH_TIMEOUT_MS };
-    const responses = await withRetries(backoff, options, () =>
-      options.client.batch(gets, batchOptions),
-    );
+    const responses = await read(backoff, options, () => options.client.batch(gets, batchOptions));
     const again: ListedKey[] = [];
     for (const [index, key] of open.entries()) {
       const response = responses[index];

@@ -2,6 +2,7 @@ import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, CONSISTENCY_ARG, connect, namespaceOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
+import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "./bulk-command.ts";
@@ -11,6 +12,7 @@ import { closing, formatItem, opening } from "./bulk-write.ts";
 import { openOutput, openStdout } from "./export-output.ts";
 import { type ItemFormat, runExport } from "./export-run.ts";
 import { WranglerFormat } from "./export-wrangler.ts";
+import { guardTarget } from "./target-guard.ts";
 
 export function exportCommand(platform: Platform): Command {
   return makeCommand({
@@ -62,11 +64,12 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
     throw usageError("Cannot write both the keys and the --json summary to stdout: give a FILE");
   const conflict = flags.conflict ?? "majority";
   const identity = { prefix: prefix ?? "", format, conflict, consistency: flags.consistency ?? "" };
+  if (!isStdout) await checkPath(platform, "FILE", file);
+  // Not retried: a wrong address should fail at once.
+  const target = await findTarget(client, namespaceOf(platform, flags));
   const output = isStdout
     ? openStdout(platform)
-    : await openOutput(platform, file, identity, () =>
-        findTarget(client, namespaceOf(platform, flags)),
-      );
+    : await openOutput(platform, file, identity, target);
   const progress = startProgress(platform, "export", null, flags.quiet === true);
   const stop = watchForStop(platform);
   const itemFormat =
@@ -80,7 +83,8 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
     }
     end = await runExport(platform, output.start, {
       client,
-      namespace: namespaceOf(platform, flags),
+      namespace: target.namespace,
+      guard: guardTarget(client, target, "The export is incomplete"),
       prefix,
       format: itemFormat,
       conflict,

@@ -1,6 +1,8 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import type { ConsistencyName } from "../../client/types.ts";
+import { findTarget } from "../bulk/bulk-target.ts";
+import { guardTarget, TargetChangedError, type TargetGuard } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, namespaceOf } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
@@ -35,9 +37,11 @@ export function deleteCommand(platform: Platform): Command {
       const prefix = prefixOf(args);
       if (prefix !== undefined) {
         refuseOneKeyFlags(args);
+        const target = await findTarget(client, namespaceOf(platform, args));
         const wanted = {
           prefix,
-          namespace: namespaceOf(platform, args),
+          namespace: target.namespace,
+          guard: guardTarget(client, target, "No further keys were deleted"),
           consistency: args.consistency,
           isConfirmed: args.yes === true,
         };
@@ -90,6 +94,8 @@ function refuseOneKeyFlags(flags: WriteFlags): void {
 interface PrefixDelete {
   readonly prefix: string;
   readonly namespace: string;
+  /** The user has confirmed the keys of one namespace, not those of a successor with the same name. */
+  readonly guard: TargetGuard;
   readonly consistency: ConsistencyName | undefined;
   readonly isConfirmed: boolean;
 }
@@ -97,10 +103,12 @@ interface PrefixDelete {
 async function deletePrefix(
   platform: Platform,
   client: GyreClient,
-  { prefix, namespace, consistency, isConfirmed }: PrefixDelete,
+  wanted: PrefixDelete,
 ): Promise<{ readonly deleted: number; readonly failed: number }> {
+  const { prefix, namespace, guard, isConfirmed } = wanted;
   const keys: string[] = [];
   for await (const { name } of client.list({ prefix, limit: 1000 })) keys.push(name);
+  await guard.confirm();
   const which = prefix === "" ? "" : ` that begin with ${JSON.stringify(prefix)}`;
   const what = `${prefix === "" ? "all " : ""}${counted(keys.length, "key")} of the namespace ${namespace}${which}`;
   if (keys.length > 0 && !isConfirmed) {
@@ -110,7 +118,7 @@ async function deletePrefix(
   let failed = 0;
   for (let at = 0; at < keys.length; at += DELETES_PER_BATCH) {
     const batch = keys.slice(at, at + DELETES_PER_BATCH);
-    failed += await deleteBatch(platform, client, batch, consistency);
+    failed += await deleteBatch(platform, client, batch, wanted);
   }
   return { deleted: keys.length - failed, failed };
 }
@@ -123,11 +131,14 @@ async function deleteBatch(
   platform: Platform,
   client: GyreClient,
   keys: readonly string[],
-  consistency: ConsistencyName | undefined,
+  wanted: PrefixDelete,
 ): Promise<number> {
+  const { guard, consistency } = wanted;
   const operations = keys.map((key) => ({ op: "delete", key }) as const);
-  const send = () => client.batch(operations, { consistency, timeoutMs: BATCH_TIMEOUT_MS });
+  const send = () =>
+    guard.run(() => client.batch(operations, { consistency, timeoutMs: BATCH_TIMEOUT_MS }));
   const results = await send().catch((error: unknown) => {
+    if (error instanceof TargetChangedError) throw error;
     if (error instanceof GyreError && error.status < 500) throw error;
     return send();
   });
@@ -145,6 +156,6 @@ async function deleteBatch(
       `not deleted: ${JSON.stringify(keys[index])}: ${String(result.error?.["detail"] ?? result.status)}\n`,
     );
   }
-  if (rest.length > 0) failed += await deleteBatch(platform, client, rest, consistency);
+  if (rest.length > 0) failed += await deleteBatch(platform, client, rest, wanted);
   return failed;
 }

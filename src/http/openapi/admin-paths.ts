@@ -107,7 +107,9 @@ export function namespacePaths(): Json {
         tag,
         summary: "One namespace",
         parameters: ["ns"],
-        responses: { 200: response("Its policy and settings.", json("Namespace")) },
+        responses: {
+          200: response("Its policy and settings.", json("Namespace"), ["Gyre-Cluster"]),
+        },
         problems: [400, 403, 404, 500, 503],
       }),
       put: operation({

@@ -146,6 +146,7 @@ export const HEADERS: Json = {
   ETag: text("A strong ETag of the bytes, content type and expiry of this representation."),
   "Gyre-Context": text("The causal context. Send it with the next write of this key."),
   "Gyre-Revision": text("Atomic keys: a number that rises with every change, also across deletes."),
+  "Gyre-Cluster": text("The id of the cluster."),
   "Gyre-Tokens": text("Ids of access tokens that would also cover a new namespace of this name."),
   "Gyre-Session": text("Only if the request had one. Send it with the session's next request."),
   "Gyre-Siblings": text("Number of live siblings."),

@@ -19,6 +19,7 @@ import {
   type HttpRequest,
   jsonResponse,
   plainHeaders,
+  respond,
 } from "../message/http-request.ts";
 import { NAMESPACES_PREFIX } from "../message/paths.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
@@ -85,7 +86,13 @@ export class NamespaceRoutes {
     const name = pathTail(req, NAMESPACES_PREFIX);
     if (!maySeeSettings(permit, name)) demandNamespace(permit, name, KEY_RIGHTS);
     const view = await this.#parts.deps.service.findNamespace(name);
-    return jsonResponse(req, 200, namespaceJson(this.#document(), view));
+    const document = this.#document();
+    // With the namespace's id, this identifies the data set to a token that may not read /v1/cluster.
+    const headers = {
+      ...plainHeaders(req, "application/json"),
+      "gyre-cluster": document.clusterId,
+    };
+    return respond(req, 200, headers, `${JSON.stringify(namespaceJson(document, view))}\n`);
   }
 
   /** Creates the namespace, or changes only the settings that the body names. */

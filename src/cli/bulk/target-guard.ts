@@ -1,0 +1,57 @@
+/** Binds a long command to the cluster and the namespace that it began with. An address alone identifies neither. */
+import type { GyreClient } from "../../client/client.ts";
+import { GyreError } from "../../client/errors.ts";
+import { CliError } from "../kit/errors.ts";
+import { type BulkTarget, findCluster, findTarget, isOtherCluster } from "./bulk-target.ts";
+
+/** Never retried. Whatever the command has done so far may be gone, so it must not report success. */
+export class TargetChangedError extends CliError {}
+
+/** Each call makes one attempt, and throws TargetChangedError or the client's errors. Callers retry it as a whole. */
+export interface TargetGuard {
+  /** Call it last, before the summary. */
+  confirm(): Promise<void>;
+  /** Confirms before `request`, so that it is not sent to another target, and after it, before its result is used. */
+  run<T>(request: () => Promise<T>): Promise<T>;
+}
+
+/** `advice` ends the error message: what the change means for this command, and what to do. */
+export function guardTarget(client: GyreClient, began: BulkTarget, advice: string): TargetGuard {
+  const { namespace } = began;
+  return guardOf(advice, async () => {
+    const now = await findTarget(client, namespace).catch((error: unknown) => {
+      if (error instanceof GyreError && error.code === "namespace_not_found") return null;
+      throw error;
+    });
+    const replaced = replacement(began.cluster, now?.cluster ?? (await findCluster(client)));
+    if (replaced !== null || now?.namespaceId === began.namespaceId) return replaced;
+    const again = now === null ? "" : " and created again";
+    return `The namespace ${namespace} was deleted${again} while this command ran`;
+  });
+}
+
+/** For a command that addresses namespaces by their ids, which a cluster never reuses. */
+export function guardCluster(client: GyreClient, began: string, advice: string): TargetGuard {
+  return guardOf(advice, async () => replacement(began, await findCluster(client)));
+}
+
+function replacement(began: string, now: string): string | null {
+  if (!isOtherCluster(began, now)) return null;
+  return `This command began with the cluster ${began}, but the server now belongs to the cluster ${now}`;
+}
+
+function guardOf(advice: string, findChange: () => Promise<string | null>): TargetGuard {
+  const confirm = async (): Promise<void> => {
+    const change = await findChange();
+    if (change !== null) throw new TargetChangedError(`${change}. ${advice}`);
+  };
+  return {
+    confirm,
+    run: async (request) => {
+      await confirm();
+      const result = await request();
+      await confirm();
+      return result;
+    },
+  };
+}
