@@ -1,9 +1,14 @@
 /** One connection of ioredis, with its own login, retries and reconnection switched off. */
 import { Buffer } from "node:buffer";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import process from "node:process";
-import { CliError } from "../../src/cli/kit/errors.ts";
-import type { RedisConnection, RedisServer } from "../../src/cli/kit/source-access.ts";
+import { CliError, usageError } from "../../src/cli/kit/errors.ts";
+import type {
+  ClientCertificate,
+  RedisConnection,
+  RedisServer,
+} from "../../src/cli/kit/source-access.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** The longest wait for the next byte of a reply. */
@@ -11,14 +16,17 @@ const SILENCE_TIMEOUT_MS = 30_000;
 /** The library buffers a reply of any size. This is about twice the values that the import requests at once. */
 const REPLIES_BYTES_MAX = 64 * 1024 * 1024;
 
-export async function connectRedis({ host, port, isTls }: RedisServer): Promise<RedisConnection> {
+export async function connectRedis(server: RedisServer): Promise<RedisConnection> {
+  const { host, port, isTls, clientCertificate } = server;
+  if (clientCertificate !== undefined) checkCertificate(clientCertificate);
+  const tls = { ...clientCertificate, ...(isIP(host) === 0 ? { servername: host } : {}) };
   // With DEBUG=*, the library would log every command, including AUTH with its password.
   delete process.env["DEBUG"];
   const { Redis } = await import("ioredis");
   const client = new Redis({
     host,
     port,
-    ...(isTls ? { tls: isIP(host) === 0 ? { servername: host } : {} } : {}),
+    ...(isTls ? { tls } : {}),
     protocol: 2,
     lazyConnect: true,
     enableReadyCheck: false,
@@ -64,4 +72,30 @@ export async function connectRedis({ host, port, isTls }: RedisServer): Promise<
     },
     close: () => client.disconnect(),
   };
+}
+
+/** The runtimes report these mistakes in the terms of their TLS library, or go on without a certificate. */
+function checkCertificate({ cert, key }: ClientCertificate): void {
+  const parsed = <T>(parse: () => T, message: string): T => {
+    try {
+      return parse();
+    } catch (cause) {
+      throw usageError(message, cause);
+    }
+  };
+  const certificate = parsed(
+    () => new X509Certificate(cert),
+    "Cannot use --source-cert-file: want a certificate in PEM",
+  );
+  // OpenSSL would ask for the passphrase on the terminal.
+  if (/^(?:-----BEGIN |Proc-Type: 4,)ENCRYPTED/m.test(key))
+    throw usageError("Cannot use the private key: it is encrypted. Decrypt it with `openssl pkey`");
+  const privateKey = parsed(
+    () => createPrivateKey(key),
+    "Cannot find the private key of the certificate: give it in PEM with --source-key-file",
+  );
+  if (!certificate.checkPrivateKey(privateKey))
+    throw usageError(
+      "Cannot use the private key: it does not belong to the certificate of --source-cert-file",
+    );
 }

@@ -209,4 +209,32 @@ describe.skipIf(!HAS_REDIS)("Redis", () => {
     await shell(`NODE_EXTRA_CA_CERTS=ca.pem ${command}`);
     await expectStored({ a: { value: "1" } });
   });
+
+  test("a client certificate is presented, and each mistake with it is named", async () => {
+    for (const authority of ["ca", "other-ca"]) makeAuthority(cwd, authority);
+    for (const name of ["localhost", "client"]) makeCertificate(cwd, name, "ca");
+    makeCertificate(cwd, "stranger", "other-ca");
+    const [port] = await freePorts(1);
+    const flags = `--tls-port ${port} --tls-cert-file localhost.pem --tls-key-file localhost.key --tls-ca-cert-file ca.pem`;
+    const redis = await startRedis(cwd, flags.split(" "));
+    cleanups.push(redis.stop);
+    await redis.client.set("a", "1");
+    await shell(`cat client.pem client.key > both.pem
+      openssl pkey -in client.key -aes256 -passout pass:secret -out encrypted.key`);
+    const command = `NODE_EXTRA_CA_CERTS=ca.pem GYRE_SOURCE_SECRET='${REDIS_PASSWORD}' gyre import rediss://localhost:${port}`;
+    const using = (cert: string, key: string) =>
+      `--source-cert-file ${cert} --source-key-file ${key}`;
+    for (const [given, code, reason] of [
+      ["", 3, "wants a client certificate"],
+      [using("stranger.pem", "stranger.key"), 3, "refuses the client certificate"],
+      [using("client.pem", "stranger.key"), 2, "does not belong"],
+      [using("client.pem", "encrypted.key"), 2, "encrypted"],
+      [using("client.key", "client.pem"), 2, "want a certificate"],
+      ["--source-cert-file client.pem", 2, "--source-key-file"],
+      ["--source-cert-file both.pem --dry-run", 0, "1 item"],
+      [using("client.pem", "client.key"), 0, "1 imported"],
+    ] as const)
+      expect(await shell(`${command} ${given}`, code)).toContain(reason);
+    await expectStored({ a: { value: "1" } });
+  });
 });

@@ -12,6 +12,8 @@ export interface KvPair {
   readonly name: string;
   /** Null for a key that is deleted after it is listed. */
   readonly value: string | Uint8Array | null;
+  /** True for a key that exists, although the route for a single value answers 404. */
+  readonly isHidden?: boolean;
   readonly expiration?: number;
   readonly metadata?: unknown;
 }
@@ -23,6 +25,21 @@ export interface WorkersKvServer {
   /** Runs first, and returns something truthy if it has responded. */
   intercept: (path: string, response: ServerResponse) => unknown;
   close(): void;
+}
+
+/** An import lists with a prefix only after it has read the values, so deleted keys are gone by then. */
+function listing(all: readonly KvPair[], query: URLSearchParams): object {
+  const prefix = query.get("prefix");
+  const pairs = all.filter(
+    ({ name, value }) => prefix === null || (name.startsWith(prefix) && value !== null),
+  );
+  const page = query.get("cursor")?.match(/\+/g)?.length ?? 0;
+  const end = Math.ceil(page / 2) * PAGE_KEYS;
+  const listed = page % 2 === 0 ? [] : pairs.slice(end - PAGE_KEYS, end);
+  return {
+    result: listed.map(({ name, expiration, metadata }) => ({ name, expiration, metadata })),
+    result_info: { cursor: end < pairs.length ? "+".repeat(page + 1) : "" },
+  };
 }
 
 export async function startWorkersKv(pairs: readonly KvPair[]): Promise<WorkersKvServer> {
@@ -39,14 +56,12 @@ export async function startWorkersKv(pairs: readonly KvPair[]): Promise<WorkersK
     if (source.intercept(path, response)) return;
     if (authorization !== `Bearer ${API_TOKEN}`) refuse(403, 10000, `Invalid: ${authorization}`);
     else if (path.startsWith("/keys?")) {
-      const page = new URLSearchParams(path).get("cursor")?.match(/\+/g)?.length ?? 0;
-      const end = Math.ceil(page / 2) * PAGE_KEYS;
-      const listed = page % 2 === 0 ? [] : pairs.slice(end - PAGE_KEYS, end);
-      const cursor = end < pairs.length ? "+".repeat(page + 1) : "";
-      send({ result: listed.map(({ value: _, ...rest }) => rest), result_info: { cursor } });
+      send(listing(pairs, new URLSearchParams(path.slice("/keys".length))));
     } else if (path.startsWith("/values/")) {
-      const value = find(decodeURIComponent(path.slice("/values/".length)));
-      if (value === null) refuse(404, 10009, "key not found");
+      const key = decodeURIComponent(path.slice("/values/".length));
+      const value = find(key);
+      if (value === null || pairs.some(({ name, isHidden }) => isHidden && name === key))
+        refuse(404, 10009, "key not found");
       else response.end(value);
     } else if (path === "/bulk/get") {
       void json(request).then((body) => {

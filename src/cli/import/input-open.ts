@@ -2,7 +2,7 @@
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { LiveOptions, StoreSource } from "../sources/source.ts";
-import { badAddress, readSecret } from "../sources/source-secret.ts";
+import { badAddress, readClientCertificate, readSecret } from "../sources/source-secret.ts";
 import { FILE_FORMATS, type Input, type InputFormat, STORE_FORMATS } from "./input.ts";
 import { openFileInput } from "./input-file.ts";
 import { storeInput } from "./input-store.ts";
@@ -28,11 +28,29 @@ export const INPUT_ARGS = {
     valueHint: "NAME",
     description: "CSV: the column of the values (default: value)",
   },
+  "whole-row": {
+    type: "boolean",
+    description: "CSV: store each row as a JSON object, whatever its columns are called",
+  },
   "source-secret-file": {
     type: "string",
     valueHint: "FILE",
     description:
       "File with the source's password or API token (GYRE_SOURCE_SECRET holds it itself)",
+  },
+  "source-cert-file": {
+    type: "string",
+    valueHint: "FILE",
+    description: "Redis: a TLS client certificate in PEM",
+  },
+  "source-key-file": {
+    type: "string",
+    valueHint: "FILE",
+    description: "Redis: its private key in PEM (default: the certificate's file)",
+  },
+  "allow-stale": {
+    type: "boolean",
+    description: "Redis: read a replica even if it is cut off from its primary",
   },
   "source-url": {
     type: "string",
@@ -51,7 +69,11 @@ export interface InputFlags {
   readonly resume?: string | undefined;
   readonly "key-column"?: string | undefined;
   readonly "value-column"?: string | undefined;
+  readonly "whole-row"?: boolean | undefined;
   readonly "source-secret-file"?: string | undefined;
+  readonly "source-cert-file"?: string | undefined;
+  readonly "source-key-file"?: string | undefined;
+  readonly "allow-stale"?: boolean | undefined;
   readonly "source-url"?: string | undefined;
   readonly "bulk-get"?: boolean | undefined;
 }
@@ -59,13 +81,14 @@ export interface InputFlags {
 const FORMATS_OF_FLAG: readonly (readonly [keyof InputFlags, ...InputFormat[]])[] = [
   ["key-column", "csv"],
   ["value-column", "csv"],
+  ["whole-row", "csv"],
   ["source-secret-file", "redis", "workers-kv"],
+  ["source-cert-file", "redis"],
+  ["source-key-file", "redis"],
+  ["allow-stale", "redis"],
   ["source-url", "workers-kv"],
   ["bulk-get", "workers-kv"],
 ];
-/** Marks of a project, a home folder, Deno KV, and Gyre's data and backups, whose files are hardly meant as keys. */
-const NOT_UNSTORAGE =
-  /^(?:\.git|\.env|\.ssh|node_modules|kv\.sqlite3|(?:package|identity|dev|manifest|cluster)\.json)$/;
 
 /** @throws CliError */
 export async function openInput(
@@ -91,16 +114,30 @@ export async function openInput(
       ...options,
       apiUrl: flags["source-url"],
       isBulk: flags["bulk-get"] === true,
+      clientCertificate: await readClientCertificate(
+        platform,
+        flags["source-cert-file"],
+        flags["source-key-file"],
+      ),
+      allowsStale: flags["allow-stale"] === true,
     });
     return storeInput(platform, format, source);
   }
   if (format === "deno-kv")
     return storeInput(platform, format, await openDatabase(platform, flags));
-  if (format === "unstorage")
-    return storeInput(platform, format, await openFolder(platform, flags));
+  if (format === "unstorage") {
+    const { openFolder } = await import("./input-folder.ts");
+    const options = { isNamed: flags.format === format, resume: flags.resume };
+    return storeInput(platform, format, await openFolder(platform, flags.file, options));
+  }
+  if (flags["whole-row"] === true && flags["value-column"] !== undefined)
+    throw usageError("Cannot use --whole-row with --value-column: give one of them");
+  if (flags.file !== "-" && (await platform.sources.inspect(flags.file)).kind === "folder")
+    throw new CliError(`Cannot read ${flags.file}: it is a directory. Import its files one by one`);
   return await openFileInput(platform, flags.file, format, {
     keyColumn: flags["key-column"],
     valueColumn: flags["value-column"],
+    isWholeRow: flags["whole-row"],
   });
 }
 
@@ -130,24 +167,4 @@ async function openDatabase(platform: Platform, { file }: InputFlags): Promise<S
   if (kind !== "sqlite")
     throw new CliError(`Cannot read ${file}: there is no readable SQLite file at that path`);
   return await (await import("../sources/deno-kv.ts")).openDenoKv(platform, realPath);
-}
-
-async function openFolder(
-  platform: Platform,
-  { file, format, resume }: InputFlags,
-): Promise<StoreSource> {
-  const { sources } = platform;
-  const mark = (await sources.listFolder(file)).find(({ name }) => NOT_UNSTORAGE.test(name));
-  if (mark !== undefined && format !== "unstorage") {
-    throw new CliError(
-      `Cannot read ${file}: it is a directory with ${mark.name}, unlike one of unstorage. To import every file in it as a key, add --format unstorage`,
-    );
-  }
-  const { realPath } = await sources.inspect(file);
-  const journal = resume === undefined ? "" : (await sources.inspect(resume)).realPath;
-  if (["/", "\\"].some((separator) => journal.startsWith(realPath + separator)))
-    throw usageError(
-      `Cannot use --resume ${resume}: the journal must be outside the folder that is imported`,
-    );
-  return await (await import("../sources/unstorage.ts")).openUnstorage(platform, realPath);
 }

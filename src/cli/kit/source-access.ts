@@ -20,10 +20,17 @@ export interface SqliteSnapshot {
   readonly close: () => Promise<void>;
 }
 
+/** Both in PEM. */
+export interface ClientCertificate {
+  readonly cert: string;
+  readonly key: string;
+}
+
 export interface RedisServer {
   readonly host: string;
   readonly port: number;
   readonly isTls: boolean;
+  readonly clientCertificate?: ClientCertificate | undefined;
 }
 
 export type RedisCommand = readonly [name: string, ...args: (string | Uint8Array)[]];
@@ -43,6 +50,6 @@ export interface SourceAccess {
   listFolder(path: string): Promise<readonly FolderEntry[]>;
   readFile(path: string): Promise<Uint8Array>;
   openSqlite(path: string): Promise<SqliteSnapshot>;
-  /** Sends no command of its own. */
+  /** Sends no command of its own. @throws CliError (usage) if the client certificate or its key is unusable. */
   connectRedis(server: RedisServer): Promise<RedisConnection>;
 }

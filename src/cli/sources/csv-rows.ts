@@ -27,7 +27,7 @@ export interface CsvRow {
 }
 
 export interface HeaderSearch {
-  /** The header is the first line with a cell that matches. */
+  /** The header is the first row with a cell that matches. */
   isKeyColumn(cell: string): boolean;
   /** Receives the lines above the header that have text. */
   onTitle(line: number): void;
@@ -56,21 +56,35 @@ export async function* readRows(
 
 function findHeader(head: string, search: HeaderSearch) {
   const lines = head.split(/(?<=\n|\r(?!\n))/, HEAD_LINES);
+  let offset = 0;
   for (const [index, text] of lines.entries()) {
-    const cellsBy = (delimiter: string) =>
-      text.split(delimiter).map((cell) => cell.replaceAll('"', ""));
-    const delimiter = DELIMITERS.find(
-      (each) => text.includes(each) && cellsBy(each).some(search.isKeyColumn),
-    );
-    if (delimiter === undefined) continue;
+    const delimiter = DELIMITERS.find((each) => {
+      const cells = cellsAt(head, offset, each);
+      return cells.length > 1 && cells.some(search.isKeyColumn);
+    });
+    if (delimiter === undefined) {
+      offset += text.length;
+      continue;
+    }
     const above = lines.slice(0, index);
     for (const [at, title] of above.entries()) {
       // `sep=;` tells Excel the delimiter.
       if (!/^(?:"?sep=)?[\s,;|"]*$/i.test(title)) search.onTitle(at + 1);
     }
-    return { delimiter, line: index + 1, offset: above.join("").length };
+    return { delimiter, line: index + 1, offset };
   }
   return null;
+}
+
+/** The row that begins at `offset`. Lenient, unlike the parser, because a title above the header need not be CSV. */
+function cellsAt(head: string, offset: number, delimiter: string): string[] {
+  const cell = new RegExp(`((?:"[^"]*")*)([^${delimiter}\\r\\n]*)`, "y");
+  const cells: string[] = [];
+  for (cell.lastIndex = offset; ; cell.lastIndex += 1) {
+    const [, quoted = "", rest = ""] = cell.exec(head) ?? [];
+    cells.push(quoted.slice(1, -1).replaceAll('""', '"') + rest.replaceAll('"', ""));
+    if (head[cell.lastIndex] !== delimiter) return cells;
+  }
 }
 
 /** The function yields the rows that a chunk completes. Null ends the input. */

@@ -16,11 +16,19 @@ import { counted, textOrUndefined } from "../kit/output.ts";
 import { type CsvRow, readRows } from "./csv-rows.ts";
 import { SourceNotes } from "./source-notes.ts";
 
+/** A line break can only be within quotes, where it is no padding. */
+const PADDED = /^[^\S\r\n]|[^\S\r\n]$/;
+const TOTAL = /^(?:(?:grand )?totals?|sum):?$/i;
+const VALUE_IN_ROW =
+  "each row is stored as a JSON object. To store only its column value, add --value-column value";
+
 export interface CsvOptions {
-  /** With neither `valueColumn` nor a column named value, the value is the whole row as a JSON object. */
+  /** Without `valueColumn`, it implies `isWholeRow` unless the columns are a value and other fields of an item. */
   readonly keyColumn?: string | undefined;
   /** Columns that name no field are then left out, with a warning. */
   readonly valueColumn?: string | undefined;
+  /** The value is the whole row as a JSON object. */
+  readonly isWholeRow?: boolean | undefined;
 }
 
 interface Header {
@@ -54,6 +62,7 @@ export async function* readCsv(
   // The journal's checksums must change when the same rows would give other items.
   const meaning = encodeURIComponent(JSON.stringify(header));
   let index = 0;
+  let last = "";
   for await (const { line, cells } of rows) {
     const text = JSON.stringify(cells);
     const key = decoded(cells[header.fields.indexOf("key")] ?? "") ?? null;
@@ -64,7 +73,12 @@ export async function* readCsv(
     }
     const raw = { text: bytesFromByteString(meaning + text), line, index: index++, isLine: true };
     yield checkItem(raw, key, () => fieldsOf(header, cells));
+    last = key?.trim() ?? "";
   }
+  if (TOTAL.test(last))
+    notes.warnings.add(
+      `the last row may be one of totals, but is read as the key ${JSON.stringify(last)}`,
+    );
 }
 
 function decoded(cell: string): string | undefined {
@@ -73,7 +87,10 @@ function decoded(cell: string): string | undefined {
 
 /** `Content Type` and `content_type` name the same column. */
 function folded(name: string): string {
-  return name.trim().toLowerCase().replaceAll(/[\s-]/g, "_");
+  return name
+    .trim()
+    .toLowerCase()
+    .replaceAll(/\r\n|[\s-]/g, "_");
 }
 
 function readHeader({ line, cells }: CsvRow, options: CsvOptions, notes: SourceNotes): Header {
@@ -81,30 +98,42 @@ function readHeader({ line, cells }: CsvRow, options: CsvOptions, notes: SourceN
     new BulkSyntaxError(`Cannot use the header in line ${line}: ${reason}`);
   const names = cells.map(decoded).filter((name) => name !== undefined);
   if (names.length < cells.length) throw refusal(NOT_UTF8);
-  if (names.some((name) => name !== name.trim())) {
+  if (names.some((name) => PADDED.test(name))) {
     throw refusal(
       "it has spaces around its names. Remove the padding from all rows: it would become part of keys and values",
     );
   }
   const { keyColumn, valueColumn } = options;
   const fields = names.map((name) => fieldOfColumn(folded(name), options));
-  const twice = fields.find((field, at) => field !== "" && fields.indexOf(field) !== at);
-  if (twice !== undefined) throw refusal(`it has two columns named ${JSON.stringify(twice)}`);
-  if (!fields.includes("value") && (valueColumn !== undefined || !fields.includes("value_b64"))) {
-    if (keyColumn !== undefined && valueColumn === undefined)
-      return { names, fields, isWholeRow: true };
-    throw refusal(
-      `it has no column ${JSON.stringify(valueColumn ?? "value")}. Name one with --value-column, ` +
-        "or give only --key-column to store each row as a JSON object",
-    );
-  }
+  const hasValue =
+    fields.includes("value") || (valueColumn === undefined && fields.includes("value_b64"));
   const unknown = names.filter(
     (name, at) => name !== "" && !ITEM_FIELDS.includes(fields[at] ?? ""),
   );
+  const isTable =
+    keyColumn !== undefined && valueColumn === undefined && (!hasValue || unknown.length > 0);
+  const isWholeRow = options.isWholeRow === true || isTable;
+  // The members of an object may differ only in case, and fields of an item may not.
+  const meanings = isWholeRow
+    ? names.map((name, at) => (fields[at] === "key" ? folded(name) : name))
+    : fields;
+  const twice = meanings.find((each, at) => each !== "" && meanings.indexOf(each) !== at);
+  if (twice !== undefined) throw refusal(`it has two columns named ${JSON.stringify(twice)}`);
+  if (isWholeRow) {
+    if (fields.includes("value") && options.isWholeRow !== true) notes.warnings.add(VALUE_IN_ROW);
+    return { names, fields, isWholeRow };
+  }
+  if (!hasValue) {
+    throw refusal(
+      `it has no column ${JSON.stringify(valueColumn ?? "value")}. Name one with --value-column, ` +
+        "or give --whole-row to store each row as a JSON object",
+    );
+  }
   for (const name of unknown.map((each) => JSON.stringify(each))) {
     if (valueColumn === undefined) {
       throw refusal(
-        `unknown column ${name}, want some of ${ITEM_FIELDS.join(", ")}. With --value-column, other columns are left out`,
+        `unknown column ${name}, want some of ${ITEM_FIELDS.join(", ")}. ` +
+          "With --value-column, other columns are left out. With --whole-row, each row is stored as a JSON object",
       );
     }
     notes.warnings.add(`the column ${name} is left out`);

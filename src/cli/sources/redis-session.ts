@@ -3,11 +3,16 @@ import { createBackoff } from "../kit/backoff.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { RedisCommand, RedisConnection, RedisServer } from "../kit/source-access.ts";
+import { sentinelFault } from "./redis-role.ts";
 import type { LiveOptions } from "./source.ts";
 import { badAddress, parseSourceUrl, quoteServer, SECRET_PLACES } from "./source-secret.ts";
 
 const ADDRESS = "redis://[USER@]HOST[:PORT][/DATABASE], or rediss:// for TLS";
 const DEFAULT_PORT = 6379;
+/** The TLS alerts for a client certificate (RFC 8446, section 6.2), as the runtimes spell them. */
+const CERTIFICATE_ALERT = /alert.*(?:certificate|unknown.?ca)/i;
+/** The alert may be lost when the server closes the connection, and TLS 1.2 has none for a missing certificate. */
+const HANG_UP = /Connection is closed|ECONNRESET|EPIPE|handshake.?failure/i;
 
 export interface RedisAddress extends RedisServer {
   /** Without the user, because redis-cli takes a password in that place. */
@@ -17,18 +22,25 @@ export interface RedisAddress extends RedisServer {
 }
 
 /** @throws CliError (usage) */
-export function parseRedisAddress(given: string): RedisAddress {
+export function parseRedisAddress(
+  given: string,
+  clientCertificate: RedisServer["clientCertificate"],
+): RedisAddress {
   const { protocol, username, hostname, port: portText, pathname } = parseSourceUrl(given, ADDRESS);
   if (!/^(?:redis|valkey)s?:$/.test(protocol) || !/^(?:\/\d{0,9})?$/.test(pathname))
     throw badAddress(ADDRESS);
   const port = portText === "" ? DEFAULT_PORT : Number(portText);
   const database = Number(pathname.slice(1));
+  const isTls = protocol === "rediss:" || protocol === "valkeys:";
+  if (clientCertificate !== undefined && !isTls)
+    throw usageError("Cannot use --source-cert-file without TLS: want a rediss:// address");
   try {
     return {
       name: `${protocol}//${hostname}:${port}/${database}`,
       host: hostname.replace(/^\[(.*)\]$/, "$1"),
       port,
-      isTls: protocol === "rediss:" || protocol === "valkeys:",
+      isTls,
+      clientCertificate,
       user: decodeURIComponent(username),
       database,
     };
@@ -67,7 +79,9 @@ export class RedisSession {
         if (cause instanceof CliError) throw cause;
         if (this.#runId !== undefined && !this.#options.isStopped() && (await backoff.pause()))
           continue;
-        const reason = quoteServer((cause as Error).message, this.#options.secret);
+        const { message } = cause as Error;
+        const reason =
+          this.#certificateFault(message) ?? quoteServer(message, this.#options.secret);
         throw new CliError(`Cannot reach ${this.#address.name}: ${reason}`, {
           exitCode: EXIT.notReached,
           cause,
@@ -92,6 +106,19 @@ export class RedisSession {
     this.#connection = null;
   }
 
+  /** Explains a connection that failed because of the client certificate, or may have. Null for any other. */
+  #certificateFault(message: string): string | null {
+    const { isTls, clientCertificate } = this.#address;
+    if (!isTls || this.#runId !== undefined) return null;
+    const isAlert = CERTIFICATE_ALERT.test(message);
+    if (!isAlert && !HANG_UP.test(message)) return null;
+    const fault =
+      clientCertificate === undefined
+        ? "it wants a client certificate. Give one with --source-cert-file and --source-key-file"
+        : "it refuses the client certificate. Check that it is valid, and signed by an authority in the server's tls-ca-cert-file";
+    return isAlert ? fault : `it closed the TLS connection, perhaps because ${fault}`;
+  }
+
   async #logIn(): Promise<RedisConnection> {
     const { user, database } = this.#address;
     const { secret } = this.#options;
@@ -101,10 +128,14 @@ export class RedisSession {
     if (user !== "") setup.push(["AUTH", user, secret ?? ""]);
     else if (secret !== undefined) setup.push(["AUTH", secret]);
     if (database !== 0) setup.push(["SELECT", String(database)]);
-    const refused = (await connection.send(setup)).find((reply) => reply instanceof Error);
+    const replies = await connection.send([...setup, ["INFO", "server"], ["INFO", "sentinel"]]);
+    const info = replies.slice(setup.length).map(textOf).join("\n");
+    // A Sentinel also refuses SELECT and the primary's password, which would hide the cause.
+    const fault = sentinelFault(info);
+    if (fault !== null) throw this.refusal(new Error(fault));
+    const refused = replies.slice(0, setup.length).find((reply) => reply instanceof Error);
     if (refused !== undefined) throw this.refusal(refused);
-    const [info] = await connection.send([["INFO", "server"]]);
-    const runId = /^run_id:(\w+)/m.exec(textOf(info))?.[1] ?? null;
+    const runId = /^run_id:(\w+)/m.exec(info)?.[1] ?? null;
     // Each process orders its keys differently, so continuing with the old cursor would miss some.
     if (this.#runId !== undefined && (runId === null || runId !== this.#runId))
       throw this.refusal(new Error("the connection was lost, and the server may have restarted"));

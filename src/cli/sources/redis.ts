@@ -1,9 +1,11 @@
 /** Reads the string keys of one database of a live Redis or Valkey, with SCAN. */
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { checkValueLength } from "../bulk/bulk-item.ts";
+import { CliError } from "../kit/errors.ts";
 import { counted, textOrUndefined } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { RedisCommand } from "../kit/source-access.ts";
+import type { ClientCertificate, RedisCommand } from "../kit/source-access.ts";
+import { staleness } from "./redis-role.ts";
 import { parseRedisAddress, RedisSession, textOf } from "./redis-session.ts";
 import {
   type LiveOptions,
@@ -18,46 +20,51 @@ const SCAN_KEYS = "500";
 const PIPELINE_BYTES = 8 * 1024 * 1024;
 const NO_EXPIRY = -1;
 const NO_KEY = -2;
+const REPLICATION: RedisCommand = ["INFO", "replication"];
+
+export interface RedisOptions extends LiveOptions {
+  readonly clientCertificate: ClientCertificate | undefined;
+  /** A replica that is cut off from its primary is read with a warning. */
+  readonly allowsStale: boolean;
+}
 
 interface Scan extends ReadContext {
   readonly session: RedisSession;
   /** PEXPIRETIME is exact, but needs Redis 7. */
   readonly expiryCommand: "PEXPIRETIME" | "PTTL";
   readonly clock: Platform["clock"];
+  /** Takes the reply to REPLICATION. @throws CliError */
+  checkLink(reply: unknown): void;
 }
 
 /** @throws CliError */
 export async function openRedis(
   platform: Platform,
   given: string,
-  options: LiveOptions,
+  options: RedisOptions,
 ): Promise<StoreSource> {
-  const address = parseRedisAddress(given);
+  const address = parseRedisAddress(given, options.clientCertificate);
   const session = new RedisSession(platform, address, options);
   // Only SCAN must succeed. Old servers, proxies and restricted users lack the others.
-  const [probe, size, expiry, keyspace, cluster, hello] = await session.send([
+  const [probe, size, expiry, keyspace, cluster, hello, replication] = await session.send([
     ["SCAN", "0", "COUNT", "1"],
     ["DBSIZE"],
     ["PEXPIRETIME", ""],
     ["INFO", "keyspace"],
     ["INFO", "cluster"],
     ["HELLO", "2"],
+    REPLICATION,
   ]);
   if (!Array.isArray(probe)) {
     session.close();
     throw session.refusal(probe);
   }
-  const warnings = [...textOf(keyspace).matchAll(/^db(\d+):keys=(\d+)/gm)]
-    .filter(([, database]) => Number(database) !== address.database)
-    .map(
-      ([, database, keys]) =>
-        `database ${database} is left out: it has ${counted(Number(keys), "key")}`,
-    );
-  if (
-    textOf(cluster).includes("cluster_enabled:1") ||
-    [hello].flat().map(textOf).includes("cluster")
-  )
-    warnings.push("this node has only a part of its cluster's keys: import from every primary");
+  const stale = staleness(textOf(replication));
+  if (stale !== null && !options.allowsStale) {
+    session.close();
+    throw staleError(address.name, stale);
+  }
+  const warnings = warningsOf(address.database, { keyspace, cluster, hello, replication });
   // A node of a cluster redirects only commands that it knows.
   const isMoved = expiry instanceof Error && expiry.message.startsWith("MOVED");
   const expiryCommand = typeof expiry === "number" || isMoved ? "PEXPIRETIME" : "PTTL";
@@ -66,7 +73,16 @@ export async function openRedis(
     keyCount: typeof size === "number" ? size : null,
     async *entries(context) {
       for (const warning of warnings) context.notes.warnings.add(warning);
-      const scan: Scan = { ...context, session, expiryCommand, clock: platform.clock };
+      let hasWarned = false;
+      const checkLink = (reply: unknown): void => {
+        const state = staleness(textOf(reply));
+        if (state === null || hasWarned) return;
+        if (!options.allowsStale) throw staleError(address.name, state);
+        context.notes.warnings.add(`the source is ${state}`);
+        hasWarned = true;
+      };
+      checkLink(replication);
+      const scan: Scan = { ...context, session, expiryCommand, clock: platform.clock, checkLink };
       let cursor = "0";
       do {
         const [reply] = await session.send([["SCAN", cursor, "COUNT", SCAN_KEYS]]);
@@ -77,6 +93,32 @@ export async function openRedis(
     },
     close: async () => session.close(),
   };
+}
+
+function staleError(name: string, state: string): CliError {
+  return new CliError(
+    `Cannot read ${name}: it is ${state}. Import from the primary, or add --allow-stale to copy what the replica has`,
+  );
+}
+
+function warningsOf(
+  imported: number,
+  replies: Readonly<Record<"keyspace" | "cluster" | "hello" | "replication", unknown>>,
+): string[] {
+  const hello = [replies.hello].flat().map(textOf);
+  const warnings = [...textOf(replies.keyspace).matchAll(/^db(\d+):keys=(\d+)/gm)]
+    .filter(([, database]) => Number(database) !== imported)
+    .map(
+      ([, database, keys]) =>
+        `database ${database} is left out: it has ${counted(Number(keys), "key")}`,
+    );
+  if (textOf(replies.cluster).includes("cluster_enabled:1") || hello.includes("cluster"))
+    warnings.push("this node has only a part of its cluster's keys: import from every primary");
+  if (hello.includes("replica") && textOf(replies.replication) === "")
+    warnings.push(
+      "the source is a replica, and may be cut off from its primary: checking that needs the INFO command",
+    );
+  return warnings;
 }
 
 async function* readPage(
@@ -121,12 +163,13 @@ async function* readValues(
   scan: Scan,
   keys: readonly string[],
 ): AsyncGenerator<SourceEntry, void, void> {
-  const replies = await scan.session.send(
-    keys.flatMap((key): RedisCommand[] => [
-      ["GET", key],
-      [scan.expiryCommand, key],
-    ]),
-  );
+  const reads = keys.flatMap((key): RedisCommand[] => [
+    ["GET", key],
+    [scan.expiryCommand, key],
+  ]);
+  // Every page ends here, even an empty one, so no value is stored and no scan ends without a check after it.
+  const replies = await scan.session.send([...reads, REPLICATION]);
+  scan.checkLink(replies.at(-1));
   const baseMs = scan.expiryCommand === "PTTL" ? scan.clock.wallMs() : 0;
   for (const [at, key] of keys.entries()) {
     const [value, expiry] = replies.slice(2 * at, 2 * at + 2);

@@ -1,11 +1,13 @@
-/** The password or API token of a source. It has its own flag and variable, so Gyre's token is never sent instead. */
+/** The credentials of a source. They have their own flags and variable, so Gyre's token is never sent instead. */
 import { encodingFault } from "../../config/text-encoding.ts";
 import { usageError } from "../kit/errors.ts";
 import { terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
+import type { ClientCertificate } from "../kit/source-access.ts";
 
 export const SECRET_PLACES = "GYRE_SOURCE_SECRET or the file of --source-secret-file";
 const QUOTED_CHARS_MAX = 300;
+const PRIVATE_KEY = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----.*?-----END \1-----/s;
 
 /** @throws CliError (usage), which names neither the secret nor the path: one may be given in place of the other. */
 export async function readSecret(
@@ -14,14 +16,35 @@ export async function readSecret(
 ): Promise<string | undefined> {
   if (path === undefined)
     return platform.environment["GYRE_SOURCE_SECRET"]?.replace(/[\r\n]+$/, "") || undefined;
-  const text = await platform.files.readText(path).catch(() => undefined);
-  if (text === undefined)
-    throw usageError("Cannot use --source-secret-file: there is no readable file at that path");
+  const text = await readFlagFile(platform, "--source-secret-file", path);
   // A password may begin or end with a space.
   const line = /^\uFEFF?([^\r\n\uFEFF]+)[\r\n]*$/.exec(text)?.[1];
   const fault = encodingFault(text) ?? (line === undefined ? "want one line in the file" : null);
   if (fault !== null) throw usageError(`Cannot use --source-secret-file: ${fault}`);
   return line;
+}
+
+/** Undefined if neither file is given. @throws CliError (usage) */
+export async function readClientCertificate(
+  platform: Platform,
+  certPath: string | undefined,
+  keyPath: string | undefined,
+): Promise<ClientCertificate | undefined> {
+  if (certPath === undefined) {
+    if (keyPath === undefined) return undefined;
+    throw usageError("Cannot use --source-key-file without --source-cert-file");
+  }
+  const cert = await readFlagFile(platform, "--source-cert-file", certPath);
+  const key =
+    keyPath === undefined ? cert : await readFlagFile(platform, "--source-key-file", keyPath);
+  // Deno looks for a key only in the first block of a text.
+  return { cert, key: PRIVATE_KEY.exec(key)?.[0] ?? "" };
+}
+
+async function readFlagFile({ files }: Platform, flag: string, path: string): Promise<string> {
+  const text = await files.readText(path).catch(() => undefined);
+  if (text !== undefined) return text;
+  throw usageError(`Cannot use ${flag}: there is no readable file at that path`);
 }
 
 /** Makes a server's message safe to print. Some servers echo the credentials that they refuse. */

@@ -11,7 +11,7 @@ interface FoundFile {
 }
 
 /** @throws Error if a folder cannot be listed. */
-export async function openUnstorage(platform: Platform, root: string): Promise<StoreSource> {
+export async function findFiles(platform: Platform, root: string): Promise<FoundFile[]> {
   const files: FoundFile[] = [];
   const folders = [""];
   for (const folder of folders) {
@@ -20,6 +20,14 @@ export async function openUnstorage(platform: Platform, root: string): Promise<S
       else files.push({ path: folder + name, kind });
     }
   }
+  return files;
+}
+
+export function openUnstorage(
+  platform: Platform,
+  root: string,
+  files: readonly FoundFile[],
+): StoreSource {
   return {
     name: root,
     keyCount: files.length,

@@ -1,4 +1,4 @@
-/** Sends requests for one namespace to Cloudflare's REST API, and waits out its rate limit. */
+/** Sends requests for one namespace to Cloudflare's REST API, within its rate limit. */
 import { z } from "zod";
 import { parseJson } from "../../core/base/json-numbers.ts";
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
@@ -10,6 +10,7 @@ import type { Platform } from "../kit/platform.ts";
 import { readAtMost } from "../kit/read-at-most.ts";
 import type { LiveOptions } from "./source.ts";
 import { badAddress, parseSourceUrl, quoteServer, SECRET_PLACES } from "./source-secret.ts";
+import { ApiQuota, type Settle } from "./workers-kv-quota.ts";
 
 const DEFAULT_API = "https://api.cloudflare.com/client/v4";
 /** Includes the download of a value of 25 MiB. */
@@ -21,6 +22,8 @@ const THROTTLED_MS_MAX = 15 * 60_000;
 /** The wait after a 429 without Retry-After doubles up to this. */
 const THROTTLE_STEP_MS_MAX = 30_000;
 const STOP_POLL_MS = 250;
+/** A shorter wait for the quota is not announced. */
+const NOTABLE_WAIT_MS = 2000;
 
 const ERRORS = z.object({ errors: z.array(z.object({ code: z.number(), message: z.string() })) });
 
@@ -50,6 +53,7 @@ export class WorkersKvApi {
   readonly #platform: Platform;
   readonly #options: LiveOptions;
   readonly #base: string;
+  readonly #quota: ApiQuota;
   /** Shared by concurrent requests. */
   #throttledUntilMs = 0;
   #wasReached = false;
@@ -74,6 +78,7 @@ export class WorkersKvApi {
     const api = url.origin + (url.pathname.replace(/\/+$/, "") || "/client/v4");
     this.name = `workers-kv://${account}/${namespace}${api === DEFAULT_API ? "" : ` at ${api}`}`;
     this.#base = `${api}/accounts/${account}/storage/kv/namespaces/${namespace}`;
+    this.#quota = new ApiQuota(api === DEFAULT_API);
     this.#platform = platform;
     this.#options = { ...options, secret };
   }
@@ -83,8 +88,12 @@ export class WorkersKvApi {
     let backoff = createBackoff(this.#platform, this.#options.retryBudgetMs);
     let throttledMs = 0;
     for (;;) {
-      await this.#waitForRateLimit();
+      const settle = await this.#waitForRateLimit();
       const response = await this.#attempt(path, json);
+      settle(
+        response instanceof CliError ? null : response.headers,
+        this.#platform.clock.monotonicMs(),
+      );
       if (response instanceof CliError) {
         if (!this.#wasReached || !(await backoff.pause())) throw response;
       } else if (response.status === 429) {
@@ -94,7 +103,7 @@ export class WorkersKvApi {
         );
         throttledMs += waitMs;
         if (throttledMs > THROTTLED_MS_MAX) throw this.refusal(response);
-        await this.#throttle(waitMs);
+        await this.#throttle(waitMs, "the source's rate limit is reached");
         backoff = createBackoff(this.#platform, this.#options.retryBudgetMs);
       } else if (response.status < 500 && response.status !== 408) return response;
       else if (!(await backoff.pause())) throw this.refusal(response);
@@ -157,20 +166,23 @@ export class WorkersKvApi {
     return Number.isNaN(waitMs) ? null : waitMs;
   }
 
-  async #throttle(waitMs: number): Promise<void> {
+  async #throttle(waitMs: number, reason: string): Promise<void> {
     const { clock, stderr } = this.#platform;
     const isNew = this.#throttledUntilMs <= clock.monotonicMs();
     this.#throttledUntilMs = Math.max(this.#throttledUntilMs, clock.monotonicMs() + waitMs);
-    if (isNew)
-      await stderr.write(
-        `the source's rate limit is reached: waiting ${Math.ceil(waitMs / 1000)} s\n`,
-      );
+    if (isNew) await stderr.write(`${reason}: waiting ${Math.ceil(waitMs / 1000)} s\n`);
   }
 
-  async #waitForRateLimit(): Promise<void> {
+  async #waitForRateLimit(): Promise<Settle> {
     const { clock } = this.#platform;
     while (!this.#options.isStopped()) {
-      if (clock.monotonicMs() >= this.#throttledUntilMs) return;
+      const nowMs = clock.monotonicMs();
+      if (nowMs >= this.#throttledUntilMs) {
+        const waitMs = this.#quota.waitMs(nowMs);
+        if (waitMs === 0) return this.#quota.take(nowMs);
+        if (waitMs >= NOTABLE_WAIT_MS)
+          await this.#throttle(waitMs, "leaving the rest of the API's quota to your other tools");
+      }
       await sleep(clock, STOP_POLL_MS);
     }
     throw new CliError(`Stopped reading ${this.name}`);

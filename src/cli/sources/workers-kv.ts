@@ -19,6 +19,10 @@ const BULK_KEYS = 100;
 /** Each may return 25 MiB. */
 const PARALLEL_GETS = 8;
 const KEY_NOT_FOUND = 10009;
+const READ_AS_TEXT = "read as text after a 404, which may drop a leading byte order mark";
+const STILL_LISTED =
+  "the source lists this key, but returns 404 for its value. If it was just deleted, run the import again in a minute. " +
+  "Otherwise read it through a Worker's binding";
 
 const LISTED = z.object({
   name: z.string(),
@@ -33,6 +37,12 @@ const PAGE = z.object({
 const TEXTS = z.object({ result: z.object({ values: z.record(z.string(), z.unknown()) }) });
 type Listed = z.infer<typeof LISTED>;
 
+interface Page {
+  readonly keys: readonly Listed[];
+  /** Empty on the last page. */
+  readonly cursor: string;
+}
+
 export interface WorkersKvOptions extends LiveOptions {
   readonly apiUrl: string | undefined;
   /** Reads values as text, many per request. The server's decoder may drop a leading byte order mark. */
@@ -46,43 +56,46 @@ export async function openWorkersKv(
   options: WorkersKvOptions,
 ): Promise<StoreSource> {
   const api = new WorkersKvApi(platform, address, options.apiUrl, options);
-  let page = await readPage(api, "");
+  const first = await readPage(api, "", "");
   return {
     name: api.name,
-    keyCount: page.cursor === "" ? page.keys.length : null,
+    keyCount: first.cursor === "" ? first.keys.length : null,
     async *entries(context) {
-      const cursors = new Set<string>();
-      for (;;) {
-        const wanted = page.keys.filter(({ name }) => !context.skips(name));
+      for await (const listed of pagesFrom(api, first, "")) {
+        const wanted = listed.filter(({ name }) => !context.skips(name));
         while (wanted.length > 0) {
           const keys = wanted.splice(0, BULK_KEYS);
           const rest = options.isBulk ? yield* readTexts(api, keys) : keys;
-          while (rest.length > 0) {
-            const reads = rest.splice(0, PARALLEL_GETS).map((key) => readValue(api, key, context));
-            yield* (await Promise.all(reads)).filter((entry) => entry !== null);
-          }
+          const missing = yield* readValues(api, rest);
+          yield* readMissing(api, missing, context, platform.clock.wallMs());
         }
-        // Only the cursor ends a listing. A page of deleted keys is empty.
-        if (page.cursor === "") return;
-        if (cursors.has(page.cursor))
-          throw new CliError(`Cannot read ${api.name}: its listing repeats a cursor`);
-        cursors.add(page.cursor);
-        page = await readPage(api, page.cursor);
       }
     },
     close: () => Promise.resolve(),
   };
 }
 
-async function readPage(
+async function* pagesFrom(
   api: WorkersKvApi,
-  cursor: string,
-): Promise<{ keys: Listed[]; cursor: string }> {
-  const query = new URLSearchParams({
-    limit: String(PAGE_KEYS),
-    ...(cursor === "" ? {} : { cursor }),
-  });
-  const response = await api.request(`/keys?${query}`);
+  first: Page,
+  prefix: string,
+): AsyncGenerator<readonly Listed[], void, void> {
+  const cursors = new Set<string>();
+  for (let page = first; ; page = await readPage(api, prefix, page.cursor)) {
+    yield page.keys;
+    // Only the cursor ends a listing. A page of deleted keys is empty.
+    if (page.cursor === "") return;
+    if (cursors.has(page.cursor))
+      throw new CliError(`Cannot read ${api.name}: its listing repeats a cursor`);
+    cursors.add(page.cursor);
+  }
+}
+
+async function readPage(api: WorkersKvApi, prefix: string, cursor: string): Promise<Page> {
+  const query = Object.entries({ limit: String(PAGE_KEYS), prefix, cursor })
+    .filter(([, value]) => value !== "")
+    .map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
+  const response = await api.request(`/keys?${query.join("&")}`);
   const page = response.status === 200 ? parseBody(response.body, PAGE) : undefined;
   if (page === undefined) throw api.refusal(response);
   if (!page.result_info && page.result.length >= PAGE_KEYS)
@@ -110,11 +123,56 @@ async function* readTexts(
   return rest;
 }
 
-async function readValue(
+/** Returns the keys for which the API reports no value. */
+async function* readValues(
   api: WorkersKvApi,
-  listed: Listed,
+  keys: readonly Listed[],
+): AsyncGenerator<SourceEntry, Listed[], void> {
+  const missing: Listed[] = [];
+  for (let at = 0; at < keys.length; at += PARALLEL_GETS) {
+    const group = keys.slice(at, at + PARALLEL_GETS);
+    const entries = await Promise.all(group.map((key) => readValue(api, key)));
+    yield* entries.filter((entry) => entry !== null);
+    missing.push(...group.filter((_, index) => entries[index] === null));
+  }
+  return missing;
+}
+
+/**
+ * A 404 does not prove that a key is gone: Cloudflare gives it for some names that exist, such as those with U+001F
+ * (https://github.com/cloudflare/workers-sdk/issues/7997). The bulk route has the names in its body instead of its URL.
+ */
+async function* readMissing(
+  api: WorkersKvApi,
+  keys: readonly Listed[],
   { notes }: ReadContext,
-): Promise<SourceEntry | null> {
+  nowMs: number,
+): AsyncGenerator<SourceEntry, void, void> {
+  if (keys.length === 0) return;
+  const found = new Set<string>();
+  for await (const entry of readTexts(api, keys)) {
+    found.add(entry.key);
+    notes.convert(READ_AS_TEXT, entry.key);
+    yield entry;
+  }
+  for (const { name: key } of keys.filter(({ name }) => !found.has(name))) {
+    if (await isListed(api, key, nowMs)) yield { key, fault: STILL_LISTED };
+    else notes.skip(VANISHED, key);
+  }
+}
+
+async function isListed(api: WorkersKvApi, key: string, nowMs: number): Promise<boolean> {
+  for await (const listed of pagesFrom(api, await readPage(api, key, ""), key)) {
+    const found = listed.find(({ name }) => name === key);
+    if (found !== undefined) return !found.expiration || found.expiration * 1000 > nowMs;
+    // The key would come before all others that begin with it.
+    if (listed.some(({ name }) => name.startsWith(key))) break;
+  }
+  return false;
+}
+
+/** Null if the API reports that there is no such key. */
+async function readValue(api: WorkersKvApi, listed: Listed): Promise<SourceEntry | null> {
   const key = listed.name;
   if (/^\.{0,2}$/.test(key) || !key.isWellFormed())
     return { key, fault: "no URL of the API can name this key" };
@@ -129,7 +187,6 @@ async function readValue(
     return { key, fault: api.refusal(response).message };
   if (response.status !== 404 || errorOf(response)?.code !== KEY_NOT_FOUND)
     throw api.refusal(response);
-  notes.skip(VANISHED, key);
   return null;
 }
 

@@ -90,3 +90,45 @@ test("named columns choose the key and the value, and what is left out is report
     { key: "7", value: '{"id":"7","name":"Ada","key":"x"}', contentType: "application/json" },
   ]);
 });
+
+const JSON_ROW = { contentType: "application/json" };
+
+test.each([
+  ['name,"price\n(net)",sku\r\n', "sku", { name: "a", "price\n(net)": "b", sku: "c" }],
+  [
+    '5" disks\n"x,\r\n";"y;z";"the\r\n""sku"""\n',
+    'the "sku"',
+    { "x,\r\n": "a", "y;z": "b", 'the\r\n"sku"': "c" },
+  ],
+  ["name,Value,sku\n", "sku", { name: "a", Value: "b", sku: "c" }],
+  ["name,Name,sku\n", "sku", { name: "a", Name: "b", sku: "c" }],
+])("the rows under %j become objects", async (header, keyColumn, row) => {
+  const file = header + ["a", "b", "c"].join(header.includes(";") ? ";" : ",");
+  expect(await parsed((stream) => readCsv(stream, { keyColumn }), file)).toEqual([
+    { key: "c", value: JSON.stringify(row), ...JSON_ROW },
+  ]);
+});
+
+test("a column named value is the value among fields of an item, and a warning says when it is not", async () => {
+  const notes = new SourceNotes();
+  const read = (file: string, options: CsvOptions = {}) =>
+    parsed((stream) => readCsv(stream, { keyColumn: "id", ...options }, notes), file);
+  expect(await read("id,value\n7,x")).toEqual([{ key: "7", value: "x" }]);
+  expect(await read("id,value\n7,x", { isWholeRow: true })).toEqual([
+    { key: "7", value: '{"id":"7","value":"x"}', ...JSON_ROW },
+  ]);
+  expect(notes.warnings.size).toBe(0);
+  await read("id,value,ttl\n7,x,1");
+  expect([...notes.warnings]).toEqual([expect.stringContaining("--value-column")]);
+});
+
+test.each([
+  ["a,1\nTotal,1", 1],
+  ["total,1\na,1", 0],
+])("the rows %j give %d warnings about totals", async (rows, count) => {
+  const notes = new SourceNotes();
+  expect(await parsed((stream) => readCsv(stream, {}, notes), `key,value\n${rows}`)).toHaveLength(
+    2,
+  );
+  expect(notes.warnings.size).toBe(count);
+});

@@ -110,6 +110,15 @@ describe.skipIf(!HAS_REDIS)("an import from Redis", () => {
     expect(platform.errText()).toContain("every primary");
   });
 
+  test("refuses a replica that has no link to its primary", async () => {
+    await redis.client.set("a", 1);
+    await redis.client.replicaof("127.0.0.1", redis.port);
+    expect(await platform.run("import", redis.url)).toBe(1);
+    expect([platform.errText().includes("replica"), world.store.puts.length]).toEqual([true, 0]);
+    expect(await platform.run("import", redis.url, "--allow-stale")).toBe(0);
+    expect(world.store.puts.length).toBe(1);
+  });
+
   test("says so if the port is that of an HTTP server", async () => {
     const server = await startWorkersKv([]);
     const address = `redis://${new URL(server.url).host}`;

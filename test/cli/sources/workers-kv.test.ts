@@ -73,6 +73,52 @@ test("--bulk-get reads singly only what is not text", async () => {
   expect(await exported()).toEqual(EXPORTED);
 });
 
+test("a key with a 404 is read in bulk, or fails while the source lists it", async () => {
+  source.close();
+  const binary = new Uint8Array([0xff]);
+  source = await startWorkersKv([
+    { name: "a\u001fb", value: "text", metadata: { n: 1 }, isHidden: true },
+    { name: "c ^d", value: binary, isHidden: true },
+    { name: "expired", value: binary, expiration: 1, isHidden: true },
+    { name: "gone", value: null },
+    { name: "gone too", value: "no" },
+  ]);
+  expect(await run("--json")).toBe(1);
+  const { failed, skipped, converted } = JSON.parse(platform.outText());
+  expect([failed, Object.values(skipped), Object.values(converted)]).toEqual([
+    1,
+    [{ count: 2, examples: ["expired", "gone"] }],
+    [{ count: 1, examples: ["a\u001fb"] }],
+  ]);
+  expect(platform.errText()).toContain('key "c ^d": the source lists this key');
+  expect(await exported()).toEqual([
+    { key: "a\u001fb", value: "text", metadata: { n: 1 } },
+    { key: "gone too", value: "no" },
+  ]);
+});
+
+test("parallel requests leave a fifth of the announced quota", async () => {
+  const names = Array.from({ length: 100 }, (_, index) => `k${index}`);
+  const remaining: number[] = [];
+  let [resetMs, left] = [0, 0];
+  // In memory, because the fake clock runs ahead of a real socket.
+  platform.servers.set(new URL(source.url).origin, async ({ target }) => {
+    const nowMs = platform.clock.monotonicMs();
+    if (nowMs >= resetMs) [resetMs, left] = [nowMs + 300_000, 30];
+    remaining.push(--left);
+    const ratelimit = `"default";r=${left};t=${Math.ceil((resetMs - nowMs) / 1000)}`;
+    const page = { success: true, result: names.map((name) => ({ name })) };
+    return new Response(target.includes("/keys") ? JSON.stringify(page) : "v", {
+      headers: { ratelimit, "ratelimit-policy": '"default";q=30;w=300' },
+    });
+  });
+  expect(await platform.run("import", ADDRESS, "--source-url", source.url)).toBe(0);
+  expect(world.store.puts.length).toBe(100);
+  expect(Math.min(...remaining)).toBeGreaterThanOrEqual(30 / 5);
+  const windows = remaining.filter((count) => count === 29).length;
+  expect(platform.errText().match(/quota.*waiting/g)?.length).toBe(windows - 1);
+});
+
 test("a rate limit is waited out beyond --retry-seconds, and a 502 is retried", async () => {
   const statuses = [502, 429, 502];
   source.intercept = (path, response) => {
