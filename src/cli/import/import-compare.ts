@@ -4,14 +4,16 @@ import type { BatchOptions, BatchResult } from "../../client/types.ts";
 import type { BulkItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import { DEFAULT_CONTENT_TYPE } from "../bulk/bulk-write.ts";
+import type { TargetGuard } from "../bulk/target-guard.ts";
 
 /**
  * Returns the items that the store already holds exactly as a put would leave them. Uncertain items are excluded,
  * because putting them again is harmless. REQUIRES: distinct keys. @throws GyreError if the server rejects the batch as
- * a whole.
+ * a whole; TargetChangedError.
  */
 export async function findStored(
   client: GyreClient,
+  guard: TargetGuard,
   items: readonly BulkItem[],
   options: BatchOptions,
 ): Promise<ReadonlySet<BulkItem>> {
@@ -20,7 +22,7 @@ export async function findStored(
   try {
     const gets = items.map(({ key }) => ({ op: "get", key }) as const);
     // Among concurrent values, the latest is the one that a put would leave on top.
-    results = await client.batch(gets, { ...options, conflict: "latest" });
+    results = await guard.run(() => client.batch(gets, { ...options, conflict: "latest" }));
   } catch (error) {
     if (!isRetryable(error)) throw error;
     return new Set();

@@ -3,8 +3,10 @@ import type { GyreClient } from "../../client/client.ts";
 import type { BatchOptions } from "../../client/types.ts";
 import type { BulkItem, ItemFault, ParsedItem, RawItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
+import type { TargetGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import type { Platform } from "../kit/platform.ts";
+import type { KeySample } from "./import-check.ts";
 import { findStored } from "./import-compare.ts";
 import type { ImportJournal } from "./import-journal.ts";
 import { isLong, type Outcome, putItems } from "./import-put.ts";
@@ -17,7 +19,10 @@ const BATCH_TIMEOUT_MS = 60_000;
 
 export interface ImportOptions {
   readonly client: GyreClient;
+  readonly guard: TargetGuard;
   readonly journal: ImportJournal;
+  /** Receives the acknowledged items. */
+  readonly sample: KeySample;
   readonly batchOptions: BatchOptions;
   readonly batchItems: number;
   readonly concurrency: number;
@@ -44,7 +49,7 @@ type World = Pick<Platform, "clock" | "random">;
 
 /**
  * @throws GyreError if the server rejects whole batches (no such namespace), so that nothing can succeed.
- * @throws CliError if the items do not match the journal.
+ * @throws CliError if the items do not match the journal, or the cluster or the namespace was replaced.
  */
 export async function runImport(
   world: World,
@@ -182,6 +187,7 @@ class ImportRun {
 
   async #send(batch: readonly BulkItem[]): Promise<void> {
     const acknowledged: BulkItem[] = [];
+    const sentMs = this.#world.clock.wallMs();
     let stored: ReadonlySet<BulkItem> = new Set();
     try {
       stored = await this.#findStored(batch);
@@ -197,6 +203,7 @@ class ImportRun {
         break;
       }
     } finally {
+      for (const item of acknowledged) this.#options.sample.add(item, sentMs);
       this.#counts.imported += acknowledged.length;
       this.#counts.resumed += stored.size;
       await this.#settle(batch, [...stored, ...acknowledged]);
@@ -204,9 +211,9 @@ class ImportRun {
   }
 
   async #findStored(batch: readonly BulkItem[]): Promise<ReadonlySet<BulkItem>> {
-    const { client, journal, batchOptions } = this.#options;
+    const { client, guard, journal, batchOptions } = this.#options;
     const items = batch.filter((item) => journal.mayBeStored(item.raw));
-    return await findStored(client, items, { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions });
+    return await findStored(client, guard, items, { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions });
   }
 
   /** Retrying a put with an unknown outcome is safe: either attempt writes the same bytes to the same key. */
@@ -214,11 +221,11 @@ class ImportRun {
     items: readonly BulkItem[],
     acknowledged: BulkItem[],
   ): Promise<{ readonly again: readonly BulkItem[]; readonly reason: string }> {
-    const { client, batchOptions } = this.#options;
+    const { client, guard, batchOptions } = this.#options;
     const options = { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions };
     let results: readonly Outcome[];
     try {
-      results = await putItems(client, items, options);
+      results = await guard.run(() => putItems(client, items, options));
     } catch (error) {
       if (!isRetryable(error)) throw error;
       return { again: items, reason: error.message };

@@ -3,6 +3,7 @@ import type { BatchOptions } from "../../client/types.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
 import { type BulkTarget, findTarget, isRetryable, refuseCounters } from "../bulk/bulk-target.ts";
+import { guardTarget, type TargetGuard } from "../bulk/target-guard.ts";
 import { createBackoff } from "../kit/backoff.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
@@ -14,8 +15,10 @@ import {
 } from "../kit/connection.ts";
 import { EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
+import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { type Progress, startProgress } from "../kit/progress.ts";
+import { checkImported, KeySample } from "./import-check.ts";
 import { type ImportJournal, NO_JOURNAL } from "./import-journal.ts";
 import { createFaultReport, note, summarize } from "./import-report.ts";
 import { type ImportCounts, runImport } from "./import-run.ts";
@@ -86,6 +89,7 @@ async function runCommand(platform: Platform, flags: ImportFlags): Promise<ExitC
   const startedMs = platform.clock.monotonicMs();
   const settings = await readSettings(platform, flags);
   const { isDryRun, retryBudgetMs } = settings;
+  if (flags.resume !== undefined) await checkPath(platform, "--resume", flags.resume);
   // Until the items are read, a signal ends the process at once.
   let stop: ReturnType<typeof watchForStop> | undefined;
   const isStopped = () => stop?.asked === true;
@@ -97,16 +101,20 @@ async function runCommand(platform: Platform, flags: ImportFlags): Promise<ExitC
   let journal = NO_JOURNAL;
   let counts: ImportCounts;
   try {
-    if (journalPath !== null) {
+    if (isDryRun) {
+      stop = watchForStop(platform);
+      counts = await checkOnly(input, reporting);
+    } else {
       const target = await waitForTarget(platform, flags, settings);
-      journal = await input.openJournal(journalPath, target, flags.resume !== undefined);
-      await announceResume(platform, journal, journalPath);
+      if (journalPath !== null) {
+        journal = await input.openJournal(journalPath, target, flags.resume !== undefined);
+        await announceResume(platform, journal, journalPath);
+      }
+      await refuseCounters(settings.client, target.namespace);
+      const guard = guardTarget(settings.client, target, adviceOf(journalPath));
+      stop = watchForStop(platform);
+      counts = await store(platform, { ...settings, journal, guard }, input, reporting);
     }
-    if (!isDryRun) await refuseCounters(settings.client, namespaceOf(platform, flags));
-    stop = watchForStop(platform);
-    counts = isDryRun
-      ? await checkOnly(input, reporting)
-      : await store(platform, { ...settings, journal }, input, reporting);
   } finally {
     stop?.forget();
     await input.close();
@@ -128,7 +136,12 @@ async function runCommand(platform: Platform, flags: ImportFlags): Promise<ExitC
   return isComplete ? EXIT.done : EXIT.failed;
 }
 
-/** Identifies the cluster and namespace that the journal belongs to, with the retry budget of a batch. */
+function adviceOf(journalPath: string | null): string {
+  const remove = journalPath === null ? "" : `remove the journal ${journalPath} and `;
+  return `The keys imported so far may be gone. Check the address, then ${remove}run the import again`;
+}
+
+/** Identifies the cluster and namespace that the import is bound to, with the retry budget of a batch. */
 async function waitForTarget(
   platform: Platform,
   flags: ImportFlags,
@@ -174,7 +187,7 @@ async function announceResume(
 
 async function store(
   platform: Platform,
-  settings: Settings & { readonly journal: ImportJournal },
+  settings: Settings & { readonly journal: ImportJournal; readonly guard: TargetGuard },
   input: Input,
   { faults, progress, isStopped }: Reporting,
 ): Promise<ImportCounts> {
@@ -182,8 +195,10 @@ async function store(
     ...counts,
     resumed: counts.resumed + input.read.resumed,
   });
+  const sample = new KeySample();
   const counts = await runImport(platform, input.items, {
     ...settings,
+    sample,
     onFault: faults,
     onProgress: (now) => {
       const read = input.isStore ? `${input.read.items} read, ` : "";
@@ -191,7 +206,28 @@ async function store(
     },
     isStopped,
   });
-  return withUnread(counts);
+  if (counts.failed > 0 || isStopped()) return withUnread(counts);
+  const { sampled, missing, unread } = await checkImported(platform, sample, {
+    ...settings,
+    isStopped,
+  });
+  if (unread > 0)
+    input.notes.warnings.add(
+      `the cluster did not let ${unread} of ${counted(sampled, "sampled key")} be read back`,
+    );
+  if (missing.length > 0) {
+    // With --resume, the journal would skip the keys that are gone.
+    await settings.journal.remove();
+    const reason =
+      `The cluster no longer holds ${missing.length} of ${counted(sampled, "key")} that were read back as a sample, ` +
+      `such as ${JSON.stringify(missing[0])}. Unless a client has deleted them on purpose, run the import again`;
+    faults({ raw: null, key: null, reason });
+  }
+  return withUnread({
+    ...counts,
+    imported: counts.imported - missing.length,
+    failed: missing.length,
+  });
 }
 
 async function checkOnly(

@@ -19,6 +19,7 @@ beforeEach(async () => {
 });
 
 interface Op {
+  readonly op: string;
   readonly key: string;
   readonly value: string;
 }
@@ -37,7 +38,7 @@ function opsOf(body: Uint8Array | undefined): readonly Op[] {
   return (JSON.parse(new TextDecoder().decode(body)) as { ops: Op[] }).ops;
 }
 
-/** Fakes the status per key. Without a status, the real server responds. */
+/** Fakes the status of puts per key. Without a status, the real server responds. */
 function responding(statusOf: (key: string, attempt: number) => number | undefined): {
   attempts: Map<string, number>;
 } {
@@ -45,6 +46,7 @@ function responding(statusOf: (key: string, attempt: number) => number | undefin
   platform.servers.set(ORIGIN, async (request) => {
     if (!request.target.startsWith("/v1/batch/")) return await real(request);
     const ops = opsOf(request.body);
+    if (ops.every(({ op }) => op === "get")) return await real(request);
     const failed = new Map<string, number>();
     for (const { key } of ops) {
       const attempt = (attempts.get(key) ?? 0) + 1;
