@@ -1,6 +1,7 @@
 /** The package's main export: a cluster member inside an application. It installs no process-wide handlers. */
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../src/cli/kit/paths.ts";
 import { createClient } from "../src/client/client.ts";
+import { withInherited } from "../src/client/inherited.ts";
 import type { ServeConfig } from "../src/config/config.ts";
 import { nameOptions, resolveEmbeddedConfig } from "../src/config/embedded-config.ts";
 import { LockedError } from "../src/env/files.ts";
@@ -11,6 +12,7 @@ import type { EmbeddedNode, NodeLogger, NodeOptions } from "./embedded/options.t
 import { RequestHandler } from "./embedded/request-handler.ts";
 import { findOrStart, type RunningNode } from "./embedded/running-nodes.ts";
 import type { ClientFetch } from "./http-server/listener.ts";
+import { problemResponse } from "./http-server/refusals.ts";
 import { runNode, type StartedNode } from "./startup/run-node.ts";
 import type { RuntimeParts } from "./startup/runtime-parts.ts";
 import { createSystemEnv } from "./system/system-env.ts";
@@ -23,6 +25,8 @@ const CLOSE_GRACE_MS = 5_000;
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 /** Requests never leave the process. The client only needs a host name that every node accepts. */
 const HERE = "http://localhost";
+/** Unlike a 503, it ends a watch or mirror: this client has no other node, and this one will not come back. */
+const GONE = { status: 410, code: "node_closed", title: "The embedded node has ended" };
 
 /**
  * Starts a node, which then looks for its cluster. If this process already runs a node with the same directory and
@@ -38,7 +42,11 @@ export async function createNode(options: NodeOptions = {}): Promise<EmbeddedNod
     fetch: (request, context) => fetch(request, infoOf(context)),
     // Not shared, so that the client throws the error classes of the caller's copy of the modules.
     client: (clientOptions) =>
-      createClient({ ...clientOptions, endpoints: HERE, world: { fetch: fetchHere(fetch) } }),
+      createClient({
+        ...withInherited(clientOptions ?? {}),
+        endpoints: HERE,
+        world: { fetch: fetchHere(node) },
+      }),
     ready: (timeoutMs = READY_TIMEOUT_MS) => untilReady(node, timeoutMs),
     failed,
     removed,
@@ -155,11 +163,17 @@ function infoOf(context: unknown): Parameters<ClientFetch>[1] {
 }
 
 /** `fetch` without a network. */
-function fetchHere(fetch: ClientFetch): (url: string, init: RequestInit) => Promise<Response> {
+function fetchHere({
+  fetch,
+  closedBecause,
+}: RunningNode): (url: string, init: RequestInit) => Promise<Response> {
   return async (url, init) => {
     const request = new Request(url, init);
     const { signal } = request;
     signal.throwIfAborted();
+    const detail = closedBecause();
+    if (detail !== null && url.startsWith(`${HERE}/v1/watch/`))
+      return problemResponse({ ...GONE, detail: `${GONE.title}. ${detail}` });
     const aborted = Promise.withResolvers<never>();
     const onAbort = (): void => aborted.reject(signal.reason);
     signal.addEventListener("abort", onAbort);

@@ -1,26 +1,29 @@
 /** Checks the arguments of untyped callers, and of those who expect another store's client. All throw TypeError. */
 
-/** Options of Upstash, Redis, Workers KV and Deno KV in lower case, and what does the same here. */
-const EXPIRY = new Map([
-  ["ex", "ttl, in seconds"],
-  ["px", "ttl, in seconds"],
-  ["expirationttl", "ttl, in seconds"],
-  ["expirein", "ttl, in seconds"],
-  ["exat", "expires, in Unix seconds"],
-  ["pxat", "expires, in Unix seconds"],
-  ["expiration", "expires, in Unix seconds, or ttl"],
-  ["keepttl", "update or updateJson, which keep the expiry"],
-]);
-const CONDITION = new Map([
-  ["nx", 'ifNoneMatch: "*"'],
-  ["xx", 'ifMatch: "*"'],
-  ["ifeq", "ifMatch with an ETag"],
-  ["condition", "ifNoneMatch or ifMatch"],
-]);
-const FILTER = new Map([
-  ["match", "prefix, or start and end"],
-  ["pattern", "prefix, or start and end"],
-]);
+/** Options of Upstash, Redis, Workers KV and Deno KV, and what does the same here. */
+type Foreign = readonly (readonly [name: RegExp, instead: string])[];
+
+const EXPIRY: Foreign = [
+  [/^(ex|px|expirationttl|expirein)$/i, "ttl, in seconds"],
+  [/^[ep]xat$/i, "expires, in Unix seconds"],
+  [/^expiration$/i, "expires, in Unix seconds, or ttl"],
+  [/^keepttl$/i, "update or updateJson, which keep the expiry"],
+];
+const CONDITION: Foreign = [
+  [/^nx$/i, 'ifNoneMatch: "*"'],
+  [/^xx$/i, 'ifMatch: "*"'],
+  [/^ifeq$/i, "ifMatch with an ETag"],
+  [/^condition$/i, "ifNoneMatch or ifMatch"],
+];
+const FILTER: Foreign = [[/^(match|pattern)$/i, "prefix, or start and end"]];
+
+export function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
+}
+
+export function cannotUse(what: string): TypeError {
+  return new TypeError(`Cannot use ${what}`);
+}
 
 /** Such as "String" or "Blob". */
 export function tagOf(value: unknown): string {
@@ -29,7 +32,7 @@ export function tagOf(value: unknown): string {
 
 export function wrongType(name: string, value: unknown, want: string): TypeError {
   // The value itself is not shown: it may be a secret.
-  return new TypeError(`Cannot use a value of type ${tagOf(value)} as ${name}: want ${want}`);
+  return cannotUse(`a value of type ${tagOf(value)} as ${name}: want ${want}`);
 }
 
 export function checkFunction(name: string, value: unknown): void {
@@ -44,7 +47,7 @@ export function checkType(name: string, value: unknown, type: "string" | "number
 
 export function checkTimeout(timeoutMs: unknown): void {
   if (timeoutMs === undefined || timeoutMs === null) return;
-  if (Number.isNaN(timeoutMs)) throw new TypeError("Cannot use NaN as timeoutMs");
+  if (Number.isNaN(timeoutMs)) throw cannotUse("NaN as timeoutMs");
   if (typeof timeoutMs !== "number")
     throw wrongType("timeoutMs", timeoutMs, "a number of milliseconds");
 }
@@ -85,16 +88,16 @@ export function checkList(options: unknown): void {
   if (given["prefix"] === undefined) refuse(given, FILTER, "*");
 }
 
-function fieldsOf(options: unknown, example: string): Readonly<Record<string, unknown>> {
-  if (typeof options !== "object" || options === null || Array.isArray(options))
+export function fieldsOf(options: unknown, example: string): Readonly<Record<string, unknown>> {
+  if (!isObject(options) || Array.isArray(options))
     throw wrongType("options", options, `an object such as ${example}`);
   return options as Record<string, unknown>;
 }
 
 /** `harmless`: a value that asks for nothing. */
-function refuse(given: object, foreign: ReadonlyMap<string, string>, harmless?: string): void {
+function refuse(given: object, foreign: Foreign, harmless?: string): void {
   for (const [name, value] of Object.entries(given)) {
-    const instead = foreign.get(name.toLowerCase());
+    const instead = foreign.find(([pattern]) => pattern.test(name))?.[1];
     if (instead !== undefined && value && value !== harmless)
       throw new TypeError(`Gyre has no option ${name}: use ${instead}`);
   }

@@ -3,6 +3,7 @@
 import { WrittenKeys } from "./caching.ts";
 import { checkTimeout, wrongType } from "./checks.ts";
 import type { ClientWorld } from "./http.ts";
+import { withInherited } from "./inherited.ts";
 import { createIssueClock } from "./issue-clock.ts";
 import { Client } from "./methods.ts";
 import { createRequester } from "./request.ts";
@@ -11,6 +12,7 @@ import type { ClientOptions, GyreClient } from "./types.ts";
 import { WriteIds } from "./write-ids.ts";
 import { DEFAULT_TIMEOUT_MS } from "./writes.ts";
 
+export type { PreconditionReason } from "./error-facts.ts";
 // biome-ignore lint/performance/noBarrelFile: the entry point of gyre/client, whose users can import no other file.
 export { GyreConnectionError, GyreError, GyreHeaderError, GyreMirrorError } from "./errors.ts";
 // HttpAnswer is the released name.
@@ -31,7 +33,7 @@ export function createClient(options: ClientOptions): GyreClient {
   const create = (options.coalesce || createRequester) as typeof createRequester;
   if (typeof create !== "function")
     throw wrongType("coalesce", create, "the export of gyre/client/coalesce");
-  const world = { ...systemWorld(), ...options.world };
+  const world = { ...systemWorld(), ...withInherited(options.world ?? {}) };
   const clock = createIssueClock(world);
   const transport = {
     endpoints: [options.endpoints].flat(),
@@ -53,6 +55,7 @@ export function createClient(options: ClientOptions): GyreClient {
     ids,
     numbers: options.numbers ?? "value",
     hasTimeout: options.timeoutMs !== undefined,
+    atomic: options.atomic,
     pacer: requester,
     written: new WrittenKeys(),
   });

@@ -1,5 +1,6 @@
 import { GyreError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
+import { withInherited } from "./inherited.ts";
 import type { BatchResult, GyreValue, Resolver } from "./types.ts";
 import { type Bytes, fromBase64, fromUtf8, toBytes } from "./wire.ts";
 
@@ -56,5 +57,10 @@ export class Result extends Content implements BatchResult {
 export function resolved(values: readonly GyreValue[], resolve: Resolver): GyreValue {
   const made = resolve(values);
   const isValue = typeof made === "object" && "bytes" in made;
-  return new Value({ ...(values[0] as GyreValue), ...(isValue ? made : { bytes: toBytes(made) }) });
+  return new Value({
+    ...(values[0] as GyreValue),
+    ...(isValue
+      ? withInherited(made, "bytes contentType metadata expires")
+      : { bytes: toBytes(made) }),
+  });
 }

@@ -1,5 +1,7 @@
 /** Chooses the server to try: the first one, in the caller's order, that has not failed recently. */
 
+import { cannotUse } from "./checks.ts";
+
 /** A server that failed is tried last for this long. The time doubles with each failed probe. */
 const COOL_DOWN_MS = 5_000;
 const COOL_DOWN_MAX_MS = 40_000;
@@ -69,8 +71,8 @@ function parseEndpoint(address: string): string {
     (url.protocol !== "http:" && url.protocol !== "https:") ||
     url.search !== ""
   ) {
-    throw new TypeError(
-      `Cannot use the endpoint ${JSON.stringify(address)}, want a URL such as http://127.0.0.1:7070`,
+    throw cannotUse(
+      `the endpoint ${JSON.stringify(address)}, want a URL such as http://127.0.0.1:7070`,
     );
   }
   return url.origin + url.pathname.replace(/\/+$/, "");

@@ -1,15 +1,47 @@
+import { isObject } from "./checks.ts";
+import type { ErrorFacts, KnownFacts, OtherFacts } from "./error-facts.ts";
+
 interface ResponseHead {
   readonly status: number;
   readonly headers: Headers;
   readonly endpoint: string;
 }
 
-/** The server responded with an error. The fields come from its problem document (RFC 9457). */
-export class GyreError extends Error {
+const FACTS = ["reason", "value", "expiresAtMs", "horizonMs", "siblings", "bytesMax"] as const;
+
+type ErrorOf<Facts> = Facts extends ErrorFacts ? GyreError<Facts> : never;
+
+/** The `prototype` of a generic class has `any` for its facts. That tells GyreError from a subclass, which keeps its type. */
+type Instance<Prototype> = 0 extends 1 & Prototype["code" & keyof Prototype]
+  ? ErrorOf<KnownFacts | OtherFacts>
+  : Prototype;
+
+/**
+ * The server responded with an error. The fields come from its problem document (RFC 9457). After `instanceof`, a
+ * comparison of `code` or `reason` narrows the other fields.
+ */
+export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
+  declare static readonly [Symbol.hasInstance]: <Class extends { readonly prototype: unknown }>(
+    this: Class,
+    value: unknown,
+  ) => value is Instance<Class["prototype"]>;
+
   override readonly name = "GyreError";
   declare readonly status: number;
   /** A stable code such as `quorum_not_reached`, or `http_<status>` without a problem document (from a proxy). */
-  declare readonly code: string;
+  declare readonly code: Facts["code"];
+  /** With `precondition_failed`: why the condition failed. */
+  declare readonly reason: Facts["reason"];
+  /** With the reason `out_of_range`: the number that the key holds. */
+  declare readonly value: Facts["value"];
+  /** With the reason `out_of_range`: when the key expires, if ever, in ms since 1970. */
+  declare readonly expiresAtMs: Facts["expiresAtMs"];
+  /** With `receipt_dropped`: the key refuses writes that were issued up to this time, in ms since 1970. */
+  declare readonly horizonMs: Facts["horizonMs"];
+  /** With `too_many_siblings`: how many the key has. */
+  declare readonly siblings: Facts["siblings"];
+  /** With `payload_too_large`: the limit, if the server names one. */
+  declare readonly bytesMax: Facts["bytesMax"];
   declare readonly requestId: string | null;
   /** True if the write may have taken effect, or still may. Read the key to find out, or repeat the same write. */
   declare readonly indeterminate: boolean;
@@ -31,9 +63,7 @@ export class GyreError extends Error {
     const wrongAddress =
       status < 400 || ((status === 404 || status === 405) && !isKnownRoute(problem));
     const detail = problem["detail"] ?? problem["title"];
-    const summary = wrongAddress
-      ? `The server answered ${status}, but not like Gyre: check its address`
-      : `The server answered ${status}`;
+    const summary = `The server answered ${status}${wrongAddress ? ", but not like Gyre: check its address" : ""}`;
     super(typeof detail === "string" ? detail : summary);
     this.status = status;
     this.code = code;
@@ -43,7 +73,43 @@ export class GyreError extends Error {
     this.wrongAddress = wrongAddress;
     this.problem = problem;
     this.endpoint = endpoint;
+    for (const name of FACTS) if (name in problem) this[name] = problem[name] as never;
   }
+}
+
+/** A refusal that the client makes itself. */
+export function ownError(
+  status: number,
+  endpoint: string,
+  problem: GyreError["problem"],
+): GyreError {
+  return new GyreError({ status, headers: new Headers(), endpoint }, problem);
+}
+
+export type NamespaceKind = "plain" | "atomic" | "counters";
+
+/** The flags of `gyre namespace create`. */
+export function kindFlags(kind: NamespaceKind, windowSeconds = 60): string {
+  return `--kind ${kind}${kind === "counters" ? ` --window-seconds ${windowSeconds}` : ""}`;
+}
+
+/** Makes the error for a missing namespace name the command that creates it. Returns `error`, whatever it is. */
+export function adviseKind(
+  error: unknown,
+  kind: NamespaceKind = "plain",
+  windowSeconds?: number,
+): unknown {
+  if (error instanceof GyreError && error.code === "namespace_not_found") {
+    const before = error.message;
+    // A second sentence of the server stays: it names other kinds that would do.
+    error.message = before.replace(
+      /"(.*?)".*?(?=\. |$)/,
+      `"$1": create it with \`gyre namespace create $1 ${kindFlags(kind, windowSeconds)}\``,
+    );
+    // An uncaught error is printed from its stack, which has a copy of the message.
+    error.stack &&= error.stack.replace(before, error.message);
+  }
+  return error;
 }
 
 /** Null if the header is absent, or is neither seconds nor a date (RFC 9110, section 10.2.3). */
@@ -67,10 +133,19 @@ export function retryAfterMs(error: ClientError): number {
   return error instanceof GyreError ? (error.retryAfterSeconds ?? 0) * 1000 : 0;
 }
 
+/** False for the error page of a proxy, even if it is JSON. */
+export function isFromGyre({ type }: GyreError["problem"]): boolean {
+  return typeof type === "string" && type.startsWith("/docs#");
+}
+
 /** Whether a 404 or 405 comes from a Gyre route. Version 0.1.0 used `not_found` for unknown routes too. */
-function isKnownRoute({ type, code, detail }: Readonly<Record<string, unknown>>): boolean {
-  if (typeof type !== "string" || !type.startsWith("/docs#")) return false;
-  return code !== "route_not_found" && !String(detail).startsWith("There is no such call");
+function isKnownRoute(problem: GyreError["problem"]): boolean {
+  const { code, detail } = problem;
+  return (
+    isFromGyre(problem) &&
+    code !== "route_not_found" &&
+    !String(detail).startsWith("There is no such call")
+  );
 }
 
 /** An option has a value that is not valid in an HTTP header. Nothing was sent. */
@@ -161,7 +236,7 @@ function reasonOf(error: unknown): string {
 type Cause = Partial<Record<"name" | "message" | "code" | "syscall" | "cause" | "errors", unknown>>;
 
 function withCauses(error: unknown, depth = 0): Cause[] {
-  if (typeof error !== "object" || error === null || depth > 8) return [];
+  if (!isObject(error) || depth > 8) return [];
   const { errors, cause } = error as Cause;
   // Node tries every address of a host name and aggregates the errors.
   const inner = [...(Array.isArray(errors) ? errors : []), cause];

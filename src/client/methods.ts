@@ -1,14 +1,16 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
-import type { KeptNumbers } from "../core/base/json-numbers.ts";
-import type { WrittenKeys } from "./caching.ts";
+
+import { runBatch } from "./batch.ts";
 import { checkDelete, checkFunction, checkList, checkWrite, wrongType } from "./checks.ts";
+import { type Defaults, neededKind } from "./defaults.ts";
 import type { HttpResponse } from "./http.ts";
+import { withInherited } from "./inherited.ts";
+import { inNamespace, makeNamespace } from "./namespaces.ts";
 import { listRequest, pagesOf } from "./pages.ts";
-import { batchRequest, type ChangeQuery, changeRequest } from "./posts.ts";
-import type { Pacer, Requester, RequesterOptions } from "./request.ts";
+import { type ChangeQuery, changeRequest } from "./posts.ts";
+import type { Requester } from "./request.ts";
 import {
   liveValues,
-  readBatch,
   readGetResponse,
   readJson,
   readStream,
@@ -36,6 +38,8 @@ import type {
   ListedKey,
   ListOptions,
   ListPage,
+  Namespace,
+  NamespaceOptions,
   PutOptions,
   PutValue,
   ReadOptions,
@@ -51,7 +55,7 @@ import type {
 import { BYTES, json, type Updater, updateKey } from "./update.ts";
 import { isStream, type Outgoing, Upload } from "./upload.ts";
 import { openMirror } from "./watch/mirror.ts";
-import type { GyreMirror, MirrorOptions, WatchEvent, WatchOptions } from "./watch/types.ts";
+import type { MirrorOptions, OpenMirror, WatchEvent, WatchOptions } from "./watch/types.ts";
 import { type WatchContext, watch } from "./watch/watch.ts";
 import {
   type ByteStream,
@@ -62,18 +66,7 @@ import {
   toBytes,
   withQuery,
 } from "./wire.ts";
-import type { WriteIds } from "./write-ids.ts";
 import { longTimeoutMs, writeHeaders } from "./writes.ts";
-
-interface Defaults {
-  readonly namespace: string;
-  readonly numbers: KeptNumbers;
-  readonly hasTimeout: boolean;
-  readonly transport: RequesterOptions;
-  readonly pacer: Pacer;
-  readonly written: WrittenKeys;
-  readonly ids: WriteIds;
-}
 
 interface GetMode {
   readonly ifNoneMatch?: string | undefined;
@@ -83,11 +76,13 @@ interface GetMode {
 
 export class Client implements GyreClient {
   readonly namespace: string;
+  readonly timeoutMs: number;
   readonly #requester: Requester;
   readonly #defaults: Defaults;
 
   constructor(requester: Requester, defaults: Defaults) {
     this.namespace = defaults.namespace;
+    this.timeoutMs = defaults.transport.timeoutMs;
     this.#requester = requester;
     this.#defaults = defaults;
   }
@@ -98,6 +93,14 @@ export class Client implements GyreClient {
 
   session(token?: string): GyreSession {
     return new Session(this.#requester, this.#defaults, token ?? null);
+  }
+
+  createNamespace(name: string, options: NamespaceOptions = {}): Promise<Namespace> {
+    return makeNamespace(this.#defaults.pacer, name, options, false);
+  }
+
+  ensureNamespace(name: string, options: NamespaceOptions = {}): Promise<Namespace> {
+    return makeNamespace(this.#defaults.pacer, name, options, true);
   }
 
   get(key: string, options: ConditionalReadOptions): Promise<GetResult | Unchanged>;
@@ -157,7 +160,8 @@ export class Client implements GyreClient {
     const { ids } = this.#defaults;
     const namespace = this.#namespace(options);
     const isDated = !request.isGet && (options.issuedMs || options.idempotencyKey === undefined);
-    const response = await (isDated ? ids.send(this, namespace, request) : this.send(request));
+    const sent = isDated ? ids.send(this, namespace, request) : this.send(request);
+    const response = await inNamespace(sent, neededKind(this.#defaults, namespace, request));
     if (response.headers.has("gyre-revision")) ids.atomic.add(namespace);
     else if (response.status === 204) ids.atomic.delete(namespace);
     return response;
@@ -195,7 +199,10 @@ export class Client implements GyreClient {
   async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<WriteResult> {
     checkWrite(options);
     const contentType = options.contentType ?? "application/json";
-    return await this.put(key, JSON.stringify(value), { ...options, contentType });
+    return await this.put(key, JSON.stringify(value), {
+      ...withInherited(options),
+      contentType,
+    });
   }
 
   async delete(key: string, options: WriteOptions = {}): Promise<WriteResult> {
@@ -250,7 +257,11 @@ export class Client implements GyreClient {
 
   async listPage(options: ListOptions = {}): Promise<ListPage> {
     checkList(options);
-    const response = await this.send(listRequest(this.#namespace(options), options));
+    const namespace = this.#namespace(options);
+    const response = await inNamespace(
+      this.send(listRequest(namespace, options)),
+      neededKind(this.#defaults, namespace),
+    );
     return readJson(response, this.#defaults.numbers, "keys") as ListPage;
   }
 
@@ -263,30 +274,20 @@ export class Client implements GyreClient {
     return watch(this.#watchContext(), options);
   }
 
-  mirror(prefix: string, options: MirrorOptions = {}): Promise<GyreMirror> {
+  mirror(prefix: string, options: MirrorOptions = {}): Promise<OpenMirror> {
     return openMirror(this.#watchContext(), prefix, options);
   }
 
   #watchContext(): WatchContext {
     const { transport, namespace, numbers } = this.#defaults;
-    return { ...transport, namespace, numbers };
+    return { ...transport, namespace, numbers, kindOf: (name) => neededKind(this.#defaults, name) };
   }
 
-  async batch(
+  batch(
     operations: readonly BatchOperation[],
     options: BatchOptions = {},
   ): Promise<readonly BatchResult[]> {
-    const { ids, written } = this.#defaults;
-    const namespace = this.#namespace(options);
-    const request = batchRequest(namespace, operations, options);
-    const writes = operations.filter((operation) => operation.op !== "get");
-    for (const { key } of writes) written.add(namespace, key);
-    // One id serves all operations. It would override a key of the caller's.
-    const needsId = writes.length > 0 && writes.every((each) => each.idempotencyKey === undefined);
-    const response = await (needsId ? ids.send(this, namespace, request) : this.send(request));
-    const results = readBatch(response, this.#defaults.numbers, operations);
-    for (const { error } of results) if (error && needsId) ids.clock.refused(error);
-    return results;
+    return runBatch(this.#defaults, this, operations, options);
   }
 
   update(

@@ -1,5 +1,6 @@
 import { GyreError } from "./errors.ts";
 import type { HttpRequest } from "./http.ts";
+import { withInherited } from "./inherited.ts";
 import type { ListOptions, ListPage } from "./types.ts";
 import { namespacePath, withQuery } from "./wire.ts";
 
@@ -26,7 +27,7 @@ export async function* pagesOf(
       const isExpired = error instanceof GyreError && error.code === "invalid_cursor";
       if (!isExpired || last === undefined) throw error;
       const rest = options.reverse === true ? { end: last } : { start: last };
-      wanted = { ...options, ...rest, cursor: undefined };
+      wanted = { ...withInherited(options), ...rest, cursor: undefined };
       continue;
     }
     // `start` is inclusive.
@@ -34,6 +35,6 @@ export async function* pagesOf(
     yield { ...page, keys };
     if (page.complete || page.cursor === undefined) return;
     last = keys.at(-1)?.name ?? last;
-    wanted = { ...wanted, cursor: page.cursor };
+    wanted = { ...withInherited(wanted), cursor: page.cursor };
   }
 }

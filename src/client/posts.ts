@@ -1,9 +1,9 @@
 /** Builds the POST requests: add, touch, take and batch. */
-import { checkWrite, wrongType } from "./checks.ts";
+import { checkWrite } from "./checks.ts";
 import type { BatchOperation, BatchOptions, PutOptions } from "./types.ts";
 import type { Outgoing } from "./upload.ts";
 import { keyPath, namespacePath, withQuery } from "./wire.ts";
-import { wireOperation, writeHeaders } from "./writes.ts";
+import { writeHeaders } from "./writes.ts";
 
 export type ChangeQuery =
   | { readonly add: number; readonly min: number | undefined; readonly max: number | undefined }
@@ -32,20 +32,19 @@ export function changeRequest(
   };
 }
 
+/** REQUIRES: the operations are in their wire form. */
 export function batchRequest(
   namespace: string,
   operations: readonly BatchOperation[],
   options: BatchOptions,
 ): Outgoing {
-  if (!Array.isArray(operations as unknown)) throw wrongType("operations", operations, "an array");
   const { consistency, conflict, sloppy } = options;
-  const ops = operations.map(wireOperation);
   const isGet = operations.every(({ op }) => op === "get");
   return {
     method: "POST",
     target: withQuery(namespacePath("batch", namespace), { consistency, conflict, sloppy }),
     headers: { "content-type": "application/json", accept: "application/json" },
-    body: JSON.stringify({ ops }),
+    body: JSON.stringify({ ops: operations }),
     repeatable: isGet,
     isGet,
     isChange: operations.some(({ op }) => ["add", "touch", "take"].includes(op)),

@@ -3,7 +3,7 @@
  */
 
 import { exchange, type Hedge } from "./attempt.ts";
-import { checkCall } from "./checks.ts";
+import { checkCall, isObject } from "./checks.ts";
 import { createEndpoints, type Endpoints } from "./endpoints.ts";
 import {
   type ClientError,
@@ -11,6 +11,7 @@ import {
   GyreConnectionError,
   GyreError,
   isClientError,
+  ownError,
   retryAfterMs,
 } from "./errors.ts";
 import { createRace, type Race } from "./hedge.ts";
@@ -177,10 +178,7 @@ function asIndeterminate(error: ClientError): ClientError {
 function refuseKeyAddress(endpoint: string): void {
   if (!`${endpoint}/`.includes("/v1/kv/")) return;
   const detail = `Cannot use the endpoint ${endpoint}: want the address without /v1/kv`;
-  throw new GyreError(
-    { status: 404, headers: new Headers(), endpoint },
-    { code: "route_not_found", detail },
-  );
+  throw ownError(404, endpoint, { code: "route_not_found", detail });
 }
 
 function noteFailure(endpoints: Endpoints, endpoint: string, error: ClientError): void {
@@ -193,7 +191,7 @@ function isRetryable(error: ClientError): boolean {
   return error instanceof GyreConnectionError || RETRYABLE_STATUSES.includes(error.status);
 }
 
-function mayBeExecuted(error: ClientError): boolean {
+export function mayBeExecuted(error: ClientError): boolean {
   if (error instanceof GyreConnectionError) return error.maybeSent;
   // A proxy's 502 or 504 does not say whether the write went through. Gyre's problem document does.
   return error.indeterminate || (isRetryable(error) && error.code.startsWith("http_"));
@@ -203,13 +201,17 @@ function backoffMs(world: ClientWorld, attempt: number): number {
   return world.chance() * Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** attempt);
 }
 
-export function errorOf(response: HttpResponse): GyreError {
-  let problem: Record<string, unknown> = {};
+/** Empty unless the body is a JSON object. An error then carries only the status. */
+export function jsonOf({ body }: HttpResponse): Readonly<Record<string, unknown>> {
   try {
-    const parsed: unknown = JSON.parse(fromUtf8(response.body));
-    if (typeof parsed === "object" && parsed !== null) problem = parsed as Record<string, unknown>;
+    const parsed: unknown = JSON.parse(fromUtf8(body));
+    if (isObject(parsed)) return parsed as Record<string, unknown>;
   } catch {
-    // Not a problem document: the error carries only the status.
+    // Probably the page of a proxy.
   }
-  return new GyreError(response, problem);
+  return {};
+}
+
+export function errorOf(response: HttpResponse): GyreError {
+  return new GyreError(response, jsonOf(response));
 }

@@ -23,7 +23,7 @@ export function readGetResponse(
   resolve?: Resolver,
 ): GetResult {
   const { headers, status } = response;
-  const context = headers.get("gyre-context");
+  const context = contextOf(response);
   const contentType = headers.get("content-type") ?? "application/octet-stream";
   if (status === 404) {
     // A missing key is a result. A missing namespace, or a server that is not Gyre, is an error.
@@ -31,7 +31,7 @@ export function readGetResponse(
     if (error.wrongAddress || error.code !== "not_found") throw error;
     return { status: "missing", context };
   }
-  const etag = decodeEtag(headers.get("etag")) ?? "";
+  const etag = etagOf(response) ?? "";
   if (status === 300) {
     const read = readJson(response, numbers, "siblings") as { readonly siblings: WireSibling[] };
     const values = read.siblings.sort((a, b) => b.stamp - a.stamp).map(readSibling);
@@ -58,6 +58,14 @@ export function readGetResponse(
   };
 }
 
+function contextOf({ headers }: HttpResponse): string | null {
+  return headers.get("gyre-context");
+}
+
+function etagOf({ headers }: HttpResponse): string | null {
+  return decodeEtag(headers.get("etag"));
+}
+
 function numberOf({ headers }: HttpResponse, name: string): number | null {
   const text = headers.get(name);
   return text === null ? null : Number(text);
@@ -73,15 +81,15 @@ function revisionOf(response: HttpResponse): { readonly revision?: number } {
 function readKeyState(response: HttpResponse): Omit<AddResult, "value"> {
   return {
     revision: numberOf(response, "gyre-revision"),
-    etag: decodeEtag(response.headers.get("etag")),
+    etag: etagOf(response),
     expires: numberOf(response, "gyre-expires"),
   };
 }
 
 export function readWritten(response: HttpResponse): WriteResult {
   return {
-    context: response.headers.get("gyre-context"),
-    etag: decodeEtag(response.headers.get("etag")),
+    context: contextOf(response),
+    etag: etagOf(response),
     siblings: numberOf(response, "gyre-siblings") ?? 1,
     ...revisionOf(response),
   };
@@ -104,9 +112,9 @@ export function readTaken(response: HttpResponse, numbers: KeptNumbers): TakenVa
   return value && (Object.assign(value, revisionOf(response)) as TakenValue);
 }
 
-export function readUnchanged({ headers }: HttpResponse): Unchanged {
-  const etag = decodeEtag(headers.get("etag")) ?? "";
-  return { status: "unchanged", etag, context: headers.get("gyre-context") };
+export function readUnchanged(response: HttpResponse): Unchanged {
+  const etag = etagOf(response) ?? "";
+  return { status: "unchanged", etag, context: contextOf(response) };
 }
 
 /** `parse` reads the response like that of any get. Only siblings come as bytes, and not as a stream. */
@@ -127,14 +135,21 @@ export function readBatch(
   response: HttpResponse,
   numbers: KeptNumbers,
   operations: readonly BatchOperation[],
-): readonly BatchResult[] {
+): BatchResult[] {
   const { results } = readJson(response, numbers, "results") as { readonly results: BatchResult[] };
-  return results.map((result, i) => {
+  return results.map((result, i) =>
     // The refusal of a repeated write says nothing about its earlier attempt.
-    const isUncertain = response.isRepeat && result.error && operations[i]?.op !== "get";
-    const error = { ...result.error, indeterminate: true };
-    return new Result(isUncertain ? { ...result, error } : result, response);
-  });
+    resultOf(result, response, response.isRepeat && operations[i]?.op !== "get"),
+  );
+}
+
+export function resultOf(
+  fields: BatchResult,
+  response: HttpResponse,
+  isUncertain?: boolean,
+): BatchResult {
+  const error = { ...fields.error, indeterminate: true };
+  return new Result(isUncertain && fields.error ? { ...fields, error } : fields, response);
 }
 
 interface WireSibling {
@@ -156,14 +171,8 @@ function readSibling(sibling: WireSibling): GyreValue {
 }
 
 export function liveValues(result: GetResult): readonly GyreValue[] {
-  switch (result.status) {
-    case "found":
-      return [result.value];
-    case "missing":
-      return [];
-    case "siblings":
-      return result.values;
-  }
+  if (result.status === "found") return [result.value];
+  return result.status === "siblings" ? result.values : [];
 }
 
 /** Parses a JSON response. It must have an array named `list`, which rules out responses of other programs. */

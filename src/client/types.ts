@@ -1,11 +1,12 @@
 /** The client's public types. Options have the same names as in the HTTP API. */
 import type { KeptNumbers } from "../core/base/json-numbers.ts";
+import type { NamespaceKind } from "./errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
 import type { GyreValue, Readable } from "./value.ts";
-import type { GyreMirror, MirrorOptions, WatchEvent, WatchOptions } from "./watch/types.ts";
+import type { MirrorOptions, OpenMirror, WatchEvent, WatchOptions } from "./watch/types.ts";
 import type { ByteStream } from "./wire.ts";
 
-export type { GyreValue };
+export type { GyreValue, NamespaceKind };
 
 export interface ClientOptions {
   /**
@@ -52,6 +53,15 @@ export type Coalescer = (options: never) => unknown;
 export interface GyreClient {
   /** The namespace of calls that name none. */
   readonly namespace: string;
+  /** The timeout of calls that name none, in ms. */
+  readonly timeoutMs: number;
+  /** Needs the right `admin`. Rejects with the code `namespace_exists` or `kind_fixed` if the name is taken. */
+  createNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
+  /**
+   * Creates the namespace if it is missing, which needs the right `admin`. An existing one keeps its settings, and any
+   * token for it will do. Rejects with the code `kind_fixed` if it has another kind or window.
+   */
+  ensureNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */
   get(key: string, options: ConditionalReadOptions): Promise<GetResult | Unchanged>;
   /** Like all methods, rejects with GyreError or GyreConnectionError, and with TypeError for a wrong argument. */
@@ -81,11 +91,11 @@ export interface GyreClient {
   listPage(options?: ListOptions): Promise<ListPage>;
   /**
    * Yields the latest state of each key that changes, until `break` or `signal` ends it. Reconnects and fails over by
-   * itself. Throws if it cannot start, or if the request is refused for good (400, 401, 403, 404).
+   * itself. Throws if it cannot start, or if a node refuses it for good (400, 401, 403, 404).
    */
   watch(options?: WatchOptions): AsyncGenerator<WatchEvent, void, void>;
   /** A live local copy of the keys with this prefix. Resolves once it is complete. Close it when done. */
-  mirror(prefix: string, options?: MirrorOptions): Promise<GyreMirror>;
+  mirror(prefix: string, options?: MirrorOptions): Promise<OpenMirror>;
   /** Up to 1000 operations, each with its own result. In a plain namespace their keys must differ. */
   batch(
     operations: readonly BatchOperation[],
@@ -134,6 +144,45 @@ export interface CallOptions {
   /** Timeout in ms, retries and failover included. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
+}
+
+/** A replication factor, or one for each region. */
+export type Placement =
+  | { readonly n: number }
+  | { readonly regions: Readonly<Record<string, number>> };
+
+export interface NamespaceOptions extends Omit<CallOptions, "namespace"> {
+  /** Default: `plain`. It cannot change later. */
+  readonly kind?: NamespaceKind | undefined;
+  /** The length of a window. Creating a namespace of counters needs it, and it cannot change later. */
+  readonly windowSeconds?: number | undefined;
+  /** A placement policy, by name or spelled out. */
+  readonly policy?: string | Placement | undefined;
+  readonly conflict?: ConflictName | undefined;
+  readonly consistency?: ConsistencyName | undefined;
+  /** For puts without an expiry; 0 for never. */
+  readonly defaultTtlSeconds?: number | undefined;
+  readonly valueBytesMax?: number | undefined;
+  /** Lets HTTP caches keep values for this long. */
+  readonly maxAgeSeconds?: number | null | undefined;
+  /** Forbids sloppy quorums. */
+  readonly strict?: boolean | undefined;
+}
+
+/** A namespace with the settings that are in effect. */
+export interface Namespace {
+  readonly name: string;
+  readonly kind: NamespaceKind;
+  /** Only for counters. */
+  readonly windowSeconds?: number;
+  /** The name of its placement policy. */
+  readonly policy: string;
+  readonly conflict: ConflictName;
+  readonly consistency: ConsistencyName;
+  readonly defaultTtlSeconds: number;
+  readonly valueBytesMax: number;
+  readonly maxAgeSeconds: number | null;
+  readonly strict: boolean;
 }
 
 export interface ReadOptions extends CallOptions {

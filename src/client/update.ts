@@ -2,6 +2,8 @@
 import { checkCall, checkFunction, checkWrite } from "./checks.ts";
 import { GyreError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
+import { withInherited } from "./inherited.ts";
+import { fetchNamespace } from "./namespaces.ts";
 import type { Pacer } from "./request.ts";
 import { liveValues } from "./responses.ts";
 import type {
@@ -15,7 +17,6 @@ import type {
   UpdateOptions,
   UpdateResult,
 } from "./types.ts";
-import { fetchNamespace } from "./write-ids.ts";
 
 /** An update that returns null may have a `ttl` for its other outcome. The server refuses that on a delete. */
 const NO_EXPIRY = { ttl: undefined, expires: undefined };
@@ -29,24 +30,22 @@ export interface Updater {
 
 /** How update and updateJson differ. */
 interface Format<Given, Next> {
-  /** The conflict policy of the read. Undefined leaves it to the options or the namespace, as a get does. */
-  readonly conflict: "siblings" | undefined;
+  /** The conflict policy of the read. Its absence leaves it to the options or the namespace, as a get does. */
+  readonly conflict?: "siblings";
   /** Of a value that has no predecessor. */
-  readonly contentType: string | undefined;
+  readonly contentType?: string;
   decode(values: readonly GyreValue[]): Given;
   encode(next: Next): PutValue;
 }
 
 export const BYTES: Format<readonly GyreValue[], PutValue> = {
   conflict: "siblings",
-  contentType: undefined,
   decode: (values) => values,
   encode: (next) => next,
 };
 
 export function json<T>(): Format<T | undefined, T> {
   return {
-    conflict: undefined,
     contentType: "application/json",
     decode: ([value]) => value?.json<T>(),
     encode: (next) => JSON.stringify(next),
@@ -64,7 +63,7 @@ export async function updateKey<Given, Next>(
   checkWrite(options);
   checkCall(options);
   const { client, pacer } = updater;
-  const { namespace, signal, consistency, resolve, ifUnchanged, ...write } = options;
+  const { namespace, signal, consistency, resolve, ifUnchanged, ...write } = withInherited(options);
   const conflict = format.conflict ?? (resolve ? "siblings" : options.conflict);
   const leftMs = pacer.countdown(options.timeoutMs);
   const call = () => ({ namespace, signal, consistency, timeoutMs: leftMs() });

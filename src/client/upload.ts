@@ -1,5 +1,6 @@
 /** A value that is put from a stream. */
 
+import { isObject } from "./checks.ts";
 import type { HttpRequest } from "./http.ts";
 import { type ByteStream, type Bytes, toBytes } from "./wire.ts";
 
@@ -33,11 +34,7 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
 }
 
 export function isStream(value: unknown): value is ByteStream {
-  return (
-    typeof value === "object" &&
-    value !== null &&
-    ("getReader" in value || Symbol.asyncIterator in value)
-  );
+  return isObject(value) && ("getReader" in value || Symbol.asyncIterator in value);
 }
 
 export class Upload {

@@ -1,6 +1,6 @@
 /** Wire encodings: paths, headers and base64. */
 import { type KeptNumbers, parseJson } from "../core/base/json-numbers.ts";
-import { tagOf, wrongType } from "./checks.ts";
+import { cannotUse, tagOf, wrongType } from "./checks.ts";
 
 /** A Uint8Array over an ArrayBuffer, as Blob and fetch require, in a form that TypeScript before 5.7 accepts. */
 export type Bytes = ReturnType<typeof Uint8Array.of>;
@@ -28,7 +28,7 @@ export function namespacePath(route: string, namespace: string): string {
 export function keyTarget(base: string, key: string): string {
   if (typeof key !== "string") throw wrongType("a key", key, "a string");
   if (/\p{Surrogate}/u.test(key))
-    throw new TypeError("Cannot use a key with a lone surrogate: it has no UTF-8 form");
+    throw cannotUse("a key with a lone surrogate: it has no UTF-8 form");
   const segments = key.split("/");
   const isFragile = segments.some(
     (segment) => segment === "" || segment === "." || segment === "..",
@@ -59,8 +59,8 @@ export function decodeMetadata(header: string | null, kept: KeptNumbers): unknow
   return header === null ? undefined : parseJson(decodeURIComponent(header), kept);
 }
 
-/** The start of a Gyre ETag. */
-const TAG = /"[0-9a-f]{32}/;
+/** The start of a Gyre ETag: a hash, the revision of an atomic key, or the total and window of a counter. */
+const TAG = /"(?:[0-9a-f]{32}|-?[\d@]+\b)/;
 
 /** Restores the ETag. Compressing proxies weaken it (`W/"..."`) or extend it (`"...-gzip"`), which breaks If-Match. */
 export function decodeEtag(header: string | null): string | null {

@@ -5,15 +5,15 @@
 import { GyreError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
 import type { IssueClock } from "./issue-clock.ts";
+import { fetchNamespace } from "./namespaces.ts";
 import type { Pacer, Requester } from "./request.ts";
-import type { CallOptions } from "./types.ts";
 import { IS_BROWSER, type Outgoing, Upload } from "./upload.ts";
-import { fromUtf8, ISSUED, namespacePath, randomId } from "./wire.ts";
+import { ISSUED, randomId } from "./wire.ts";
 
 export const WRITE_ID = "gyre-write-id";
 
 /** A new issue time can be out of date again when it arrives. */
-const REDATES_MAX = 5;
+export const REDATES_MAX = 5;
 
 /** One write at a time uses a lane. A key keeps one receipt for each lane, however many writes it has carried. */
 interface Lane {
@@ -35,7 +35,12 @@ export class WriteIds {
   }
 
   /** A write that the caller has dated keeps its idempotency key and its time. */
-  async send(sender: Requester, namespace: string, request: Outgoing): Promise<HttpResponse> {
+  async send(
+    sender: Requester,
+    namespace: string,
+    request: Outgoing,
+    firstIssuedMs = this.clock.nowMs(),
+  ): Promise<HttpResponse> {
     const confirmAtomic: Outgoing["confirmAtomic"] = (timeoutMs, signal) =>
       fetchNamespace(this.#plain, namespace, { timeoutMs, signal }).then(
         ({ kind, endpoint }) => (kind === "atomic" ? endpoint : undefined),
@@ -48,7 +53,7 @@ export class WriteIds {
     const lane = this.#idle.pop() ?? { id: randomId(), sequence: 0 };
     const leftMs = this.#plain.countdown(request.timeoutMs);
     let { timeoutMs } = request;
-    let issuedMs = this.clock.nowMs();
+    let issuedMs = firstIssuedMs;
     lane.sequence++;
     try {
       for (let redated = 0; ; redated++) {
@@ -65,7 +70,7 @@ export class WriteIds {
           });
         } catch (error) {
           if (redated === REDATES_MAX || !mayRedate(request, error)) throw error;
-          issuedMs = Number(error.problem["horizonMs"]) + 1;
+          issuedMs = Number(error.horizonMs) + 1;
           this.clock.refused(error.problem);
           timeoutMs = leftMs();
         }
@@ -81,25 +86,4 @@ export class WriteIds {
 function mayRedate({ body }: Outgoing, error: unknown): error is GyreError {
   if (body instanceof Upload && !body.canReplay) return false;
   return error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
-}
-
-export async function fetchNamespace(
-  sender: Pick<Requester, "send">,
-  namespace: string,
-  { timeoutMs, signal }: CallOptions,
-): Promise<{
-  readonly endpoint: string;
-  readonly kind?: string;
-  readonly defaultTtlSeconds?: number;
-}> {
-  const { body, endpoint } = await sender.send({
-    method: "GET",
-    target: namespacePath("namespaces", namespace),
-    repeatable: true,
-    isGet: true,
-    accept: [200],
-    timeoutMs,
-    signal,
-  });
-  return { ...JSON.parse(fromUtf8(body)), endpoint };
 }

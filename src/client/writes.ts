@@ -1,6 +1,7 @@
 /** Encodes the options of writes, for single requests and for batches. */
 import { sizeOf } from "./attempt.ts";
-import { wrongType } from "./checks.ts";
+import { cannotUse, isObject, wrongType } from "./checks.ts";
+import { withInherited } from "./inherited.ts";
 import type { BatchOperation, PutValue, WriteOptions } from "./types.ts";
 import { type Outgoing, Upload } from "./upload.ts";
 import { ISSUED, randomId, toBase64, toBytes } from "./wire.ts";
@@ -13,6 +14,10 @@ const SHORT_BODY_BYTES = 256 * 1024;
 const STREAM_BYTES = 25 * 1024 * 1024;
 /** Whole milliseconds from 2001 to 2286, which rules out seconds and microseconds. */
 const ISSUED_MS = /^\d{13}$/;
+
+/** A class of operations may have other members, which the server would refuse. */
+const WRITE_FIELDS =
+  "op key value text by min max context ifMatch ifNoneMatch idempotencyKey sequence issuedMs ttl expires contentType metadata";
 
 /** The default timeout of a large put. Undefined for other writes. */
 export function longTimeoutMs(body: Outgoing["body"]): number | undefined {
@@ -34,7 +39,7 @@ function idempotencyKeyOf({
   issuedMs,
 }: Conditions): string | undefined {
   if (issuedMs !== undefined && !(idempotencyKey && ISSUED_MS.test(String(issuedMs))))
-    throw new TypeError("Cannot use issuedMs: want a time from Date.now(), and an idempotencyKey");
+    throw cannotUse("issuedMs: want a time from Date.now(), and an idempotencyKey");
   if (idempotencyKey !== undefined || (ifMatch ?? ifNoneMatch) === undefined) return idempotencyKey;
   return randomId();
 }
@@ -56,10 +61,11 @@ export function writeHeaders(options: WriteOptions): Record<string, string> {
 }
 
 /** The JSON form of an operation. The server refuses one that is malformed, and says which. */
-export function wireOperation(operation: BatchOperation): object {
-  if (typeof operation !== "object" || operation === null)
-    throw wrongType("an operation", operation, 'an object such as { op: "get", key }');
-  if (operation.op === "get") return operation;
+export function wireOperation(given: BatchOperation): object {
+  if (!isObject(given))
+    throw wrongType("an operation", given, 'an object such as { op: "get", key }');
+  if (given.op === "get") return withInherited(given, "op key");
+  const operation = withInherited(given, WRITE_FIELDS);
   const { issuedMs, ...fields } = operation;
   const keyed = { issued: issuedMs, ...fields, idempotencyKey: idempotencyKeyOf(operation) };
   if (keyed.op !== "put" || typeof keyed.value === "string") return keyed;

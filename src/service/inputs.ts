@@ -80,6 +80,8 @@ export interface ChangeFields extends WriteFields {
 }
 
 export interface ChangeInput extends KeyInput, ChangeFields {
+  /** Like `kind`, but null instead of a Refusal. */
+  readonly named?: ChangeFields["kind"] | null;
   /** Receives the rest of the request. Called after all checks, before anything is done. */
   finish?(): void | Promise<void>;
 }

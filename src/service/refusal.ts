@@ -45,6 +45,8 @@ export class Refusal extends Error {
   readonly extra: Readonly<Record<string, unknown>>;
   /** The missing namespace, for `namespace_not_found`. */
   namespace: string | null = null;
+  /** For `namespace_not_found`: the request, if a plain namespace might not serve it. */
+  neededFor: "add" | "touch" | "take" | "batch" | null = null;
 
   constructor(code: RefusalCode, message: string, extra: Refusal["extra"] = {}) {
     super(message);
@@ -91,6 +93,12 @@ export function notFormed(): Refusal {
 export function namespaceNotFound(namespace: string): Refusal {
   const refusal = new Refusal("namespace_not_found", `There is no namespace "${namespace}"`);
   refusal.namespace = namespace;
+  return refusal;
+}
+
+/** Notes what a missing namespace was needed for. */
+export function neededFor(refusal: Refusal, request: Refusal["neededFor"]): Refusal {
+  if (refusal.namespace !== null) refusal.neededFor = request;
   return refusal;
 }
 

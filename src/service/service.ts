@@ -39,7 +39,7 @@ import {
   type Written,
   writeOutcome,
 } from "./outcomes.ts";
-import { notFormed, type Refusal, refusalOf } from "./refusal.ts";
+import { neededFor, notFormed, type Refusal, refusalOf } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
 import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
@@ -183,7 +183,7 @@ export class Service {
       const done = await parts.resentAdds.change(request, input);
       return changeOutcome(parts, target, target.session, request, done);
     } catch (error) {
-      return refused(error);
+      return neededFor(refused(error), input.named ?? null);
     }
   }
 
@@ -201,7 +201,9 @@ export class Service {
   }
 
   batch<Result>(permit: Permit, input: BatchInput<Result>): Promise<BatchDone<Result> | Refusal> {
-    return runBatch(this.#parts, permit, input).catch(refused);
+    return runBatch(this.#parts, permit, input).catch((error) =>
+      neededFor(refused(error), "batch"),
+    );
   }
 
   /** REQUIRES: the read returned the sibling in this turn of the event loop. The caller must close a reader. */

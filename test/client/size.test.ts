@@ -5,8 +5,7 @@ import { buildSync } from "esbuild";
 
 const ROOT = resolve(import.meta.dirname, "../..");
 
-/** The gzipped size of these exports. */
-function shippedBytes(contents: string): number {
+function minified(contents: string): Uint8Array {
   // For no platform in particular: an import of a runtime's module or of a package would fail here.
   const { outputFiles } = buildSync({
     stdin: { contents, resolveDir: `${ROOT}/src/client` },
@@ -18,13 +17,19 @@ function shippedBytes(contents: string): number {
   });
   const code = outputFiles[0]?.contents ?? new Uint8Array();
   expect(code.length).toBeGreaterThan(10_000);
-  return gzipSync(code, { level: 9 }).length;
+  return code;
+}
+
+/** The gzipped size of these exports. */
+function shippedBytes(contents: string): number {
+  return gzipSync(minified(contents), { level: 9 }).length;
 }
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships less than 13.75 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThan(13.75 * 1024);
+test("a bundler ships less than 15.25 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThan(15.25 * 1024);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(39_290);
 });
 
 test("coalescing adds less than 4 KiB", () => {

@@ -49,7 +49,8 @@ function sentenceOf(error: GyreError): string {
   if (code.startsWith("http_"))
     return `${endpoint} responded with ${status}, and not like a Gyre node`;
   if (code !== "namespace_not_found") return message;
-  // The advice after the colon is meant for HTTP clients.
+  // Without a command, the advice after the colon is meant for HTTP clients.
   const [fact = ""] = message.split(":");
-  return `${fact}: see \`gyre namespace list\`, or create it with \`gyre namespace create\``;
+  const command = /`gyre namespace create.*?`/.exec(message)?.[0] ?? "`gyre namespace create`";
+  return `${fact}: see \`gyre namespace list\`, or create it with ${command}`;
 }

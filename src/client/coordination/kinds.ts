@@ -1,7 +1,7 @@
 /** Tells the user of a lock or a rate limiter that its namespace is of the wrong kind. */
 import { GyreError } from "../errors.ts";
+import { fetchNamespace } from "../namespaces.ts";
 import type { CallOptions, GyreClient } from "../types.ts";
-import { fetchNamespace } from "../write-ids.ts";
 
 export type Kind = "atomic" | "counters";
 

@@ -1,17 +1,21 @@
 /** A local copy of a key range, kept current by a watch. */
-import { checkCall, checkFunction, checkList, checkType, wrongType } from "../checks.ts";
+import { cannotUse, checkCall, checkFunction, checkList, checkType, wrongType } from "../checks.ts";
+import { disposable } from "../disposal.ts";
 import { GyreMirrorError } from "../errors.ts";
+import { withInherited } from "../inherited.ts";
 import { onAbort, unlessAborted } from "../signals.ts";
 import type { GyreValue } from "../types.ts";
 import { MirroredValue } from "./mirrored-value.ts";
-import type { GyreMirror, MirrorOptions, WatchEvent, WatchPut } from "./types.ts";
-import { BEAT_SECONDS, type WatchContext, watch } from "./watch.ts";
+import type { GyreMirror, MirrorOptions, OpenMirror, WatchEvent, WatchPut } from "./types.ts";
+import { BEAT_SECONDS, type Renewal, type WatchContext, watch } from "./watch.ts";
 
 const MIRROR_BYTES_DEFAULT = 64 * 1024 * 1024;
 /** Roughly what the objects of one key take, so that many small keys reach the bound too. */
 const ENTRY_OVERHEAD_BYTES = 512;
 /** Enough to notice a silent server and to resume at another one before reads throw. */
 const BEATS_UNTIL_STALE = 5;
+
+const NEVER = Number.NEGATIVE_INFINITY;
 
 interface Entry {
   /** Undefined if the value is too large for the stream. */
@@ -26,23 +30,27 @@ export async function openMirror(
   context: WatchContext,
   prefix: string,
   options: MirrorOptions,
-): Promise<GyreMirror> {
+): Promise<OpenMirror> {
   if (typeof prefix !== "string") throw wrongType("prefix", prefix, "a string");
   checkList(options);
   checkCall(options);
   for (const name of ["maxStaleMs", "maxBytes", "beat"] as const) {
     checkType(name, options[name], "number");
     if (!((options[name] ?? 1) > 0))
-      throw new TypeError(`Cannot use ${options[name]} as ${name}: want a number above 0`);
+      throw cannotUse(`${options[name]} as ${name}: want a number above 0`);
   }
   const mirror = new Mirror(context, prefix, options);
   try {
-    await mirror.reaches(-Number.MAX_VALUE);
+    await mirror.reaches(NEVER);
   } catch (error) {
     await mirror.closed;
     throw options.signal?.reason ?? error;
   }
-  return mirror;
+  return disposable(mirror, () => {
+    mirror.close();
+    // Reads and `closed` have reported an earlier failure.
+    return mirror.closed.catch(() => undefined);
+  });
 }
 
 /** A healthy mirror ages by up to a beat and a second. Under a tighter bound, reads would throw now and then. */
@@ -52,8 +60,8 @@ function beatOf({ beat, maxStaleMs }: MirrorOptions): number | undefined {
     beat ?? Math.min(BEAT_SECONDS, Math.floor(maxStaleMs / 1000 / BEATS_UNTIL_STALE) || 1);
   const healthyMs = seconds * 1000 + 1000;
   if (maxStaleMs > healthyMs) return seconds;
-  throw new TypeError(
-    `Cannot use ${maxStaleMs} as maxStaleMs: want a number above ${healthyMs}, a beat and a second`,
+  throw cannotUse(
+    `${maxStaleMs} as maxStaleMs: want a number above ${healthyMs}, a beat and a second`,
   );
 }
 
@@ -67,32 +75,39 @@ class Mirror implements GyreMirror {
   readonly #listeners = new Set<(key: string) => void>();
   /** Called after each `sync`, and at the end. */
   readonly #waiters = new Set<() => void>();
+  readonly #renewal: Renewal = {};
+  /** When `synced` was last called. */
+  #wantedMs = NEVER;
   #ended: GyreMirrorError | undefined;
   /** What reads see. */
   #entries = new Map<string, Entry>();
   /** What events change. From a `reset` to the next `sync` it is a map of its own. */
   #incoming = this.#entries;
   #incomingBytes = 0;
-  #timeMs = Number.NEGATIVE_INFINITY;
-  #monotonicMs = Number.NEGATIVE_INFINITY;
+  #timeMs = NEVER;
+  #monotonicMs = NEVER;
 
   constructor(context: WatchContext, prefix: string, options: MirrorOptions) {
     this.#prefix = prefix;
     this.#nowMs = context.world.nowMs;
     this.#maxStaleMs = options.maxStaleMs;
     this.#maxBytes = options.maxBytes ?? MIRROR_BYTES_DEFAULT;
-    const { namespace, retries, onRetry } = options;
-    const events = watch(context, {
-      namespace,
-      beat: beatOf(options),
-      retries,
-      onRetry,
-      prefix,
-      signal: this.#stop.signal,
-      state: true,
-      values: true,
-      expiries: false,
-    });
+    const { namespace, retries, onRetry } = withInherited(options);
+    const events = watch(
+      context,
+      {
+        namespace,
+        beat: beatOf(options),
+        retries,
+        onRetry,
+        prefix,
+        signal: this.#stop.signal,
+        state: true,
+        values: true,
+        expiries: false,
+      },
+      this.#renewal,
+    );
     this.closed = this.#follow(events).finally(onAbort(options.signal, () => this.close()));
     // Reads report the failure too, so a program need not handle this promise.
     this.closed.catch(() => undefined);
@@ -138,12 +153,14 @@ class Mirror implements GyreMirror {
 
   async synced(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
     checkCall(options);
-    await this.reaches(this.#nowMs(), options.signal);
+    this.#wantedMs = this.#nowMs();
+    this.#renewal.renew?.();
+    await this.reaches(this.#wantedMs, options.signal);
   }
 
   /** Resolves at the next `sync` that names a later time. */
   async reaches(monotonicMs: number, signal?: AbortSignal): Promise<void> {
-    let check = (): void => undefined;
+    let check: () => void = () => undefined;
     const reached = new Promise<void>((resolve, reject) => {
       check = () => {
         if (this.#ended) reject(this.#ended);
@@ -202,6 +219,7 @@ class Mirror implements GyreMirror {
       this.#timeMs = event.timeMs;
       this.#publish();
       for (const check of this.#waiters) check();
+      if (this.#monotonicMs <= this.#wantedMs) this.#renewal.renew?.();
     } else this.#set(event.key, event.type === "put" ? this.#entryOf(event) : undefined);
   }
 

@@ -1,3 +1,4 @@
+import { isObject } from "../checks.ts";
 import type { GyreValue } from "../types.ts";
 import type { Bytes } from "../wire.ts";
 
@@ -38,7 +39,7 @@ export class MirroredValue implements GyreValue {
 function deepFreeze(root: unknown): unknown {
   const all = [root];
   for (const each of all) {
-    if (typeof each !== "object" || each === null) continue;
+    if (!isObject(each)) continue;
     for (const child of Object.values(Object.freeze(each))) all.push(child);
   }
   return root;

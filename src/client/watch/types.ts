@@ -1,4 +1,5 @@
 /** The public types of `watch` and `mirror`. */
+import type { Disposes } from "../disposal.ts";
 import type { GyreConnectionError, GyreError } from "../errors.ts";
 import type { GyreValue } from "../value.ts";
 
@@ -102,10 +103,13 @@ export interface GyreMirror {
   readonly ageMs: number;
   /** Calls `listener` after a key was put, deleted or found expired. The result removes the listener. */
   onChange(listener: (key: string) => void): () => void;
-  /** Resolves once the mirror has every write acknowledged before this call: within about two beats, if healthy. */
+  /** Resolves once the mirror has every write acknowledged before this call. It reconnects to learn that at once. */
   synced(options?: { readonly signal?: AbortSignal | undefined }): Promise<void>;
   /** Resolves after `close`. Rejects if the mirror ends for good, as when its token is revoked. */
   readonly closed: Promise<void>;
   /** Ends the connection. Reads throw from now on. */
   close(): void;
 }
+
+/** What `client.mirror` returns: `await using` closes it. */
+export type OpenMirror = GyreMirror & Disposes;

@@ -1,8 +1,16 @@
 /** A watch that outlives its connections: it resumes from the last `sync`, at whichever server works. */
 import type { KeptNumbers } from "../../core/base/json-numbers.ts";
 import { checkCall, checkFunction, checkList, checkType } from "../checks.ts";
+import { disposable } from "../disposal.ts";
 import { createEndpoints } from "../endpoints.ts";
-import { GyreConnectionError, GyreError, retryAfterMs } from "../errors.ts";
+import {
+  adviseKind,
+  GyreConnectionError,
+  GyreError,
+  isFromGyre,
+  type NamespaceKind,
+  retryAfterMs,
+} from "../errors.ts";
 import type { RequesterOptions } from "../request.ts";
 import { onAbort, unlessAborted } from "../signals.ts";
 import { namespacePath, withQuery } from "../wire.ts";
@@ -19,27 +27,39 @@ const RECONNECT_CAP_MS = 5_000;
 export interface WatchContext extends RequesterOptions {
   readonly namespace: string;
   readonly numbers: KeptNumbers;
+  /** For the error if the namespace is missing. */
+  kindOf?(namespace: string): NamespaceKind;
+}
+
+/** Lets a mirror ask for a current `sync`. A node sends one as soon as a resumed watch has caught up. */
+export interface Renewal {
+  /**
+   * Set by the watch. Replaces the connection, unless that has yet to deliver a current `sync`: frequent calls would
+   * otherwise never let it.
+   */
+  renew?: () => void;
 }
 
 type Events = AsyncGenerator<WatchEvent, void, void>;
 type Failure = GyreError | GyreConnectionError;
 
-export function watch(context: WatchContext, options: WatchOptions): Events {
+export function watch(context: WatchContext, options: WatchOptions, renewal: Renewal = {}): Events {
   const stop = new AbortController();
-  const events = untilStopped(context, options, stop);
+  const events = untilStopped(context, options, stop, renewal);
   const finish = events.return.bind(events);
   // A generator's own `return` would wait behind a pending `next`, which is for ever while no server is up.
   events.return = (value) => {
     stop.abort();
     return finish(value);
   };
-  return events;
+  return disposable(events, () => events.return());
 }
 
 async function* untilStopped(
   context: WatchContext,
   options: WatchOptions,
   stop: AbortController,
+  renewal: Renewal,
 ): Events {
   checkList(options);
   checkCall(options);
@@ -49,12 +69,13 @@ async function* untilStopped(
   if (options.onRetry) checkFunction("onRetry", options.onRetry);
   const stopSignal = onAbort(options.signal, () => stop.abort());
   try {
-    for await (const event of reconnecting(context, options, stop.signal)) {
+    for await (const event of reconnecting(context, options, stop.signal, renewal)) {
       if (stop.signal.aborted) return;
       yield event;
     }
   } catch (error) {
-    if (!stop.signal.aborted) throw error;
+    if (!stop.signal.aborted)
+      throw adviseKind(error, context.kindOf?.(options.namespace ?? context.namespace));
   } finally {
     stopSignal();
   }
@@ -64,6 +85,7 @@ async function* reconnecting(
   context: WatchContext,
   options: WatchOptions,
   signal: AbortSignal,
+  renewal: Renewal,
 ): Events {
   const { world } = context;
   const { prefix, key, state, values, beat, expiries } = options;
@@ -78,16 +100,33 @@ async function* reconnecting(
   /** The servers that failed in this round, and the number of rounds, since the last progress. */
   const failed = new Map<string, Failure>();
   let rounds = 0;
+  /** Returns how long the servers ask to wait. Throws if no attempt is left. */
+  const noteFailure = (endpoint: string, error: Failure): number => {
+    failed.set(endpoint, error);
+    const failures = [...failed.values()];
+    if (--attemptsLeft <= 0 && failed.size === endpoints.length) throw finalError(failures);
+    options.onRetry?.(error);
+    if (failed.size < endpoints.length) return 0;
+    failed.clear();
+    rounds++;
+    return Math.min(RECONNECT_CAP_MS, ...failures.map(retryAfterMs));
+  };
+  /** The server of a connection that was renewed. It works, whereas one before it in the list may hang. */
+  let kept: string | undefined;
   for (;;) {
-    const endpoint = endpoints.find((each) => !failed.has(each)) as string;
+    const endpoint: string = kept ?? (endpoints.find((each) => !failed.has(each)) as string);
+    kept = undefined;
     const sentMs = world.nowMs();
     let hasProgressed = false;
     // Without an id the server starts from now, and cannot know that this leaves a gap.
     let hasGap = hasYielded && !lastEventId && !state;
     let pauseMs = 0;
+    const cut = new AbortController();
+    const stopSignal = onAbort(signal, () => cut.abort());
+    renewal.renew = () => hasProgressed && lastEventId && cut.abort();
     try {
-      const connection = { ...context, endpoint, target, lastEventId, silenceMs, signal };
-      for await (const event of connect(connection)) {
+      const connection = { ...context, endpoint, target, lastEventId, silenceMs };
+      for await (const event of connect({ ...connection, signal: cut.signal })) {
         if (hasGap) yield { type: "reset" };
         hasGap = false;
         if (event.type === "reset") lastEventId = undefined;
@@ -106,26 +145,35 @@ async function* reconnecting(
       }
       if (!hasProgressed) throw new GyreConnectionError(endpoint, { cause: "the stream ended" });
     } catch (error) {
-      if (signal.aborted || !isTransient(error)) throw error;
-      failed.set(endpoint, error);
-      const failures = [...failed.values()];
-      if (--attemptsLeft <= 0 && failed.size === endpoints.length) throw finalError(failures);
-      options.onRetry?.(error);
-      if (failed.size === endpoints.length) {
-        pauseMs = Math.min(RECONNECT_CAP_MS, ...failures.map(retryAfterMs));
-        failed.clear();
-        rounds++;
+      if (!cut.signal.aborted) {
+        if (!isTransient(error)) throw error;
+        pauseMs = noteFailure(endpoint, error);
       }
+    } finally {
+      stopSignal();
+    }
+    if (signal.aborted) return;
+    if (cut.signal.aborted) {
+      kept = endpoint;
+      continue;
     }
     pauseMs += world.chance() * Math.min(RECONNECT_CAP_MS, RECONNECT_BASE_MS * 2 ** rounds);
     await unlessAborted(world.sleep(pauseMs, signal), signal);
   }
 }
 
-/** A server without the route counts too: during an upgrade the next one may have it, also behind the same proxy. */
+/**
+ * Only a node's own refusal is final, and no page of a proxy. A server without the route is transient too: during an
+ * upgrade the next one may have it, also behind the same proxy.
+ */
 function isTransient(error: unknown): error is Failure {
   if (!(error instanceof GyreError)) return error instanceof GyreConnectionError;
-  return error.wrongAddress || error.status >= 500 || [408, 429].includes(error.status);
+  return (
+    !isFromGyre(error.problem) ||
+    error.wrongAddress ||
+    error.status >= 500 ||
+    [408, 429].includes(error.status)
+  );
 }
 
 /** A node's refusal says more than a server that is down. A missing route is the cause only if all lack it. */

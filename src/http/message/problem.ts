@@ -93,8 +93,23 @@ export function badRequest(detail: string): HttpProblem {
 }
 
 /** A 503 that is worth a retry. */
-export function unavailable(detail: string): HttpProblem {
-  return new HttpProblem("unavailable", detail, { headers: RETRY_AFTER });
+export function unavailable(detail: string, extra: HttpProblem["extra"] = {}): HttpProblem {
+  return new HttpProblem("unavailable", detail, { extra, headers: RETRY_AFTER });
+}
+
+function creationAdvice(namespace: string, neededFor: Refusal["neededFor"]): string {
+  const command = `gyre namespace create ${namespace}`;
+  const request = `PUT /v1/namespaces/${namespace}`;
+  if (neededFor === null || neededFor === "batch") {
+    // A batch is refused before its operations are read.
+    const note = neededFor === null ? "" : ". Add, touch and take need `--kind atomic`";
+    return `: create it with \`${command}\` or ${request}${note}`;
+  }
+  const note =
+    neededFor === "add"
+      ? ". Counters with a window need `--kind counters --window-seconds 60` instead"
+      : "";
+  return `: create it with \`${command} --kind atomic\` or ${request} {"kind":"atomic"}${note}`;
 }
 
 /** Translates a refusal of the service. */
@@ -109,7 +124,7 @@ export function problemOf(cause: HttpProblem | Refusal): HttpProblem {
       headers: { allow: PLAIN_KEY_METHODS },
     });
   }
-  const advice = namespace === null ? "" : `: create it with PUT /v1/namespaces/${namespace}`;
+  const advice = namespace === null ? "" : creationAdvice(namespace, cause.neededFor);
   return new HttpProblem(code === "key_too_long" ? "uri_too_long" : code, message + advice, {
     extra,
     headers: isTransient ? RETRY_AFTER : {},

@@ -117,14 +117,14 @@ export function namespacePaths(): Json {
         tag,
         summary: "Create a namespace, or change its settings",
         description:
-          "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation.",
+          "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation. With `If-None-Match: *`, an existing namespace is left as it is.",
         parameters: ["ns"],
         body: json("NamespaceSettings"),
         responses: {
           200: response("Changed.", json("Namespace")),
           201: response("Created.", json("Namespace")),
         },
-        problems: [400, 403, 409, 413, 415, 500, 503],
+        problems: [400, 403, 409, 412, 413, 415, 500, 503],
       }),
       delete: operation({
         id: "deleteNamespace",

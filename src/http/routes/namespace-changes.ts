@@ -11,6 +11,8 @@ import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 /** A placement policy, by name or spelled out. */
 export type PolicyChoice = { readonly name: string } | PlacementPolicy;
 
+const UNDECIDED = { indeterminate: true };
+
 /** False if it existed. */
 export async function createNamespace(
   deps: HttpDeps,
@@ -33,7 +35,10 @@ export async function createNamespace(
     case "invalid":
       throw badRequest(outcome.reason);
     case "unavailable":
-      throw unavailable(`The namespace may or may not have been created: ${outcome.reason}`);
+      throw unavailable(
+        `The namespace may or may not have been created: ${outcome.reason}`,
+        UNDECIDED,
+      );
   }
 }
 
@@ -44,7 +49,10 @@ export async function storeSettings(
 ): Promise<void> {
   const change = changeSettings(settings, patch);
   if ((await deps.settings.set(entry.id, change)) === "stored") return;
-  throw unavailable("A majority of the storage nodes has not stored the settings yet: retry");
+  throw unavailable(
+    "A majority of the storage nodes has not stored the settings yet: retry",
+    UNDECIDED,
+  );
 }
 
 export async function deleteNamespace(deps: HttpDeps, name: string): Promise<void> {

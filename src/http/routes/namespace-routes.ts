@@ -95,7 +95,7 @@ export class NamespaceRoutes {
     return respond(req, 200, headers, `${JSON.stringify(namespaceJson(document, view))}\n`);
   }
 
-  /** Creates the namespace, or changes only the settings that the body names. */
+  /** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
   async #put(req: HttpRequest): Promise<Response> {
     parseQuery(req.query, []);
     const { deps } = this.#parts;
@@ -113,6 +113,8 @@ export class NamespaceRoutes {
     await deps.refreshLayout();
     const document = this.#document();
     const existing = document.namespaces.find((entry) => entry.name === name);
+    const mustBeNew = req.headers.get("if-none-match") === "*";
+    if (mustBeNew && existing !== undefined) throw exists(name);
     const kind = kindAsked(kindName, windowSeconds, existing);
     if (existing !== undefined && !isSameKind(existing, kind)) {
       throw new HttpProblem("kind_fixed", kindIsFixed(existing));
@@ -122,6 +124,7 @@ export class NamespaceRoutes {
     let isNew = false;
     if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy);
     else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
+    if (mustBeNew && !isNew) throw exists(name);
     const view = await deps.service.findNamespace(name);
     // This also announces a new namespace. A node that missed it would keep using a deleted one of that name.
     if (existing === undefined || Object.keys(patch).length > 0) {
@@ -155,6 +158,11 @@ export class NamespaceRoutes {
     await deleteNamespace(this.#parts.deps, name);
     return emptyResponse(req, 204, { ...plainHeaders(req, null), ...this.#tokensFor(name) });
   }
+}
+
+function exists(name: string): HttpProblem {
+  const detail = `The namespace "${name}" exists, which If-None-Match rules out. Nothing was changed`;
+  return new HttpProblem("precondition_failed", detail, { extra: { reason: "exists" } });
 }
 
 /** The kind that a body asks for. A field that it omits stays as it is. */

@@ -137,18 +137,20 @@ test("after the clock is set forward, a new connection makes the age right again
   expect([mirror.ageMs, script.asked]).toEqual([0, ["a", "a 2"]]);
 });
 
-test("synced waits for a sync that names a later time, an abort or the end", async () => {
-  const { stream, mirror, pass } = await open([]);
+test("synced reconnects, and waits for a sync that names a later time, an abort or the end", async () => {
+  const { script, stream, second, mirror, pass } = await open([]);
   pass(1_000);
   let isSynced = false;
   void mirror.synced().then(() => {
     isSynced = true;
   });
-  await stream.send(sync("2", 999));
+  await script.advance();
+  expect([script.asked, stream.isCancelled]).toEqual([["a", "a 1"], true]);
+  await second.send(sync("2", -1));
   expect(isSynced).toBe(false);
   pass(10);
-  await stream.send(sync("3", 1_001));
-  expect(isSynced).toBe(true);
+  await second.send(put("f:a", "mine"), sync("3", 1));
+  expect([isSynced, mirror.getText("f:a"), script.asked.length]).toEqual([true, "mine", 2]);
   await expect(mirror.synced({ signal: AbortSignal.abort(new Error("enough")) })).rejects.toThrow(
     "enough",
   );
@@ -156,6 +158,68 @@ test("synced waits for a sync that names a later time, an abort or the end", asy
   mirror.close();
   await expect(pending).rejects.toMatchObject({ code: "closed" });
 });
+
+test("calls of synced share a reconnect, at the server that works, and none is answered by an older one", async () => {
+  const [second, third] = [new Stream(), new Stream()];
+  const script = new Script([new Error("down"), new Stream(RESET, sync("1")), second, third]);
+  const mirror = await script.client.mirror("f:");
+  // Any backoff would now outlast the test.
+  script.chance = 1;
+  const done: string[] = [];
+  for (const name of ["early", "late", "later"]) {
+    await script.advance(10);
+    void mirror.synced().then(() => done.push(name));
+    await script.advance();
+  }
+  expect(script.asked).toEqual(["a", "b", "b 1"]);
+  await second.send(sync("2", 5));
+  await script.advance();
+  expect([done, script.asked.slice(3)]).toEqual([["early"], ["b 2"]]);
+  await third.send(sync("3", 5));
+  expect([done, script.asked.length]).toEqual([["early", "late", "later"], 4]);
+  mirror.close();
+});
+
+test("synced does not interrupt the state that follows a reset", async () => {
+  const { script, stream, mirror, pass } = await open([]);
+  await stream.send(RESET, put("f:a", "1"));
+  const synced = mirror.synced();
+  pass(10);
+  await script.advance();
+  await stream.send(sync("2", 10));
+  await synced;
+  expect([script.asked, mirror.keys()]).toEqual([["a"], ["f:a"]]);
+  mirror.close();
+});
+
+test("await using closes a mirror and ends a watch, also after a failure", async () => {
+  const streams = [1, 2, 3].map(() => new Stream(RESET, sync("1")));
+  const { client } = new Script(streams);
+  {
+    await using _mirror = await client.mirror("f:");
+    await using events = client.watch();
+    await events.next();
+    await using _failed = await client.mirror("f:");
+    await streams[2]?.send(frame("end", problem(401, "unauthorized")));
+  }
+  expect(streams.map(({ isCancelled }) => isCancelled)).toEqual([true, true, true]);
+});
+
+test.each([400, 401, 403, 404, 410])(
+  "a proxy's page with the status %d does not end a mirror, and a node's refusal does",
+  async (status) => {
+    const [first, last] = [new Stream(RESET, put("f:a", "on"), sync("1")), new Stream(sync("2"))];
+    const html = new Response("<h1>Reloading</h1>", { status });
+    const json = Response.json({ type: "about:blank", code: "forbidden" }, { status });
+    const script = new Script([first, html, json, last, refusal(status, "own")]);
+    const mirror = await script.client.mirror("f:");
+    await first.break();
+    for (let i = 0; i < 3; i++) await script.advance();
+    expect([script.asked.length, mirror.getText("f:a")]).toEqual([4, "on"]);
+    await last.break();
+    expect(await mirror.closed.catch((error) => error.code)).toBe("own");
+  },
+);
 
 test("a value too large for the stream is neither missing nor its older self", async () => {
   const { stream, mirror } = await open([]);

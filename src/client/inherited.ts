@@ -1,0 +1,15 @@
+/**
+ * A copy of options that can be spread. A spread alone would lose those of a prototype, and the getters and methods of
+ * a class. With `names`, separated by spaces, only these are inherited.
+ */
+export function withInherited<T extends object>(options: T, names?: string): T {
+  const copy = { ...options };
+  for (let owner = options; owner; owner = Object.getPrototypeOf(owner))
+    for (const name of (names?.split(" ") ?? Object.getOwnPropertyNames(owner)) as (keyof T)[]) {
+      // This also skips `constructor` and all that Object.prototype has.
+      const value = name in copy ? undefined : options[name];
+      if (value !== undefined)
+        copy[name] = typeof value === "function" ? value.bind(options) : value;
+    }
+  return copy;
+}

@@ -1,0 +1,106 @@
+/** Looks up and creates namespaces. */
+import { checkType, fieldsOf } from "./checks.ts";
+import { adviseKind, GyreError, kindFlags, ownError, type NamespaceKind } from "./errors.ts";
+import type { HttpResponse } from "./http.ts";
+import { withInherited } from "./inherited.ts";
+import { errorOf, jsonOf, type Pacer, type Requester } from "./request.ts";
+import type { CallOptions, Namespace, NamespaceOptions } from "./types.ts";
+import { fromUtf8, namespacePath } from "./wire.ts";
+
+/** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
+export async function inNamespace(
+  sent: Promise<HttpResponse>,
+  kind: NamespaceKind,
+): Promise<HttpResponse> {
+  try {
+    const response = await sent;
+    if (response.status === 404 && fromUtf8(response.body).includes('"namespace_not_found"'))
+      throw errorOf(response);
+    return response;
+  } catch (error) {
+    throw adviseKind(error, kind);
+  }
+}
+
+export async function fetchNamespace(
+  sender: Pick<Requester, "send">,
+  namespace: string,
+  { timeoutMs, signal }: CallOptions,
+): Promise<Namespace & { readonly endpoint: string }> {
+  const response = await sender.send({
+    method: "GET",
+    target: namespacePath("namespaces", namespace),
+    repeatable: true,
+    isGet: true,
+    accept: [200],
+    timeoutMs,
+    signal,
+  });
+  return { ...readNamespace(response), endpoint: response.endpoint };
+}
+
+function readNamespace(response: HttpResponse): Namespace {
+  const read = jsonOf(response);
+  if (!(read["name"] ?? read["kind"])) throw errorOf(response);
+  // Nodes up to version 0.2.0 have only plain namespaces, and do not say so.
+  return { kind: "plain", ...read } as Namespace;
+}
+
+/** Looks before it writes: any token of the namespace may look, and a PUT alone would change its settings. */
+export async function makeNamespace(
+  sender: Requester & Pacer,
+  name: string,
+  options: NamespaceOptions,
+  mayExist: boolean,
+): Promise<Namespace> {
+  checkType("a namespace", name ?? null, "string");
+  fieldsOf(options, '{ kind: "atomic" }');
+  const { timeoutMs, signal, kind = "plain", ...settings } = withInherited(options);
+  const { windowSeconds } = settings;
+  const leftMs = sender.countdown(timeoutMs);
+  const call = () => ({ timeoutMs: leftMs(), signal });
+  const look = () => fetchNamespace(sender, name, call());
+  let isRepeat: boolean | undefined;
+  let found = await look().catch((error: GyreError) => {
+    if (error?.code === "namespace_not_found") return error;
+    throw error;
+  });
+  if (found instanceof GyreError) {
+    const response = await sender.send({
+      method: "PUT",
+      target: namespacePath("namespaces", name),
+      headers: { "content-type": "application/json", "if-none-match": "*" },
+      // Nodes up to version 0.2.0 refuse the field `kind`.
+      body: JSON.stringify({ ...settings, kind: kind === "plain" ? undefined : kind }),
+      repeatable: true,
+      accept: [200, 201, 403, 412],
+      ...call(),
+    });
+    if (response.status === 201) return readNamespace(response);
+    if (response.status === 403) {
+      const { problem, message } = errorOf(response);
+      adviseKind(found, kind, windowSeconds);
+      throw new GyreError(response, { ...problem, detail: `${message}. ${found.message}` });
+    }
+    ({ isRepeat } = response);
+    found = await look();
+  }
+  const { endpoint, ...namespace } = found;
+  const refusal = (code: string, detail: string): GyreError =>
+    ownError(409, endpoint, {
+      code,
+      detail: `The namespace "${name}" ${detail}`,
+      indeterminate: isRepeat,
+    });
+  const window = namespace.windowSeconds;
+  if (namespace.kind !== kind || (windowSeconds ?? window) !== window) {
+    const detail = `was created with ${kindFlags(namespace.kind, window)}: want ${kindFlags(kind, windowSeconds)}`;
+    throw refusal("kind_fixed", detail);
+  }
+  // An attempt that failed halfway may have created the namespace without its settings.
+  const lacks = ([setting, value]: [string, unknown]): boolean =>
+    setting !== "policy" && value !== undefined && value !== namespace[setting as keyof Namespace];
+  if (isRepeat ? Object.entries(settings).some(lacks) : !mayExist)
+    throw refusal("namespace_exists", isRepeat ? "has other settings" : "exists");
+  return namespace;
+}
