@@ -33,7 +33,8 @@ export const EXCUSES = {
   },
   "no other clock": {
     page: PROMISES,
-    sentence: "A node that hears no other clock uses its own for plain keys and counters.",
+    sentence:
+      "A node that hears no other clock uses its own for plain keys and counters. A single node whose clock is set back keeps its previous time for a minute.",
     accepts: "an expiry of a plain key or counter that is off by that clock's error",
   },
   "stamp from the future": {

@@ -3,6 +3,7 @@
  * nodes' time can have been off during an interval. Times are true wall times, in ms since 1970.
  */
 import {
+  CLOCK_JUMP_HOLD_MS,
   CLOCK_SAMPLE_LIFE_MS,
   GOSSIP_TIMEOUT_MS,
 } from "../../../src/cluster/members/cluster-limits.ts";
@@ -13,8 +14,15 @@ import type { GyreNode } from "../../../src/node.ts";
 import type { ExcuseName } from "../excuses.ts";
 import type { Ledger } from "../ledger.ts";
 import type { SimOptions } from "../options.ts";
+import type { RingBook } from "../ring/ring-book.ts";
 import type { SimNode } from "../sim-node.ts";
-import { type Deviation, deviationOf, type HeardClock, type TimeErrors } from "./heard-clocks.ts";
+import {
+  aloneAmong,
+  type Deviation,
+  deviationOf,
+  type HeardClock,
+  type TimeErrors,
+} from "./heard-clocks.ts";
 
 /** The part of the world that this module needs. */
 interface World {
@@ -22,6 +30,7 @@ interface World {
   readonly clock: Clock;
   readonly nodes: readonly SimNode[];
   readonly ledger: Pick<Ledger, "keys">;
+  readonly ring?: Pick<RingBook, "newest"> | null;
   count(event: string): void;
   excuse(name: ExcuseName, operation: number | string): void;
 }
@@ -48,6 +57,10 @@ interface Sample extends HeardClock {
 interface Listener {
   readonly samples: Map<SimNode, Sample>;
   wasMisled: boolean;
+  /** The error of the node's own clock at the last review. */
+  ownMs: number;
+  /** Errors that the clock of a single node had before it was set back. The node may keep them for a while. */
+  kept: Sample[];
   episode?: Episode;
   timer?: Timer;
 }
@@ -86,7 +99,12 @@ export class ClockBook {
 
   /** Follows the samples of a new process. */
   booted(node: SimNode, { clocks }: Pick<GyreNode, "clocks">): void {
-    const listener: Listener = { samples: new Map(), wasMisled: false };
+    const listener: Listener = {
+      samples: new Map(),
+      wasMisled: false,
+      ownMs: node.jumpedMs,
+      kept: [],
+    };
     this.#listeners.set(node, listener);
     const observe = clocks.observe.bind(clocks);
     clocks.observe = (id, wallMs, sentMs) => {
@@ -251,6 +269,20 @@ export class ClockBook {
     return [own, ...samples.filter(({ untilMs }) => untilMs > nowMs)];
   }
 
+  #keptBy(node: SimNode, listener: Listener): readonly Sample[] {
+    const { clock, nodes, ring } = this.#world;
+    const nowMs = clock.wallMs();
+    const isAlone = (ring?.newest?.document.members.length ?? nodes.length) === 1;
+    if (isAlone && listener.ownMs !== 0 && node.jumpedMs < listener.ownMs) {
+      // The hold begins when the node next reads its clock, which it does at least once in each round of gossip.
+      const untilMs = nowMs + CLOCK_JUMP_HOLD_MS + this.#world.options.gossipIntervalMs;
+      listener.kept.push({ wrongByMs: listener.ownMs, widthMs: 0, untilMs });
+    }
+    listener.ownMs = node.jumpedMs;
+    listener.kept = listener.kept.filter(({ untilMs }) => untilMs > nowMs);
+    return listener.kept;
+  }
+
   /** Begins a new episode if the clocks that the node hears have changed. */
   #review(node: SimNode): void {
     const listener = this.#listeners.get(node);
@@ -260,11 +292,15 @@ export class ClockBook {
     const heard = this.#heardBy(node);
     const isAnyWrong = heard.some(({ wrongByMs }) => wrongByMs !== 0);
     listener.timer?.cancel();
-    if (isAnyWrong && heard.length > 1) {
-      const nextMs = Math.min(...heard.map(({ untilMs }) => untilMs));
+    const kept = this.#keptBy(node, listener);
+    if ((isAnyWrong && heard.length > 1) || kept.length > 0) {
+      const nextMs = Math.min(...[...heard, ...kept].map(({ untilMs }) => untilMs));
       listener.timer = clock.after(Math.ceil(nextMs - nowMs), () => this.#review(node));
     }
-    const deviation = deviationOf(heard, listener.wasMisled);
+    const deviation =
+      heard.length === 1 && kept.length > 0
+        ? aloneAmong([...heard, ...kept])
+        : deviationOf(heard, listener.wasMisled);
     const name = JSON.stringify(deviation);
     if (name === listener.episode?.name) return;
     if (listener.episode) listener.episode.untilMs = nowMs;

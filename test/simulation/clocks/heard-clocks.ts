@@ -53,3 +53,9 @@ export function deviationOf(heard: readonly HeardClock[], wasMisled: boolean): D
     excused: { ...late, endAheadMs: aheadMs, startBehindMs: behindMs },
   };
 }
+
+/** A single node whose clock has been set back may use any of these times. REQUIRES: one of them is wrong. */
+export function aloneAmong(times: readonly HeardClock[]): Deviation {
+  const wrong = times.filter(({ wrongByMs }) => wrongByMs !== 0);
+  return { ...deviationOf(wrong, true), excuse: "no other clock" };
+}
