@@ -70,6 +70,12 @@ export const EXCUSES = {
     sentence: "idempotency keys that an atomic key remembers",
     accepts: "a 503 for a new key without sequence or issue time, in the chaos tests",
   },
+  "receipts from a clock that was ahead": {
+    page: ATOMIC,
+    sentence:
+      "Receipts that start late also end late, so a key that is full of them refuses undated writes for that long.",
+    accepts: "a 503 `overloaded` after healing, in worlds whose ledgers hold only a few receipts",
+  },
   "owner not upgraded": {
     page: "docs/operations/upgrading.md",
     sentence:

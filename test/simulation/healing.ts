@@ -10,6 +10,8 @@ import { FORM_LIMIT_MS, membersNotUp, untilReady } from "./forming.ts";
 import type { KeyState } from "./key-state.ts";
 import { copiesOf } from "./ring/owner-sets.ts";
 import { ringComesToRest } from "./ring/rest.ts";
+import { RECEIPTS_MAX } from "../../src/core/base/limits.ts";
+import type { ExcuseName } from "./excuses.ts";
 import { majority, STRICT_READ, type Terms } from "./terms.ts";
 import type { Workload } from "./workload/workload.ts";
 import type { World } from "./world.ts";
@@ -80,11 +82,13 @@ async function tryStrictly(
 ): Promise<string[]> {
   const refused: string[] = [];
   let open = 0;
-  const begin = (what: string): ((response: KeyResponse | null) => void) => {
+  const begin = (what: string, key?: KeyState): ((response: KeyResponse | null) => void) => {
     open++;
     return (response) => {
       open--;
-      if (response === null || response.status >= 500) refused.push(what);
+      if (response?.code === "overloaded" && mayBeFullOfReceipts(world, key)) {
+        world.excuse("receipts from a clock that was ahead", what);
+      } else if (response === null || response.status >= 500) refused.push(what);
     };
   };
   for (const key of keys) {
@@ -97,11 +101,19 @@ async function tryStrictly(
       workload.read({ key, node, terms, onResponse });
     }
     const node = owners[0] as number;
-    const onResponse = begin(`put ${key.name} at ${node}`);
+    const onResponse = begin(`put ${key.name} at ${node}`, key);
     workload.write({ kind: "put", key, node, known: null, terms, onResponse });
   }
   await world.clock.runUntil(() => open === 0, 20_000, "the strict operations after healing end");
   return refused;
+}
+
+/** Only the tiny ledgers of some worlds can fill up, and only a time outside the promise keeps them full. */
+function mayBeFullOfReceipts({ clocks, kinds, options }: World, key?: KeyState): boolean {
+  if (key?.kind !== "atomic" || options.kinds?.receipts.max === RECEIPTS_MAX) return false;
+  const aheadMs = (excuses: Set<ExcuseName> | null): number =>
+    clocks.errors("atomic", excuses)(0, kinds.wallMs).startAheadMs;
+  return aheadMs(new Set()) > aheadMs(null);
 }
 
 export function strictTermsOf(key: KeyState): Terms {
