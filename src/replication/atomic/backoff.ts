@@ -17,7 +17,8 @@ export function contentionMs(
   let roundTripMs = ROUND_TRIP_MIN_MS;
   for (const owner of owners.all) {
     if (owner === r.self || r.membership.liveness(owner) !== "up") continue;
-    const measuredMs = Math.min(r.membership.roundTripMs(owner), r.patienceMaxMs(owner));
+    // The measured round trip of a paused owner is its pause. A third of the cap is about three fast responses.
+    const measuredMs = Math.min(r.membership.roundTripMs(owner), r.patienceMaxMs(owner) / 3);
     roundTripMs = Math.max(roundTripMs, measuredMs);
   }
   return r.env.random.below(Math.ceil(2 * Math.min(roundTripMs, ROUND_TRIP_MAX_MS)) + 1);

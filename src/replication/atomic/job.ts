@@ -60,6 +60,8 @@ export class Job implements Waiting {
   setbacks = 0;
   /** The owners that it was passed to. Each is tried once before any is tried again. */
   tried: readonly NodeId[] = [];
+  /** A pass has taken too long. */
+  wasKeptWaiting = false;
   /** Of the last lost round. */
   acks: AckCounts | null = null;
   isOver = false;

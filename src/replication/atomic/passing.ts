@@ -10,6 +10,8 @@ import type { Job, JobOutcome } from "./job.ts";
 import { decodePassOutcome, encodePass, PASS } from "./pass-message.ts";
 import { type RoundDeps, seemsUp } from "./round.ts";
 
+/** To an owner, and from there to the first owner. */
+export const HOPS_MAX = 2;
 /** The receiver may pass it on again, wait for a running round, take a term and write. */
 const PATIENCE_FACTOR = 4;
 
@@ -30,7 +32,8 @@ export class Passing {
       layoutVersion: route.layout.version,
       key,
       id: this.#idPrefix + (++this.#passes).toString(36),
-      hops: hops + 1,
+      // An owner has let this job wait, and the receiver would pass it to the same one.
+      hops: job.wasKeptWaiting ? HOPS_MAX : hops + 1,
       insists: job.setbacks > 0,
       isBulk,
       operation,
@@ -41,7 +44,10 @@ export class Passing {
     const waiting: Waiting = {
       position: NO_POSITION,
       dueMs: nowMs + patienceMs,
-      tick: () => moveOn(),
+      tick: () => {
+        job.wasKeptWaiting = true;
+        moveOn();
+      },
     };
     const moveOn = (): void => {
       if (waiting.position === NO_POSITION) return;

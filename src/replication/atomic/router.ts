@@ -7,16 +7,13 @@ import type { Needs } from "../replica/context.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { setbackMs } from "./backoff.ts";
 import type { Job } from "./job.ts";
-import { Passing } from "./passing.ts";
+import { HOPS_MAX, Passing } from "./passing.ts";
 import { Proposer, type ProposerHost } from "./proposer.ts";
 import { type RoundDeps, seemsUp } from "./round.ts";
 import { Terms } from "./terms.ts";
 import { ownRow } from "./vote.ts";
 
 export type AtomicDeps = RoundDeps & Needs<"clockIsOff">;
-
-/** To an owner, and from there to the first owner. */
-const HOPS_MAX = 2;
 
 export class Router implements ProposerHost {
   readonly single: AtomicDeps;
