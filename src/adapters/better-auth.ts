@@ -16,14 +16,29 @@ export interface SecondaryStorage {
   delete(key: string): Promise<void>;
 }
 
+/** better-auth's list of a user's sessions. It revokes only the sessions that it finds there. */
+const SESSION_LIST = "active-sessions-";
+
 /** Needs an atomic namespace. The default prefix is `auth:`. @throws TypeError for wrong options. */
 export function createSecondaryStorage(options: SecondaryStorageOptions): SecondaryStorage {
-  const keys = new AtomicKeyspace(options, "auth:", "better-auth's data");
+  const keys = new AtomicKeyspace(options, {
+    entryPoint: "gyre/better-auth",
+    defaultPrefix: "auth:",
+    contents: "better-auth's data",
+  });
   return {
     get: async (key) => (await keys.getText(key)) ?? null,
     getAndDelete: async (key) => (await keys.take(key)) ?? null,
-    increment: async (key, ttl) => (await keys.increment(key, ttl * 1000)).value,
-    set: async (key, value, ttl) => await keys.set({ key, value, ttlMs: ttlMsOfSeconds(ttl) }),
-    delete: (key) => keys.delete(key),
+    increment: async (key, ttl) => (await keys.increment(await keys.nameOf(key), ttl * 1000)).value,
+    set: async (key, value, ttl) => {
+      await keys.set({ key, value, ttlMs: ttlMsOfSeconds(ttl) }).catch(async (error) => {
+        // better-auth only logs a failure to update the user in a session, which would then keep its old role.
+        if (!String(key).startsWith(SESSION_LIST)) await keys.discard(key);
+        throw error;
+      });
+    },
+    delete: async (key) => {
+      await keys.delete(key);
+    },
   };
 }

@@ -19,7 +19,7 @@ const NATIVE_STATUSES: ReadonlySet<unknown> = new Set([404, 409, 422]);
  * @throws TypeError for wrong options.
  */
 export function createKVNamespace(options: KVNamespaceOptions): GyreKVNamespace {
-  const connection = connect(options);
+  const connection = connect(options, "gyre/cloudflare");
   const { client, namespace } = connection;
   return {
     async get(key: unknown, as?: unknown) {

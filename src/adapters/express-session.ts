@@ -1,12 +1,28 @@
 /** The entry point of gyre/express-session. */
 import { checkType, wrongType } from "../client/checks.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
-import { type KeyspaceOptions, type Stored, textOf } from "./keyspace/keyspace.ts";
+import { isTooLarge } from "./keyspace/failures.ts";
+import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
+import { Logouts, type SessionRequest } from "./keyspace/logouts.ts";
+import type { Stored } from "./keyspace/values.ts";
+import { logError } from "./keyspace/warnings.ts";
 
 export type SessionStoreOptions = KeyspaceOptions & {
-  /** Seconds that an unused session is kept if its cookie has no expiry. Default: one day. */
-  readonly ttl?: number | undefined;
+  /**
+   * Seconds that an unused session is kept if its cookie has no expiry. Default: one day. A function decides for every
+   * session, whatever its cookie says.
+   */
+  readonly ttl?: number | TtlOf["ttl"] | undefined;
+  /** Only a save renews a session's expiry. */
+  readonly disableTouch?: boolean | undefined;
+  /** Sessions are kept until they are destroyed. */
+  readonly disableTTL?: boolean | undefined;
 };
+
+/** A method, so that a function of the application's own session type fits. */
+interface TtlOf {
+  ttl(session: SessionData): number;
+}
 
 export interface SessionData {
   readonly cookie: { readonly expires?: Date | string | null | undefined };
@@ -14,11 +30,11 @@ export interface SessionData {
 
 type Callback<Result = void> = (error: unknown, result?: Result) => void;
 
-/** Without a callback, a write reports its failure as the store's `error` event. */
+/** Without a callback, a failure is the store's `error` event, or goes to console.error if nobody listens. */
 export interface SessionStore {
   /** The type Data is not checked. */
   get<Data = SessionData>(id: string, callback: Callback<Data | null>): void;
-  /** Does nothing for a session that was loaded from the store, and has been destroyed or has expired since. */
+  /** Does nothing for a session that its request has loaded or saved, and that has been destroyed or has expired since. */
   set(id: string, session: SessionData, callback?: Callback): void;
   /** Renews the expiry, if the session still exists. */
   touch(id: string, session: SessionData, callback?: Callback): void;
@@ -34,6 +50,7 @@ export interface BaseStore {
   emit(event: string, error: unknown): unknown;
 }
 
+const ENTRY_POINT = "gyre/express-session";
 const DEFAULT_TTL_SECONDS = 86_400;
 
 /**
@@ -47,31 +64,38 @@ export function createSessionStore<Base extends BaseStore>(
 ): Base & SessionStore {
   if (typeof host?.Store !== "function")
     throw wrongType("the first argument", host, "the express-session module");
-  const keys = new AtomicKeyspace(options, "session:", "sessions");
-  const { ttl = DEFAULT_TTL_SECONDS } = options;
-  checkType("ttl", ttl, "number");
-  if (ttl <= 0) throw new RangeError(`Cannot use ${ttl} as ttl: want a positive number of seconds`);
-  const ttlMsOf = ({ cookie }: SessionData): number =>
-    cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : ttl * 1000;
-
+  const keys = new AtomicKeyspace(options, {
+    entryPoint: ENTRY_POINT,
+    defaultPrefix: "session:",
+    options: ["ttl", "disableTouch", "disableTTL"],
+    contents: "sessions",
+  });
+  const ttlMsOf = lifetimeOf(options);
+  const isTouched = !(options.disableTouch || options.disableTTL);
+  const followsCookie = typeof options.ttl !== "function";
   const store = new (host.Store as new () => Base)();
-  const loadedIds = trackLoaded(store);
-  const emitError: Callback<unknown> = (error) => error && store.emit("error", error);
-  const run = <Result>(act: () => Promise<Result>, callback: Callback<Result> = emitError) => {
+  const logouts = new Logouts(keys);
+  observe(store, logouts);
+  const run = <Result>(act: () => Promise<Result>, given: Callback<Result> | undefined) => {
+    const callback: Callback<Result> =
+      typeof given === "function" ? given : (error) => error && report(store, error);
     act().then((result) => callback(null, result), callback);
   };
   const methods: SessionStore = {
     get: <Data>(id: string, callback: Callback<Data | null>) =>
-      run(async () => parseSession<Data>(await keys.get(id)), callback),
+      run(async () => parseSession<Data>(await keys.get(id), followsCookie), callback),
     set: (id, session, callback) =>
       run(async () => {
         const entry = { key: id, value: JSON.stringify(session), ttlMs: ttlMsOf(session) };
-        // A request that was under way during a logout must not bring the session back.
-        await (loadedIds.get(session) === id ? keys.replace(entry) : keys.set(entry));
+        await logouts.save(session, entry).catch(async (error) => {
+          // The response has usually been sent, and no later save could bring the stored session up to date either.
+          if (isTooLarge(error)) await keys.discard(id);
+          throw error;
+        });
       }, callback),
     touch: (id, session, callback) =>
-      run(async () => await keys.touch(id, ttlMsOf(session)), callback),
-    destroy: (id, callback) => run(() => keys.delete(id), callback),
+      run(async () => (isTouched ? await keys.touch(id, ttlMsOf(session)) : undefined), callback),
+    destroy: (id, callback) => run(() => logouts.destroy(id), callback),
     all: (callback) =>
       run(async () => {
         const sessions = [];
@@ -89,23 +113,59 @@ export function createSessionStore<Base extends BaseStore>(
   return Object.assign(store, methods);
 }
 
-function parseSession<Data>(stored: Stored | undefined): Data | null {
+/** A session's TTL in ms. @throws TypeError or RangeError for wrong options. */
+function lifetimeOf(options: SessionStoreOptions): (session: SessionData) => number {
+  const { ttl = DEFAULT_TTL_SECONDS, disableTTL } = options;
+  if (typeof ttl !== "function") {
+    checkType("ttl", ttl, "number");
+    if (ttl <= 0)
+      throw new RangeError(`Cannot use ${ttl} as ttl: want a positive number of seconds`);
+  }
+  const ttlMsOf = (session: SessionData): number => {
+    if (typeof ttl === "function") return ttl(session) * 1000;
+    const expires = session.cookie?.expires;
+    return expires ? new Date(expires).getTime() - Date.now() : ttl * 1000;
+  };
+  return (session) => {
+    const ttlMs = ttlMsOf(session);
+    return disableTTL && ttlMs > 0 ? Number.POSITIVE_INFINITY : ttlMs;
+  };
+}
+
+function report(store: BaseStore, error: unknown): void {
+  try {
+    if (store.emit("error", error)) return;
+  } catch {
+    // An emitter throws an error that nobody listens for, which would end the process.
+  }
+  logError(ENTRY_POINT, "a call without a callback failed", error);
+}
+
+function parseSession<Data>(stored: Stored | undefined, followsCookie: boolean): Data | null {
   if (stored === undefined) return null;
   const session = JSON.parse(textOf(stored.bytes));
   // A touch renews only the key. With the cookie's old expiry, `req.session.save()` would end a live session.
-  if (session.cookie?.expires && stored.expires !== null)
+  if (followsCookie && session.cookie?.expires && stored.expires !== null)
     session.cookie.expires = new Date(stored.expires * 1000).toISOString();
   return session;
 }
 
-/** The id of each session that was built from stored data. express-session makes new ones without `createSession`. */
-function trackLoaded(store: BaseStore): WeakMap<object, string> {
-  const ids = new WeakMap<object, string>();
+/** Tells `logouts` of each session that express-session builds from stored data, or generates. */
+function observe(store: BaseStore, logouts: Logouts): void {
   const createSession = store.createSession.bind(store);
   store.createSession = (request, data) => {
     const session = createSession(request, data);
-    ids.set(session, request.sessionID);
+    logouts.noteLoaded(request.sessionID, session);
     return session;
   };
-  return ids;
+  // The middleware assigns `generate` when it is given the store.
+  let observed: ((request: SessionRequest) => void) | undefined;
+  Object.defineProperty(store, "generate", {
+    configurable: true,
+    enumerable: true,
+    get: () => observed,
+    set: (generate: (request: SessionRequest) => void) => {
+      observed = (request) => logouts.noteGenerated(request, () => generate.call(store, request));
+    },
+  });
 }

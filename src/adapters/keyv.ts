@@ -4,6 +4,7 @@
  */
 import { wrongType } from "../client/checks.ts";
 import { type Entry, Keyspace, type KeyspaceOptions } from "./keyspace/keyspace.ts";
+import { warnOnce } from "./keyspace/warnings.ts";
 
 export type KeyvStoreOptions = KeyspaceOptions;
 export type { Keyv5Store, Keyv6Store };
@@ -18,17 +19,45 @@ export function createKeyv5Store(options: KeyvStoreOptions): Keyv5Store {
   return new Keyv5Store(options);
 }
 
+const ENTRY_POINT = "gyre/keyv";
+
 abstract class Store {
-  /** Keyv's namespace, which Keyv sets. It becomes part of each key, and is unrelated to Gyre's namespace. */
-  namespace: string | undefined = undefined;
   protected readonly keys: Keyspace;
+  protected readonly errorListeners: ((error: unknown) => void)[] = [];
+  #namespace: string | undefined;
+  /** For each instance that has set a namespace, its position among the subscribers. */
+  readonly #named = new Set<number>();
 
   constructor(options: KeyvStoreOptions) {
-    this.keys = new Keyspace(options, "keyv:");
+    this.keys = new Keyspace(options, { entryPoint: ENTRY_POINT, defaultPrefix: "keyv:" });
+  }
+
+  /** Keyv's namespace, which Keyv sets. It becomes part of each key, and is unrelated to Gyre's namespace. */
+  get namespace(): string | undefined {
+    return this.#namespace;
+  }
+
+  set namespace(namespace: string | undefined) {
+    const instance = this.errorListeners.length;
+    const isOfAnother = this.#named.size > 0 && !this.#named.has(instance);
+    if (isOfAnother && namespace !== this.#namespace) warnOfSharing(this.#namespace, namespace);
+    if (instance > 0) this.#named.add(instance);
+    this.#namespace = namespace;
+  }
+
+  /** Each Keyv instance subscribes once, just before it sets its namespace. */
+  on(event: string, listener: (error: unknown) => void): this {
+    if (event === "error") this.errorListeners.push(listener);
+    return this;
+  }
+
+  /** Whether an instance has set no namespace, and so uses that of another. */
+  protected get hasUnnamedInstance(): boolean {
+    return this.#named.size > 0 && this.errorListeners.length > this.#named.size;
   }
 
   async has(key: string): Promise<boolean> {
-    return (await this.keys.get(this.scoped(key))) !== undefined;
+    return (await this.keys.stat(this.scoped(key))) !== undefined;
   }
 
   async hasMany(keys: readonly string[]): Promise<boolean[]> {
@@ -84,6 +113,15 @@ abstract class Store {
   }
 }
 
+/** A call does not say which instance made it, so the store cannot keep them apart. With distinct keys they work. */
+function warnOfSharing(one: string | undefined, other: string | undefined): void {
+  const [first, second] = [one, other].map((namespace) => JSON.stringify(namespace ?? ""));
+  warnOnce(
+    ENTRY_POINT,
+    `one store serves the namespaces ${first} and ${second}, which therefore share their entries: give each Keyv its own store`,
+  );
+}
+
 const ASYNC = { exists: true, methodType: "async" } as const;
 
 class Keyv6Store extends Store {
@@ -129,6 +167,11 @@ class Keyv6Store extends Store {
   async deleteMany(keys: readonly string[]): Promise<boolean[]> {
     return await this.deleteEach(keys);
   }
+
+  protected override scoped(key: string): string {
+    if (this.hasUnnamedInstance) warnOfSharing(this.namespace, undefined);
+    return super.scoped(key);
+  }
 }
 
 /** Sent as a TTL, because the server refuses a time that has passed on the way, or by its own clock. */
@@ -142,19 +185,13 @@ const VERBATIM = "=";
 class Keyv5Store extends Store {
   /** Keyv 5 iterates only over stores whose dialect is on its fixed list. */
   readonly opts = { dialect: "etcd", url: "" };
-  readonly #errorListeners: ((error: unknown) => void)[] = [];
-
-  on(event: string, listener: (error: unknown) => void): this {
-    if (event === "error") this.#errorListeners.push(listener);
-    return this;
-  }
 
   async get<Value = string>(key: string): Promise<Value | undefined> {
     try {
       return (await this.keys.getText(this.scoped(key))) as Value | undefined;
     } catch (error) {
       // Keyv 5 turns a failed get into a miss without an event, which would hide an outage.
-      for (const listener of this.#errorListeners) listener(error);
+      for (const listener of this.errorListeners) listener(error);
       throw error;
     }
   }

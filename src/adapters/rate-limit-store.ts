@@ -1,6 +1,11 @@
 /** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
-import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
+import type { AddResult } from "../client/types.ts";
+import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
+import { allowUnmet } from "./keyspace/failures.ts";
 import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
+import { ttlOption } from "./keyspace/ttl.ts";
+import { warnOnce } from "./keyspace/warnings.ts";
+import { countApart, counterName } from "./keyspace/windows.ts";
 
 export type RateLimitStoreOptions = KeyspaceOptions;
 
@@ -26,15 +31,35 @@ export interface RateLimitStore {
 
 /** The latest time that a Date can hold, for a window without an end. */
 const NEVER_MS = 8.64e15;
+/** How far this machine's clock may be behind the nodes' before a window seems too long. */
+const CLOCK_ERROR_MS = 60_000;
+const ENTRY_POINT = "gyre/rate-limit-store";
+
+/** The windows of this process's limiters, by namespace and prefix. */
+const windowsByPrefix = new Map<string, Set<number>>();
 
 /**
- * Needs an atomic namespace. Each limiter needs its own store and prefix; the default is `rate-limit:`.
+ * Needs an atomic namespace. Each limiter needs its own store. The default prefix is `rate-limit:`.
  * @throws TypeError for wrong options.
  */
 export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitStore {
-  const keys = new AtomicKeyspace(options, "rate-limit:", "rate limits");
+  const keys = new AtomicKeyspace(options, {
+    entryPoint: ENTRY_POINT,
+    defaultPrefix: "rate-limit:",
+    contents: "rate limits",
+  });
+  const { connection } = keys;
+  const { client, namespace } = connection;
+  const place = JSON.stringify([namespace, keys.prefix]);
+  const windows = windowsByPrefix.get(place) ?? new Set();
+  windowsByPrefix.set(place, windows);
   let windowMs: number | undefined;
   // Keys are converted to strings, because key generators often return a numeric user id.
+  const nameOf = async (key: string): Promise<string> => {
+    const name = await keys.nameOf(String(key));
+    if (windows.size < 2 || windowMs === undefined) return name;
+    return await counterName(connection, name, windowMs);
+  };
   return {
     prefix: keys.prefix,
     localKeys: false,
@@ -44,20 +69,50 @@ export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitS
           "Cannot use one store for two windows: give each its own store and prefix",
         );
       windowMs = limiter.windowMs;
+      if (windowMs > 0) windows.add(windowMs);
     },
     get: async (key) => {
-      const stored = await keys.get(String(key));
+      const stored = await keys.values.read(await nameOf(key));
       return stored && hitsOf(Number(textOf(stored.bytes)), stored.expires);
     },
     increment: async (key) => {
       if (windowMs === undefined) throw new TypeError("Cannot count before init({ windowMs })");
-      const { value, expires } = await keys.increment(String(key), windowMs);
+      const ownMs = windowMs;
+      checkWindow(ownMs);
+      const name = await keys.nameOf(String(key));
+      const count = (counter: string) => countHit(keys, counter, ownMs);
+      const { value, expires } = await (windows.size < 2
+        ? count(name)
+        : countApart(connection, name, ownMs, count));
       return hitsOf(value, expires);
     },
-    decrement: (key) => keys.decrement(String(key)),
-    resetKey: (key) => keys.delete(String(key)),
+    // It stops at zero, and so never creates a counter, which would have no expiry.
+    decrement: async (key) => {
+      await client.add(await nameOf(key), -1, { namespace, min: 0 }).catch(allowUnmet);
+    },
+    resetKey: async (key) => {
+      await client.delete(await nameOf(key), { namespace });
+    },
     resetAll: () => keys.clear(),
   };
+}
+
+async function countHit(keys: AtomicKeyspace, name: string, windowMs: number): Promise<AddResult> {
+  const { client, namespace } = keys.connection;
+  const counted = await keys.increment(name, windowMs);
+  const ttl = ttlOption(windowMs);
+  if (ttl === 0) return counted;
+  if (counted.expires === null) {
+    // Another program has made the counter, as by an add of -1 after the window's end. It would refuse for ever.
+    const touched = await client.touch(name, { namespace, ttl });
+    return { ...counted, expires: touched?.expires ?? (Date.now() + windowMs) / 1000 };
+  }
+  if (counted.expires * 1000 > Date.now() + windowMs + CLOCK_ERROR_MS)
+    warnOnce(
+      ENTRY_POINT,
+      `a counter with the prefix ${JSON.stringify(keys.prefix)} outlasts the windowMs of ${windowMs}. If another program limits the same keys, give each its own prefix`,
+    );
+  return counted;
 }
 
 function hitsOf(totalHits: number, expires: number | null): Hits {

@@ -1,13 +1,21 @@
 /** The entry point of gyre/unstorage: a driver for unstorage, and with it for Nitro, Nuxt and Astro. */
 import { checkFunction } from "../client/checks.ts";
 import type { GyreClient, PutValue } from "../client/types.ts";
+import { type Bytes, fromBase64, fromUtf8, toBytes } from "../client/wire.ts";
 import { type ChangeListener, followChanges } from "./keyspace/changes.ts";
-import { type Entry, Keyspace, type KeyspaceOptions } from "./keyspace/keyspace.ts";
+import { type Entry, Keyspace, type KeyspaceOptions, TEXT_TYPE } from "./keyspace/keyspace.ts";
 import { ttlMsOfSeconds } from "./keyspace/ttl.ts";
+import type { Stored } from "./keyspace/values.ts";
+import { logError } from "./keyspace/warnings.ts";
 
 export type DriverOptions = KeyspaceOptions & {
   /** In seconds, for writes that give none. 0 means never. Default: the namespace's. */
   readonly ttl?: number | undefined;
+  /**
+   * Stores values above 64 KiB in an atomic namespace too. Off by default, because earlier releases of the driver
+   * would read such an item as empty.
+   */
+  readonly largeValues?: boolean | undefined;
   /** Called if a watch ends for good, as when its token is revoked, or a listener throws. Default: console.error. */
   readonly onWatchError?: ((error: unknown) => void) | undefined;
 };
@@ -39,9 +47,21 @@ export interface Driver {
   dispose(): void;
 }
 
+const ENTRY_POINT = "gyre/unstorage";
+/** How unstorage stores raw items in drivers without raw methods, such as that for Redis. */
+const ENCODED = "base64:";
+/** The content type of raw bytes that only look encoded. */
+const LITERAL_TYPE = "application/octet-stream; literal=true";
+
 /** The default prefix is `unstorage:`. @throws TypeError or RangeError for wrong options. */
 export function createDriver(options: DriverOptions): Driver {
-  const keys = new Keyspace(options, "unstorage:");
+  const keys = new Keyspace(options, {
+    entryPoint: ENTRY_POINT,
+    defaultPrefix: "unstorage:",
+    // Nitro passes the driver's name along with its options.
+    options: ["ttl", "onWatchError", "largeValues", "driver", "base"],
+    writesChunks: Boolean(options?.largeValues),
+  });
   // Other drivers' word. If it were ignored, two mounts would share their items.
   if ("base" in options) throw new TypeError("Gyre's driver has no option base: use prefix");
   const defaultTtlMs = ttlMsOfSeconds(options.ttl);
@@ -51,23 +71,25 @@ export function createDriver(options: DriverOptions): Driver {
     key,
     value,
     ttlMs: ttlMsOfSeconds(given?.ttl) ?? defaultTtlMs,
+    contentType:
+      typeof value !== "string" && looksEncoded(toBytes(value)) ? LITERAL_TYPE : undefined,
   });
   const setItem: Driver["setItemRaw"] = async (...item) => await keys.set(entryOf(...item));
   return {
     name: "gyre",
     flags: { ttl: true },
     getInstance: () => keys.connection.client,
-    hasItem: async (key) => (await keys.get(key)) !== undefined,
+    hasItem: async (key) => (await keys.stat(key)) !== undefined,
     getItem: async (key) => (await keys.getText(key)) ?? null,
-    getItemRaw: async (key) => (await keys.get(key))?.bytes ?? null,
+    getItemRaw: async (key) => rawOf(await keys.get(key)),
     getItems: async (items) => {
       const texts = await keys.getTexts(items.map(({ key }) => key));
       return items.map(({ key }, index) => ({ key, value: texts[index] ?? null }));
     },
     getMeta: async (key) => {
-      const stored = await keys.get(key);
+      const stored = await keys.stat(key);
       if (stored === undefined) return null;
-      const size = stored.bytes.length;
+      const { size } = stored;
       if (stored.expires === null) return { size };
       // Never 0, which would mean no expiry if it were passed to setItem.
       return { size, ttl: Math.max(1, Math.ceil(stored.expires - Date.now() / 1000)) };
@@ -76,7 +98,11 @@ export function createDriver(options: DriverOptions): Driver {
     setItemRaw: setItem,
     setItems: async (items) =>
       await keys.setMany(items.map((item) => entryOf(item.key, item.value, item.options))),
-    removeItem: (key) => keys.delete(key),
+    removeItem: async (key) => {
+      // Finds the item's chunks, so that they are deleted with it.
+      if (options.largeValues) await keys.stat(key);
+      await keys.delete(key);
+    },
     getKeys: async (base) => {
       const all: string[] = [];
       for await (const page of keys.keys(base)) all.push(...page);
@@ -85,6 +111,20 @@ export function createDriver(options: DriverOptions): Driver {
     clear: (base) => keys.clear(base),
     ...watches(keys, options.onWatchError ?? logWatchError),
   };
+}
+
+function looksEncoded(bytes: Bytes): boolean {
+  return fromUtf8(bytes.subarray(0, ENCODED.length)) === ENCODED;
+}
+
+/** Decodes a raw item that was imported from a driver without raw methods. */
+function rawOf(stored: Stored | undefined): Bytes | null {
+  if (stored === undefined) return null;
+  const { bytes, contentType } = stored;
+  if (contentType === TEXT_TYPE || contentType === LITERAL_TYPE || !looksEncoded(bytes))
+    return bytes;
+  const text = fromUtf8(bytes.subarray(ENCODED.length));
+  return text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text) ? fromBase64(text) : bytes;
 }
 
 function watches(
@@ -116,8 +156,7 @@ function watches(
 }
 
 function logWatchError(error: unknown): void {
-  // biome-ignore lint/suspicious/noConsole: unstorage has no channel for errors, and a dead watch must not be silent.
-  console.error("gyre/unstorage: error in a watch:", error);
+  logError(ENTRY_POINT, "error in a watch", error);
 }
 
 /** @alias */

@@ -1,15 +1,12 @@
 import { describe, expect } from "bun:test";
-import { EventEmitter, once } from "node:events";
+import { once } from "node:events";
 import { promisify } from "node:util";
 import { createSecondaryStorage } from "../../src/adapters/better-auth.ts";
-import {
-  createSessionStore,
-  type SessionData,
-  type SessionStoreOptions,
-} from "../../src/adapters/express-session.ts";
+import { sideName } from "../../src/adapters/keyspace/names.ts";
 import { createRateLimitStore } from "../../src/adapters/rate-limit-store.ts";
 import { reasonOf } from "../support/client-world.ts";
 import { withCluster } from "./cluster.ts";
+import { logged, sessionsOf } from "./hosts.ts";
 
 const claim = withCluster();
 
@@ -46,7 +43,7 @@ describe("the rate-limit store", () => {
 
   claim("counts a hit once if its response is lost, and resets long keys", async (cluster) => {
     const client = cluster.client();
-    const store = createRateLimitStore({ client });
+    const store = createRateLimitStore({ client, prefix: "lost:" });
     store.init({ windowMs: 60_000 });
     const key = "x".repeat(600);
     for (const reset of [() => store.resetKey(key), store.resetAll]) {
@@ -58,6 +55,56 @@ describe("the rate-limit store", () => {
     }
   });
 
+  claim("gives a counter without an expiry one window", async (cluster) => {
+    const client = cluster.client();
+    const store = createRateLimitStore({ client, prefix: "endless:" });
+    store.init({ windowMs: 900 });
+    await client.add("endless:k", 5);
+    expect((await store.increment("k")).totalHits).toBe(6);
+    await cluster.sleep(1_000);
+    expect((await store.increment("k")).totalHits).toBe(1);
+  });
+
+  claim(
+    "counts each window of one key apart, and keeps the names of other keys",
+    async (cluster) => {
+      const client = cluster.client();
+      const storeOf = (windowMs: number) => {
+        const store = createRateLimitStore({ client, prefix: "two:" });
+        store.init({ windowMs });
+        return store;
+      };
+      const [short, long, twin] = [storeOf(900), storeOf(600_000), storeOf(600_000)];
+      for (const count of [1, 2, 3]) {
+        expect((await short.increment("k")).totalHits).toBe(1);
+        expect((await (count === 2 ? twin : long).increment("k")).totalHits).toBe(count);
+        await cluster.sleep(1_000);
+      }
+      const claimed = await client.get(await sideName("two:k", "window"));
+      const { resetTime } = (await long.get("k")) ?? {};
+      expect(claimed.status === "found" && claimed.value.expires).toBeGreaterThan(
+        Number(resetTime) / 1000,
+      );
+      await short.increment("k");
+      await long.decrement("k");
+      await short.resetKey("k");
+      expect([await short.get("k"), (await long.get("k"))?.totalHits]).toEqual([undefined, 2]);
+      await client.add("two:own", 7, { ttl: 600 });
+      await long.increment("own");
+      expect(await client.getText("two:own")).toBe("8");
+    },
+  );
+
+  claim("warns of a counter that another program's longer window made", async (cluster) => {
+    const client = cluster.client();
+    const store = createRateLimitStore({ client, prefix: "foreign:" });
+    store.init({ windowMs: 900 });
+    await client.add("foreign:k", 1, { expires: Math.ceil(Date.now() / 1000) + 3_600 });
+    expect(await logged("warn", () => store.increment("k"))).toEqual([
+      expect.stringContaining("foreign:"),
+    ]);
+  });
+
   claim("needs one positive window", async (cluster) => {
     const store = createRateLimitStore({ client: cluster.client() });
     expect(await reasonOf(store.increment("k"))).toBeInstanceOf(TypeError);
@@ -66,18 +113,6 @@ describe("the rate-limit store", () => {
     expect(() => store.init({ windowMs: 1 })).toThrow(TypeError);
   });
 });
-
-class Store extends EventEmitter {
-  createSession(_request: { sessionID: string }, data: SessionData): SessionData {
-    return { ...data };
-  }
-}
-
-function sessionsOf(options: SessionStoreOptions) {
-  const store = createSessionStore({ Store }, options);
-  const get = promisify(store.get<SessionData>);
-  return { store, get, set: promisify(store.set), touch: promisify(store.touch) };
-}
 
 const SESSION = { cookie: {} };
 
@@ -124,6 +159,33 @@ describe("the session store", () => {
     expect(await promisify(store.length)()).toBe(2);
     await promisify(store.clear)();
     expect(await promisify(store.length)()).toBe(0);
+  });
+
+  claim("honours disableTouch, disableTTL and a function as ttl", async (cluster) => {
+    const client = cluster.client();
+    const stores = [{ disableTouch: true }, { disableTTL: true }, { ttl: () => 0.3 }].map(
+      (options, index) => sessionsOf({ client, prefix: `option${index}:`, ttl: 1, ...options }),
+    );
+    const alive = () => Promise.all(stores.map(async ({ get }) => (await get("id")) !== null));
+    await Promise.all(stores.map(({ set }) => set("id", SESSION)));
+    await cluster.sleep(600);
+    expect(await alive()).toEqual([true, true, false]);
+    await Promise.all(stores.map(({ touch }) => touch("id", SESSION)));
+    await cluster.sleep(600);
+    expect(await alive()).toEqual([false, true, false]);
+  });
+
+  claim("logs the failure of each call without a callback, if nobody listens", async (cluster) => {
+    const { store } = sessionsOf({ client: cluster.client(), namespace: "default" });
+    const lines = await logged("error", async () => {
+      store.destroy("id");
+      store.set("id", SESSION, null as never);
+      store.touch("id", SESSION);
+      store.get("id", undefined as never);
+      for (const method of [store.clear, store.all, store.length]) method(undefined as never);
+      await cluster.sleep(1_000);
+    });
+    expect(lines).toEqual(Array(7).fill(expect.stringContaining("WrongKindError")));
   });
 
   claim("emits the failure of a write that has no callback", async (cluster) => {

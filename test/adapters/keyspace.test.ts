@@ -10,12 +10,13 @@ const claim = withCluster();
 const entry = (key: string, value = "v", ttlMs?: number) => ({ key, value, ttlMs });
 const keysOf = async (keys: Keyspace, start?: string) =>
   (await Array.fromAsync(keys.keys(start))).flat().sort();
+const adapter = (defaultPrefix: string) => ({ entryPoint: "test", defaultPrefix });
 const LONG = "😀".repeat(200);
 
 for (const namespace of ["default", "atomic"]) {
   describe(`in the namespace ${namespace}`, () => {
     claim("any string is a key of its own", async (cluster) => {
-      const keys = new Keyspace({ client: cluster.client(), namespace }, "");
+      const keys = new Keyspace({ client: cluster.client(), namespace }, adapter(""));
       const hashed = [`${LONG}a`, `${LONG}\n`, "", "\ud800", "\ud801", await nameOf("", "")];
       const all = [...hashed, "\ufffd", "..", "a//b/", "\0", "%41?#", "k".repeat(512)];
       const values = all.map((_, index) => `\ufeff${index}\n`);
@@ -29,7 +30,7 @@ for (const namespace of ["default", "atomic"]) {
 
     claim("clear stays within its prefix, also one beyond a name's length", async (cluster) => {
       const client = cluster.client(0, { namespace });
-      const keys = new Keyspace({ client }, "app:");
+      const keys = new Keyspace({ client }, adapter("app:"));
       const others = ["app", "app;", "apple:k"];
       for (const key of others) await client.put(key, "");
       await keys.setMany([entry(`${LONG}a:1`), entry(`${LONG}b:1`)]);
@@ -42,7 +43,7 @@ for (const namespace of ["default", "atomic"]) {
     });
 
     claim("past, tiny, sub-second and endless TTLs replace the old value", async (cluster) => {
-      const keys = new Keyspace({ client: cluster.client(), namespace }, "ttl:");
+      const keys = new Keyspace({ client: cluster.client(), namespace }, adapter("ttl:"));
       const ttls = { past: -1, zero: 0, tiny: 1e-9, short: 900, endless: Number.MAX_SAFE_INTEGER };
       const entries = Object.entries(ttls).map(([key, ttlMs]) => entry(key, "new", ttlMs));
       for (const write of [
@@ -62,7 +63,7 @@ for (const namespace of ["default", "atomic"]) {
 
 claim("a long key is stored in the documented format", async (cluster) => {
   const client = cluster.client();
-  await new Keyspace({ client }, "pin:").set(entry("k".repeat(509)));
+  await new Keyspace({ client }, adapter("pin:")).set(entry("k".repeat(509)));
   const digest = "f8f5366c09a704bffd62380729deb96e8cd37160e1e1189c3e1c2be7575bea8d";
   expect(await client.getText(`pin:${"k".repeat(436)}#sha256:${digest}`)).toBe(
     `"${"k".repeat(509)}"\nv`,
@@ -71,7 +72,7 @@ claim("a long key is stored in the documented format", async (cluster) => {
 
 describe("a bulk call", () => {
   claim("takes more keys than a batch or a page, and repeated ones", async (cluster) => {
-    const keys = new Keyspace({ client: cluster.client(), namespace: "default" }, "many:");
+    const keys = new Keyspace({ client: cluster.client(), namespace: "default" }, adapter("many:"));
     await keys.setMany([
       entry("0", "old"),
       ...Array.from({ length: 1_001 }, (_, i) => entry(`${i}`)),
@@ -84,7 +85,7 @@ describe("a bulk call", () => {
     "resends what a busy node left out, but never takes a failure for a miss",
     async (cluster) => {
       const client = cluster.client();
-      const keys = new Keyspace({ client }, "busy:");
+      const keys = new Keyspace({ client }, adapter("busy:"));
       await keys.setMany([entry("a"), entry("b")]);
       const failLast = (code: string) =>
         client.onNextWrite(async (deliver) => {
@@ -99,8 +100,9 @@ describe("a bulk call", () => {
       expect(await reasonOf(keys.getTexts(["a", "b"]))).toMatchObject({
         code: "quorum_not_reached",
       });
+      const unchunked = new Keyspace({ client }, { ...adapter("busy:"), writesChunks: false });
       expect(
-        await reasonOf(keys.setMany([entry("a"), entry("b", "x".repeat(70_000))])),
+        await reasonOf(unchunked.setMany([entry("a"), entry("b", "x".repeat(70_000))])),
       ).toMatchObject({ status: 413 });
     },
   );
@@ -137,5 +139,5 @@ test("wrong options are refused at once", () => {
   ];
   for (const prefix of ["app", 1, "\ud800:", ":".repeat(257)]) wrong.push({ endpoints, prefix });
   for (const options of wrong)
-    expect(() => new Keyspace(options as KeyspaceOptions, "")).toThrow(/^Cannot use|want/);
+    expect(() => new Keyspace(options as KeyspaceOptions, adapter(""))).toThrow(/^Cannot use|want/);
 });

@@ -2,6 +2,7 @@ import { describe, expect } from "bun:test";
 import { nameOf } from "../../src/adapters/keyspace/names.ts";
 import { createDriver } from "../../src/adapters/unstorage.ts";
 import type { GyreClient, WatchEvent } from "../../src/client/client.ts";
+import { reasonOf } from "../support/client-world.ts";
 import { withCluster } from "./cluster.ts";
 
 const claim = withCluster();
@@ -21,6 +22,43 @@ claim("the driver refuses the option base, and a negative TTL", async (cluster) 
   const options = { client: cluster.client(), base: "cache" };
   expect(() => createDriver(options)).toThrow(TypeError);
   expect(() => createDriver({ client: options.client, ttl: -1 })).toThrow(RangeError);
+});
+
+for (const namespace of ["default", "atomic"]) {
+  claim(`hasItem and getMeta do not download the value, in ${namespace}`, async (cluster) => {
+    const client = cluster.client(0, { namespace });
+    const driver = createDriver({ client, prefix: "stat:", largeValues: true });
+    const sizes = { empty: 0, small: 5_000, large: 70_000, ["k".repeat(600)]: 5_000, "": 1 };
+    for (const [key, size] of Object.entries(sizes)) await driver.setItem(key, "x".repeat(size));
+    let bytes = 0;
+    client.intercept = async (_request, deliver) => {
+      const response = await deliver();
+      bytes += (await response.clone().arrayBuffer()).byteLength;
+      return response;
+    };
+    for (const [key, size] of Object.entries(sizes))
+      expect([await driver.hasItem(key), await driver.getMeta(key)]).toEqual([true, { size }]);
+    expect([await driver.hasItem("none"), await driver.getMeta("none")]).toEqual([false, null]);
+    expect(bytes).toBeLessThan(5_000);
+    expect(await reasonOf(createDriver({ client, namespace: "none" }).hasItem("k"))).toMatchObject({
+      code: "namespace_not_found",
+    });
+  });
+}
+
+claim("an imported raw item is decoded, and one that only looks so is not", async (cluster) => {
+  const client = cluster.client(0, { namespace: "default" });
+  const driver = createDriver({ client, prefix: "raw:" });
+  const text = "base64:iVBO";
+  const bytes = new TextEncoder().encode(text);
+  await client.put("raw:imported", bytes);
+  await client.put("raw:invalid", "base64:?");
+  await driver.setItemRaw("bytes", bytes);
+  await driver.setItemRaw("text", text);
+  expect(
+    await Promise.all(["imported", "invalid", "bytes", "text"].map(driver.getItemRaw)),
+  ).toEqual([Uint8Array.of(0x89, 0x50, 0x4e), new TextEncoder().encode("base64:?"), bytes, bytes]);
+  expect(await driver.getItem("imported")).toBe(text);
 });
 
 describe("a watch", () => {

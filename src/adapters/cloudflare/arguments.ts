@@ -120,8 +120,9 @@ function invalid(name: string, value: number, rule: string): Refusal {
   return new Refusal(400, `Invalid ${name} of ${value}. ${rule}`);
 }
 
+/** Not a copy, because a binding also reads inherited properties and getters. */
 function fieldsOf(options: unknown): Readonly<Record<string, unknown>> {
-  if (options === undefined || typeof options === "object") return { ...options };
+  if (options === undefined || typeof options === "object") return Object(options);
   throw wrongType("options", options, "an object");
 }
 

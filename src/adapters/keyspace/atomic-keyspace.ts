@@ -1,9 +1,8 @@
 import { checkKind } from "../../client/coordination/kinds.ts";
-import type { GyreError } from "../../client/errors.ts";
 import type { AddResult } from "../../client/types.ts";
 import type { Connection } from "./connection.ts";
-import { type Entry, Keyspace, type KeyspaceOptions, textOf } from "./keyspace.ts";
-import { contentOf, nameOf } from "./names.ts";
+import { ignore } from "./failures.ts";
+import { type Adapter, type Entry, Keyspace, type KeyspaceOptions, textOf } from "./keyspace.ts";
 import { isOver, ttlOption } from "./ttl.ts";
 
 /** A keyspace of atomic keys. In another kind of namespace every method rejects with WrongKindError. */
@@ -13,54 +12,54 @@ export class AtomicKeyspace extends Keyspace {
   #isChecked = false;
 
   /** `contents` names the data in the error, such as "sessions". */
-  constructor(options: KeyspaceOptions, defaultPrefix: string, contents: string) {
-    super(options, defaultPrefix);
-    this.#contents = contents;
+  constructor(options: KeyspaceOptions, adapter: Adapter & { readonly contents: string }) {
+    super(options, adapter);
+    this.#contents = adapter.contents;
   }
 
-  protected override async open(): Promise<Connection> {
+  override async open(): Promise<Connection> {
     const { client, namespace } = this.connection;
     if (!this.#isChecked) await checkKind(client, "atomic", this.#contents, { namespace });
     this.#isChecked = true;
     return this.connection;
   }
 
-  /** The TTL applies only if this creates the counter. */
-  async increment(key: string, ttlMs: number): Promise<AddResult> {
-    if (!(ttlMs > 0))
-      throw new RangeError(`Cannot count in a window of ${ttlMs} ms: want a positive duration`);
+  /** Adds 1 to the counter with this name. The TTL applies only if this creates it. */
+  async increment(name: string, ttlMs: number): Promise<AddResult> {
+    checkWindow(ttlMs);
     const { client, namespace } = await this.open();
-    const name = await nameOf(this.prefix, key);
     return await client.add(name, 1, { namespace, ttl: ttlOption(ttlMs) });
   }
 
-  /** Stops at zero, and so never creates a counter. */
-  async decrement(key: string): Promise<void> {
-    const { client, namespace } = await this.open();
-    await client.add(await nameOf(this.prefix, key), -1, { namespace, min: 0 }).catch(allowUnmet);
+  /** Returns whether the key existed, or undefined if the token may not know. */
+  override async delete(key: string): Promise<boolean | undefined> {
+    return await this.values.delete(await this.nameOf(key), true);
+  }
+
+  /** Deletes the value that a failed write should have replaced, if it can. The caller reports the write's error. */
+  async discard(key: string): Promise<void> {
+    if (this.#isChecked) await this.delete(key).catch(ignore);
   }
 
   async take(key: string): Promise<string | undefined> {
-    const { client, namespace } = await this.open();
-    const name = await nameOf(this.prefix, key);
-    const taken = await client.take(name, { namespace });
-    return taken && textOf(contentOf(name, taken.bytes));
+    const taken = await this.values.take(await this.nameOf(key));
+    return taken && textOf(taken.bytes);
   }
 
-  /** Like `set`, but a missing key stays missing. */
-  async replace(entry: Entry): Promise<void> {
-    await this.set(entry, { ifMatch: "*" }).catch(allowUnmet);
+  /** Like `set`, but a missing key stays missing. Returns false in that case. */
+  replace(entry: Entry): Promise<boolean> {
+    return this.write(entry, true);
   }
 
   /** A missing key stays missing. */
   async touch(key: string, ttlMs: number): Promise<void> {
-    if (isOver(ttlMs)) return await this.delete(key);
-    const { client, namespace } = await this.open();
-    await client.touch(await nameOf(this.prefix, key), { namespace, ttl: ttlOption(ttlMs) });
+    if (isOver(ttlMs)) await this.delete(key);
+    else await this.values.touch(await this.nameOf(key), ttlOption(ttlMs));
   }
 }
 
-/** By code, because a shared client may come from the package's other build, with its own GyreError. */
-function allowUnmet(error: Partial<GyreError>): void {
-  if (error.code !== "precondition_failed") throw error;
+/** @throws RangeError */
+export function checkWindow(windowMs: number): void {
+  if (!(windowMs > 0))
+    throw new RangeError(`Cannot count in a window of ${windowMs} ms: want a positive duration`);
 }

@@ -1,6 +1,7 @@
 /** How every adapter is told where its keys are. */
 import { checkType, wrongType } from "../../client/checks.ts";
 import { type ClientOptions, createClient, type GyreClient } from "../../client/client.ts";
+import { warnOnce } from "./warnings.ts";
 
 /** The options of a new client, or a client to share. */
 export type ConnectionOptions =
@@ -19,11 +20,41 @@ export interface Connection {
 }
 
 const WANT = "{ endpoints: url } or { client }";
-/** A shared client would ignore these. */
-const CLIENT_OPTIONS = ["endpoints", "token", "headers", "timeoutMs", "retries", "coalesce"];
+/** With a shared client these are refused, and its other options only warned of, as programs may already pass them. */
+const REFUSED_WITH_CLIENT = ["endpoints", "token", "headers", "timeoutMs", "retries", "coalesce"];
+const CLIENT_OPTIONS: readonly string[] = [...REFUSED_WITH_CLIENT, "atomic", "numbers", "world"];
 
-/** Sends no request. @throws TypeError for wrong options. */
-export function connect(options: ConnectionOptions): Connection {
+/**
+ * Sends no request. Warns of each option that neither the connection nor the adapter reads.
+ * @throws TypeError for wrong options.
+ */
+export function connect(
+  options: ConnectionOptions,
+  entryPoint: string,
+  adapterOptions: readonly string[] = [],
+): Connection {
+  const connection = connectionOf(options);
+  const read = ["client", "namespace", ...adapterOptions];
+  for (const name of namesIn(options)) {
+    if (read.includes(name) || Reflect.get(options, name) === undefined) continue;
+    if (!CLIENT_OPTIONS.includes(name))
+      warnOnce(entryPoint, `the option ${name} is not supported, and has no effect`);
+    else if (options.client !== undefined)
+      warnOnce(entryPoint, `the option ${name} has no effect with client: pass it to createClient`);
+  }
+  return connection;
+}
+
+/** Inherited properties and the getters of a class count, and its methods do not. */
+function namesIn(options: object | null): string[] {
+  if (options === null) return [];
+  const own = Object.entries(Object.getOwnPropertyDescriptors(options))
+    .filter(([name, { enumerable, get }]) => name !== "__proto__" && (enumerable || get))
+    .map(([name]) => name);
+  return [...own, ...namesIn(Object.getPrototypeOf(options))];
+}
+
+function connectionOf(options: ConnectionOptions): Connection {
   if (typeof options !== "object" || options === null) throw wrongType("options", options, WANT);
   checkType("namespace", options.namespace, "string");
   if (options.client === undefined) {
@@ -36,7 +67,7 @@ export function connect(options: ConnectionOptions): Connection {
   if (typeof client?.listPage !== "function")
     throw wrongType("client", client, "the result of createClient");
   for (const [name, value] of Object.entries(options)) {
-    if (value !== undefined && CLIENT_OPTIONS.includes(name))
+    if (value !== undefined && REFUSED_WITH_CLIENT.includes(name))
       throw new TypeError(`Cannot use ${name} together with client: pass it to createClient`);
   }
   return { client, namespace: options.namespace ?? client.namespace };

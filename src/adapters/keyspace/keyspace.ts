@@ -1,12 +1,37 @@
 /** The keys of one adapter: those with its prefix, in a plain or an atomic namespace. */
 import { pagesOf } from "../../client/pages.ts";
-import { liveValues } from "../../client/responses.ts";
-import type { BatchOperation, PutValue } from "../../client/types.ts";
+import type { BatchOperation, ListedKey, PutValue } from "../../client/types.ts";
 import { type Bytes, fromBase64, toBytes } from "../../client/wire.ts";
 import { runBatches } from "./batches.ts";
+import { chunkIn, manifestIn } from "./chunks.ts";
 import { type Connection, type ConnectionOptions, connect } from "./connection.ts";
-import { checkPrefix, contentOf, headOf, isHashed, nameOf, wrap, wrappedKey } from "./names.ts";
+import { ignore } from "./failures.ts";
+import {
+  checkPrefix,
+  contentOf,
+  headOf,
+  headOfName,
+  isHashed,
+  nameOf,
+  wrap,
+  wrappedKey,
+} from "./names.ts";
+import { probe, type Stat } from "./probe.ts";
+import { sweep } from "./sweep.ts";
 import { isOver, ttlOption } from "./ttl.ts";
+import { type Stored, Values, type Write } from "./values.ts";
+
+export const TEXT_TYPE = "text/plain; charset=utf-8";
+
+export interface Adapter {
+  /** Such as "gyre/keyv", for warnings. */
+  readonly entryPoint: string;
+  readonly defaultPrefix: string;
+  /** The options that the adapter reads itself. */
+  readonly options?: readonly string[];
+  /** False leaves it to an atomic namespace to refuse a value above 64 KiB. */
+  readonly writesChunks?: boolean;
+}
 
 export type KeyspaceOptions = ConnectionOptions & {
   /** Put before each key. It must end with a separator such as ":", or be empty. Each adapter has its own default. */
@@ -18,35 +43,51 @@ export interface Entry {
   readonly value: PutValue;
   /** Zero or less deletes the key. Undefined leaves the expiry to the namespace's default. */
   readonly ttlMs: number | undefined;
-}
-
-export interface Stored {
-  readonly bytes: Bytes;
-  /** Unix seconds; null for never. */
-  readonly expires: number | null;
+  readonly contentType?: string | undefined;
 }
 
 /** A "key" is the host's, and a "name" is what Gyre stores it under. Methods reject with the client's errors. */
 export class Keyspace {
   readonly connection: Connection;
   readonly prefix: string;
+  readonly values: Values;
 
   /** @throws TypeError for wrong options. */
-  constructor(options: KeyspaceOptions, defaultPrefix: string) {
-    this.connection = connect(options);
-    this.prefix = options.prefix ?? defaultPrefix;
+  constructor(options: KeyspaceOptions, adapter: Adapter) {
+    this.connection = connect(options, adapter.entryPoint, ["prefix", ...(adapter.options ?? [])]);
+    this.prefix = options.prefix ?? adapter.defaultPrefix;
     checkPrefix(this.prefix);
+    this.values = new Values(this.connection, this.prefix, adapter.writesChunks ?? true);
   }
 
   /** Precedes every request. */
-  protected open(): Promise<Connection> {
+  open(): Promise<Connection> {
     return Promise.resolve(this.connection);
   }
 
-  async get(key: string): Promise<Stored | undefined> {
+  /** Also opens the keyspace. */
+  async nameOf(key: string): Promise<string> {
     const name = await nameOf(this.prefix, key);
-    const stored = await this.#read(name);
-    return stored && { bytes: contentOf(name, stored.bytes), expires: stored.expires };
+    await this.open();
+    return name;
+  }
+
+  async get(key: string): Promise<Stored | undefined> {
+    return await this.values.read(await this.nameOf(key));
+  }
+
+  /** Does not download the value. */
+  async stat(key: string): Promise<Stat | undefined> {
+    const name = await this.nameOf(key);
+    const probed = await probe(this.connection, name);
+    if (probed === undefined) return undefined;
+    const headerBytes = wrap(name, key, new Uint8Array(0)).length;
+    if (probed !== "unknown" && probed.size > headerBytes)
+      return { ...probed, size: probed.size - headerBytes };
+    const head = await this.values.head(name);
+    if (head === undefined) return undefined;
+    const size = head.manifest?.bytes ?? contentOf(name, head.value.bytes).length;
+    return { size, expires: head.value.expires };
   }
 
   async getText(key: string): Promise<string | undefined> {
@@ -57,42 +98,58 @@ export class Keyspace {
   async getTexts(keys: readonly string[]): Promise<(string | undefined)[]> {
     const names = await this.#names(keys);
     const found = await this.#each("get", names);
-    return names.map((name) => {
-      const value = found.get(name)?.value;
-      return value === undefined ? undefined : textOf(contentOf(name, fromBase64(value)));
-    });
+    const texts: (string | undefined)[] = [];
+    for (const name of names) {
+      const { value, metadata } = found.get(name) ?? {};
+      const small = value === undefined ? undefined : contentOf(name, fromBase64(value));
+      const bytes = manifestIn(metadata) ? (await this.values.read(name))?.bytes : small;
+      texts.push(bytes && textOf(bytes));
+    }
+    return texts;
   }
 
-  async set(entry: Entry, condition: { readonly ifMatch?: string } = {}): Promise<void> {
-    const write = await this.#write(entry);
-    const { client, namespace } = await this.open();
-    if (write.op === "delete") await client.delete(write.key, { namespace });
-    else await client.put(write.key, write.value, { ...write, ...condition, namespace });
+  async set(entry: Entry): Promise<void> {
+    await this.write(entry, false);
   }
 
+  /** Returns false if `onlyIfPresent` prevented the write. */
+  protected async write(entry: Entry, onlyIfPresent: boolean): Promise<boolean> {
+    const write = writeOf(await this.nameOf(entry.key), entry);
+    if (write !== undefined) return await this.values.write({ ...write, onlyIfPresent });
+    await this.delete(entry.key);
+    return true;
+  }
+
+  /** Of several entries with one key the last counts. */
   async setMany(entries: readonly Entry[]): Promise<void> {
-    const writes = await Promise.all(entries.map((entry) => this.#write(entry)));
-    await runBatches(await this.open(), writes);
+    const small: BatchOperation[] = [];
+    const large: Write[] = [];
+    for (const entry of new Map(entries.map((each) => [each.key, each])).values()) {
+      const name = await this.nameOf(entry.key);
+      const write = writeOf(name, entry);
+      const value = write && wrap(name, entry.key, write.content);
+      if (write === undefined || value === undefined) small.push({ op: "delete", key: name });
+      else if (await this.values.needsChunks(value)) large.push(write);
+      else small.push({ op: "put", key: name, value, ...write.options });
+    }
+    await this.#overwrite(small);
+    for (const write of large) await this.values.write(write);
   }
 
-  async delete(key: string): Promise<void> {
-    const { client, namespace } = await this.open();
-    await client.delete(await nameOf(this.prefix, key), { namespace });
+  /** Returns whether the key existed, if the delete tells. */
+  async delete(key: string): Promise<boolean | undefined> {
+    return await this.values.delete(await this.nameOf(key), false);
   }
 
   async deleteMany(keys: readonly string[]): Promise<void> {
-    await this.#each("delete", await this.#names(keys));
+    await this.#overwrite((await this.#names(keys)).map((key) => ({ op: "delete", key })));
   }
 
   /** The keys that begin with `start`, page by page. */
   async *keys(start = ""): AsyncGenerator<string[], void, void> {
-    for await (const names of this.#list(start)) {
-      const keys: string[] = [];
-      for (const name of names) {
-        const key = await this.keyOf(name);
-        if (key?.startsWith(start)) keys.push(key);
-      }
-      yield keys;
+    for await (const page of this.#list(start)) {
+      await sweep(this.connection, page).catch(ignore);
+      yield await this.#keysIn(page, start);
     }
   }
 
@@ -108,40 +165,41 @@ export class Keyspace {
 
   /** Deletes the keys that begin with `start`. Keys that are written meanwhile may stay. */
   async clear(start = ""): Promise<void> {
-    // By name where possible, because a counter with a hashed name does not hold its key.
-    if (start === "") for await (const names of this.#list("")) await this.#each("delete", names);
-    else for await (const keys of this.keys(start)) await this.deleteMany(keys);
+    const isWithin = ({ name }: ListedKey): boolean =>
+      (isHashed(name) ? headOfName(name) : name).startsWith(this.prefix + start);
+    for await (const page of this.#list(start)) {
+      // By name where possible, because chunks, and counters with a hashed name, do not hold their key.
+      await this.#each(
+        "delete",
+        page.filter(isWithin).map(({ name }) => name),
+      );
+      const undecided = page.filter((listed) => !isWithin(listed));
+      for (const key of await this.#keysIn(undecided, start)) await this.delete(key);
+    }
   }
 
   /** A hashed name costs a request, and has no key once its value is gone. */
   async keyOf(name: string): Promise<string | undefined> {
     if (!isHashed(name)) return name.slice(this.prefix.length);
-    const stored = await this.#read(name);
-    return stored && wrappedKey(stored.bytes);
+    const head = await this.values.head(name);
+    return head && wrappedKey(head.value.bytes);
   }
 
-  async #read(name: string): Promise<Stored | undefined> {
-    const { client, namespace } = await this.open();
-    return liveValues(await client.get(name, { namespace, conflict: "latest", fresh: true }))[0];
+  async #keysIn(page: readonly ListedKey[], start: string): Promise<string[]> {
+    const keys: string[] = [];
+    for (const listed of page) {
+      // A chunk has no key, and neither has an empty value under a hashed name.
+      if (chunkIn(listed) || (isHashed(listed.name) && listed.size === 0)) continue;
+      const key = await this.keyOf(listed.name);
+      if (key?.startsWith(start)) keys.push(key);
+    }
+    return keys;
   }
 
-  async #write({ key, value, ttlMs }: Entry) {
-    const name = await nameOf(this.prefix, key);
-    if (isOver(ttlMs)) return { op: "delete", key: name } as const;
-    return {
-      op: "put",
-      key: name,
-      value: wrap(name, key, toBytes(value)),
-      ...(typeof value === "string" && { contentType: "text/plain; charset=utf-8" }),
-      ...(ttlMs !== undefined && { ttl: ttlOption(ttlMs) }),
-    } as const;
-  }
-
-  async *#list(start: string): AsyncGenerator<string[], void, void> {
+  async *#list(start: string): AsyncGenerator<readonly ListedKey[], void, void> {
     const { client, namespace } = await this.open();
     const options = { namespace, prefix: headOf(this.prefix + start), conflict: "latest" } as const;
-    for await (const { keys } of pagesOf(options, (wanted) => client.listPage(wanted)))
-      yield keys.map(({ name }) => name);
+    for await (const { keys } of pagesOf(options, (wanted) => client.listPage(wanted))) yield keys;
   }
 
   #names(keys: readonly string[]): Promise<string[]> {
@@ -152,6 +210,24 @@ export class Keyspace {
     const operations = names.map((key): BatchOperation => ({ op, key }));
     return await runBatches(await this.open(), operations);
   }
+
+  async #overwrite(operations: readonly BatchOperation[]): Promise<void> {
+    const connection = await this.open();
+    const names = operations.map(({ key }) => key);
+    await this.values.replacing(names, () => runBatches(connection, operations).then(() => true));
+  }
+}
+
+/** Undefined if the entry deletes its key. */
+function writeOf(name: string, entry: Entry): Write | undefined {
+  const { key, value, ttlMs } = entry;
+  if (isOver(ttlMs)) return undefined;
+  const contentType = typeof value === "string" ? TEXT_TYPE : entry.contentType;
+  const options = {
+    ...(contentType !== undefined && { contentType }),
+    ...(ttlMs !== undefined && { ttl: ttlOption(ttlMs) }),
+  };
+  return { name, key, content: toBytes(value), options };
 }
 
 /** Keeps a leading byte order mark, which is part of the host's value. */

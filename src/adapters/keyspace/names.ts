@@ -15,7 +15,8 @@ const HEAD_BYTES_MAX = 440;
 const PREFIX_BYTES_MAX = 256;
 const DIGEST = /#sha256:[0-9a-f]{64}$/;
 const LONE_SURROGATE = /\p{Surrogate}/u;
-const LINE_FEED = 10;
+const DIGEST_LENGTH = "#sha256:".length + 64;
+export const LINE_FEED = 10;
 
 /** @throws TypeError */
 export function checkPrefix(prefix: string): void {
@@ -36,9 +37,31 @@ export async function nameOf(prefix: string, key: string): Promise<string> {
     whole !== "" && !LONE_SURROGATE.test(whole) && toBytes(whole).length <= NAME_BYTES_MAX;
   // A key that only looks hashed is hashed too, or it could address the value of another.
   if (isLegal && !isHashed(whole)) return whole;
-  const digest = await crypto.subtle.digest("SHA-256", toBytes(JSON.stringify(whole)));
-  const hex = Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0"));
-  return `${headOf(whole)}#sha256:${hex.join("")}`;
+  return hashedName(headOf(whole), await digestOf(whole));
+}
+
+/** A name for the adapter's own data about `name`. No key leads to it, and listings skip it if it holds no line feed. */
+export async function sideName(name: string, purpose: string): Promise<string> {
+  return hashedName(headOfName(name), await digestOf([name, purpose]));
+}
+
+async function digestOf(value: unknown): Promise<string> {
+  const digest = await crypto.subtle.digest("SHA-256", toBytes(JSON.stringify(value)));
+  return hexOf(new Uint8Array(digest));
+}
+
+export function hexOf(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** REQUIRES: 64 hex digits. */
+export function hashedName(head: string, digits: string): string {
+  return `${head}#sha256:${digits}`;
+}
+
+/** The head of the key that has this name. */
+export function headOfName(name: string): string {
+  return isHashed(name) ? name.slice(0, -DIGEST_LENGTH) : headOf(name);
 }
 
 export function isHashed(name: string): boolean {

@@ -51,6 +51,20 @@ await check("a session is valid on every node until its sign-out, despite an out
   for (const { api } of apps) assert.equal(await api.getSession(cookie), null);
 });
 
+await check(
+  "a user with a picture of 1 MiB signs in, and her sessions follow a change",
+  async () => {
+    const body = { ...user, email: "picture@example.com" };
+    const image = `data:image/png;base64,${"A".repeat(2 ** 20)}`;
+    const first = cookieOf(await apps[0].api.signUpEmail({ body, asResponse: true }));
+    await apps[0].api.updateUser({ ...first, body: { image } });
+    const second = cookieOf(await apps[1].api.signInEmail({ body, asResponse: true }));
+    await apps[1].api.updateUser({ ...second, body: { name: "Changed" } });
+    const found = (await apps[2].api.getSession(first))?.user;
+    assert.deepEqual([found?.name, found?.image === image], ["Changed", true]);
+  },
+);
+
 await check("a reset token works for one of three concurrent requests", async () => {
   await apps[0].api.requestPasswordReset({ body: { email: user.email } });
   const body = { token: await resetToken.promise, newPassword: "battery staple" };

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import type { Cache } from "cache-manager";
 import { Keyv, type KeyvStorageAdapter } from "keyv";
 import { Keyv as Keyv5, type KeyvStoreAdapter } from "keyv5";
@@ -49,6 +50,18 @@ for (const [version, create] of Object.entries(VERSIONS)) {
     const { keys } = await client.listPage({ prefix: `${version}:ttl:` });
     const hours = keys.map(({ expiration = 0 }) => (expiration * 1000 - Date.now()) / HOUR_MS);
     assert.deepEqual(hours.map(Math.round), [1, 1]);
+  });
+
+  await check(`Keyv ${version} is warned of one store for two namespaces`, async () => {
+    const warn = mock.method(console, "warn", () => undefined);
+    const Host = (version === "5" ? Keyv5 : Keyv) as typeof Keyv;
+    const store = (version === "5" ? createKeyv5Store : createKeyvStore)({ client });
+    new Host({ store, namespace: "old" }).namespace = `users${version}`;
+    await new Host({ store, namespace: `users${version}` }).get("k");
+    assert.equal(warn.mock.callCount(), 0);
+    await new Host({ store, namespace: "pages" }).get("k");
+    assert.match(warn.mock.calls.map((call) => call.arguments).join(), /"users\d" and "pages"/);
+    warn.mock.restore();
   });
 
   await check(`Keyv ${version} emits an error in an outage`, async () => {

@@ -146,6 +146,39 @@ for (const [act, user] of Object.entries({ touches: "ann", saves: "changed" })) 
   });
 }
 
+for (const savesFirst of [true, false]) {
+  const when = savesFirst ? "has saved" : "has not yet saved";
+  await check(`a logout is final against a login that ${when}, and still responds`, async () => {
+    const release = Promise.withResolvers<void>();
+    const slow = await serveSessions(on(0), async (request, response) => {
+      await new Promise((resolve) => request.session.regenerate(resolve));
+      request.session.user = "guest";
+      if (savesFirst) await new Promise((resolve) => request.session.save(resolve));
+      response.write("welcome");
+      await release.promise;
+      request.session.user = "ann";
+      response.end();
+    });
+    const page = await fetch(slow);
+    await finished(logout, cookieOf(page));
+    release.resolve();
+    await page.text();
+    assert.equal(await textAt(whoami, cookieOf(page)), "nobody");
+  });
+}
+
+await check("a session of 1 MiB continues on another node, until its logout", async () => {
+  const user = "é".repeat(2 ** 19);
+  const large = await serveSessions(on(0), (request, _response, next) => {
+    request.session.user = user;
+    next();
+  });
+  const cookie = cookieOf(await finished(large));
+  assert((await textAt(whoami, cookie)) === user);
+  await finished(logout, cookie);
+  assert.equal(await textAt(whoami, cookie), "nobody");
+});
+
 await check("an outage fails the request, instead of starting a new session", async () => {
   const down = await serveSessions(await outage(), (_request, _response, next) => next());
   assert.equal(await textAt(down, cookieOf(await finished(login))), "GyreConnectionError");

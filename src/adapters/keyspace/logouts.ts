@@ -1,0 +1,112 @@
+/**
+ * Makes a logout final for express-session, which sends a new session's cookie before it saves the session.
+ *
+ * A session that has been loaded or saved is only ever replaced. For one that has not been saved yet, a logout leaves a
+ * mark under the side name "logout". The logout writes the mark and then deletes the session, and the first save writes
+ * the session and then reads the mark, so one of the two sees the other.
+ */
+import type { AtomicKeyspace } from "./atomic-keyspace.ts";
+import { ignore, isUncertain } from "./failures.ts";
+import type { Entry } from "./keyspace.ts";
+import { sideName } from "./names.ts";
+
+/** What this module uses of express-session's request. */
+export interface SessionRequest {
+  readonly sessionID?: string | undefined;
+  readonly session?: object | undefined;
+  readonly res?: {
+    readonly headersSent: boolean;
+    readonly closed?: boolean;
+    once(event: "close", listener: () => void): unknown;
+  };
+}
+
+/** A login that responds for longer than this, without having saved its session, can outlast a logout. */
+const MARK_TTL_SECONDS = 86_400;
+
+export class Logouts {
+  readonly #keys: AtomicKeyspace;
+  /** Sessions that are or were in the store. `doubt` is the failure of a first save that may have taken effect. */
+  readonly #stored = new WeakMap<object, { readonly id: string; readonly doubt?: unknown }>();
+  /** By id, the first saves that are under way. They never reject. */
+  readonly #creating = new Map<string, Promise<void>>();
+  /** By id, the sessions that running requests have generated. `cookieId` is the id that the store did not have. */
+  readonly #generated = new Map<
+    string,
+    { request: SessionRequest; cookieId?: string | undefined }
+  >();
+
+  constructor(keys: AtomicKeyspace) {
+    this.#keys = keys;
+  }
+
+  noteLoaded(id: string, session: object): void {
+    this.#stored.set(session, { id });
+  }
+
+  /** Calls `generate`, which gives the request a new session. */
+  noteGenerated(request: SessionRequest, generate: () => void): void {
+    const cookieId = request.session === undefined ? request.sessionID : undefined;
+    generate();
+    const { sessionID: id, res } = request;
+    if (id === undefined || typeof res?.once !== "function" || res.closed) return;
+    this.#generated.set(id, { request, cookieId });
+    res.once("close", () => this.#generated.delete(id));
+  }
+
+  async save(session: object, entry: Entry): Promise<void> {
+    const id = entry.key;
+    while (this.#creating.has(id)) await this.#creating.get(id);
+    const stored = this.#stored.get(session);
+    if (stored?.id === id) {
+      if (await this.#keys.replace(entry)) this.noteLoaded(id, session);
+      // Either a logout, or the first save was lost. Only the first would be a success.
+      else if (stored.doubt !== undefined) throw stored.doubt;
+      return;
+    }
+    // Data that a program passes to the store by itself belongs to no request.
+    const { req } = session as { readonly req?: SessionRequest };
+    if (req === undefined) return await this.#keys.set(entry);
+    const created = this.#create(session, req, entry);
+    const settled = created.catch(ignore).then(() => void this.#creating.delete(id));
+    this.#creating.set(id, settled);
+    await created;
+  }
+
+  async #create(session: object, { res }: SessionRequest, entry: Entry): Promise<void> {
+    const id = entry.key;
+    // Nobody can log out before the cookie has been sent.
+    const isLoggedOut = async () => res?.headersSent === true && (await this.#isMarked(id));
+    if (await isLoggedOut()) return this.noteLoaded(id, session);
+    await this.#keys.set(entry).catch((error) => {
+      if (isUncertain(error)) this.#stored.set(session, { id, doubt: error });
+      throw error;
+    });
+    this.noteLoaded(id, session);
+    if (await isLoggedOut()) await this.#keys.delete(id);
+  }
+
+  async destroy(id: string): Promise<void> {
+    const { request, cookieId } = this.#generated.get(id) ?? {};
+    const isUnsent = request?.res?.headersSent === false;
+    await this.#creating.get(id);
+    const existed = await this.#keys.delete(id);
+    if (!(existed || isUnsent)) await this.#mark(id);
+    // The request that logs out got a new session, because the one of its cookie had not been saved yet.
+    if (cookieId && cookieId !== id) await this.#mark(cookieId);
+  }
+
+  async #mark(id: string): Promise<void> {
+    const { client, namespace } = this.#keys.connection;
+    await client.put(await this.#markName(id), "", { namespace, ttl: MARK_TTL_SECONDS });
+    await this.#keys.delete(id);
+  }
+
+  async #isMarked(id: string): Promise<boolean> {
+    return (await this.#keys.values.head(await this.#markName(id))) !== undefined;
+  }
+
+  async #markName(id: string): Promise<string> {
+    return await sideName(await this.#keys.nameOf(id), "logout");
+  }
+}

@@ -1,0 +1,39 @@
+/** Learns whether a value exists, and how large it is, from a request for its first byte. */
+import type { Requester } from "../../client/request.ts";
+import { readGetResponse } from "../../client/responses.ts";
+import { keyPath, withQuery } from "../../client/wire.ts";
+import type { Connection } from "./connection.ts";
+
+export interface Stat {
+  /** In bytes. */
+  readonly size: number;
+  /** Unix seconds; null for never. */
+  readonly expires: number | null;
+}
+
+/**
+ * Not HEAD, whose 404 cannot tell a missing key from a missing namespace. Returns `unknown` for an empty value, which
+ * may be a manifest, and if a browser hides the header with the size.
+ */
+export async function probe(
+  { client, namespace }: Connection,
+  name: string,
+): Promise<Stat | undefined | "unknown"> {
+  const response = await (client as Pick<Requester, "send">).send({
+    method: "GET",
+    target: withQuery(keyPath(namespace, name), { conflict: "latest" }),
+    headers: { range: "bytes=0-0" },
+    repeatable: true,
+    isGet: true,
+    fresh: true,
+    accept: [200, 206, 404, 416],
+  });
+  if (response.status === 416) return "unknown";
+  const got = readGetResponse(response, "value");
+  if (got.status !== "found") return undefined;
+  const size =
+    response.status === 206
+      ? Number(response.headers.get("content-range")?.split("/")[1])
+      : response.body.length;
+  return size > 0 ? { size, expires: got.value.expires } : "unknown";
+}
