@@ -176,9 +176,11 @@ export interface Disk {
   suspect?(): void;
   /**
    * Reports rows that are out of key order and so cannot be found, for the next start to repair. Returns false if a
-   * start has already tried and failed. Readable rows are then served as they are.
+   * start has already tried and failed. Readable rows are then served as they are. `symptom` identifies the row.
    */
-  disordered(): boolean;
+  disordered(symptom: string): boolean;
+  /** Reports a failure that ends the process and that damage may have caused. The next start checks the database. */
+  failed?(symptom: string): void;
   /** Checkpoints and closes. After a clean close, the next open has `uncleanStop` false. */
   close(): void;
 }

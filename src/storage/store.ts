@@ -75,7 +75,7 @@ export class Store implements RecordStore {
       disk: options.disk,
       clock: options.clock,
       logger: options.logger,
-      failStop: options.failStop,
+      failStop: pages.failStop,
       maxRecords: options.maxBatchRecords ?? COMMIT_BATCH_RECORDS_MAX,
       maxBytes: options.maxBatchBytes ?? COMMIT_BATCH_BYTES_MAX,
       onCommit: () => {

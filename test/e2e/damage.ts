@@ -36,18 +36,28 @@ export function damageOne(data: string, below: (limit: number) => number): Done 
   return { file: name, damage, detail: act(join(data, name), damage, below) };
 }
 
+/** Flips this many bits of the database. */
+export function flipMany(data: string, count: number, below: (limit: number) => number): Done {
+  flip(join(data, "gyre.db"), count, below);
+  return { file: "gyre.db", damage: "flip", detail: `${count} bits` };
+}
+
+function flip(file: string, count: number, below: (limit: number) => number): string {
+  const bytes = readFileSync(file);
+  const bits = Array.from({ length: count }, () => below(bytes.length * 8));
+  for (const bit of bits) {
+    const at = bit >> 3;
+    bytes[at] = (bytes[at] ?? 0) ^ (1 << (bit & 7));
+  }
+  writeFileSync(file, bytes);
+  return `bits ${bits.join(" ")}`;
+}
+
 function act(file: string, damage: Damage, below: (limit: number) => number): string {
   const bytes = readFileSync(file);
   switch (damage) {
-    case "flip": {
-      const bits = Array.from({ length: 1 + below(BITS_MAX) }, () => below(bytes.length * 8));
-      for (const bit of bits) {
-        const at = bit >> 3;
-        bytes[at] = (bytes[at] ?? 0) ^ (1 << (bit & 7));
-      }
-      writeFileSync(file, bytes);
-      return `bits ${bits.join(" ")}`;
-    }
+    case "flip":
+      return flip(file, 1 + below(BITS_MAX), below);
     case "zero a page": {
       const at = below(Math.ceil(bytes.length / PAGE_BYTES)) * PAGE_BYTES;
       bytes.fill(0, at, Math.min(at + PAGE_BYTES, bytes.length));

@@ -75,7 +75,7 @@ export function observedDisk(
     metaNames: (prefix) => disk.metaNames(prefix),
     maintain: () => disk.maintain(),
     condemn: (reason) => disk.condemn(reason),
-    disordered: () => disk.disordered(),
+    disordered: (symptom) => disk.disordered(symptom),
     close: () => disk.close(),
   };
 }

@@ -370,6 +370,10 @@ export const ORPHANED_ROWS_AT_ONCE = 1024;
 export const TREE_SLICE_ROWS = 256;
 /** How often a scrub reads every row and rebuilds the trees for comparison: weekly, as is usual for ZFS. */
 export const SCRUB_INTERVAL_MS = 7 * 24 * 3_600_000;
+/** A process that repaired its database at startup, and ends itself within this time, was not helped by the repair. */
+export const REPAIR_PROBATION_MS = 3_600_000;
+/** A repaired symptom that returns within this time was not repaired. It may take the next scrub to hit it again. */
+export const REPAIR_MEMORY_MS = 2 * SCRUB_INTERVAL_MS;
 /** Scrub rate: a million rows take ten minutes. More would slow clients on a slow disk. */
 export const SCRUB_ROWS_PER_SECOND = 2000;
 /** Fallbacks that one read asks. The ring may have hundreds, but a hint is nearly always on the first. */

@@ -12,6 +12,7 @@ import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts"
 import type { DatabaseFileOptions, DataDirectoryOptions } from "./data-directory-options.ts";
 import { BIRTH_META, birthOf } from "./database-birth.ts";
 import { DatabaseFile, type OpenedDatabase } from "./database-file.ts";
+import { damageBehind } from "./escalation.ts";
 import { HighWater } from "./high-water.ts";
 import type { DatabaseState } from "./identity.ts";
 import { IdentityFile } from "./identity-file.ts";
@@ -197,13 +198,36 @@ function openDisk(
   highWater: HighWater,
   space: Space,
 ): OpenedDatabase {
+  const open = (damage: string | null): OpenedDatabase =>
+    openDatabase({ ...options, space }, identityFile, highWater, damage);
+  try {
+    try {
+      return open(null);
+    } catch (error) {
+      // Every later start would fail in the same way.
+      const damage = damageBehind(options, error);
+      if (damage === null) throw error;
+      return open(damage);
+    }
+  } catch (error) {
+    highWater.close();
+    throw error;
+  }
+}
+
+function openDatabase(
+  options: DatabaseFileOptions,
+  identityFile: IdentityFile,
+  highWater: HighWater,
+  damage: string | null,
+): OpenedDatabase {
   const { identity } = identityFile;
   let disk: SqliteDisk | null = null;
   try {
-    const file = new DatabaseFile({ ...options, space }, identity, highWater, (database) =>
+    const file = new DatabaseFile(options, identity, highWater, (database) =>
       identityFile.save({ database }),
     );
-    const opened = file.open(identity.database);
+    const opened = file.open(identity.database, damage);
     disk = opened.disk;
     attempt(`write to database ${options.path}/gyre.db`, "Free some disk space.", () =>
       // The mark records a fully synced commit only under `durability=process`, so the last run may have used that.
@@ -215,11 +239,11 @@ function openDisk(
       boots: identityFile.identity.boots + 1,
       databaseBirth: birthOf(disk),
     });
+    file.started(opened.state);
     return opened;
   } catch (error) {
     // Keep the unclean-stop state for the next start to act on.
     disk?.abandon();
-    highWater.close();
     throw error;
   }
 }

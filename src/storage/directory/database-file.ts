@@ -7,6 +7,7 @@ import { hasWalResetDefect, NewerSchemaError } from "../tables/schema.ts";
 import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
 import type { DatabaseFileOptions } from "./data-directory-options.ts";
 import { isExpectedDatabase } from "./database-birth.ts";
+import { damageAfterRepair, logDiscard, onlyCopyError } from "./escalation.ts";
 import { Evidence } from "./evidence.ts";
 import { bytesByHeader, HEADER_BYTES } from "./file-header.ts";
 import type { HighWater } from "./high-water.ts";
@@ -49,11 +50,12 @@ export class DatabaseFile {
     this.#file = `${options.path}/gyre.db`;
     this.#highWater = highWater;
     this.#save = save;
-    this.#nextStart = new NextStart(options.files, options.logger, this.#file);
+    this.#nextStart = new NextStart(options);
     this.#evidence = new Evidence(options.files, options.path);
   }
 
-  open(state: DatabaseState): OpenedDatabase {
+  /** `damage` is what made an earlier attempt of this start fail. */
+  open(state: DatabaseState, damage: string | null): OpenedDatabase {
     switch (state) {
       case "none": {
         // An interrupted first start acknowledged nothing, so its files can be replaced.
@@ -65,14 +67,27 @@ export class DatabaseFile {
       case "ready":
       case "doubtful":
       case "behind":
-      case "dropped":
-        return this.#openExisting(state);
+      case "dropped": {
+        const reason = damage ?? this.#knownDamage();
+        return reason === null ? this.#openExisting(state) : this.#discard(reason);
+      }
     }
   }
 
+  /** Call when the start has succeeded. */
+  started(state: DatabaseState): void {
+    this.#nextStart.history.started(state === "lost");
+  }
+
+  #knownDamage(): string | null {
+    // An operator who moved the file away has dealt with it.
+    const last = this.#options.files.exists(this.#file)
+      ? this.#nextStart.history.lastExit
+      : undefined;
+    return damageAfterRepair(this.#options, last) ?? this.#visibleDamage();
+  }
+
   #openExisting(before: UsableState): OpenedDatabase {
-    const damage = this.#visibleDamage();
-    if (damage !== null) return this.#discard(damage);
     let state = before;
     if (!isRebuilding(state) && this.#logHidesCommits()) {
       state = this.#rebuild(state, "the log is damaged, and commits follow the damage");
@@ -131,7 +146,9 @@ export class DatabaseFile {
     const suspicion = this.#suspicion(disk);
     // The file may mix two points in time: pages checkpointed from the log before the damage, and older pages.
     const isTrusted = !isRebuilding(state) && order !== "restored" && suspicion === null;
-    const isSound = isTrusted || this.#write(() => disk.verify(this.#highWater.found));
+    // A database that is rebuilding drops its indexes.
+    const check = isRebuilding(state) ? "quick_check" : "integrity_check";
+    const isSound = isTrusted || this.#write(() => disk.verify(this.#highWater.found, check));
     if (suspicion !== null) {
       this.#options.logger.warn("database-checked", { reason: suspicion, isWhole: isSound });
     }
@@ -209,22 +226,11 @@ export class DatabaseFile {
    * is nothing to protect, and moving it away is how the operator accepts the loss.
    */
   #discard(reason: string): OpenedDatabase {
-    const { path, files } = this.#options;
-    if (this.#owner.onlyCopy === true && files.exists(this.#file)) {
-      throw new DataDirectoryError(
-        `Cannot use database ${this.#file}: ${reason}. Some of its rows are on no other node, so it was left unchanged. ` +
-          `Run \`gyre verify ${path}\` to see the damage, and \`gyre restore\` the newest backup into an empty directory. ` +
-          "Or move gyre.db away: a node with co-owners then continues without the rows that only it had.",
-      );
+    if (this.#owner.onlyCopy === true && this.#options.files.exists(this.#file)) {
+      throw onlyCopyError(this.#options, reason);
     }
     this.#save("lost");
-    this.#options.logger.error("database-damaged", {
-      file: this.#file,
-      reason,
-      movedTo: this.#evidence.unusedName,
-      consequence:
-        "starting empty under a new actor id; rows will be restored from the other replicas",
-    });
+    logDiscard(this.#options, reason, this.#evidence.unusedName);
     return { disk: this.#replace(), state: "lost" };
   }
 
@@ -291,9 +297,7 @@ export class DatabaseFile {
         ...this.#options.space,
         logBytes: () => this.#options.files.sizeBytes(`${this.#file}-wal`) ?? 0,
         onCommit: (commit, isFull) => this.#highWater.write(commit, isFull),
-        onCorruption: (reason) => this.#nextStart.condemn(reason),
-        onDisorder: () => this.#nextStart.requestReorder(),
-        onSuspect: () => this.#nextStart.requestCheck(),
+        ...this.#nextStart.reports,
       });
       owner = disk.getMeta(NODE_META);
     } catch (error) {

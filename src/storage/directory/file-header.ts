@@ -15,3 +15,13 @@ export function bytesByHeader(header: Uint8Array | undefined): number {
   const pageBytes = view.getUint16(16);
   return isCurrent ? view.getUint32(28) * (pageBytes === 1 ? 65_536 : pageBytes) : 0;
 }
+
+/**
+ * Whether the header has a write version or a schema format that SQLite has never used. It then refuses to write the
+ * file, or to read it, with an error that does not suggest damage.
+ */
+export function hasUnknownVersions(header: Uint8Array | undefined): boolean {
+  if (header === undefined || header.length < HEADER_BYTES) return false;
+  const view = new DataView(header.buffer, header.byteOffset, header.byteLength);
+  return view.getUint8(18) > 2 || view.getUint32(44) > 4;
+}

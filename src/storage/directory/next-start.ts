@@ -2,10 +2,14 @@
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
+import type { SqliteDiskOptions } from "../sqlite/sqlite-disk-options.ts";
+import type { DataDirectoryOptions } from "./data-directory-options.ts";
+import { RepairHistory } from "./repair-history.ts";
 
 const NOTHING = new Uint8Array(0);
 
 export class NextStart {
+  readonly history: RepairHistory;
   readonly #files: Files;
   readonly #logger: Logger;
   readonly #condemned: string;
@@ -13,16 +17,44 @@ export class NextStart {
   readonly #suspect: string;
   #isSuspected = false;
 
-  constructor(files: Files, logger: Logger, database: string) {
-    this.#files = files;
-    this.#logger = logger;
+  constructor(parts: Pick<DataDirectoryOptions, "path" | "files" | "clock" | "logger">) {
+    const database = `${parts.path}/gyre.db`;
+    this.history = new RepairHistory(parts);
+    this.#files = parts.files;
+    this.#logger = parts.logger;
     this.#condemned = `${database}.condemned`;
     this.#disordered = `${database}.disordered`;
     this.#suspect = `${database}.suspect`;
   }
 
+  /** How a running node reports what it finds. Each exit is recorded first, so that no repair goes uncounted. */
+  get reports(): Pick<
+    SqliteDiskOptions,
+    "onCorruption" | "onDisorder" | "onFailure" | "onSuspect"
+  > {
+    return {
+      onCorruption: (reason) => {
+        this.history.ending(reason, true);
+        this.#condemn(reason);
+      },
+      onDisorder: (symptom) => {
+        // The marker remains from a start that could not reorder the only copy.
+        if (this.isReorderRequested) return false;
+        this.history.ending(symptom, true);
+        this.requestReorder();
+        return true;
+      },
+      onFailure: (symptom) => {
+        if (this.#files.exists(this.#condemned)) return;
+        this.history.ending(symptom, false);
+        this.#requestCheck();
+      },
+      onSuspect: () => this.#requestCheck(),
+    };
+  }
+
   /** The database's structure is broken, and it must not be opened again. */
-  condemn(reason: string): void {
+  #condemn(reason: string): void {
     this.#files.write(this.#condemned, utf8Encode(reason));
   }
 
@@ -31,11 +63,9 @@ export class NextStart {
     return reason === undefined ? undefined : utf8Decode(reason);
   }
 
-  /** Requests a reorder after a key was found corrupt. False if the marker remains from a start that failed at it. */
-  requestReorder(): boolean {
-    if (this.isReorderRequested) return false;
+  /** Requests a reorder after a key was found corrupt. */
+  requestReorder(): void {
     this.#files.write(this.#disordered, NOTHING);
-    return true;
   }
 
   get isReorderRequested(): boolean {
@@ -47,7 +77,7 @@ export class NextStart {
   }
 
   /** Requests a full structure check after a damaged row. If the marker cannot be written, the check is skipped. */
-  requestCheck(): void {
+  #requestCheck(): void {
     if (this.#isSuspected) return;
     this.#isSuspected = true;
     try {
@@ -62,6 +92,7 @@ export class NextStart {
   }
 
   clearCheck(): void {
+    this.#isSuspected = false;
     this.#files.remove(this.#suspect);
   }
 
@@ -70,5 +101,6 @@ export class NextStart {
     this.#files.remove(this.#condemned);
     this.clearReorder();
     this.clearCheck();
+    this.history.forget();
   }
 }

@@ -9,6 +9,7 @@ import type { DatabaseState, Identity } from "./identity.ts";
 import { findIdentity, IDENTITY_FILES } from "./identity-file.ts";
 import { hidesCommits } from "./log-scan.ts";
 import { NamedValues } from "./named-values.ts";
+import { decodeLastExit, type LastExit, REPAIR_HISTORY_FILE } from "./repair-history.ts";
 import { type DatabaseFigures, type Finding, verifyDatabase } from "./verify-database.ts";
 
 export interface DirectoryReport {
@@ -39,6 +40,14 @@ const UNFINISHED: Partial<Record<DatabaseState, string>> = {
   doubtful: "it had detected lost commits",
   behind: "it had detected lost commits",
   dropped: "it was dropping damaged meta rows",
+};
+
+const LAST_EXIT: Readonly<Record<LastExit["stage"], string>> = {
+  requested: "the node ended itself",
+  made: "the node ended itself, and has started since",
+  failed:
+    "the node ended itself again after a repair, so the next start gives up the database if it is damaged",
+  "replacement-failed": "a new database was damaged at once, so the next start refuses this disk",
 };
 
 /** Holds the lock of a stopped node's directory while `run` runs. @throws DataDirectoryError */
@@ -101,6 +110,11 @@ function leftBehind(
   }
   if (name === "gyre.db.suspect") {
     const what = "a running node found a damaged row: the next start checks the whole structure";
+    return { kind: "note", where: name, what };
+  }
+  if (name === REPAIR_HISTORY_FILE) {
+    const last = decodeLastExit(files.read(`${path}/${name}`));
+    const what = `${LAST_EXIT[last?.stage ?? "made"]}: ${last?.symptom ?? "the reason is unreadable"}`;
     return { kind: "note", where: name, what };
   }
   if (name !== "gyre.db.condemned") {

@@ -15,13 +15,16 @@ const FAULTS_MAX = 100;
 const HARMLESS =
   /^non-BLOB value in \w+\.(?:note|head|body)$|: (?:Bad ptr map entry|Failed to read ptrmap) key=/;
 
+/** `integrity_check` also compares each index with its table, which takes several times as long. */
+export type StructureCheck = "quick_check" | "integrity_check";
+
 /** Checks the structure only, not the content of the rows. */
-function isSound(database: SqliteDatabase): boolean {
+function isSound(database: SqliteDatabase, check: StructureCheck): boolean {
   const faults = database
-    .prepare(`PRAGMA quick_check(${FAULTS_MAX})`)
+    .prepare(`PRAGMA ${check}(${FAULTS_MAX})`)
     .all()
     // SQLite reports all page faults in one string, under a heading.
-    .flatMap((row) => String(row["quick_check"]).split("\n"))
+    .flatMap((row) => String(row[check]).split("\n"))
     .filter((fault) => fault !== "ok" && !fault.startsWith("***"));
   return faults.length < FAULTS_MAX && faults.every((fault) => HARMLESS.test(fault));
 }
@@ -30,9 +33,10 @@ function isSound(database: SqliteDatabase): boolean {
 export function countIfSound(
   database: SqliteDatabase,
   side: SqliteSideTables,
+  check: StructureCheck,
 ): ReturnType<typeof countRecords> | null {
   try {
-    if (!isSound(database)) return null;
+    if (!isSound(database, check)) return null;
     const counted = countRecords(database);
     side.count();
     return counted;

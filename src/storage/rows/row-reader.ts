@@ -67,14 +67,13 @@ export class RowReader {
   readonly #hasher: Hasher;
   readonly #checksum: RowChecksum;
   readonly #logger: Logger;
-  readonly #failStop: Env["failStop"];
   readonly #pages: BrokenPages;
   readonly #areHere: (record: CausalRecord) => boolean;
   readonly #damaged = new Set<string>();
 
   /** @param areHere whether the files of a record's large values exist. */
   constructor(
-    options: Pick<Env, "hasher" | "logger" | "failStop"> & { readonly disk: Disk },
+    options: Pick<Env, "hasher" | "logger"> & { readonly disk: Disk },
     checksum: RowChecksum,
     pages: BrokenPages,
     areHere: (record: CausalRecord) => boolean,
@@ -83,7 +82,6 @@ export class RowReader {
     this.#hasher = options.hasher;
     this.#checksum = checksum;
     this.#logger = options.logger;
-    this.#failStop = options.failStop;
     this.#pages = pages;
     this.#areHere = areHere;
   }
@@ -159,7 +157,7 @@ export class RowReader {
     } catch (error) {
       if (error instanceof FormatError) return "unknown";
       if (error instanceof SqliteError && error.kind !== "other") return "unknown";
-      return this.#failStop("cannot read a row", error);
+      return this.#pages.failStop("cannot read a row", error);
     }
   }
 
@@ -205,7 +203,7 @@ export class RowReader {
   #unreadable(key: Key, error: unknown): typeof UNKNOWN {
     if (error instanceof SqliteError && error.kind !== "other")
       return this.#unknown(key, error.message);
-    return this.#failStop("cannot read a row", error);
+    return this.#pages.failStop("cannot read a row", error);
   }
 
   #withLostValues(key: Key, { context, siblings }: CausalRecord, reason: string): NoRecord {
@@ -253,7 +251,8 @@ export class RowReader {
   /** REQUIRES: the row fails its checksum. A corrupt position prevents an overwrite: the index has the true one. */
   #checkPosition(row: DiskRowHead): void {
     const position = positionOf(hashOf(this.#hasher, row.namespace, row.key));
-    if (position !== row.position) this.#pages.onDisorder();
+    if (position === row.position) return;
+    this.#pages.onDisorder(`the row at position ${row.position} belongs at ${position}`);
   }
 
   #trusted(row: DiskRowHead): ScannedRow {

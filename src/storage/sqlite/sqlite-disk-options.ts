@@ -21,7 +21,9 @@ export interface SqliteDiskOptions extends MetaCheck {
   /** Called when `condemn` or a write finds the file's structure broken. The write still throws. */
   readonly onCorruption?: (reason: string) => void;
   /** Called when rows are out of order. Returns whether the next start can repair that. */
-  readonly onDisorder?: () => boolean;
+  readonly onDisorder?: (symptom: string) => boolean;
+  /** As Disk.failed. */
+  readonly onFailure?: (symptom: string) => void;
   /** Called for each damaged row. */
   readonly onSuspect?: () => void;
   /** If given, the open reorders the rows (key-order.ts). REQUIRES: `verify` is called afterwards. */

@@ -9,7 +9,7 @@ import {
 import { HAS_KINDS_META } from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
-import { countIfSound } from "../repair/sqlite-count.ts";
+import { countIfSound, type StructureCheck } from "../repair/sqlite-count.ts";
 import type { DatabaseSpace } from "../space/database-space.ts";
 import { CounterRow } from "../tables/counter-row.ts";
 import { LargeBodies } from "../tables/large-bodies.ts";
@@ -239,8 +239,8 @@ export class SqliteDisk implements Disk {
    * Checks a database that may have lost commits, or parts of them. If its structure is sound, recounts usage and
    * sequence and returns true. Reads the whole file. `commits` is the known commit count. REQUIRES no open transaction.
    */
-  verify(commits = 0): boolean {
-    const counted = countIfSound(this.#database, this.#side);
+  verify(commits = 0, check: StructureCheck = "quick_check"): boolean {
+    const counted = countIfSound(this.#database, this.#side, check);
     if (counted === null) return false;
     this.begin(true);
     this.#counter.count(counted, commits);
@@ -281,7 +281,9 @@ export class SqliteDisk implements Disk {
 
   condemn: Disk["condemn"] = (reason) => this.#options.onCorruption?.(reason);
 
-  disordered: Disk["disordered"] = () => this.#options.onDisorder?.() ?? false;
+  disordered: Disk["disordered"] = (symptom) => this.#options.onDisorder?.(symptom) ?? false;
+
+  failed = (symptom: string): void => this.#options.onFailure?.(symptom);
 
   suspect = (): void => this.#options.onSuspect?.();
 

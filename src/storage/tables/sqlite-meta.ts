@@ -8,6 +8,7 @@ import { writeU32 } from "../../core/base/big-endian.ts";
 import { equalBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type SqliteDatabase, SqliteError, type SqlRow } from "../../env/sqlite.ts";
+import { bytesOf } from "./row-bytes.ts";
 import type { Statements } from "./statements.ts";
 
 const SUM_BYTES = 8;
@@ -37,15 +38,15 @@ export function damagedMeta(database: SqliteDatabase, hasher: Hasher): string[] 
   return database
     .prepare("SELECT name, sum, value FROM meta")
     .all()
-    .filter((row) => !isWhole(hasher, row["name"] as string, row))
-    .map((row) => row["name"] as string);
+    .filter((row) => !isWhole(hasher, String(row["name"]), row))
+    .map((row) => String(row["name"]));
 }
 
 /** The XOR of all row checksums, which a write can update incrementally. */
 function sumOfMeta(database: SqliteDatabase): Uint8Array {
   let all: Uint8Array = new Uint8Array(SUM_BYTES);
   for (const row of database.prepare("SELECT sum FROM meta").all()) {
-    all = combine(all, row["sum"] as Uint8Array);
+    all = combine(all, bytesOf(row["sum"]));
   }
   return all;
 }
@@ -66,7 +67,7 @@ export function damageOf(name: string): SqliteError {
 }
 
 function isWhole(hasher: Hasher, name: string, row: SqlRow): boolean {
-  return equalBytes(metaSum(hasher, name, row["value"] as Uint8Array), row["sum"] as Uint8Array);
+  return equalBytes(metaSum(hasher, name, bytesOf(row["value"])), bytesOf(row["sum"]));
 }
 
 function combine(a: Uint8Array, b: Uint8Array | undefined): Uint8Array {

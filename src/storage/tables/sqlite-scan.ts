@@ -41,7 +41,7 @@ export function scanPositions(
       ? first.all(from, to, limit)
       : next.all(after.position, after.namespace, after.keyBytes, to, limit)
   ).map((row) => {
-    if (row["here"] !== row["place"]) throw misplaced();
+    if (row["here"] !== row["place"]) throw misplaced(row);
     return rowHead(row["namespace"] as number, row);
   });
   if (rows.length < limit) checkEnd(statements, from, after, rows.at(-1));
@@ -60,11 +60,14 @@ function checkEnd(
     at === null || at.position < from
       ? statements.positionBehind.get(from, -1, NO_BYTES)
       : statements.positionBehind.get(at.position, at.namespace, at.keyBytes);
-  if (behind !== undefined && behind["isPlaced"] !== 1) throw misplaced();
+  if (behind !== undefined && behind["isPlaced"] !== 1) throw misplaced(behind);
 }
 
-function misplaced(): SqliteError {
-  return new SqliteError("disordered", "a row is misplaced");
+function misplaced(entry: SqlRow): SqliteError {
+  return new SqliteError(
+    "disordered",
+    `the row at position ${numberOf(entry["place"])} is misplaced`,
+  );
 }
 
 function rowHead(namespace: number, row: SqlRow): DiskRowHead {

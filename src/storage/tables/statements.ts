@@ -91,7 +91,7 @@ export function prepareStatements(database: SqliteDatabase): Statements {
       scanPositions("(named.place, named.namespace, named.key) > (?, ?, ?)"),
     ],
     positionBehind: database.prepare(
-      `SELECT row.place IS named.place AS isPlaced
+      `SELECT named.place, row.place IS named.place AS isPlaced
        FROM record AS named INDEXED BY record_place
        LEFT JOIN record AS row ON row.namespace = named.namespace AND row.key = named.key
        WHERE (named.place, named.namespace, named.key) > (?, ?, ?)

@@ -123,6 +123,7 @@ for (const driver of await sqliteDrivers()) {
       filled(path);
       for (let start = 0; start < 2; start++) {
         const directory = openTestDirectory(driver, path);
+        directory.setOnlyCopy(true);
         expect(directory.forgotten).toBe(false);
         const bench = storeOver(hasher, directory.disk);
         for (const [, table, read] of reads) {
