@@ -51,7 +51,13 @@ describe("power cuts in the middle of 64 writers", () => {
 
 describe("damage to the files of one of three replicas", () => {
   test("is never served, and repaired from the others", async () => {
-    const figures = await corruptions({ trials: 4, seed: 3, runtime: E2E_RUNTIME });
+    const figures = await corruptions({ trials: 3, flips: 0, seed: 3, runtime: E2E_RUNTIME });
+    expect(figures.faults).toEqual([]);
+    expect(figures.noticed).toBeGreaterThan(0);
+  });
+
+  test("is repaired within three starts after many flipped bits", async () => {
+    const figures = await corruptions({ trials: 2, flips: 40, seed: 3, runtime: E2E_RUNTIME });
     expect(figures.faults).toEqual([]);
     expect(figures.noticed).toBeGreaterThan(0);
   });

@@ -1,19 +1,31 @@
 /**
- * Repeatedly corrupts the files of one of three replicas. Once the node is up again, no response may contain wrong
- * bytes or miss an acknowledged write, and all replicas must agree within a minute. At the end every key is read and
- * listed at every node. Each node is then restarted, because a start repairs the tree damage that reads have found, and
- * `gyre verify` must pass on all three directories.
+ * Repeatedly corrupts the files of one of three replicas, and restarts it as a supervisor does. It gets three starts.
+ * No response may contain wrong bytes or miss an acknowledged write, and all replicas must agree within a minute.
  *
- *     npm run campaign:corrupt -- [--trials 500] [--seed N] [--runtime node|bun|deno] [--totals FILE]
+ * By default each trial flips many bits of the database, and ends when every key has been read and listed and the
+ * stopped node passes `gyre verify`. With `--flips 0`, each trial does one random kind of damage to one random file, the
+ * damage accumulates, and those checks come once, at the end.
+ *
+ *     npm run campaign:corrupt -- [--trials 500] [--flips 40] [--seed N] [--runtime node|bun|deno] [--totals FILE]
  */
-import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { createSystemFiles } from "../../runtimes/system/system-files.ts";
+import { verifyDirectory } from "../../src/storage/directory/verify-directory.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { createTestHasher } from "../support/hasher.ts";
+import { systemDriver } from "../support/sqlite-drivers.ts";
 import { Totals } from "./campaign.ts";
-import { damageOne } from "./damage.ts";
-import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
+import {
+  bundledGyre,
+  STARTS_MAX,
+  Supervisor,
+  TooManyStartsError,
+} from "./corruptions-supervisor.ts";
+import { type Done, damageOne, flipMany } from "./damage.ts";
+import { RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { addressOf, RegisterLoad } from "./register-load.ts";
 import { ask, jsonOf, listAll, parallel, until } from "./requests.ts";
 import { ServeCluster } from "./serve-cluster.ts";
@@ -24,17 +36,20 @@ const READERS = 16;
 /** Each trial reads this many older keys from the damaged node. */
 const OLD_KEYS_READ = 150;
 const REPAIR_MS = 60_000;
-const READY_MS = 120_000;
-/** A write that hits a corrupt tree makes the process exit, so a node may need several starts. */
-const STARTS_MAX = 4;
+/** Keys that a trial with many flips writes again at the damaged node, so that writes hit the damage too. */
+const KEYS_REWRITTEN = 8;
+/** Trials with many flips on one cluster. Each cluster has other keys, and so another file. */
+const TRIALS_PER_CLUSTER = 25;
 
 export interface CorruptionOptions {
   readonly trials: number;
+  /** Bits of the database to flip in each trial; 0 for mixed damage. */
+  readonly flips: number;
   readonly seed: number;
   readonly runtime: Runtime;
   readonly say?: (line: string) => void;
   readonly totals?: string;
-  /** Directory for the nodes' logs of each fault. */
+  /** Directory for the nodes' logs and the damaged files of each fault. */
   readonly keep?: string;
 }
 
@@ -59,207 +74,261 @@ interface Explained {
   }[];
 }
 
-/** @throws Error if a node cannot be restarted. Other faults are returned in the result. */
+/** @throws Error if a node hangs at its start. Other faults are returned in the result. */
 export async function corruptions(options: CorruptionOptions): Promise<CorruptionFigures> {
-  const cluster = new ServeCluster({
-    nodes: NODES,
-    regions: ["eu", "us", "ap"],
-    runtime: options.runtime,
-  });
   const totals = new Totals(options.totals, FIGURES);
-  const load = new RegisterLoad({
-    nodes: NODES,
-    // Vary the seed, so that accumulated runs do not repeat the same damage.
-    seed: options.seed + totals.of("trials"),
-    urlOf: (node) => cluster.node(node).url,
-    restartExited: () => campaign.restartExited(),
-  });
-  const campaign: Corruptions = new Corruptions(options, cluster, load, totals);
+  const figures: Tally = { trials: 0, acknowledged: 0, responsesRead: 0, noticed: 0, faults: [] };
+  const scratch = mkdtempSync(join(tmpdir(), "gyre-corrupt-"));
+  const environment = { NODE_COMPILE_CACHE: join(scratch, "compiled") };
   try {
-    await cluster.start();
-    return await campaign.run();
+    const command = bundledGyre(options.runtime, scratch);
+    while (figures.trials < options.trials) {
+      const regions = ["eu", "us", "ap"];
+      const cluster = new ServeCluster({
+        nodes: NODES,
+        regions,
+        program: () => command,
+        environment,
+      });
+      try {
+        await cluster.start();
+        await new Corruptions(options, cluster, { totals, figures, scratch }).run();
+      } finally {
+        await cluster.close();
+      }
+    }
+    return figures;
   } finally {
-    await cluster.close();
+    rmSync(scratch, { recursive: true, force: true });
   }
 }
 
+type Tally = { -readonly [Name in keyof CorruptionFigures]: CorruptionFigures[Name] };
+
+interface Shared {
+  readonly totals: Totals;
+  readonly figures: Tally;
+  readonly scratch: string;
+}
+
+/** The trials on one cluster. */
 class Corruptions {
   readonly #options: CorruptionOptions;
   readonly #cluster: ServeCluster;
+  readonly #supervisor: Supervisor;
   readonly #load: RegisterLoad;
   readonly #totals: Totals;
-  readonly #faults: string[] = [];
-  #responsesRead = 0;
-  #noticed = 0;
-  /** Output of the processes that have exited during this trial. */
-  #outputs: string[] = [];
-  #restarting: Promise<void> | null = null;
-  /** Faults already added to the totals. */
-  #counted = 0;
+  readonly #figures: Tally;
+  /** With `keep`: a copy of the data directory just after the damage. */
+  readonly #damaged: string;
+  #victim = 0;
 
   constructor(
     options: CorruptionOptions,
     cluster: ServeCluster,
-    load: RegisterLoad,
-    totals: Totals,
+    { totals, figures, scratch }: Shared,
   ) {
     this.#options = options;
     this.#cluster = cluster;
-    this.#load = load;
+    this.#supervisor = new Supervisor(cluster, (line) => options.say?.(line));
+    this.#load = new RegisterLoad({
+      nodes: NODES,
+      // Vary the seed, so that accumulated runs do not repeat the same damage.
+      seed: Math.imul(options.seed, 1_000_003) + totals.of("trials"),
+      urlOf: (node) => cluster.node(node).url,
+      restartExited: () => this.#supervisor.restartExited(),
+    });
     this.#totals = totals;
+    this.#figures = figures;
+    this.#damaged = join(scratch, "damaged");
   }
 
-  async run(): Promise<CorruptionFigures> {
-    for (let trial = 1; trial <= this.#options.trials; trial++) await this.#trial(trial);
-    await this.#end();
-    return {
-      trials: this.#options.trials,
-      acknowledged: this.#load.acknowledged.length,
-      responsesRead: this.#responsesRead,
-      noticed: this.#noticed,
-      faults: this.#faults,
-    };
+  async run(): Promise<void> {
+    await (this.#options.flips === 0 ? this.#mixedTrials() : this.#flipTrials());
+    this.#figures.acknowledged += this.#load.acknowledged.length;
+    this.#totals.save();
+  }
+
+  /** One node is the victim throughout, so that the stop for one trial's verification serves the next one's damage. */
+  async #flipTrials(): Promise<void> {
+    const load = this.#load;
+    const { trials, flips } = this.#options;
+    await load.writeUntil(0, ACKS_PER_TRIAL, () => Promise.resolve());
+    await this.#equal("before the damage", load.acknowledged);
+    this.#victim = load.below(NODES);
+    await this.#cluster.node(this.#victim).stop();
+    const end = Math.min(trials, this.#figures.trials + TRIALS_PER_CLUSTER);
+    for (let isSound = true; isSound && this.#figures.trials < end; ) {
+      isSound = await this.#trial(
+        (data) => flipMany(data, flips, (limit) => load.below(limit)),
+        (name) => this.#untilVerified(name, this.#victim),
+      );
+    }
+  }
+
+  async #mixedTrials(): Promise<void> {
+    const load = this.#load;
+    while (this.#figures.trials < this.#options.trials) {
+      const before = load.acknowledged.length;
+      await this.#supervisor.restartExited();
+      await load.writeUntil(this.#figures.trials, ACKS_PER_TRIAL, () => Promise.resolve());
+      this.#victim = load.below(NODES);
+      const node = this.#cluster.node(this.#victim);
+      // After a clean stop all data is in the database. After kill -9 most of it is in the WAL.
+      if (load.below(3) === 0) await node.stop();
+      else node.signal("SIGKILL");
+      await node.ended;
+      const old = Array.from({ length: Math.min(OLD_KEYS_READ, before) }, () => load.below(before));
+      const keys = [
+        ...old.map((i) => load.acknowledged[i] ?? ""),
+        ...load.acknowledged.slice(before),
+      ];
+      const isSound = await this.#trial(
+        (data) => damageOne(data, (limit) => load.below(limit)),
+        async (name) => {
+          await this.#supervisor.start(this.#victim);
+          await this.#follow(name, this.#victim, [...new Set(keys)]);
+        },
+      );
+      if (!isSound) return;
+    }
+    for (let index = 0; index < NODES; index++) {
+      await this.#supervisor.restartExited();
+      await this.#cluster.node(index).stop();
+      this.#supervisor.reset();
+      await this.#untilVerified("at the end", index);
+      this.#supervisor.reset();
+      if (index < NODES - 1) await this.#supervisor.start(index);
+    }
+  }
+
+  /** Damages the stopped victim, and runs `check`. False after a fault, which would spoil this cluster's later trials. */
+  async #trial(
+    damage: (data: string) => Done,
+    check: (name: string) => Promise<void>,
+  ): Promise<boolean> {
+    const figures = this.#figures;
+    const { responsesRead, faults } = figures;
+    const data = this.#cluster.dataOf(this.#victim);
+    const done = damage(data);
+    if (this.#options.keep !== undefined) {
+      rmSync(this.#damaged, { recursive: true, force: true });
+      cpSync(data, this.#damaged, {
+        recursive: true,
+        filter: (file) => !/reserve$|damaged-/.test(file),
+      });
+    }
+    const name = `trial ${++figures.trials}, node ${this.#victim}, ${done.damage} of ${done.file} (${done.detail})`;
+    this.#supervisor.reset();
+    await check(name).catch((error: unknown) => {
+      if (!(error instanceof TooManyStartsError)) throw error;
+      this.#fault(`${name}: ${error.message}`);
+    });
+    const output = this.#supervisor.outputWith(this.#victim);
+    const isNoticed = NOTICED.test(output);
+    const starts = this.#supervisor.startsOf(this.#victim);
+    const isSound = figures.faults === faults;
+    if (isNoticed) figures.noticed++;
+    this.#totals.add("trials");
+    this.#totals.add("noticed", isNoticed ? 1 : 0);
+    this.#totals.add("moved aside", output.includes('"event":"database-damaged"') ? 1 : 0);
+    this.#totals.add(`with ${starts} starts`);
+    this.#totals.add("answers read", figures.responsesRead - responsesRead);
+    this.#totals.save();
+    this.#options.say?.(
+      `${name}: ${isNoticed ? "noticed" : "without effect"}, ${starts} starts, ${isSound ? "repaired" : "FAULTS"}`,
+    );
+    return isSound;
   }
 
   #fault(what: string): void {
-    this.#faults.push(what);
+    this.#figures.faults = [...this.#figures.faults, what];
+    this.#totals.add("faults");
     this.#options.say?.(`FAULT ${what}`);
     const { keep } = this.#options;
     if (keep === undefined) return;
-    mkdirSync(keep, { recursive: true });
+    const directory = join(keep, `trial-${this.#figures.trials}`);
+    mkdirSync(directory, { recursive: true });
+    if (existsSync(this.#damaged))
+      cpSync(this.#damaged, join(directory, "data"), { recursive: true });
     for (const [index, { output }] of this.#cluster.nodes.entries()) {
-      writeFileSync(join(keep, `fault-${this.#faults.length}-node-${index}.log`), output);
+      const all = index === this.#victim ? this.#supervisor.outputWith(index) : output;
+      writeFileSync(join(directory, `node-${index}.log`), all);
     }
   }
 
-  async #trial(trial: number): Promise<void> {
-    const load = this.#load;
-    const victim = load.below(NODES);
-    const before = load.acknowledged.length;
-    const read = this.#responsesRead;
-    await this.restartExited();
-    await load.writeUntil(trial, ACKS_PER_TRIAL, () => Promise.resolve());
-    // After a clean stop all data is in the database. After kill -9 most of it is in the WAL.
-    if (load.below(3) === 0) await this.#cluster.node(victim).stop();
-    else this.#cluster.node(victim).signal("SIGKILL");
-    await this.#cluster.node(victim).ended;
-    const done = damageOne(this.#cluster.dataOf(victim), (limit) => load.below(limit));
-    const name = `trial ${trial}, node ${victim}, ${done.damage} of ${done.file} (${done.detail})`;
-    const faultsBefore = this.#faults.length;
-    const noticed = await this.#follow(name, victim, load.acknowledged.slice(before));
-    if (noticed) this.#noticed++;
-    const faults = this.#faults.length - faultsBefore;
-    this.#totals.add("trials");
-    this.#totals.add("noticed", noticed ? 1 : 0);
-    this.#totals.add("answers read", this.#responsesRead - read);
-    this.#totals.add("faults", faults);
-    this.#counted += faults;
-    this.#totals.save();
-    this.#options.say?.(
-      `${name}: ${noticed ? "noticed" : "without effect"}, ${faults === 0 ? "repaired" : `${faults} FAULTS`}`,
-    );
-  }
-
-  /** Reads every key to expose the damage that no trial hit, then verifies all files. */
-  async #end(): Promise<void> {
-    await this.restartExited();
-    await this.#equal("at the end", this.#load.acknowledged);
-    for (let index = 0; index < NODES; index++) {
-      await this.#list(index);
-      await this.#untilRebuilt("before a last start");
+  /**
+   * Starts a stopped node, uses all its keys, stops it and verifies its files. A node repairs some damage only at its
+   * next start, so this repeats while the node has starts left.
+   */
+  async #untilVerified(name: string, index: number): Promise<void> {
+    const { acknowledged } = this.#load;
+    for (;;) {
+      await this.#supervisor.start(index);
+      await this.#rewrite(index);
+      await this.#follow(name, index, acknowledged);
+      await this.#list(name, index);
+      await this.#untilRebuilt(name);
       await this.#cluster.node(index).stop();
-      await this.#start(index);
+      const damage = await damageIn(this.#cluster.dataOf(index));
+      if (damage.length === 0) return;
+      if (this.#supervisor.startsOf(index) < STARTS_MAX) continue;
+      this.#fault(
+        `${name}: node ${index} is still damaged after ${STARTS_MAX} starts: ${damage.join("; ")}`,
+      );
+      return;
     }
-    await this.#untilRebuilt("at the very end");
-    await this.#equal("at the very end", this.#load.acknowledged);
-    for (const [index, node] of this.#cluster.nodes.entries()) {
-      await node.stop();
-      const [command, ...prefix] = gyreCommand(this.#options.runtime);
-      const args = [...prefix, "verify", this.#cluster.dataOf(index)];
-      const { status, stdout } = spawnSync(command, args, { encoding: "utf8" });
-      this.#options.say?.(stdout.trimEnd());
-      if (status !== 0) this.#fault(`at the end, node ${index}: ${stdout}`);
-    }
-    this.#totals.add("faults", this.#faults.length - this.#counted);
-    this.#totals.save();
+  }
+
+  /** Writes some keys again with the values that they have. The node may exit, or refuse a write. */
+  async #rewrite(index: number): Promise<void> {
+    const load = this.#load;
+    const keys = Array.from(
+      { length: KEYS_REWRITTEN },
+      () => load.acknowledged[load.below(load.acknowledged.length)] ?? "",
+    );
+    await parallel(keys, READERS, async (key) => {
+      const body = new Uint8Array(load.valueFor(key));
+      await ask(addressOf(this.#cluster.node(index).url, key), { method: "PUT", body }).catch(
+        (error: unknown) => {
+          if (!(error instanceof TypeError)) throw error;
+        },
+      );
+    });
   }
 
   /** A listing finds damage that gets cannot: a row with a corrupt key. The process then exits. */
-  async #list(index: number): Promise<void> {
-    await until(
-      "a whole list",
-      async () => {
-        await this.restartExited();
-        const { url } = this.#cluster.node(index);
-        return listAll(url, "default").then(
-          () => true,
-          () => undefined,
-        );
-      },
-      REPAIR_MS,
-    );
+  async #list(name: string, index: number): Promise<void> {
+    const list = async (): Promise<ReadonlySet<string> | undefined> => {
+      await this.#supervisor.restartExited();
+      return listAll(this.#cluster.node(index).url, "default").then(
+        (keys) => new Set(keys),
+        () => undefined,
+      );
+    };
+    const listed = await until("a whole list", list, REPAIR_MS);
+    const missing = this.#load.acknowledged.filter((key) => !listed.has(key));
+    if (missing.length > 0) this.#fault(`${name}: a list lacks ${missing.join(", ")}`);
   }
 
-  /** Restarts the damaged node and checks its repair. Returns true if it logged damage. */
-  async #follow(name: string, victim: number, fresh: readonly string[]): Promise<boolean> {
+  /** Checks the responses of the damaged node, and its repair. */
+  async #follow(name: string, victim: number, keys: readonly string[]): Promise<void> {
     const load = this.#load;
-    this.#outputs = [];
-    await this.#start(victim);
-    const old = load.acknowledged.slice(0, load.acknowledged.length - fresh.length);
-    const some = Array.from(
-      { length: Math.min(OLD_KEYS_READ, old.length) },
-      () => old[load.below(old.length)] ?? "",
-    );
-    const keys = [...new Set([...fresh, ...some])];
     await this.#readAtOnce(name, victim, keys);
+    await this.#untilRebuilt(name);
     await this.#equal(name, keys);
     await this.#untilRebuilt(name);
     // Read again from all nodes, including the registers.
     const missing = load.missing.length;
     await load.verify(keys);
-    this.#responsesRead += keys.length;
+    this.#figures.responsesRead += keys.length;
     for (const line of load.missing.slice(missing)) this.#fault(`${name}: ${line}`);
-    this.#outputs.push(this.#cluster.node(victim).output);
-    return this.#outputs.some((output) => NOTICED.test(output));
-  }
-
-  /** Starts the node, and restarts it if it exits, as a service manager would. */
-  async #start(victim: number): Promise<void> {
-    for (let start = 1; ; start++) {
-      const node = await this.#cluster.restartFor(victim, 0);
-      try {
-        await node.ready(READY_MS);
-        return;
-      } catch (error) {
-        this.#outputs.push(node.output);
-        if (start === STARTS_MAX) throw error;
-      }
-    }
-  }
-
-  /** Restarts the nodes that have exited. Safe to call concurrently. */
-  restartExited(): Promise<void> {
-    this.#restarting ??= this.#restartAll().finally(() => {
-      this.#restarting = null;
-    });
-    return this.#restarting;
-  }
-
-  async #restartAll(): Promise<void> {
-    for (const [index, node] of this.#cluster.nodes.entries()) {
-      if (!node.hasEnded) continue;
-      this.#outputs.push(node.output);
-      const lines = node.output.trimEnd().split("\n");
-      const last = lines.findLast((line) => line.includes('"level":"error"')) ?? lines.at(-1);
-      this.#options.say?.(`  node ${index} ended itself: ${last}`);
-      await this.#start(index);
-    }
   }
 
   /** During repair the damaged node must return the right bytes or a 503. */
   async #readAtOnce(name: string, victim: number, keys: readonly string[]): Promise<void> {
     for (const consistency of ["one", "quorum"]) {
-      await this.restartExited();
+      await this.#supervisor.restartExited();
       await parallel(keys, READERS, async (key) => {
         const url = `${addressOf(this.#cluster.node(victim).url, key)}?consistency=${consistency}`;
         const got = await ask(url).catch((error: unknown) => {
@@ -268,7 +337,7 @@ class Corruptions {
           throw error;
         });
         if (got === null) return;
-        this.#responsesRead++;
+        this.#figures.responsesRead++;
         if (got.status === 503) return;
         if (got.status === 200 && this.#load.isRight(key, got.body)) return;
         // One replica alone may be behind; it must not be wrong.
@@ -283,7 +352,7 @@ class Corruptions {
     let left = [...keys];
     let last = "";
     const check = async (): Promise<true | undefined> => {
-      await this.restartExited();
+      await this.#supervisor.restartExited();
       const unequal: string[] = [];
       await parallel(left, READERS, async (key) => {
         const difference = await this.#difference(key).catch((error: unknown) => String(error));
@@ -294,7 +363,8 @@ class Corruptions {
       left = unequal;
       return left.length === 0 ? true : undefined;
     };
-    await until("all owners to be equal", check, REPAIR_MS).catch(() => {
+    await until("all owners to be equal", check, REPAIR_MS).catch((error: unknown) => {
+      if (error instanceof TooManyStartsError) throw error;
       this.#fault(`${name}: ${left.length} keys not equal after a minute: ${last}`);
     });
   }
@@ -303,12 +373,13 @@ class Corruptions {
   async #untilRebuilt(name: string): Promise<void> {
     let last = "";
     const check = async (): Promise<true | undefined> => {
-      await this.restartExited();
+      await this.#supervisor.restartExited();
       const rebuilds = await Promise.all(this.#cluster.nodes.map(({ url }) => rebuildsAt(url)));
       last = rebuilds.join(" ");
       return rebuilds.every((count) => count === 0) ? true : undefined;
     };
-    await until("all rebuilds to end", check, REPAIR_MS).catch(() => {
+    await until("all rebuilds to end", check, REPAIR_MS).catch((error: unknown) => {
+      if (error instanceof TooManyStartsError) throw error;
       this.#fault(`${name}: still rebuilding after a minute: ${last}`);
     });
   }
@@ -327,6 +398,21 @@ class Corruptions {
     const isSound = owners.length === NODES && owners.every(({ error }) => error === undefined);
     return isSound && new Set(holds).size === 1 && holds[0] !== "" ? null : holds.join(" | ");
   }
+}
+
+/** What `gyre verify` would report as damage. */
+async function damageIn(path: string): Promise<string[]> {
+  const driver = await systemDriver();
+  const parts = {
+    path,
+    driver,
+    files: createSystemFiles(driver),
+    hasher: await createTestHasher(),
+  };
+  const { findings } = await verifyDirectory({ ...parts, onProgress: () => Promise.resolve() });
+  return findings
+    .filter(({ kind }) => kind === "damage")
+    .map(({ where, what }) => `${where}: ${what}`);
 }
 
 /** The number of databases and rows that the node is rebuilding, or NaN if its metrics are unavailable. */
@@ -349,6 +435,12 @@ async function main(): Promise<number> {
       "Corrupt one of three replicas: no response may be wrong, and all damage must be repaired",
     options: {
       trials: { type: "count", default: 500, description: "Number of corruptions" },
+      flips: {
+        type: "count",
+        default: 40,
+        min: 0,
+        description: "Bits of the database to flip each time; 0 for mixed damage to all files",
+      },
       seed: { type: "count", default: 1, description: "Random seed" },
       runtime: {
         type: "choice",
@@ -363,6 +455,7 @@ async function main(): Promise<number> {
   const say = (line: string): void => console.log(line);
   const figures = await corruptions({
     trials: values.trials,
+    flips: values.flips,
     seed: values.seed,
     runtime: values.runtime,
     say,
@@ -373,7 +466,9 @@ async function main(): Promise<number> {
     `${values.runtime}: ${figures.trials} corruptions of one of three replicas, ${figures.noticed} of them noticed, ` +
       `${figures.acknowledged} acknowledged writes, ${figures.responsesRead} responses read, ${figures.faults.length} wrong or not repaired`,
   );
-  say(`${figures.trials} passed, ${figures.faults.length} failed`);
+  say(
+    `${Math.max(0, figures.trials - figures.faults.length)} passed, ${figures.faults.length} failed`,
+  );
   return figures.faults.length === 0 ? 0 : 1;
 }
 

@@ -152,8 +152,12 @@ export class RegisterLoad {
     this.#registers.clear();
   }
 
+  valueFor(key: string): Buffer {
+    return bytesOf(this.#seed, key);
+  }
+
   isRight(key: string, body: Buffer): boolean {
-    return body.equals(bytesOf(this.#seed, key));
+    return body.equals(this.valueFor(key));
   }
 
   /** A linear congruential generator (Numerical Recipes), so that the seed determines when kills happen. */
