@@ -92,7 +92,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "filling a page among deleted keys": time(core.CLOUDFLARE_LIST_FILL_MS),
   "finding a page's first key among them": time(core.CLOUDFLARE_LIST_SEARCH_MS),
   "title of a namespace": count(core.CLOUDFLARE_TITLE_CHARACTERS_MAX, "characters"),
-  "discarded body of a refused request": bytes(core.CLOUDFLARE_DRAIN_BYTES_MAX),
+  "discarded body of a refused binding request": bytes(core.CLOUDFLARE_DRAIN_BYTES_MAX),
   "a request": time(core.REQUEST_TIMEOUT_DEFAULT_MS),
   "extra time per MiB for a put above 256 KiB": time(
     (2 ** 20 * 1_000) / core.LARGE_VALUE_BYTES_PER_SECOND,

@@ -551,5 +551,5 @@ export const CLOUDFLARE_LIST_FILL_MS = 2_000;
 export const CLOUDFLARE_LIST_SEARCH_MS = 50_000;
 /** Characters of a namespace's title. Longer: 400. */
 export const CLOUDFLARE_TITLE_CHARACTERS_MAX = 512;
-/** Bytes of a refused body that are discarded so that its sender reads the error. More: the connection is closed. */
+/** Bytes of a refused body that are discarded so that workerd reads the error. More: the connection is closed. */
 export const CLOUDFLARE_DRAIN_BYTES_MAX = 256 * MIB;

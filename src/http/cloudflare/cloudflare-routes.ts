@@ -40,11 +40,11 @@ export async function serveCloudflare(
   { deps, auth }: HttpParts,
   given: HttpRequest,
 ): Promise<Response> {
-  const req = { ...given, headers: withApiKey(given.headers), keepsUnreadBody: true };
+  const bound = given.headers.get(BINDING_HEADER);
+  const req = { ...given, headers: withApiKey(given.headers), keepsUnreadBody: bound !== null };
   let operation: Operation = "other";
   let response: Response;
   try {
-    const bound = req.headers.get(BINDING_HEADER);
     const resource = bound === null ? restResource(req) : bindingResource(req, bound);
     const endpoint = endpointOf(resource.methods, req.method);
     operation = endpoint.operation;
@@ -65,12 +65,13 @@ export async function serveCloudflare(
   return response;
 }
 
-/** workerd reads the response only after it has sent its whole body, and would wait forever. Never rejects. */
+/** Never rejects. */
 export async function refuseCloudflare(req: HttpRequest, error: unknown): Promise<Response> {
   const problem = problemOfThrown(req, error);
+  if (req.headers.get(BINDING_HEADER) === null) return errorResponse(req, problem);
+  // workerd reads the response only after it has sent its whole body, and would wait forever.
   if (problem.code !== "request_timeout") await drainBody(req, CLOUDFLARE_DRAIN_BYTES_MAX);
-  const isBinding = req.headers.get(BINDING_HEADER) !== null;
-  return isBinding ? bindingError(req, problem) : errorResponse(req, problem);
+  return bindingError(req, problem);
 }
 
 function endpointOf(methods: Methods, method: string): Endpoint {

@@ -269,3 +269,14 @@ describe("a bulk get", () => {
     expect(openFiles()).toEqual([]);
   });
 });
+
+test.each([
+  ["an option", "?expiration_ttl=1", {}, 400, 10],
+  ["its announced length", "", { "content-length": "1000000" }, 413, 10],
+  ["its length, halfway", "", {}, 413, 5],
+])("a put is refused for %s without reading on", async (_, query, headers, status, unread) => {
+  world.settings.set(1, settingsWith({ valueBytesMax: 400_000 }));
+  const sender = repeated(new Uint8Array(100_000), 10);
+  const response = await world.call("PUT", API + VALUE + query, { headers, body: sender.body });
+  expect([response.status, sender.unread]).toEqual([status, unread]);
+});
