@@ -6,6 +6,7 @@ import { isKeyTooLong } from "../core/base/key-rules.ts";
 import { KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../core/base/limits.ts";
 import type { ListedKey } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./deps.ts";
+import { visibleKey } from "./hidden-totals.ts";
 import type { ListInput } from "./inputs.ts";
 import { forbidden } from "./permissions.ts";
 import { invalid, refusalOfFailure } from "./refusal.ts";
@@ -63,7 +64,8 @@ export async function listPage(
   });
   if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);
   const next = outcome.complete ? null : parts.sealer.ofCursor(range, outcome.lastKey ?? lastKey);
-  return { kind: "page", keys: outcome.keys, cursor: next };
+  const keys = outcome.keys.map((key) => visibleKey(permit, entry, key));
+  return { kind: "page", keys, cursor: next };
 }
 
 function boundsOf(input: ListInput): Bounds {

@@ -10,6 +10,7 @@ import { boundsOf, type Subject } from "../replication/watch/audience.ts";
 import type { WatchEnd, WatchHandle, WatchRequest } from "../replication/watch/events.ts";
 import { decodeId, type WatchId } from "../replication/watch/position.ts";
 import type { ServiceParts } from "./deps.ts";
+import { visibleEvent } from "./hidden-totals.ts";
 import type { WatchInput } from "./inputs.ts";
 import { allowKey, forbidden } from "./permissions.ts";
 import { invalid, namespaceNotFound, notFormed, notReady, overloaded, Refusal } from "./refusal.ts";
@@ -52,7 +53,15 @@ export async function prepareWatch(
       if (current !== allowed) demandRights(current, namespace, subject, withValues);
       allowed = current;
     },
-    open: (onEnd) => open(parts, request, onEnd),
+    open: (onEnd) => {
+      const handle = open(parts, request, onEnd);
+      if (entry.kind !== "counters") return handle;
+      return {
+        whenReady: (onReady) => handle.whenReady(onReady),
+        take: () => handle.take().map((event) => visibleEvent(parts, allowed, entry, event)),
+        close: () => handle.close(),
+      };
+    },
   };
 }
 

@@ -9,6 +9,7 @@ const PURPOSES = [
   "cursor",
   "session",
   "row-digest",
+  "etag",
   // Seals the admin token that creates the first access token (core/access/sealed-key.ts).
   "first-token",
 ] as const;

@@ -189,13 +189,13 @@ export class ConfirmedReader {
 }
 
 export function shownOf(
-  { value, valueBytes, contentType, metadata, expiresAtMs }: Sibling,
+  { value, stamp, valueBytes, contentType, metadata, expiresAtMs }: Sibling,
   etag: string,
   siblings: number,
   { withValue }: ConfirmRequest,
 ): ShownValue {
   const isSent = withValue && value instanceof Uint8Array && valueBytes <= LARGE_VALUE_BYTES;
-  const described = { etag, valueBytes, contentType, metadata, expiresAtMs, siblings };
+  const described = { etag, stamp, valueBytes, contentType, metadata, expiresAtMs, siblings };
   return { ...described, value: isSent ? value : null };
 }
 

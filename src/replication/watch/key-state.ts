@@ -7,6 +7,8 @@ import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 export interface ShownValue {
   /** As a get under the same conflict policy would send it. */
   readonly etag: string;
+  /** When the value was last written, in microseconds since 1970. */
+  readonly stamp: number;
   readonly valueBytes: number;
   readonly contentType: string;
   /** As stored: JSON text, or empty. */

@@ -136,3 +136,57 @@ describe("a token", () => {
     expect(reader.news()).toEqual(["end unauthorized"]);
   });
 });
+
+describe("a counter's total", () => {
+  const namespace = "sales";
+  const add = async (key: string, by: number) => {
+    await c.send("POST", `/v1/kv/sales/${key}?add=${by}`);
+    await c.pass(100);
+  };
+  let token: string;
+
+  beforeEach(async () => {
+    await c.send("PUT", "/v1/namespaces/sales", { kind: "counters", windowSeconds: 31_622_400 });
+    const grants = [
+      { allow: ["list"], namespace },
+      { allow: ["read"], namespace, prefix: "open" },
+    ];
+    ({ token } = await tokenFor([], { grants }));
+  });
+
+  test("is in the events only of keys that the token may read", async () => {
+    const reader = await c.watch("", { namespace, token });
+    const shared = await c.watch("", { namespace, token });
+    await add("open", 918_273_645);
+    await add("a", 918_273_645);
+    await add("b", 918_273_645);
+    await add("a", 1);
+    await add("a", -1);
+    const [open, ...closed] = reader.of("put").map(({ data }) => data);
+    const { headers } = await c.send("GET", "/v1/kv/sales/open");
+    expect(open).toMatchObject({ etag: headers.get("etag"), size: 9 });
+    expect(closed.map(({ key, size }) => `${key} ${size}`)).toEqual(["a 0", "b 0", "a 0", "a 0"]);
+    expect(JSON.stringify(closed)).not.toContain("91827364");
+    // Not even equal totals can be recognized.
+    expect(new Set(closed.map(({ etag }) => etag)).size).toBe(4);
+    expect(shared.of("put").map(({ data }) => data)).toEqual([open ?? {}, ...closed]);
+    const later = await c.watch("state=true&prefix=a", { namespace, token });
+    expect(later.of("put").map(({ data }) => data)).toEqual(closed.slice(-1));
+  });
+
+  test("does not show in lists, not even by its number of digits", async () => {
+    await add("open", 918_273_645);
+    await add("a", 918_273_645);
+    const list = async (path: string) => {
+      const init = { headers: { authorization: `Bearer ${token}` } };
+      return await (await c.nodes.settle(c.nodes.live.fetch(path, init))).json();
+    };
+    const listed = (name: string, more = {}) => ({ name, expiration: expect.any(Number), ...more });
+    expect(await list("/v1/keys/sales")).toEqual({
+      keys: [listed("a", { size: 0 }), listed("open", { size: 9 })],
+      complete: true,
+    });
+    const page = await list("/client/v4/accounts/any/storage/kv/namespaces/sales/keys");
+    expect((page as { result: unknown }).result).toEqual([listed("a"), listed("open")]);
+  });
+});
