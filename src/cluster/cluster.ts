@@ -140,7 +140,7 @@ export class Cluster implements Membership {
 
   /** Why this node must not serve clients, whether or not it has a layout; null if there is no such reason. */
   trouble(): string | null {
-    const { identity, rejections, members, layouts } = this.#parts;
+    const { identity, rejections, members, layouts, joining } = this.#parts;
     if (layouts.isRemoved) return "this node was removed from the cluster and cannot rejoin";
     if (identity.superseded) {
       return "another process has this node's id: the newest error in this node's log says what to do";
@@ -148,8 +148,8 @@ export class Cluster implements Membership {
     const present = layouts.known()?.document.members ?? [];
     const isAlone = present.every(({ id }) => id === this.self);
     const known = [...members.others()].map(({ entry }) => entry.peerUrl);
-    const addresses = [...new Set([...this.#parts.joining.seeds, ...known])];
-    return rejections.trouble({ addresses, isAlone });
+    const addresses = [...new Set([...joining.seeds, ...known])];
+    return joining.refusal ?? rejections.trouble({ addresses, isAlone });
   }
 
   /** This node's wall clock against the median of its peers'. */

@@ -350,6 +350,13 @@ describe("data commands", () => {
     expect(platform.outText()).toMatch(/^Node \w{8}: Its port is closed$/m);
   });
 
+  test("status says why a member is refused, and does not count it as up", async () => {
+    world.otherMember = { refused: "It is too old" };
+    expect(await platform.run("status")).toBe(0);
+    expect(platform.outText()).toMatch(/^1 of 2 nodes up(.|\n)*^us +z1 +refused /m);
+    expect(platform.outText()).toMatch(/^Node \w{8}: It is too old$/m);
+  });
+
   test("a node of a restored backup shows how often it was started, not its incarnation", async () => {
     const { bootsText } = await import("../../src/cli/kit/output.ts");
     expect([1, 65_535, 65_537, 65_540].map(bootsText)).toEqual([

@@ -50,6 +50,7 @@ interface NodeView {
   readonly url: string;
   readonly state: string;
   readonly unreachable?: string;
+  readonly refused?: string;
   readonly inLayout?: boolean;
   readonly clockIsOff?: boolean;
   readonly openAnyway?: boolean;
@@ -129,16 +130,18 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
   ].join("\n");
 }
 
-function stateText({ state, unreachable, inLayout, clockIsOff }: NodeView): string {
+function stateText({ state, unreachable, refused, inLayout, clockIsOff }: NodeView): string {
+  const reach = unreachable === undefined ? state : "unreachable";
   return [
-    unreachable === undefined ? state : "unreachable",
+    refused === undefined ? reach : "refused",
     ...(inLayout === false ? ["not joined"] : []),
     ...(clockIsOff === true ? ["clock off"] : []),
   ].join(", ");
 }
 
-function troubleLines({ id, unreachable }: NodeView): string[] {
-  return unreachable === undefined ? [] : [`Node ${id.slice(0, 8)}: ${unreachable}`];
+function troubleLines({ id, unreachable, refused }: NodeView): string[] {
+  const reason = refused ?? unreachable;
+  return reason === undefined ? [] : [`Node ${id.slice(0, 8)}: ${reason}`];
 }
 
 function changeNote(state: string, formed: boolean | undefined): string {

@@ -48,6 +48,8 @@ const FINAL_REFUSALS = new Set([
   "unauthorized",
   "wrong_option",
 ]);
+/** Final refusals by a peer of this node's own cluster. PeerRejections tracks the others. */
+const MEMBER_REFUSALS = new Set(["cluster_holds_data", "removed"]);
 /** Grace period before logging that no cluster was found: the nodes of a new cluster start seconds apart. */
 const SEARCH_QUIET_MS = 5_000;
 
@@ -73,6 +75,7 @@ export class Joining {
   #nextTryMs = 0;
   #retryMs = JOIN_RETRY_MS;
   #greeted = false;
+  #refusal: string | null = null;
   readonly #startedMs: number;
   /** The reason of the last failure, by address. */
   readonly #reasons = new Map<string, string>();
@@ -96,6 +99,11 @@ export class Joining {
     if (this.isDone || searchedMs < SEARCH_QUIET_MS) return null;
     if ([...this.#reasons.values()].some((code) => FINAL_REFUSALS.has(code))) return null;
     return [...this.#reasons].map(([url, reason]) => `${url} (${reason})`).join(", ");
+  }
+
+  /** Why the cluster refuses this node. Null unless a member has refused it, and none has welcomed it since the start. */
+  get refusal(): string | null {
+    return this.#greeted ? null : this.#refusal;
   }
 
   /** True once a member has responded since the start, or if there are no seeds. */
@@ -184,6 +192,7 @@ export class Joining {
       const { code, message } = error;
       const isFinal = FINAL_REFUSALS.has(code);
       this.#reasons.set(url, code);
+      if (MEMBER_REFUSALS.has(code)) this.#refusal = `${url} refuses this node: ${message}`;
       if (this.#logLimiter.allow(`${url} ${code}`)) {
         const advice = code === "wrong_cluster" ? { advice: WRONG_CLUSTER_ADVICE } : {};
         if (isFinal) env.logger.error("join-refused", { url, code, reason: message, ...advice });

@@ -4,6 +4,11 @@ import type { MemberList } from "../members/member-list.ts";
 import type { Liveness, MemberStatus } from "../members/membership.ts";
 import type { Reachability } from "../members/reachability.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
+import { lacksKinds } from "./newcomers.ts";
+
+const TOO_OLD =
+  "It is running, but serves no quorum: its version does not support the cluster's atomic or counters namespaces. " +
+  "Upgrade it before you stop another node";
 
 /** All members and joining nodes, sorted by region and id, for `gyre status`. */
 export function memberStatuses(
@@ -20,7 +25,10 @@ export function memberStatuses(
     const node = { id, region, zone, role, url, peerUrl, state, incarnation };
     const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, inLayout };
     const unreachable = reachability.problem(id);
-    statuses.set(id, unreachable === null ? status : { ...status, state: "down", unreachable });
+    const refused = refusalOf(entry, state, reachability, current);
+    if (refused !== null) statuses.set(id, { ...status, state: "down", refused });
+    else if (unreachable !== null) statuses.set(id, { ...status, state: "down", unreachable });
+    else statuses.set(id, status);
   };
   add(own, "up");
   const removed = new Set(current?.document.removed);
@@ -46,6 +54,21 @@ export function memberStatuses(
   return [...statuses.values()].sort((a, b) =>
     a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region),
   );
+}
+
+/**
+ * A member that cannot read the layout keeps sending heartbeats, and its version may report that it is ready. Its
+ * entry gives it away, even if it never asks to rejoin.
+ */
+function refusalOf(
+  entry: MemberEntry,
+  state: Liveness,
+  reachability: Reachability,
+  current: AdoptedLayout | undefined,
+): string | null {
+  if (current?.active.member(entry.id) === undefined) return null;
+  if (state !== "down" && lacksKinds(current.document, entry)) return TOO_OLD;
+  return state === "up" ? null : reachability.refusal(entry.id);
 }
 
 function compare(a: string, b: string): number {

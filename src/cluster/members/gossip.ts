@@ -145,7 +145,7 @@ export class Gossip {
       }
       if (full) await this.#sendWanted(to, response);
     } catch (error) {
-      reachability.note(to, false);
+      reachability.note(to, false, error);
       env.logger.debug("gossip-failed", { node: to, error: String(error) });
     } finally {
       this.#calling.delete(to);

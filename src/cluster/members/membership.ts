@@ -25,6 +25,8 @@ export interface MemberStatus {
   readonly state: Liveness;
   /** Set if it is running but cannot be reached at its peer address, with the reason. Its state is then "down". */
   readonly unreachable?: string;
+  /** Set if it is running but its version, secret or options do not fit, with the reason. Its state is then "down". */
+  readonly refused?: string;
   readonly incarnation: number;
   readonly keys: number;
   readonly bytes: number;

@@ -28,11 +28,15 @@ interface Unanswered {
   problem: string | null;
 }
 
+/** The codes with which two running nodes refuse each other until an operator acts. */
+const MISMATCHES = new Set(["unauthorized", "wrong_option", "wrong_cluster"]);
+
 const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
 
 export class Reachability {
   readonly #parts: ReachabilityParts;
   readonly #unanswered = new Map<NodeId, Unanswered>();
+  readonly #refusals = new Map<NodeId, string>();
 
   constructor(parts: ReachabilityParts) {
     this.#parts = parts;
@@ -43,8 +47,16 @@ export class Reachability {
     return this.#unanswered.get(node)?.problem ?? null;
   }
 
-  /** Records whether the node has responded to a request. */
-  note(node: NodeId, hasResponded: boolean): void {
+  /** Why the member and this node refused each other at the last attempt. Null if they did not. */
+  refusal(node: NodeId): string | null {
+    return this.#refusals.get(node) ?? null;
+  }
+
+  /** Records whether the node has responded to a request, or else the error. */
+  note(node: NodeId, hasResponded: boolean, error?: unknown): void {
+    if (error instanceof PeerError && MISMATCHES.has(error.code) && this.#parts.isMember(node)) {
+      this.#refusals.set(node, `It and this node refuse each other. ${error.message}`);
+    } else this.#refusals.delete(node);
     const heartbeat = this.#parts.members.get(node)?.entry;
     if (hasResponded || heartbeat === undefined) this.#unanswered.delete(node);
     else if (!this.#unanswered.has(node)) {

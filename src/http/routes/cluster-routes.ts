@@ -71,6 +71,7 @@ export class ClusterRoutes {
       url: member.url,
       state: member.state,
       ...(member.unreachable !== undefined && { unreachable: member.unreachable }),
+      ...(member.refused !== undefined && { refused: member.refused }),
       incarnation: member.incarnation,
       keys: member.keys,
       bytes: member.bytes,

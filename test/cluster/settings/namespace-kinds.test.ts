@@ -96,6 +96,20 @@ describe("an older node", () => {
     expect(await create(voter, "locks", ATOMIC)).toMatchObject({ status: "members-too-old" });
   });
 
+  test("that the others refuse is not ready, and is shown as refused until it is upgraded", async () => {
+    const { world, voter, other, create } = await start();
+    const shown = () => voter.cluster.members().filter(({ state }) => state !== "up");
+    await create(voter, "locks", ATOMIC);
+    run(world, other, "older");
+    await world.runFor(60_000);
+    const reason = expect.stringContaining("atomic or counters namespaces");
+    expect(shown()).toMatchObject([{ id: other.id, state: "down", refused: reason }]);
+    expect(other.cluster.trouble()).toEqual(reason);
+    run(world, other, "today's");
+    await world.runFor(10_000);
+    expect([shown(), other.cluster.trouble()]).toEqual([[], null]);
+  });
+
   test("cannot join or rejoin a cluster with kinds, and logs why", async () => {
     const { world, voter, other, create } = await start();
     await create(voter, "locks", ATOMIC);
