@@ -5,6 +5,7 @@ import type { Grant, KeyRight } from "../../src/core/access/permit.ts";
 import { addToken, bearer } from "../support/access-tokens.ts";
 import type { FakeAccess } from "../support/fake-access.ts";
 import { createHttpWorld, type HttpWorld, problemOf, START_MS } from "../support/http-world.ts";
+import { gapsOf } from "../support/openapi-check.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 const PREFIX = "user:1/";
@@ -205,6 +206,10 @@ async function statusOf(
   const headers = { ...CALLERS[caller](world.access), ...JSON_TYPE, ...row.headers };
   const body = row.body === undefined ? {} : { body: row.body };
   const response = await world.call(method, row.target, { headers, ...body });
+  // This table has every route, so it also compares each with /openapi.json. That lists HEAD only for a value.
+  if (method !== "HEAD" && row.headers !== BOUND.headers) {
+    expect(await gapsOf(method, row.target, response.clone())).toEqual([]);
+  }
   const isRefused = response.status === 401 || response.status === 403;
   const hasError = isRefused && method !== "HEAD";
   if (hasError && (row.headers === BOUND.headers || row.target.startsWith("/client/"))) {

@@ -3,7 +3,7 @@ import { type Json, json, operation, response } from "./operation.ts";
 
 const TAG = "Cluster";
 const ORDERED = response("Accepted. GET /v1/cluster/change shows progress.", json("Ordered"));
-const ORDER_PROBLEMS = [400, 403, 408, 409, 413, 415, 500, 503];
+const ORDER_PROBLEMS = [400, 403, 408, 409, 413, 415, 500, 503, 507];
 
 export function rebalancePaths(): Json {
   return {
@@ -124,7 +124,7 @@ export function namespacePaths(): Json {
           200: response("Changed.", json("Namespace")),
           201: response("Created.", json("Namespace")),
         },
-        problems: [400, 403, 409, 412, 413, 415, 500, 503],
+        problems: [400, 403, 408, 409, 412, 413, 415, 500, 503, 507],
       }),
       delete: operation({
         id: "deleteNamespace",
@@ -132,7 +132,7 @@ export function namespacePaths(): Json {
         summary: "Delete a namespace and all its keys",
         parameters: ["ns"],
         responses: { 204: response("Deleted.", null, ["Gyre-Tokens"]) },
-        problems: [400, 403, 404, 409, 500, 503],
+        problems: [400, 403, 404, 409, 500, 503, 507],
       }),
     },
   };

@@ -7,10 +7,12 @@ import {
   CLOUDFLARE_TTL_SECONDS_MIN,
 } from "../../core/base/limits.ts";
 import { CLOUDFLARE_NAMESPACES } from "../message/paths.ts";
-import { type Json, operation, response } from "./operation.ts";
+import { problemDetails } from "./key-schemas.ts";
+import { type Json, operation, ref, response } from "./operation.ts";
 
 const NAMESPACE = `${CLOUDFLARE_NAMESPACES}/{ns}`;
 const BYTES = { "application/octet-stream": {} };
+const VALUE_HEADERS = ["Expiration", "Content-Security-Policy"];
 
 function jsonOf(type: z.ZodType): Json {
   const { $schema: _, ...schema } = z.toJSONSchema(type, { io: "input" });
@@ -22,6 +24,19 @@ function envelope(result: z.ZodType, more: z.ZodRawShape = {}): Json {
   return jsonOf(
     z.object({ success: z.boolean(), errors: notes, messages: notes, result, ...more }),
   );
+}
+
+/** A bulk write that fails halfway has a result too. */
+export function cloudflareError(): Json {
+  const gyre = z.object({ code: z.string(), ...problemDetails() });
+  const errors = z.array(z.object({ code: z.number(), message: z.string(), gyre }));
+  const content = envelope(bulkResult().nullable(), { errors });
+  const headers = ["Allow", "Retry-After", "WWW-Authenticate"];
+  return response("An error in Cloudflare's envelope.", content, headers);
+}
+
+function bulkResult() {
+  return z.object({ successful_key_count: z.number(), unsuccessful_keys: z.array(z.string()) });
 }
 
 function described(
@@ -42,8 +57,8 @@ function described(
       problems: [],
     }),
     responses: {
-      200: response("Success.", result),
-      default: response("An error in Cloudflare's envelope.", envelope(z.unknown())),
+      200: response("Success.", result, result === BYTES ? VALUE_HEADERS : []),
+      default: ref("responses", "cloudflareError"),
     },
   };
 }
@@ -113,7 +128,7 @@ function bulkPaths(): Json {
   });
   const pairs = jsonOf(z.array(pair).max(CLOUDFLARE_BULK_KEYS_MAX));
   const keys = jsonOf(names.max(CLOUDFLARE_BULK_KEYS_MAX));
-  const done = envelope(z.object({ successful_key_count: z.number(), unsuccessful_keys: names }));
+  const done = envelope(bulkResult());
   const asked = z.strictObject({
     keys: names.min(1).max(CLOUDFLARE_BULK_GET_KEYS_MAX),
     type: z.enum(["text", "json"]).optional(),

@@ -4,18 +4,66 @@ import { BATCH_OPS_MAX } from "../../core/base/limits.ts";
 import { PROBLEM_CODES } from "../message/problem.ts";
 import { list, optional, primitives } from "./primitives.ts";
 
+const SIZE = "The bytes of the value. 0 for a counter that the token may not read.";
+
+function ackCounts({ int } = primitives()) {
+  return z.object({ primary: int, fallback: int, of: int });
+}
+
+/** The fields that an error may have, in a problem document, a batch result or Cloudflare's envelope. */
+export function problemDetails({ text, int, flag } = primitives()) {
+  const reason = z
+    .enum(["changed", "absent", "exists", "several_values", "altered_etag", "out_of_range"])
+    .describe("Why a precondition failed.");
+  const nodes = list({ id: text, url: text }).describe("Nodes that a revocation has not closed.");
+  return optional({
+    indeterminate: flag,
+    acks: ackCounts(),
+    needed: int,
+    owners: int.describe("The key's owners, if the request asked for more replicas."),
+    reason,
+    etag: text,
+    value: int.describe("With out_of_range: the number that the key holds."),
+    expiresAtMs: int.describe("With out_of_range: when the key expires, if it does."),
+    horizonMs: int.describe("With receipt_dropped: a new write needs a Gyre-Issued above it."),
+    kind: text.describe("`counters`, if the request needs an atomic namespace."),
+    siblings: int.describe("With not_found and too_many_siblings: the key's live siblings."),
+    bytesMax: int.describe("With payload_too_large: the limit."),
+    valueBytes: int.describe("With range_not_satisfiable: the length of the value."),
+    away: nodes,
+    tooOld: nodes,
+    openAnyway: nodes,
+  });
+}
+
+/** The data of the events of a watch. */
+export function watchSchemas({ text, int, number, flag, any } = primitives()) {
+  const head = { key: text, revision: int.optional().describe("Of an atomic key.") };
+  return {
+    WatchPut: z.object({
+      ...head,
+      etag: text.describe("As in a get. Opaque for a counter that the token may not read."),
+      size: int.describe(SIZE),
+      contentType: text,
+      siblings: int,
+      ...optional({ expiration: number, metadata: any }),
+      value: text.meta({ contentEncoding: "base64" }).optional(),
+    }),
+    WatchDelete: z.object({ ...head, expired: flag.optional() }),
+    WatchSync: z.object({ atMs: number }),
+  };
+}
+
 export function keySchemas({ text, int, number, flag, any } = primitives()) {
-  const acks = z.object({ primary: int, fallback: int, of: int });
+  const acks = ackCounts();
   const value = text.meta({ contentEncoding: "base64" });
   const content = optional({ value, contentType: text, metadata: any, expires: number });
-  const siblings = list({ ...content, expires: number.nullish(), stamp: int, dot: text });
   const metadataText = text.describe(
     "The metadata as JSON text, for numbers that a program or MessagePack cannot represent. A put may send it " +
       "instead of metadata. MessagePack responses contain both.",
   );
-  const reason = z
-    .enum(["changed", "absent", "exists", "several_values", "altered_etag", "out_of_range"])
-    .describe("Why a precondition failed.");
+  const sibling = { ...content, ...optional({ metadataText }), expires: number.nullish() };
+  const siblings = list({ ...sibling, stamp: int, dot: text });
   return {
     Problem: z.object({
       type: text,
@@ -24,17 +72,15 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
       code: z.enum(Object.keys(PROBLEM_CODES)),
       detail: text,
       requestId: text,
-      ...optional({ indeterminate: flag, acks, needed: int, reason, etag: text }),
-      ...optional({
-        value: int.describe("With out_of_range: the number that the key holds."),
-        expiresAtMs: int.describe("With out_of_range: when the key expires, if it does."),
-        horizonMs: int.describe("With receipt_dropped: a new write needs a Gyre-Issued above it."),
-        kind: text.describe("`counters`, if the request needs an atomic namespace."),
-      }),
+      ...problemDetails(),
     }),
     Siblings: z.object({ context: text, siblings }),
     KeyPage: z.object({
-      keys: list({ name: text, size: int, ...optional({ expiration: number, metadata: any }) }),
+      keys: list({
+        name: text,
+        size: int.describe(SIZE),
+        ...optional({ expiration: number, metadata: any }),
+      }),
       complete: flag,
       cursor: text.optional(),
     }),
@@ -52,9 +98,9 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
       results: list({
         status: int,
         ...content,
-        ...optional({ etag: text, context: text, siblingCount: int, siblings, acks }),
+        ...optional({ metadataText, etag: text, context: text, siblingCount: int, siblings, acks }),
         ...optional({ revision: int, number: int.describe("The sum of an add.") }),
-        error: z.object({ code: text, detail: text }).optional(),
+        error: z.object({ code: text, detail: text, ...problemDetails() }).optional(),
       }),
     }),
   };

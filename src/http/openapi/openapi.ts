@@ -2,11 +2,11 @@
  * The OpenAPI 3.1 document. Bodies come from zod schemas. Paths and parameters are listed by hand, because the hot path
  * parses requests without schemas; test/http/openapi/openapi.test.ts compares them with the routes.
  */
-import { PROBLEM_CODES } from "../message/problem.ts";
 import { clusterBackupPaths, namespacePaths, rebalancePaths, tokenPaths } from "./admin-paths.ts";
-import { cloudflarePaths } from "./cloudflare-paths.ts";
-import { type Json, json, operation, ref, response } from "./operation.ts";
+import { cloudflareError, cloudflarePaths } from "./cloudflare-paths.ts";
+import { inBothKeyForms, type Json, json, operation, response } from "./operation.ts";
 import { HEADERS, PARAMETERS } from "./parameters.ts";
+import { problemResponses } from "./problem-responses.ts";
 import { jsonSchemas } from "./schemas.ts";
 import { watchPaths } from "./watch-paths.ts";
 
@@ -37,6 +37,7 @@ const VALUE_HEADERS = [
   "Gyre-Revision",
   "Last-Modified",
   "Age",
+  "Content-Security-Policy",
 ];
 const WRITE_HEADERS = [
   "ETag",
@@ -47,6 +48,8 @@ const WRITE_HEADERS = [
   "Gyre-Durability",
   "Gyre-Revision",
 ];
+
+const PAGE_HEADERS = ["Content-Security-Policy", "Cross-Origin-Opener-Policy", "Referrer-Policy"];
 
 const BYTES: Json = { "*/*": { schema: { type: "string", format: "binary" } } };
 
@@ -67,9 +70,9 @@ function getOperation(id: string, summary: string, body: Json | null): Json {
         body === null
           ? null
           : { "multipart/mixed": { schema: { type: "string" } }, ...json("Siblings") },
-        [...VALUE_HEADERS.slice(0, 6), "Age"],
+        [...VALUE_HEADERS.slice(0, 6), "Gyre-Default-TTL", "Age", "Content-Security-Policy"],
       ),
-      304: response("It still has one of the ETags in If-None-Match.", null, VALUE_HEADERS),
+      304: response("It still has one of the ETags in If-None-Match.", null, headers),
     },
     problems: [400, 403, 404, 412, 414, ...(body === null ? [] : [416]), 500, 503],
   });
@@ -91,6 +94,7 @@ function changeOperation(): Json {
       200: response("The sum of an add as decimal text, or the value that was taken.", BYTES, [
         ...headers,
         "Gyre-Metadata",
+        "Content-Security-Policy",
       ]),
       204: response("Touched.", null, headers),
     },
@@ -98,9 +102,14 @@ function changeOperation(): Json {
   });
 }
 
+function batchBody(schema: string): Json {
+  const body = json(schema);
+  return { ...body, "application/msgpack": body["application/json"] };
+}
+
 function keyPaths(): Json {
   return {
-    "/v1/kv/{ns}/{key}": {
+    ...inBothKeyForms("/v1/kv/{ns}", {
       get: getOperation("getKey", "Get a value", BYTES),
       head: getOperation("headKey", "The headers of a get", null),
       put: operation({
@@ -135,7 +144,7 @@ function keyPaths(): Json {
         responses: { 204: response("Deleted.", null, WRITE_HEADERS.slice(1)) },
         problems: [400, 403, 404, 409, 412, 414, 422, 500, 503, 507],
       }),
-    },
+    }),
     "/v1/keys/{ns}": {
       get: operation({
         id: "listKeys",
@@ -166,12 +175,12 @@ function keyPaths(): Json {
         description:
           "The operations are independent. In a plain namespace each key may occur once; in the others, operations " +
           "on one key run in order. Each result has the status of the equivalent single " +
-          "request. Omit optional fields; null is not allowed. Also available as MessagePack " +
-          "(application/msgpack), where values are bytes.",
+          "request. Omit optional fields; null is not allowed. The response has the request's type. " +
+          "In MessagePack, values are bytes instead of base64.",
         parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session", "writeId"],
-        body: json("BatchRequest"),
+        body: batchBody("BatchRequest"),
         responses: {
-          200: response("A result for each operation, in order.", json("BatchAnswer"), [
+          200: response("A result for each operation, in order.", batchBody("BatchAnswer"), [
             "Gyre-Session",
           ]),
         },
@@ -187,7 +196,7 @@ function clusterPaths(): Json {
     summary: string,
     schema: string,
     parameters: readonly string[] = [],
-  ): Json => ({
+  ) => ({
     get: operation({
       id,
       tag: "Cluster",
@@ -201,11 +210,9 @@ function clusterPaths(): Json {
     "/v1/cluster": read("getCluster", "Members and layout", "Cluster"),
     "/v1/cluster/ring": read("getRing", "The owners of each partition", "Ring"),
     "/v1/cluster/traffic": read("getTraffic", "Requests and round trips of each member", "Traffic"),
-    "/v1/cluster/explain/{ns}/{key}": read(
-      "explainKey",
-      "Where a key lives and why",
-      "Explanation",
-      [...KEY_PATH, "keyOption"],
+    ...inBothKeyForms(
+      "/v1/cluster/explain/{ns}",
+      read("explainKey", "Where a key lives and why", "Explanation", [...KEY_PATH, "keyOption"]),
     ),
   };
 }
@@ -217,7 +224,13 @@ function opsPaths(): Json {
       isOpen: id !== "metrics",
       tag: "Operations",
       summary,
-      responses: { 200: response(summary, { [type]: { schema: { type: "string" } } }) },
+      responses: {
+        200: response(
+          summary,
+          { [type]: { schema: { type: type === "application/json" ? "object" : "string" } } },
+          type === "text/html" ? PAGE_HEADERS : [],
+        ),
+      },
       problems,
     }),
   });
@@ -250,20 +263,6 @@ function opsPaths(): Json {
   };
 }
 
-/** One response per error status, listing its codes. */
-function problemResponses(): Json {
-  const problems = Object.entries(PROBLEM_CODES);
-  const byStatus = Map.groupBy(problems, ([, { status }]) => `problem${status}`);
-  const content = { "application/problem+json": { schema: ref("schemas", "Problem") } };
-  const responses = [...byStatus].map(([name, same]) => {
-    const description = same.map(([code, { title }]) => `\`${code}\`: ${title}.`).join(" ");
-    const isChallenge = name === "problem401" || name === "problem403";
-    const headers = { "WWW-Authenticate": ref("headers", "WWW-Authenticate") };
-    return [name, { description, ...(isChallenge && { headers }), content }];
-  });
-  return Object.fromEntries(responses);
-}
-
 export function openApiDocument(version: string): Json {
   return {
     openapi: "3.1.0",
@@ -292,7 +291,7 @@ export function openApiDocument(version: string): Json {
       parameters: PARAMETERS,
       headers: HEADERS,
       schemas: jsonSchemas(),
-      responses: problemResponses(),
+      responses: { ...problemResponses(), cloudflareError: cloudflareError() },
       securitySchemes: {
         clientToken: {
           type: "http",

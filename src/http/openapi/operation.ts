@@ -5,7 +5,13 @@ export function ref(kind: "parameters" | "headers" | "schemas" | "responses", na
   return { $ref: `#/components/${kind}/${name}` };
 }
 
-const COMMON_HEADERS = ["Server-Timing", "X-Request-Id"];
+const COMMON_HEADERS = [
+  "Cache-Control",
+  "Server-Timing",
+  "Vary",
+  "X-Content-Type-Options",
+  "X-Request-Id",
+];
 
 export const json = (schema: string): Json => ({
   "application/json": { schema: ref("schemas", schema) },
@@ -32,14 +38,14 @@ interface Operation {
   readonly parameters?: readonly string[];
   readonly body?: Json;
   readonly responses: Readonly<Record<number, Json>>;
-  /** Statuses that come with a problem document. */
+  /** Statuses that come with a problem document, besides those that any request may get. */
   readonly problems: readonly number[];
   /** True if the operation never needs an access token. */
   readonly isOpen?: boolean;
 }
 
 export function operation(op: Operation): Json {
-  const statuses = op.isOpen === true ? op.problems : [401, ...op.problems];
+  const statuses = [403, 414, 500, ...(op.isOpen === true ? [] : [401, 503]), ...op.problems];
   const problems = statuses.map((status) => [status, ref("responses", `problem${status}`)]);
   return {
     operationId: op.id,
@@ -51,4 +57,22 @@ export function operation(op: Operation): Json {
     ...(op.body === undefined ? {} : { requestBody: { required: true, content: op.body } }),
     responses: { ...op.responses, ...Object.fromEntries(problems) },
   };
+}
+
+/**
+ * The operations of `{base}/{key}`, and the same at `base` with the key in the query, which can name every key. Both
+ * need a path of their own, because OpenAPI has no optional path parameters.
+ */
+export function inBothKeyForms(base: string, operations: Readonly<Record<string, Json>>): Json {
+  const replaced = ["key", "keyOption"].map((name) => ref("parameters", name)["$ref"]);
+  const byQuery = Object.entries(operations).map(([verb, op]) => {
+    const kept = (op["parameters"] as Json[]).filter((each) => !replaced.includes(each["$ref"]));
+    const changes = {
+      operationId: `${op["operationId"]}ByQuery`,
+      summary: `${op["summary"]} (key in the query)`,
+      parameters: [...kept, ref("parameters", "keyInQuery")],
+    };
+    return [verb, { ...op, ...changes }];
+  });
+  return { [`${base}/{key}`]: operations, [base]: Object.fromEntries(byQuery) };
 }

@@ -53,10 +53,17 @@ export const PARAMETERS: Json = {
   key: path(
     "key",
     "The rest of the path, slashes included: 1 to 512 bytes of UTF-8, percent-encoded. For a key with a backslash " +
-      "or a segment . or .., omit this part and use ?key= instead.",
+      "or a segment . or .., use the operation that takes ?key= instead.",
   ),
   tokenId: path("id", "The token id, between gyre_ and the next _.", matching("^[0-9a-f]{16}$")),
-  keyOption: query("key", "The key, form-encoded, instead of in the path."),
+  keyOption: {
+    ...query("key", "Refused together with a key in the path: use the path without {key}."),
+    deprecated: true,
+  },
+  keyInQuery: {
+    ...query("key", "Any key: 1 to 512 bytes of UTF-8, form-encoded."),
+    required: true,
+  },
   consistency: query("consistency", "Which replicas must respond. Not with r or w.", oneOf(LEVELS)),
   listConsistency: query("consistency", "Which owners of each partition must respond.", {
     ...oneOf(LEVELS),
@@ -142,6 +149,16 @@ export const PARAMETERS: Json = {
 export const HEADERS: Json = {
   "Accept-Ranges": text("`bytes`: Range can request any part of the value."),
   Age: text("With stale=, if an earlier read was reused: whole seconds since that read began."),
+  Allow: text("The methods that apply here."),
+  "Cache-Control": text("`no-store`, except for a value."),
+  "Content-Security-Policy": text("Keeps a browser from running stored content."),
+  "Cross-Origin-Opener-Policy": text("`same-origin`."),
+  Expiration: text("Unix seconds, if the value expires."),
+  "Referrer-Policy": text("`no-referrer`."),
+  "Retry-After": text("Seconds to wait, if a retry may succeed."),
+  Vary: text("The request headers that the response depends on."),
+  "X-Accel-Buffering": text("`no`, so that a proxy passes each event on at once."),
+  "X-Content-Type-Options": text("`nosniff`."),
   "Content-Range": text("The returned range and the total length, such as bytes 0-99/1000."),
   ETag: text("A strong ETag of the bytes, content type and expiry of this representation."),
   "Gyre-Context": text("The causal context. Send it with the next write of this key."),

@@ -5,7 +5,8 @@
 import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
 import * as admin from "./admin-bodies.ts";
-import { keySchemas } from "./key-schemas.ts";
+import { keySchemas, watchSchemas } from "./key-schemas.ts";
+import { nodeSchemas, reaping, shardList } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
 
@@ -48,10 +49,6 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
         .optional()
         .describe("Those of the request's token. Absent if everything is allowed."),
     }),
-    Quarantine: z.object({
-      rows: list({ namespaceId: int, key: text, siblings: list({}) }),
-      cursor: text.nullable(),
-    }),
     BackupCatalog: z.object({
       clusterId: text,
       regions: z.array(text).describe("The region of each storage member."),
@@ -66,32 +63,7 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
     }),
     LoadedEntries: z.object({ entries: int }),
     LoadedTokens: z.object({ tokens: int }),
-    Backup: z.object({
-      path: text,
-      ...optional({ rows: int, files: list({ name: text }) }),
-      values: z
-        .object({ count: int, bytes: int })
-        .optional()
-        .describe("Large values, stored in separate files. Absent if there are none."),
-      holdings: z
-        .object({
-          layoutVersion: int,
-          isRebalancing: z.boolean(),
-          members: z.array(text),
-          shards: int,
-          held: shardList(),
-          incomplete: shardList(),
-        })
-        .optional()
-        .describe("The shards in the backup. Absent if the node has not joined a cluster."),
-    }),
-    AcceptedGaps: z.object({ accepted: shardList() }),
   };
-}
-
-function shardList({ text, int } = primitives()) {
-  const partitions = z.record(z.string(), text).describe("By placement policy, such as 0-3,7.");
-  return z.object({ count: int, partitions });
 }
 
 function clusterSchemas({ text, int, number, flag } = primitives()) {
@@ -118,7 +90,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         rowsReceived: int,
         peers: list({ id: text, completedAtMs: int, rows: int }),
       }),
-      reaping: z.object({ state: text, restoredRows: int, quarantinedRows: int }),
+      reaping: reaping(),
       restore: z
         .object({
           state: z.enum(["complete", "checking", "gaps"]),
@@ -135,6 +107,9 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         url: text,
         state,
         unreachable: text.optional().describe("Why a running node cannot be reached by its peers"),
+        refused: text
+          .optional()
+          .describe("Why a running member is refused: its version, secret or options do not fit."),
         incarnation: int,
         keys: int,
         bytes: int,
@@ -283,7 +258,14 @@ function rebalanceSchemas({ text, int, number, flag } = primitives()) {
 
 /** All schemas, by their names in the document. */
 export function apiSchemas() {
-  return { ...keySchemas(), ...adminSchemas(), ...clusterSchemas(), ...rebalanceSchemas() };
+  return {
+    ...keySchemas(),
+    ...watchSchemas(),
+    ...adminSchemas(),
+    ...nodeSchemas(),
+    ...clusterSchemas(),
+    ...rebalanceSchemas(),
+  };
 }
 
 export function jsonSchemas(): Json {

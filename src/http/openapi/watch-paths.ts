@@ -1,4 +1,16 @@
-import { type Json, operation, response } from "./operation.ts";
+import { type Json, operation, ref, response } from "./operation.ts";
+
+/** OpenAPI 3.1 cannot describe the items of a stream, so an extension names the schema of each event's data. */
+const STREAM: Json = {
+  schema: { type: "string" },
+  "x-events": {
+    put: ref("schemas", "WatchPut"),
+    delete: ref("schemas", "WatchDelete"),
+    sync: ref("schemas", "WatchSync"),
+    reset: { type: "object", properties: {} },
+    end: ref("schemas", "Problem"),
+  },
+};
 
 export function watchPaths(): Json {
   return {
@@ -22,7 +34,7 @@ export function watchPaths(): Json {
           "lastEventId",
         ],
         responses: {
-          200: response("The stream.", { "text/event-stream": { schema: { type: "string" } } }),
+          200: response("The stream.", { "text/event-stream": STREAM }, ["X-Accel-Buffering"]),
         },
         problems: [400, 403, 404, 414, 500, 503],
       }),

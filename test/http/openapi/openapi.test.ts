@@ -45,7 +45,9 @@ describe("/openapi.json", () => {
     );
     // HEAD goes with every GET; only that of a value is worth a word.
     const withoutHead = written.filter((name) => !name.startsWith("HEAD "));
-    expect(withoutHead.sort()).toEqual(answered.sort());
+    // The routes of the native API that end in a key also take it in the query.
+    const byQuery = answered.flatMap((name) => /^(\w+ \/v1\/.*)\/\{key\}$/.exec(name)?.[1] ?? []);
+    expect(withoutHead.sort()).toEqual([...answered, ...byQuery].sort());
     expect(written).toContain("HEAD /v1/kv/{ns}/{key}");
   });
 
@@ -62,7 +64,9 @@ describe("/openapi.json", () => {
       ["/v1/batch/{ns}", "post", BATCH_OPTIONS],
     ] as const;
     for (const [path, verb, options] of taken) {
-      expect(parametersIn(path, verb, "query").sort()).toEqual([...options].sort());
+      for (const form of [path, path.replace("/{key}", "")]) {
+        expect(parametersIn(form, verb, "query").sort()).toEqual([...options].sort());
+      }
     }
   });
 

@@ -5,7 +5,10 @@ import type { RebalancePlan, RebalanceView } from "../../../src/cluster/rebalanc
 import type { NamespaceSettings } from "../../../src/cluster/settings/namespace-settings.ts";
 import { type apiSchemas, jsonSchemas } from "../../../src/http/openapi/schemas.ts";
 import type { AntiEntropyView } from "../../../src/replication/anti-entropy/anti-entropy-figures.ts";
+import type { ReapingView } from "../../../src/replication/reaping/reaping.ts";
+import type { RestoreView } from "../../../src/replication/recovery/gap-check.ts";
 import type { Explanation } from "../../../src/replication/replica/requests.ts";
+import type { Manifest } from "../../../src/storage/directory/manifest.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
 import { createHttpWorld } from "../../support/http-world.ts";
 
@@ -24,6 +27,9 @@ true satisfies Fits<RebalancePlan, Described<"Plan">>;
 true satisfies Fits<RebalanceView, Described<"Change">>;
 true satisfies Fits<Explanation, Described<"Explanation">>;
 true satisfies Fits<AntiEntropyView, Described<"Cluster">["antiEntropy"]>;
+true satisfies Fits<ReapingView, Described<"Cluster">["reaping"]>;
+true satisfies Fits<RestoreView, Described<"Cluster">["restore"]>;
+true satisfies Fits<Manifest, Omit<Described<"Backup">, "path">>;
 true satisfies Fits<
   NamespaceSettings,
   Required<Omit<Described<"NamespaceSettings">, "policy" | "kind" | "windowSeconds">>

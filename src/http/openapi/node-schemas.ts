@@ -1,0 +1,60 @@
+/** The schemas of what one node has on its disk: backups, quarantined rows and the state of reaping. */
+import { z } from "zod";
+import { list, optional, primitives } from "./primitives.ts";
+
+export function nodeSchemas({ text, int, flag } = primitives()) {
+  const siblings = list({
+    stamp: int.describe("Microseconds since 1970."),
+    deleted: flag,
+    value: text.meta({ contentEncoding: "base64" }),
+    contentType: text,
+    metadata: text.describe("JSON text, or empty."),
+    expiresAtMs: int.describe("0 for never."),
+  });
+  return {
+    Quarantine: z.object({
+      rows: list({ namespaceId: int, key: text, siblings }),
+      cursor: text.nullable(),
+    }),
+    Backup: z.object({
+      path: text,
+      ...optional({ gyre: text.describe("The node's version."), nodeId: text, clusterId: text }),
+      ...optional({ createdAtMs: int, boots: int, sequence: int, rows: int }),
+      files: list({ name: text, bytes: int, sha256: text }).optional(),
+      values: z
+        .object({ count: int, bytes: int })
+        .optional()
+        .describe("Large values, stored in separate files. Absent if there are none."),
+      holdings: z
+        .object({
+          layoutVersion: int,
+          isRebalancing: flag,
+          members: z.array(text),
+          shards: int,
+          held: shardList(),
+          incomplete: shardList(),
+        })
+        .optional()
+        .describe("The shards in the backup. Absent if the node has not joined a cluster."),
+    }),
+    AcceptedGaps: z.object({ accepted: shardList() }),
+  };
+}
+
+export function shardList({ text, int } = primitives()) {
+  const partitions = z.record(z.string(), text).describe("By placement policy, such as 0-3,7.");
+  return z.object({ count: int, partitions });
+}
+
+export function reaping({ text, int } = primitives()) {
+  return z.object({
+    state: text,
+    postponed: z
+      .object({ by: text, sinceMs: int, reason: text })
+      .nullable()
+      .describe("The member that reaping waits for."),
+    kept: z.record(text, int).describe("Records that were due but not reaped, counted by reason."),
+    restoredRows: int,
+    quarantinedRows: int,
+  });
+}
