@@ -1,5 +1,5 @@
 /** Runs the nginx and Caddy examples of deploy/ in front of a real node. */
-import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage } from "node:http";
@@ -19,6 +19,8 @@ setDefaultTimeout(180_000);
 
 const DEPLOY = resolve(import.meta.dirname, "../../deploy");
 const NAME = "gyre.example";
+const ACCESS_LOG = "access.log";
+const REST = "/client/v4/accounts/any/storage/kv/namespaces/default/values/";
 const find = (...paths: string[]) => paths.find((path) => existsSync(path));
 
 interface NodeSetup {
@@ -27,41 +29,65 @@ interface NodeSetup {
   readonly upstream: string;
 }
 
+const NGINX = find("/usr/sbin/nginx", "/usr/bin/nginx");
+const STREAM_MODULE = find(
+  process.env["NGINX_STREAM_MODULE"] ?? "/usr/lib/nginx/modules/ngx_stream_module.so",
+);
+
+/** `main` makes the rest of the configuration around the example. */
+function nginxArgs(setup: NodeSetup, example: string, main: (site: string) => string): string[] {
+  const { directory, port, upstream } = setup;
+  const site = readFileSync(join(DEPLOY, example), "utf8")
+    .replace("127.0.0.1:7070", upstream)
+    .replace("listen 443", `listen 127.0.0.1:${port}`)
+    .replaceAll("/etc/nginx/gyre", `${directory}/${NAME}`);
+  const file = join(directory, "main.conf");
+  writeFileSync(file, `${main(site)} daemon off; pid ${directory}/pid; error_log stderr warn;`);
+  return ["-p", directory, "-e", "stderr", "-c", file];
+}
+
 /** Replaces only what a reader of the example would: addresses and certificates. */
 const PROXIES = [
   {
     name: "nginx",
-    program: find("/usr/sbin/nginx", "/usr/bin/nginx"),
-    args: ({ directory, port, upstream }: NodeSetup) => {
-      const site = readFileSync(join(DEPLOY, "nginx.conf"), "utf8")
-        .replace("127.0.0.1:7070", upstream)
-        .replace("listen 443", `listen 127.0.0.1:${port}`)
-        .replaceAll("/etc/nginx/gyre", `${directory}/${NAME}`);
+    program: NGINX,
+    args: (setup: NodeSetup) => {
+      const { directory, port } = setup;
       const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map((what) => `${what}_temp_path ${directory}/${what};`)
         .join("\n");
-      writeFileSync(
-        join(directory, "main.conf"),
-        `daemon off; pid ${directory}/pid; error_log stderr warn; events {}
-         http { access_log off; ${temporary} ${site} }`,
-      );
-      return ["-p", directory, "-e", "stderr", "-c", join(directory, "main.conf")];
+      // The machine's default site, which acknowledges everything.
+      const other = `server { listen 127.0.0.1:${port} ssl default_server; return 200;
+        ssl_certificate ${directory}/${NAME}.pem; ssl_certificate_key ${directory}/${NAME}.key; }`;
+      const log = `access_log ${directory}/${ACCESS_LOG};`;
+      const main = (site: string) => `events {} http { ${log} ${temporary} ${other} ${site} }`;
+      return nginxArgs(setup, "nginx.conf", main);
     },
+  },
+  {
+    name: "nginx for TCP",
+    program: STREAM_MODULE && NGINX,
+    args: (setup: NodeSetup) =>
+      nginxArgs(
+        setup,
+        "nginx-stream.conf",
+        (site) => `load_module ${STREAM_MODULE}; events {}\n${site}`,
+      ),
   },
   {
     name: "Caddy",
     program: find("/usr/bin/caddy", "/usr/local/bin/caddy"),
     args: ({ directory, port, upstream }: NodeSetup) => {
       const pem = join(directory, NAME);
-      const site = readFileSync(join(DEPLOY, "Caddyfile"), "utf8")
-        .replace("127.0.0.1:7070", upstream)
-        .replace(
-          `\n${NAME} {`,
-          `\n${NAME}:${port} {\n\tbind 127.0.0.1\n\ttls ${pem}.pem ${pem}.key`,
-        );
-      const file = join(directory, "Caddyfile");
       // Disable ACME, so that Caddy never contacts a public certificate authority.
-      writeFileSync(file, `{\n\tadmin off\n\tauto_https off\n}\n${site}`);
+      const options = `admin off\nauto_https off\ndefault_bind 127.0.0.1\nhttps_port ${port}`;
+      const config = readFileSync(join(DEPLOY, "Caddyfile"), "utf8")
+        .replace("127.0.0.1:7070", upstream)
+        .replace(/^\{$/m, `{\n${options}`)
+        .replace(/^gyre\.example.* \{$/m, `$&\nbind 127.0.0.1\ntls ${pem}.pem ${pem}.key`);
+      if (!config.includes(options)) throw new Error("The Caddyfile has no global options");
+      const file = join(directory, "Caddyfile");
+      writeFileSync(file, config);
       return ["run", "--config", file, "--adapter", "caddyfile"];
     },
   },
@@ -120,7 +146,8 @@ async function startProxy(proxy: (typeof PROXIES)[number], directory: string, up
     if (child.exitCode !== null) throw new Error(`${proxy.name} ended:\n${output}`);
     return await ask("/livez").catch(() => undefined);
   });
-  return ask;
+  const file = join(directory, ACCESS_LOG);
+  return { ask, log: () => output + (existsSync(file) ? readFileSync(file, "utf8") : "") };
 }
 
 async function bodyOf(response: IncomingMessage): Promise<Buffer> {
@@ -150,28 +177,45 @@ async function checkWatch(ask: Ask, headers: Record<string, string>): Promise<vo
   expect((await resumed("put")).get("data")).toBe(put);
 }
 
+const undoAtEnd: (() => unknown)[] = [];
+afterAll(async () => {
+  for (const act of undoAtEnd.reverse()) await act();
+});
+
+let started: ReturnType<typeof startNode> | undefined;
+
+function sharedNode(): ReturnType<typeof startNode> {
+  started ??= startNode();
+  return started;
+}
+
+async function startNode() {
+  const directory = mkdtempSync(join(tmpdir(), "gyre-proxied-"));
+  undoAtEnd.push(() => rmSync(directory, { recursive: true, force: true }));
+  const [listen, peerListen] = await freePorts(2);
+  const upstream = `127.0.0.1:${listen}`;
+  const data = join(directory, "data");
+  const program = gyreCommand(E2E_RUNTIME);
+  const node = new ServeNode("node", `http://${upstream}`, program, [
+    ...["--data", data, "--listen", upstream, "--peer-listen", `127.0.0.1:${peerListen}`],
+    ...["--advertise", `https://${NAME}`],
+  ]);
+  undoAtEnd.push(() => node.stop());
+  await node.ready(60_000);
+  const [command = "", ...args] = program;
+  const create = ["token", "create", "app", "--namespace", "default", "--allow", "read,write"];
+  const token = execFileSync(command, [...args, ...create, "--data", data, "--url", node.url], {
+    encoding: "utf8",
+  }).trim();
+  return { upstream, node, token };
+}
+
 describe.each(PROXIES)("$name", (proxy) => {
   test.skipIf(proxy.program === undefined)(
     "forwards requests and watches that have an access token",
     async () => {
-      const directory = newDirectory();
-      const [listen, peerListen] = await freePorts(2);
-      const upstream = `127.0.0.1:${listen}`;
-      const data = join(directory, "data");
-      const program = gyreCommand(E2E_RUNTIME);
-      const node = new ServeNode("node", `http://${upstream}`, program, [
-        ...["--data", data, "--listen", upstream, "--peer-listen", `127.0.0.1:${peerListen}`],
-        ...["--advertise", `https://${NAME}`],
-      ]);
-      undo.push(() => node.stop());
-      await node.ready(60_000);
-      const [command = "", ...args] = program;
-      const create = ["token", "create", "app", "--namespace", "default", "--allow", "read,write"];
-      const token = execFileSync(command, [...args, ...create, "--data", data, "--url", node.url], {
-        encoding: "utf8",
-      }).trim();
-
-      const ask = await startProxy(proxy, directory, upstream);
+      const { upstream, node, token } = await sharedNode();
+      const { ask } = await startProxy(proxy, newDirectory(), upstream);
       const headers = { authorization: `Bearer ${token}` };
       expect((await ask("/v1/kv/default/large")).statusCode).toBe(401);
       const value = Buffer.alloc(25 * 1024 * 1024, "a long value ");
@@ -196,6 +240,62 @@ describe.each(PROXIES)("$name", (proxy) => {
   );
 
   test.skipIf(proxy.program === undefined)(
+    "stores the puts of Cloudflare's clients, and acknowledges no others",
+    async () => {
+      const { upstream, node, token } = await sharedNode();
+      const { ask } = await startProxy(proxy, newDirectory(), upstream);
+      const auth = { authorization: `Bearer ${token}` };
+      const binding = { ...auth, host: "fake-host", "gyre-binding": "default" };
+      const check = async (
+        base: string,
+        headers: Record<string, string>,
+        key: string,
+        passes: boolean,
+      ) => {
+        const body = `${proxy.name} ${base}`;
+        const encoded = encodeURIComponent(key);
+        const put = await ask(base + encoded, { method: "PUT", body, headers });
+        const direct = await fetch(`${node.url}/v1/kv/default?key=${encoded}`, { headers: auth });
+        const outcome = [key, put.statusCode, (await direct.text()) === body];
+        expect(outcome).toEqual(passes ? [key, 200, true] : [key, 400, false]);
+      };
+      // deploy/README.md, "Keys that nginx refuses".
+      const passesAll = proxy.name !== "nginx";
+      for (const key of ["plain", "a/../x", "a//b", "a\\b"]) await check("/", binding, key, true);
+      for (const key of ["../x", "a/.//../..", "a\0b"]) await check("/", binding, key, passesAll);
+      await check(REST, auth, `${"../".repeat(9)}x`, true);
+      for (const key of [`${"../".repeat(10)}x`, "a\0b"]) await check(REST, auth, key, passesAll);
+      expect((await ask("/never-put", { headers: binding })).statusCode).toBe(404);
+      if (!passesAll) return;
+      await check(REST, { ...auth, host: "other.example" }, "elsewhere", true);
+    },
+  );
+
+  // A TCP proxy sees no requests.
+  const seesRequests = proxy.program !== undefined && proxy.name !== "nginx for TCP";
+
+  test.skipIf(!seesRequests)("logs no token, not even with an error", async () => {
+    const token = "gyre_0123456789abcdef_secret";
+    const upstream = createServer((_, response) => response.setHeader("connection", "close").end());
+    await new Promise<void>((done) => upstream.listen(0, "127.0.0.1", done));
+    undo.push(() => upstream.close());
+    const { port } = upstream.address() as AddressInfo;
+    const { ask, log } = await startProxy(proxy, newDirectory(), `127.0.0.1:${port}`);
+    const putAll = async (key: string, status: number) => {
+      for (const name of ["authorization", "x-auth-key", "x-auth-user-service-key"]) {
+        const path = `${REST}${key}-${name}`;
+        const put = await ask(path, { method: "PUT", body: "v", headers: { [name]: token } });
+        expect(put.resume().statusCode).toBe(status);
+        await until("the request in the log", () => log().includes(path) || undefined);
+      }
+    };
+    await putAll("served", 200);
+    await new Promise((done) => upstream.close(done));
+    await putAll("failed", 502);
+    expect(log()).not.toContain(token);
+  });
+
+  test.skipIf(!seesRequests)(
     "streams responses, and forwards the client's address and its disconnect",
     async () => {
       const forwardedFor: (string | undefined)[] = [];
@@ -211,7 +311,7 @@ describe.each(PROXIES)("$name", (proxy) => {
       undo.push(() => upstream.close());
       undo.push(() => upstream.closeAllConnections());
       const { port } = upstream.address() as AddressInfo;
-      const ask = await startProxy(proxy, newDirectory(), `127.0.0.1:${port}`);
+      const { ask } = await startProxy(proxy, newDirectory(), `127.0.0.1:${port}`);
       const events = await ask("/events", { headers: { "x-forwarded-for": "10.9.8.7" } });
       const [first] = await new Promise<[Buffer]>((done) =>
         events.once("data", (chunk: Buffer) => done([chunk])),
