@@ -27,7 +27,8 @@ true satisfies Fits<RebalancePlan, Described<"Plan">>;
 true satisfies Fits<RebalanceView, Described<"Change">>;
 true satisfies Fits<Explanation, Described<"Explanation">>;
 true satisfies Fits<AntiEntropyView, Described<"Cluster">["antiEntropy"]>;
-true satisfies Fits<ReapingView, Described<"Cluster">["reaping"]>;
+// The keys of `kept` are open in the schema.
+true satisfies Fits<Omit<ReapingView, "kept">, Omit<Described<"Cluster">["reaping"], "kept">>;
 true satisfies Fits<RestoreView, Described<"Cluster">["restore"]>;
 true satisfies Fits<Manifest, Omit<Described<"Backup">, "path">>;
 true satisfies Fits<
