@@ -2,9 +2,9 @@
  * Reads and writes values by name. In an atomic namespace a large value is written as chunks first, and takes effect
  * with the one put of its manifest (decision 0074).
  */
+import { fetchNamespace } from "../../client/namespaces.ts";
 import type { GyreValue, PutOptions } from "../../client/types.ts";
 import type { Bytes } from "../../client/wire.ts";
-import { fetchNamespace } from "../../client/write-ids.ts";
 import {
   ATOMIC_BYTES_MAX,
   CHUNKED_BYTES_MAX,
