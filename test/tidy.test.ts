@@ -100,7 +100,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     keys: ["kit", "bulk"],
     sources: ["kit", "bulk"],
     import: ["kit", "bulk", "sources"],
-    rebalance: ["kit"],
+    rebalance: ["kit", "bulk"],
     nodes: ["kit", "rebalance"],
     operate: ["kit"],
     backup: ["kit", "bulk", "operate"],

@@ -5,6 +5,8 @@ export interface Slip {
   readonly cause: string;
   /** The corrected value, or null if it cannot be guessed. */
   readonly meant: string | null;
+  /** What to do if `meant` is null. */
+  readonly advice?: string;
 }
 
 const QUOTES = "\"'`\u2018\u2019\u201a\u201c\u201d\u201e";
@@ -12,6 +14,15 @@ const QUOTE_AT_AN_END = new RegExp(`^[${QUOTES}]|[${QUOTES}]$`, "u");
 const QUOTES_AT_ENDS = new RegExp(`^[${QUOTES}]+|[${QUOTES}]+$`, "gu");
 // biome-ignore lint/suspicious/noControlCharactersInRegex: finding them is the purpose.
 const CONTROL = /[\u0000-\u001f\u007f]/g;
+/**
+ * `host:/path`, `host:` and `user@host:path`, as scp and rsync take them. A single letter is a Windows drive. Other
+ * colons are common in local names, as in `backup-10:30` and `gyre@10:30`.
+ */
+const HOST = String.raw`(?:[\w.-]+|\[[\da-f:.]+\])`;
+const REMOTE = new RegExp(
+  String.raw`^(?:[\w.-]+@${HOST}:(?!\d)|(?![a-z]:)${HOST}:(?:[/~]|$))`,
+  "i",
+);
 
 /** Finds control characters, and quotes or white space at either end. No option accepts them. */
 export function findSlip(value: string): Slip | null {
@@ -27,12 +38,12 @@ export function findSlip(value: string): Slip | null {
   return { cause: causes.join(", and "), meant: visible.replace(QUOTES_AT_ENDS, "").trim() };
 }
 
-/** Also finds unexpanded shell syntax and URLs, which the file system would accept as names of new directories. */
+/** Also finds unexpanded shell syntax, URLs and remote paths, which the file system would accept as names of new directories. */
 export function findPathSlip(path: string): Slip | null {
   const around = findSlip(path);
   const inside = findSlipInside(around?.meant ?? path);
   if (around === null || inside === null) return around ?? inside;
-  return { cause: `${around.cause}, and ${inside.cause}`, meant: inside.meant };
+  return { ...inside, cause: `${around.cause}, and ${inside.cause}` };
 }
 
 function findSlipInside(path: string): Slip | null {
@@ -49,11 +60,15 @@ function findSlipInside(path: string): Slip | null {
   }
   if (/^[a-z][a-z0-9+.-]*:\/\//i.test(path))
     return { cause: "it is an address, not a path of this machine", meant: null };
+  if (REMOTE.test(path)) {
+    const advice = "Use a local or mounted path, or put ./ before a local name like this one";
+    return { cause: "it looks like a path on another machine", meant: null, advice };
+  }
   return null;
 }
 
 /** The end of an error message: what is wrong with the value, and what to write instead. */
-export function explainSlip({ cause, meant }: Slip): string {
-  if (meant === null) return `${cause}. Write the whole path`;
+export function explainSlip({ cause, meant, advice = "Write the whole path" }: Slip): string {
+  if (meant === null) return `${cause}. ${advice}`;
   return meant === "" ? `${cause}, and nothing else` : `${cause}. Write ${meant}`;
 }

@@ -4,7 +4,7 @@ import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
-import { type Manifest, type StoredTokens, totalsOf } from "./backup-files.ts";
+import { type Manifest, type Namespace, type StoredTokens, totalsOf } from "./backup-files.ts";
 import { BackupOutput } from "./backup-output.ts";
 import { describeGap, describeUnreached, fetchPage } from "./backup-pages.ts";
 import {
@@ -18,10 +18,11 @@ import {
 import { describeBackup, summaryOf } from "./verify-backup.ts";
 
 const PROGRESS_STEPS = 1000;
-const RESUME = "run the same command to resume";
+const RESUME = "run the command again, with --resume to keep what it has read";
 
 interface BackupFlags extends SessionFlags {
   readonly "allow-gaps"?: boolean | undefined;
+  readonly resume?: boolean | undefined;
 }
 
 /** A response, and what may be missing from it. */
@@ -35,22 +36,27 @@ export async function backupCluster(
   directory: string,
   flags: BackupFlags,
 ): Promise<ExitCode> {
-  const allowsGaps = flags["allow-gaps"] === true;
   const manifest = await inSession(platform, flags, "The backup is unfinished", (session) =>
-    run(session, directory, allowsGaps),
+    run(session, directory, flags),
   );
   if (flags.json === true) await printJson(platform, summaryOf(directory, manifest));
   else await platform.stdout.write(describeBackup(directory, manifest));
   return EXIT.done;
 }
 
-async function run(session: Session, directory: string, allowsGaps: boolean): Promise<Manifest> {
+async function run(session: Session, directory: string, flags: BackupFlags): Promise<Manifest> {
+  const allowsGaps = flags["allow-gaps"] === true;
   const readCatalog = () =>
     complete(session, allowsGaps, session.catalog, ({ unreached }) => describeUnreached(unreached));
   const first = await readCatalog();
   // Fail now, and not after all the keys, if the caller may not read the tokens.
   await readTokens(session, first.value, allowsGaps);
-  const output = await BackupOutput.open(session.platform, directory, first.value);
+  const output = await BackupOutput.open(
+    session.platform,
+    directory,
+    first.value,
+    flags.resume === true,
+  );
   try {
     if (!allowsGaps && output.state.gaps.length > 0) {
       throw new CliError(
@@ -65,7 +71,23 @@ async function run(session: Session, directory: string, allowsGaps: boolean): Pr
   const last = await readCatalog();
   const tokens = await readTokens(session, last.value, allowsGaps);
   output.addGaps([...last.gaps, ...tokens.gaps]);
-  return await output.finish(last.value, tokens.value);
+  const manifest = await output.finish(last.value, tokens.value);
+  await session.platform.stderr.write(describeLeftOut(manifest, first.value, last.value));
+  return manifest;
+}
+
+/** "" if the backup holds every namespace that this run has seen. */
+function describeLeftOut({ namespaces }: Manifest, first: Catalog, last: Catalog): string {
+  const lacks = (all: readonly Namespace[], { id }: Namespace) => !all.some((one) => one.id === id);
+  const held = namespaces.map(({ namespace }) => namespace);
+  const line =
+    (what: string) =>
+    ({ name }: Namespace) =>
+      `left out the namespace ${name}, which was ${what} after the backup began\n`;
+  return [
+    ...first.namespaces.filter((one) => lacks(last.namespaces, one)).map(line("deleted")),
+    ...last.namespaces.filter((one) => lacks(held, one)).map(line("created")),
+  ].join("");
 }
 
 async function readPages(

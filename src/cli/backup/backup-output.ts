@@ -27,6 +27,8 @@ import type { Catalog } from "./backup-session.ts";
 /** A gap may be a single key, so their list needs a bound. */
 const GAPS_MAX = 100;
 const MORE_GAPS = `More may be missing: only the first ${GAPS_MAX} gaps are listed`;
+/** A backup never overwrites a file, and is never mixed with a node's data or its backup. */
+const USED_FILES = [...SUMMED_FILES, SUMS_FILE, "gyre.db", "dev.json"];
 
 const STATE = z.strictObject({
   gyre: z.literal("cluster backup state"),
@@ -52,27 +54,37 @@ export class BackupOutput {
   readonly #writer: FileWriter;
   readonly #sum: Sha256;
 
-  /** Begins a backup, or resumes one of the same cluster. @throws CliError before changing anything. */
+  /**
+   * Begins a backup. An unfinished one of the same cluster is continued with `resumes`, and otherwise replaced: its
+   * pages lack the writes since they were read. @throws CliError before changing anything.
+   */
   static async open(
     platform: Platform,
     directory: string,
     catalog: Catalog,
+    resumes: boolean,
   ): Promise<BackupOutput> {
     const records = `${directory}/${RECORDS_FILE}`;
     const advice = `remove ${directory} to start over`;
     const found = await readState(platform, `${directory}/${STATE_FILE}`, STATE, advice);
     const sum = platform.sha256();
-    if (found === undefined) await refuseUsed(platform, directory);
+    if (found === undefined) await refuseUsed(platform, directory, USED_FILES);
     else if (found.cluster !== catalog.clusterId) {
       throw usageError(`${directory} holds an unfinished backup of another cluster: ${advice}`);
+    } else if (!resumes) {
+      // A crash can leave the state beside a complete backup.
+      await refuseUsed(platform, directory, [SUMS_FILE]);
+      await platform.stderr.write(
+        `starting over, because the unfinished backup of ${isoTime(found.startedAtMs)} lacks later writes (--resume continues such a backup)\n`,
+      );
     } else if (found.bytes > 0 && !(await beginsAsWritten(platform, records, found, sum))) {
       throw new CliError(`${records} has changed since the unfinished backup wrote it: ${advice}`);
     } else {
       await platform.stderr.write(
-        `resuming the backup that began at ${isoTime(found.startedAtMs)}\n`,
+        `resuming the backup that began at ${isoTime(found.startedAtMs)}; later writes may be missing from it\n`,
       );
     }
-    const state = found ?? newState(platform, catalog, sum);
+    const state = (resumes ? found : undefined) ?? newState(platform, catalog, sum);
     await platform.files.makeDirectory(directory);
     // The state comes first, because records without one cannot be resumed.
     await writeJson(platform, `${directory}/${STATE_FILE}`, state);
@@ -184,9 +196,12 @@ function newState(platform: Platform, catalog: Catalog, sum: Sha256): State {
   };
 }
 
-/** Never overwrites a file, and never mixes a backup with a node's data or its backup. */
-async function refuseUsed(platform: Platform, directory: string): Promise<void> {
-  for (const name of [...SUMMED_FILES, SUMS_FILE, "gyre.db", "dev.json"]) {
+async function refuseUsed(
+  platform: Platform,
+  directory: string,
+  names: readonly string[],
+): Promise<void> {
+  for (const name of names) {
     if (!(await hasFile(platform, directory, name))) continue;
     throw usageError(`${directory} already holds ${name}: give each backup a new directory`);
   }

@@ -23,12 +23,17 @@ export function backupCommand(platform: Platform): Command {
       cluster: {
         type: "string",
         valueHint: "DIR",
-        description: "Write all data of the cluster to this new directory here, or resume that",
+        description: "Write all data of the cluster to this new directory here",
       },
       "allow-gaps": {
         type: "boolean",
         description:
           "With --cluster: go on although nodes that are missing may hold further writes",
+      },
+      resume: {
+        type: "boolean",
+        description:
+          "With --cluster: continue an unfinished backup, which then lacks writes since its first start",
       },
       ...SESSION_ARGS,
       data: { type: "string", valueHint: "DIR", description: "Data directory of a stopped node" },
@@ -61,7 +66,7 @@ export function backupCommand(platform: Platform): Command {
         await checkPath(platform, "--cluster", cluster);
         return await backupCluster(platform, cluster, args);
       }
-      refuseFlags(args, ["allow-gaps", ...Object.keys(SESSION_ARGS)], "needs --cluster");
+      refuseFlags(args, ["allow-gaps", "resume", ...Object.keys(SESSION_ARGS)], "needs --cluster");
       const withSecret = args["with-secret"] === true;
       if ((data === undefined) !== (to === undefined)) {
         throw usageError(

@@ -1,27 +1,23 @@
 /** `gyre restore DIR --url URL`: loads a cluster backup, or one of its namespaces, into a running cluster. */
+import { GyreError } from "../../client/errors.ts";
 import { pagesOf } from "../../client/pages.ts";
 import { jsonOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
-import { counted, humanBytes, printJson, table } from "../kit/output.ts";
-import { placementText } from "../kit/placement.ts";
+import { counted } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { type Namespace, totalsOf } from "./backup-files.ts";
+import type { Namespace } from "./backup-files.ts";
 import { type Catalog, inSession, type Session, type SessionFlags } from "./backup-session.ts";
+import { type Checked, checkRestored } from "./restore-check.ts";
 import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
 import { type PlanFlags, type Planned, planRestore } from "./restore-plan.ts";
 import { loadRecords } from "./restore-records.ts";
-import { describeTokens, type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
-import { type Backup, checkRecords, describeGaps, openBackup } from "./verify-backup.ts";
+import { type Restored, summarize } from "./restore-summary.ts";
+import { listTokens, loadTokens } from "./restore-tokens.ts";
+import { type Backup, checkRecords, openBackup } from "./verify-backup.ts";
 
 interface RestoreFlags extends SessionFlags, PlanFlags {
   readonly "with-tokens"?: boolean | undefined;
   readonly resume?: string | undefined;
-}
-
-interface Restored {
-  readonly planned: readonly Planned[];
-  readonly tokens: readonly ListedToken[];
-  readonly storageNodes: number;
 }
 
 export async function restoreCluster(
@@ -42,22 +38,8 @@ export async function restoreCluster(
   const restored = await inSession(platform, flags, ifReplaced, (session) =>
     run(session, backup, flags),
   );
-  const { planned, tokens } = restored;
-  if (flags.json === true) {
-    const namespaces = planned.map(({ name, placement, source: { keys, bytes } }) => ({
-      name,
-      placement,
-      keys,
-      bytes,
-    }));
-    await printJson(platform, {
-      ...totalsOf(namespaces),
-      namespaces,
-      tokens,
-      gaps: backup.manifest.gaps,
-    });
-  } else await platform.stdout.write(describe(platform, backup, flags, restored));
-  return EXIT.done;
+  await summarize(platform, backup, flags, restored);
+  return restored.checked.notRestored.size === 0 ? EXIT.done : EXIT.failed;
 }
 
 /** Everything that can be refused is checked before the first write. Tokens come last, as they close the cluster. */
@@ -77,17 +59,48 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
   await checkRecords(session, backup);
   if (isBegun) {
     await platform.stderr.write(
-      `resuming after ${counted(journal.state.keys, "key")}; if the cluster was emptied since, remove ${path} and start over\n`,
+      `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,
     );
   } else await createNamespaces(session, planned, journal);
-  const { namespaces } = journal.state;
-  const ids = new Map(
-    planned.map(({ name, source }) => [source.namespace.id, namespaces[name] ?? 0]),
-  );
-  await loadRecords(session, backup.directory, ids, journal);
+  const checked = await restoreKeys(session, backup, planned, journal, isBegun);
   const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
-  await journal.remove();
-  return { planned, tokens, storageNodes: target.regions.length };
+  // With its journal, the same command loads the missing keys again.
+  if (checked.missing === 0) await journal.remove();
+  return { planned, checked, tokens, storageNodes: target.regions.length };
+}
+
+async function restoreKeys(
+  session: Session,
+  { directory }: Backup,
+  planned: readonly Planned[],
+  journal: RestoreJournal,
+  isResumed: boolean,
+): Promise<Checked> {
+  const { state } = journal;
+  const destinations = new Map(
+    planned.map(({ name, source: { namespace } }) => [
+      namespace.id,
+      { id: state.namespaces[name] ?? 0, name, kind: namespace.kind },
+    ]),
+  );
+  const confirmNamespaces = async () => refuseRenewed(journal, await session.catalog());
+  try {
+    await loadRecords(session, directory, destinations, journal);
+    // The check reads by name, and would list every key of a namespace that was created again.
+    await confirmNamespaces();
+    const options = {
+      destinations,
+      reloadsMissing: isResumed,
+      restarted: new Set(state.restarted),
+    };
+    const checked = await checkRestored(session, directory, options);
+    await confirmNamespaces();
+    return checked;
+  } catch (error) {
+    if (error instanceof GyreError && error.code === "namespace_not_found")
+      await confirmNamespaces();
+    throw error;
+  }
 }
 
 function refuseRenewed({ state, path }: RestoreJournal, target: Catalog): void {
@@ -139,28 +152,4 @@ async function createNamespaces(
   }
   journal.state.namespaces = ids;
   await journal.save();
-}
-
-function describe(
-  platform: Platform,
-  backup: Backup,
-  flags: RestoreFlags,
-  restored: Restored,
-): string {
-  const { planned, tokens, storageNodes } = restored;
-  const { keys, bytes } = totalsOf(planned.map(({ source }) => source));
-  const rows = planned.map(({ name, placement, source }) => [
-    name,
-    placementText(placement),
-    String(source.keys),
-    humanBytes(source.bytes),
-  ]);
-  let text = `Restored ${counted(keys, "key")}, ${humanBytes(bytes)} of values\n`;
-  text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows) + describeGaps(backup.manifest);
-  if (planned.some(({ placement }) => "n" in placement && placement.n > storageNodes)) {
-    text += `This cluster has ${counted(storageNodes, "storage node")}, so it keeps no more copies than that until others join.\n`;
-  }
-  if (tokens.length > 0) return text + describeTokens(tokens, platform.clock.wallMs());
-  if (backup.tokens.length === 0 || flags.namespace !== undefined) return text;
-  return `${text}Not restored without --with-tokens: ${counted(backup.tokens.length, "access token")}. Who may use this cluster has not changed.\n`;
 }

@@ -17,6 +17,10 @@ const JOURNAL = z.strictObject({
   /** The records before this offset are loaded, and these keys with them. */
   bytes: z.int().min(0),
   keys: z.int().min(0),
+  /** No sequence from this offset on has been sent. Absent in the journals of earlier versions. */
+  sentBytes: z.int().min(0).optional(),
+  /** The sequences that a client had begun again before they were sent. */
+  restarted: z.array(z.string()).optional(),
 });
 type State = z.infer<typeof JOURNAL>;
 
@@ -49,6 +53,7 @@ export async function openRestoreJournal(
     namespaces: {},
     bytes: 0,
     keys: 0,
+    sentBytes: 0,
   };
   return {
     path,

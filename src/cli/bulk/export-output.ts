@@ -1,12 +1,15 @@
 /** The destination of an export, and the state file that lets an unfinished one resume. */
 import { z } from "zod";
 import { CliError, usageError } from "../kit/errors.ts";
-import { counted } from "../kit/output.ts";
+import { counted, isoTime } from "../kit/output.ts";
 import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
 import type { BulkFormat } from "./bulk-item.ts";
 import { type BulkTarget, differenceOf } from "./bulk-target.ts";
 import type { ExportPosition } from "./export-run.ts";
 import { beginsAsWritten, readState } from "./resume.ts";
+
+/** After a longer pause, the next run is likely a scheduled one that expects current data. */
+const PAUSE_MAX_MS = 3_600_000;
 
 /** `FILE.gyre-export`. */
 const STATE = z.strictObject({
@@ -29,6 +32,8 @@ const STATE = z.strictObject({
   bytes: z.int(),
   /** SHA-256 of these bytes; earlier versions wrote none. */
   sum: z.string().optional(),
+  /** Earlier versions wrote none. */
+  savedAtMs: z.int().optional(),
 });
 type State = z.infer<typeof STATE>;
 
@@ -71,31 +76,22 @@ export async function openOutput(
   file: string,
   options: ExportIdentity,
   target: BulkTarget,
+  resumesAnyAge: boolean,
 ): Promise<ExportOutput> {
   const statePath = `${file}.gyre-export`;
   const sizeBytes = await platform.files.sizeBytes(file);
   // A user who removed the output wants a fresh export.
   const advice = "remove it and the output to start over";
-  const state =
+  const found =
     sizeBytes === undefined ? undefined : await readState(platform, statePath, STATE, advice);
-  if (state === undefined && (sizeBytes ?? 0) > 0) {
+  if (found === undefined && (sizeBytes ?? 0) > 0) {
     throw usageError(
       `${file} exists and is not an unfinished export: choose another FILE or remove it`,
     );
   }
   const identity = { ...target, ...options };
-  const sum = platform.sha256();
-  if (state !== undefined) refuseOther(statePath, state, identity);
-  if (state !== undefined && state.bytes > 0) {
-    if (!(await beginsAsWritten(platform, file, state, sum))) {
-      throw new CliError(
-        `${file} has changed since the unfinished export wrote it: choose another FILE, or remove it to start over`,
-      );
-    }
-    await platform.stderr.write(
-      `resuming after the ${counted(state.items, "key")} already in ${file}, which keep their exported values; remove it to start over\n`,
-    );
-  }
+  if (found !== undefined) refuseOther(statePath, found, identity);
+  const { state, sum } = await takeOver(platform, file, found, resumesAnyAge);
   const writer = await platform.files.openWrite(file, state?.bytes ?? 0);
   const start = { lastKey: state?.lastKey, items: state?.items ?? 0, leftOut: state?.leftOut ?? 0 };
   const output = createOutput(start, state?.bytes ?? 0, sum, writer);
@@ -104,7 +100,11 @@ export async function openOutput(
     resumeHint: "; run the same command to resume",
     remember: async ({ lastKey, items, leftOut }) => {
       const position = { lastKey, items, ...(leftOut === 0 ? {} : { leftOut }) };
-      const written = { bytes: output.bytes(), sum: sum.hex() };
+      const written = {
+        bytes: output.bytes(),
+        sum: sum.hex(),
+        savedAtMs: Math.floor(platform.clock.wallMs()),
+      };
       const next: State = {
         gyre: "export state",
         version: 3,
@@ -116,6 +116,34 @@ export async function openOutput(
     },
     finish: () => platform.files.remove(statePath),
   };
+}
+
+/** The state to continue from, if any, and the checksum of its bytes. @throws CliError if the file has changed. */
+async function takeOver(
+  platform: Platform,
+  file: string,
+  found: State | undefined,
+  resumesAnyAge: boolean,
+): Promise<{ readonly state: State | undefined; readonly sum: Sha256 }> {
+  const sum = platform.sha256();
+  if (found === undefined || found.bytes === 0) return { state: found, sum };
+  if (!(await beginsAsWritten(platform, file, found, sum))) {
+    throw new CliError(
+      `${file} has changed since the unfinished export wrote it: choose another FILE, or remove it to start over`,
+    );
+  }
+  const nowMs = platform.clock.wallMs();
+  const { savedAtMs = nowMs } = found;
+  if (!resumesAnyAge && nowMs - savedAtMs > PAUSE_MAX_MS) {
+    await platform.stderr.write(
+      `starting over, because the unfinished export of ${isoTime(savedAtMs)} lacks later writes (--resume continues such an export)\n`,
+    );
+    return { state: undefined, sum: platform.sha256() };
+  }
+  await platform.stderr.write(
+    `resuming after the ${counted(found.items, "key")} already in ${file}, which keep their exported values; remove it to start over\n`,
+  );
+  return { state: found, sum };
 }
 
 function createOutput(

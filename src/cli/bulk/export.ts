@@ -36,6 +36,10 @@ export function exportCommand(platform: Platform): Command {
         options: ["majority", "latest"] as ("majority" | "latest")[],
         description: "Which of several concurrent values to export (default: majority)",
       },
+      resume: {
+        type: "boolean",
+        description: "Continue an unfinished FILE even after a pause of more than an hour",
+      },
       ...RETRY_ARG,
       quiet: { type: "boolean", description: "Print only the summary, no progress" },
       ...CONNECTION_ARGS,
@@ -49,6 +53,7 @@ export function exportCommand(platform: Platform): Command {
 interface ExportFlags extends BulkFlags {
   readonly file?: string | undefined;
   readonly format?: BulkFormat | undefined;
+  readonly resume?: boolean | undefined;
   readonly prefix?: string | undefined;
   readonly conflict?: "majority" | "latest" | undefined;
 }
@@ -62,6 +67,7 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
   const isStdout = file === undefined || file === "-";
   if (isStdout && flags.json === true)
     throw usageError("Cannot write both the keys and the --json summary to stdout: give a FILE");
+  if (isStdout && flags.resume === true) throw usageError("--resume needs a FILE");
   const conflict = flags.conflict ?? "majority";
   const identity = { prefix: prefix ?? "", format, conflict, consistency: flags.consistency ?? "" };
   if (!isStdout) await checkPath(platform, "FILE", file);
@@ -69,7 +75,7 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
   const target = await findTarget(client, namespaceOf(platform, flags));
   const output = isStdout
     ? openStdout(platform)
-    : await openOutput(platform, file, identity, target);
+    : await openOutput(platform, file, identity, target, flags.resume === true);
   const progress = startProgress(platform, "export", null, flags.quiet === true);
   const stop = watchForStop(platform);
   const itemFormat =

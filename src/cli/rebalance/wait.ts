@@ -1,6 +1,9 @@
 /** Waits for a rebalance to end, and shows its progress. */
 
+import type { GyreClient } from "../../client/client.ts";
 import { sleep } from "../../env/worker.ts";
+import { findCluster } from "../bulk/bulk-target.ts";
+import { guardCluster } from "../bulk/target-guard.ts";
 import { explainClientError } from "../kit/client-errors.ts";
 import { type ConnectionFlags, connect, urlsOf } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
@@ -33,10 +36,18 @@ export async function waitForRing(
   const timeLeft = new TimeLeft();
   let respondedMs = clock.monotonicMs();
   let urls = urlsOf(platform, flags);
+  let cluster: string | undefined;
+  // A new cluster at the same address is at rest too.
+  const poll = async (client: GyreClient): Promise<ChangeView> => {
+    cluster ??= await findCluster(client);
+    const view = await readChange(client);
+    await guardCluster(client, cluster, "The outcome of the rebalance is unknown").confirm();
+    return view;
+  };
   try {
     for (;;) {
       const client = await connect(platform, { ...flags, url: urls.join(",") });
-      const view = await readChange(client).catch((error: unknown) => {
+      const view = await poll(client).catch((error: unknown) => {
         const known = explainClientError(error);
         if (known?.exitCode !== EXIT.notReached) throw error;
         if (clock.monotonicMs() - respondedMs < SILENCE_MAX_MS) return null;

@@ -148,9 +148,14 @@ export function withEmptyValues({ context, siblings }: CausalRecord): CausalReco
  * The record after a delete that has seen it, with all values. Replacing the shares would not do: the next add of a
  * concurrent coordinator carries its whole total. Any two deletes make the same mirror of the same share.
  */
-export function withMirrors(seen: CausalRecord, nowMs: number): CausalRecord {
+export function withMirrors(
+  seen: CausalRecord,
+  nowMs: number,
+  isDeleted: (share: Sibling) => boolean = () => true,
+): CausalRecord {
   const whole = withEmptyValues(seen);
   const mirrors = liveShares(whole, nowMs)
+    .filter(isDeleted)
     .map((share) => ({
       ...share,
       dot: mirrorDot(share.dot),

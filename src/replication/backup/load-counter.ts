@@ -1,4 +1,4 @@
-/** A counter in a cluster backup is its sum, as a get shows it. Loading it sets that total, and can be repeated. */
+/** A counter in a cluster backup is its sum, as a get shows it. Loading it adds that total, and can be repeated. */
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
@@ -12,6 +12,8 @@ import type { CausalRecord, LargeValue } from "../../core/records/version.ts";
 
 /** A sum of safe integers, which may itself be larger. */
 const TOTAL = /^(?:0|-?[1-9]\d{0,29})$/;
+/** The epochs of nodes begin at 1. */
+const RESTORE_EPOCH = 0;
 
 export interface CounterToLoad {
   readonly hasher: Hasher;
@@ -23,8 +25,8 @@ export interface CounterToLoad {
 }
 
 /**
- * The total becomes a share of its own, and the shares that are present are mirrored. A repeated load finds its share
- * and adds nothing, so it keeps the adds since the first one. @throws FormatError if the entry is no such counter.
+ * The total becomes a share of its own, beside those of clients' adds. The share of another restore is mirrored, and a
+ * repeated load finds its own and adds nothing. @throws FormatError if the entry is no such counter.
  */
 export function loadedCounter(
   { hasher, namespace, actor, entry, values }: CounterToLoad,
@@ -43,10 +45,13 @@ export function loadedCounter(
       `Cannot load the key ${JSON.stringify(entry.key)} into ${name}: want a counter with a window of ${windowSeconds} s`,
     );
   }
-  const dot = { actor, epoch: 0, counter: 1 };
+  const dot = { actor, epoch: RESTORE_EPOCH, counter: 1 };
   if (covers(present.context, dot)) return withEmptyValues(present);
   const share = shareOf(hasher, dot, stamp, { total: BigInt(text), expiresAtMs });
   // A total of an ended window says nothing about the present one.
-  const before = expiresAtMs > nowMs ? withMirrors(present, nowMs) : withEmptyValues(present);
+  const before =
+    expiresAtMs > nowMs
+      ? withMirrors(present, nowMs, (one) => one.dot.epoch === RESTORE_EPOCH)
+      : withEmptyValues(present);
   return mergeRecords(before, { context: [dot], siblings: [share] });
 }

@@ -173,7 +173,13 @@ describe("a cluster backup", () => {
     const unfinished = cli(source, first.stored);
     expect(await unfinished.run("verify", "b")).toBe(1);
     expect(unfinished.errText()).toContain("unfinished");
-    const second = await succeeds(cli(source, first.stored), "backup", "--cluster", "b");
+    const second = await succeeds(
+      cli(source, first.stored),
+      "backup",
+      "--cluster",
+      "b",
+      "--resume",
+    );
     expect(second.errText()).toContain("resuming");
     expect(
       Buffer.compare(
@@ -379,6 +385,7 @@ describe("a cluster backup", () => {
     for (const argv of [
       ["backup", "--cluster", "x", "--data", "d", "--to", "t"],
       ["backup", "--allow-gaps"],
+      ["backup", "--resume"],
       ["backup", "--cluster", ""],
       ["restore", "b", "--data", "d"],
       ["restore", "b", "--into", "x"],

@@ -58,12 +58,12 @@ test("a restore sets the totals, and can be repeated", async () => {
   expect(await restore()).toBe(0);
   expect(await totals()).toEqual(["-2", 404, "0"]);
   await text("POST", "copy/a?add=10");
-  // The same restore resumes, and keeps the add. Another one sets the total again.
+  // Neither the same restore nor another one counts the total twice, or drops the add.
   expect((await loadAgain()).status).toBe(200);
   expect(await totals()).toEqual(["8", 404, "0"]);
   const another = load?.target.replace(/=[0-9a-f]{32}/, `=${"e".repeat(32)}`);
   expect((await loadAgain(undefined, another)).status).toBe(200);
-  expect(await totals()).toEqual(["-2", 404, "0"]);
+  expect(await totals()).toEqual(["8", 404, "0"]);
   expect((await loadAgain((body) => body.replaceAll(/,"expires":\d+/g, ""))).status).toBe(400);
-  expect(await totals()).toEqual(["-2", 404, "0"]);
+  expect(await totals()).toEqual(["8", 404, "0"]);
 });

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
+import { createHash } from "node:crypto";
 import { parseClusterId } from "../../../src/core/base/ids.ts";
 import {
   connectionRefused,
@@ -200,6 +201,26 @@ describe("export", () => {
     expect(await platform.run("export", "out")).toBe(1);
     expect(platform.errText()).toContain("out has changed");
     expect(platform.stored.get("out")).toEqual(other);
+  });
+
+  test("an export that was interrupted long ago starts over, unless --resume is given", async () => {
+    await fill(1100);
+    platform.servers.set(ORIGIN, failingFrom(2));
+    expect(await platform.run("export", "out")).toBe(1);
+    await put("a", "new");
+    const hasNewKey = async (...flags: string[]): Promise<boolean> => {
+      const later = createFakePlatform();
+      for (const [path, bytes] of platform.stored) later.stored.set(path, bytes);
+      later.servers.set(ORIGIN, real);
+      later.clock.wallMs = () => platform.clock.wallMs() + 2 * 3_600_000;
+      expect(await later.run("export", "out", "--json", ...flags)).toBe(0);
+      const text = new TextDecoder().decode(later.stored.get("out"));
+      const sha256 = createHash("sha256").update(text).digest("hex");
+      const items = text.split("\n").length - 1;
+      expect(JSON.parse(later.outText())).toMatchObject({ items, sha256 });
+      return text.includes('"key":"a"');
+    };
+    expect([await hasNewKey(), await hasNewKey("--resume")]).toEqual([true, false]);
   });
 
   test("an export that was suspended for hours continues", async () => {

@@ -222,7 +222,7 @@ describe("gyre dev --add", () => {
       return Response.json({ id: "join@1", state: "settled", newcomers: [], members: [] });
     }
     const nodes = members.map((id) => ({ id, state: "up", inLayout: true }));
-    return Response.json({ self: `id-${number}`, layout: { formed: true }, nodes });
+    return Response.json({ clusterId: "c", self: `id-${number}`, layout: { formed: true }, nodes });
   }
 
   function settings(): unknown {

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { RebalanceView } from "../../../src/cluster/rebalance/control.ts";
+import { parseClusterId } from "../../../src/core/base/ids.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../../support/cli-platform.ts";
 import { PLAN, SETTLED } from "../../support/fake-ring.ts";
 import { createHttpWorld, type HttpWorld, NODE_B, ORIGIN } from "../../support/http-world.ts";
@@ -100,6 +101,18 @@ describe("gyre cluster ring", () => {
     expect(platform.outText()).toContain("for 00000000 (http://eu.test), which");
     expect(platform.outText()).toContain("Blocked: 0 %");
     expect(platform.outText()).toContain(`gyre cluster remove 00000000 --url ${ORIGIN}\n`);
+  });
+
+  test("--wait does not take a new cluster at the address for the end of the rebalance", async () => {
+    world.ring.views = [leaving(4), GONE];
+    let polls = 0;
+    platform.servers.set(ORIGIN, (request) => {
+      if (request.target.endsWith("/change") && ++polls === 2 && world.layout !== undefined)
+        world.layout = { ...world.layout, clusterId: parseClusterId("d".repeat(32)) };
+      return serverOf(world)(request);
+    });
+    expect(await platform.run("cluster", "ring", "--wait")).toBe(1);
+    expect(platform.errText()).toContain("now belongs to the cluster");
   });
 
   test("shows how to continue a stopped rebalance, and --wait fails on it", async () => {
