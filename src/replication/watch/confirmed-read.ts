@@ -177,12 +177,14 @@ export class ConfirmedReader {
         ? etagOfCounter(chosen[0])
         : presentEtag(env.hasher, { record, chosen, liveSiblings: live });
     const newest = newestOf(etag === null ? record.siblings : chosen);
+    const expiries = expiriesOf(record).filter((atMs) => atMs > nowMs);
     const hasExpired = newest !== undefined && !newest.deleted && !isLive(newest, nowMs);
     return {
       shown: etag === null || newest === undefined ? null : shownOf(newest, etag, live, request),
       isExpired: etag === null && hasExpired && !(isCounter && record.siblings.some(isMirror)),
       revision: null,
-      nextExpiryMs: Math.min(...expiriesOf(record).filter((atMs) => atMs > nowMs)),
+      nextExpiryMs: Math.min(...expiries),
+      ...(isCounter && new Set(expiries).size > 1 && { spansWindows: true }),
       head: withoutValues(record),
     };
   }

@@ -21,8 +21,9 @@ export class Expiries {
   }
 
   /** Call for each state that is told. True if it brings the next expiry forward. */
-  note({ shown, nextExpiryMs }: KeyState): boolean {
-    if (nextExpiryMs === NONE || (!this.#tellsAll && (shown?.siblings ?? 0) < 2)) return false;
+  note({ shown, nextExpiryMs, spansWindows }: KeyState): boolean {
+    const isPartial = (shown?.siblings ?? 0) > 1 || spansWindows === true;
+    if (nextExpiryMs === NONE || (!this.#tellsAll && !isPartial)) return false;
     this.#lastMs = Math.max(this.#lastMs, nextExpiryMs);
     this.#loweredMs = Math.min(this.#loweredMs, nextExpiryMs);
     if (nextExpiryMs >= this.dueMs) return false;

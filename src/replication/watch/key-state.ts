@@ -30,6 +30,8 @@ export interface KeyState {
   readonly revision: number | null;
   /** When the state may change without a write. Infinity for never. */
   readonly nextExpiryMs: number;
+  /** A counter has shares of two windows, from clocks that disagreed. A part of its total outlives its expiration. */
+  readonly spansWindows?: boolean;
   /** The record behind the state, without values. Null if no owner has a row. */
   readonly head: CausalRecord | null;
 }
