@@ -1,4 +1,4 @@
-/** Decides whether a folder is one of unstorage. Taking another for one would store each of its files as a single key. */
+/** Decides whether a folder is one of unstorage. Any other would be imported with one key per file. */
 import { parseItem } from "../bulk/bulk-item.ts";
 import { readItems } from "../bulk/bulk-read.ts";
 import { CliError, usageError } from "../kit/errors.ts";

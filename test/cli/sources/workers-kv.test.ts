@@ -104,18 +104,18 @@ test("parallel requests leave a fifth of the announced quota", async () => {
   // In memory, because the fake clock runs ahead of a real socket.
   platform.servers.set(new URL(source.url).origin, async ({ target }) => {
     const nowMs = platform.clock.monotonicMs();
-    if (nowMs >= resetMs) [resetMs, left] = [nowMs + 300_000, 30];
+    if (nowMs >= resetMs) [resetMs, left] = [nowMs + 300_000, 60];
     remaining.push(--left);
     const ratelimit = `"default";r=${left};t=${Math.ceil((resetMs - nowMs) / 1000)}`;
     const page = { success: true, result: names.map((name) => ({ name })) };
     return new Response(target.includes("/keys") ? JSON.stringify(page) : "v", {
-      headers: { ratelimit, "ratelimit-policy": '"default";q=30;w=300' },
+      headers: { ratelimit, "ratelimit-policy": '"default";q=60;w=300' },
     });
   });
   expect(await platform.run("import", ADDRESS, "--source-url", source.url)).toBe(0);
   expect(world.store.puts.length).toBe(100);
-  expect(Math.min(...remaining)).toBeGreaterThanOrEqual(30 / 5);
-  const windows = remaining.filter((count) => count === 29).length;
+  expect(Math.min(...remaining)).toBeGreaterThanOrEqual(60 / 5);
+  const windows = remaining.filter((count) => count === 59).length;
   expect(platform.errText().match(/quota.*waiting/g)?.length).toBe(windows - 1);
 });
 
