@@ -74,7 +74,7 @@ claim("the concurrent calls of one sliding limiter share their writes", async ()
   });
   const results = await Promise.all(Array.from({ length: 120 }, () => limiter.limit("shared")));
   expect(results.filter(({ allowed }) => allowed)).toHaveLength(100);
-  expect(client.sent.map(({ method }) => method)).toEqual(["GET", "GET", "PUT"]);
+  expect(client.sent.map(({ method }) => method)).toEqual(["GET", "GET", "GET", "PUT"]);
 });
 
 claim(
@@ -112,9 +112,10 @@ claim("another kind of namespace is refused, and nothing is written", async () =
   ];
   const client = cluster.client();
   for (const options of wrong) {
-    expect(await reasonOf(createRateLimiter(client, options).limit("kind"))).toBeInstanceOf(
-      WrongKindError,
-    );
+    for (const method of ["limit", "peek", "refund", "reset"] as const)
+      expect(await reasonOf(createRateLimiter(client, options)[method]("kind"))).toBeInstanceOf(
+        WrongKindError,
+      );
     expect(await client.getText("kind", { namespace: options.namespace })).toBeUndefined();
   }
 });

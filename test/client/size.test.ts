@@ -37,7 +37,7 @@ test("coalescing adds less than 4 KiB", () => {
   expect(both - shippedBytes(CLIENT)).toBeLessThan(4 * 1024);
 });
 
-test.each(["lock", "rate-limit"])("gyre/client/%s adds less than 2.5 KiB", (name) => {
+test.each(["lock", "rate-limit"])("gyre/client/%s adds less than 3.75 KiB", (name) => {
   const both = shippedBytes(`${CLIENT} export * from "./coordination/${name}.ts";`);
-  expect(both - shippedBytes(CLIENT)).toBeLessThan(2.5 * 1024);
+  expect(both - shippedBytes(CLIENT)).toBeLessThan(3.75 * 1024);
 });

@@ -33,8 +33,8 @@ const PAGES = [
   ),
 ]
   .filter((name) => name.endsWith(".md"))
-  // It needs third-party clients, so `npm run conformance` runs it.
-  .filter((name) => name !== "docs/guides/cloudflare.md")
+  // They need third-party packages, so `npm run conformance` runs them.
+  .filter((name) => !["docs/guides/cloudflare.md", "docs/guides/express-app.md"].includes(name))
   // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
   .filter((name) => name !== "docs/operations/access-tokens.md");
 /** Programs that the examples need and that may not be installed. */

@@ -303,7 +303,7 @@ test("the examples of the guide to atomic keys run one after the other", async (
     console.log(new Set(numbers.flat()).size, "up to", Math.max(...numbers.flat()));`;
   const said = execFileSync(join(PINNED, "node"), [build("atomic", program)], { encoding: "utf8" });
   expect(said).toBe(
-    "only 2 left\nnumber 1 and again 1\nreleased in time: true\n4 990\nlogged in: false\n[ 'ann' ]\n1200 up to 1201\n",
+    "only 2 left\nnumber 1 and again 1\nheld by web-1\nreleased in time: true\n4 990\nattempts left: 5\nlogged in: false\n[ 'ann' ]\n1200 up to 1201\n",
   );
 });
 

@@ -1,20 +1,33 @@
 /** A lock that is held: renews its lease, notices its loss, and releases it. */
-import { GyreError } from "../errors.ts";
-import type { GyreClient } from "../types.ts";
+import { type Disposes, disposable } from "../disposal.ts";
+import type { CallOptions, GyreClient } from "../types.ts";
+import { isConflict, msOf, read, unlessConflict } from "./keys.ts";
 
 /** The lease has ended, or may have, so somebody else may hold the lock. */
 export class LockLostError extends Error {
   override readonly name = "LockLostError";
 }
 
-export interface Lock {
+export interface LockHolder {
+  /** Random, and different for each acquisition. */
+  readonly id: string;
+  /** The holder's option `owner`. */
+  readonly owner: string | undefined;
+  /** When the lease ends unless it is renewed, in ms since 1970. */
+  readonly expiresMs: number;
+}
+
+/** At the end of an `await using` block it is released, and throws LockLostError if it was lost. */
+export interface Lock extends Disposes {
+  /** This holder, as others see it. `expiresMs` rises with each renewal. */
+  readonly holder: LockHolder;
   /** Higher than that of every earlier holder. Send it with each write, and have the receiver refuse lower ones. */
   readonly token: number;
   /** Aborts with LockLostError before anybody else can acquire the lock, and also when it is released. */
   readonly signal: AbortSignal;
   /**
-   * Stops the renewal and frees the lock, unless somebody else has it by now. Resolves with false if the lease was lost
-   * before this call. Never rejects: if the cluster cannot be reached, the lease runs out instead.
+   * Stops the renewal and frees the lock, unless somebody else has it by now. Resolves with false if the lock was lost
+   * or taken away before this call. Never rejects: if the cluster cannot be reached, the lease runs out instead.
    */
   release(): Promise<boolean>;
 }
@@ -27,15 +40,15 @@ export interface LockClock {
   after(delayMs: number, act: () => void): () => void;
 }
 
-/** The key of a lock, as one holder writes it. */
+/** The key of a lock, as one caller writes it. */
 export interface Claim {
   readonly client: GyreClient;
   readonly clock: LockClock;
   readonly namespace: string | undefined;
   readonly key: string;
   readonly leaseMs: number;
-  /** The key's value while this holder has it. */
-  readonly holder: string;
+  readonly renews: boolean;
+  readonly owner: string | undefined;
 }
 
 /** A write that began a lease. */
@@ -44,6 +57,8 @@ export interface Grant {
   readonly sentMs: number;
   readonly etag: string;
   readonly revision: number;
+  /** Unix seconds. The response to a put does not have it. */
+  readonly expires?: number | null;
 }
 
 /** The holder gives up this share of the lease, because the clock of the node that ends it may be ahead. */
@@ -53,32 +68,56 @@ const RENEW_AFTER = 1 / 3;
 const RETRY_AFTER = 1 / 20;
 /** Each further attempt needs another renewal to have arrived late. */
 const RELEASE_ATTEMPTS_MAX = 3;
+const TAKEN_AWAY = "its key has expired, or was changed by somebody else";
 
 export function endOfLease({ leaseMs }: Claim, { sentMs }: Grant): number {
   return sentMs + leaseMs * (1 - MARGIN);
 }
 
-export function isConflict(error: unknown): boolean {
-  return error instanceof GyreError && error.status === 412;
+export type Held = Lease & Lock;
+
+export function leaseOf(...args: ConstructorParameters<typeof Lease>): Held {
+  const lease = new Lease(...args);
+  // A caller that has released the lock itself has been told the outcome.
+  return disposable(lease, () => (lease.isReleased ? lease.release() : lease.finish()));
 }
 
-export class Lease implements Lock {
+class Lease {
   readonly token: number;
   readonly #claim: Claim;
+  /** The key's value. */
+  readonly #id: string;
+  readonly #withdrawn: Promise<void> | undefined;
   readonly #controller = new AbortController();
   #etag = "";
   #endMs = 0;
+  #expiresMs = 0;
+  /** Whether a renewal may have changed the ETag unnoticed. */
+  #isEtagUncertain = false;
+  /** Why the lock was lost, if it was. */
+  #loss: LockLostError | undefined;
   /** Why the last renewal failed. */
   #failure: unknown;
   #cancelEnd = (): void => undefined;
   #cancelRenewal = (): void => undefined;
   #released: Promise<boolean> | undefined;
 
-  constructor(claim: Claim, grant: Grant, renews: boolean) {
+  /** A release waits for `withdrawn`, so that the holder's own reservation does not block the free lock. */
+  constructor(claim: Claim, id: string, grant: Grant, withdrawn: Promise<void> | undefined) {
     this.token = grant.revision;
     this.#claim = claim;
+    this.#id = id;
+    this.#withdrawn = withdrawn;
     this.#extend(grant);
-    if (renews) this.#renewAt(grant.sentMs + claim.leaseMs * RENEW_AFTER);
+    if (claim.renews) this.#renewAt(grant.sentMs + claim.leaseMs * RENEW_AFTER);
+  }
+
+  get isReleased(): boolean {
+    return this.#released !== undefined;
+  }
+
+  get holder(): LockHolder {
+    return { id: this.#id, owner: this.#claim.owner, expiresMs: this.#expiresMs };
   }
 
   get signal(): AbortSignal {
@@ -92,8 +131,17 @@ export class Lease implements Lock {
     return this.#released;
   }
 
+  /** Releases the lock. @throws LockLostError if it was lost. */
+  async finish(): Promise<void> {
+    if (!(await this.release())) throw this.#loss;
+  }
+
   #extend(grant: Grant): void {
-    const { clock } = this.#claim;
+    const { clock, leaseMs } = this.#claim;
+    this.#expiresMs = grant.expires
+      ? msOf(grant.expires)
+      : Math.floor(Date.now() - (clock.nowMs() - grant.sentMs) + leaseMs);
+    this.#isEtagUncertain = false;
     this.#etag = grant.etag;
     this.#endMs = endOfLease(this.#claim, grant);
     this.#failure = undefined;
@@ -109,8 +157,13 @@ export class Lease implements Lock {
     if (this.#controller.signal.aborted) return;
     this.#cancelEnd();
     this.#cancelRenewal();
+    this.#controller.abort(this.#lose(why));
+  }
+
+  #lose(why: string): LockLostError {
     const message = `The lock ${JSON.stringify(this.#claim.key)} is no longer held: ${why}`;
-    this.#controller.abort(new LockLostError(message, { cause: this.#failure }));
+    this.#loss = new LockLostError(message, { cause: this.#failure });
+    return this.#loss;
   }
 
   #renewAt(atMs: number): void {
@@ -124,15 +177,16 @@ export class Lease implements Lock {
     const { client, clock, namespace, key, leaseMs } = this.#claim;
     const sentMs = clock.nowMs();
     const call = { namespace, signal: this.signal, timeoutMs: this.#endMs - sentMs };
+    this.#isEtagUncertain = true;
     try {
-      const touched = await client
-        .touch(key, { ...call, ttl: leaseMs / 1000, ifMatch: this.#etag })
-        .catch((error) => (isConflict(error) ? undefined : Promise.reject(error)));
+      const touched = await unlessConflict(
+        client.touch(key, { ...call, ttl: leaseMs / 1000, ifMatch: this.#etag }),
+      );
       if (touched !== undefined) {
         if (!this.signal.aborted) this.#extend({ ...touched, sentMs });
         this.#renewAt(sentMs + leaseMs * RENEW_AFTER);
       } else if (await this.#isStillOurs(call)) this.#renewAt(clock.nowMs());
-      else this.#end("its key has expired, or was changed by somebody else");
+      else this.#end(TAKEN_AWAY);
     } catch (error) {
       this.#failure = error;
       this.#renewAt(clock.nowMs() + leaseMs * RETRY_AFTER);
@@ -140,29 +194,37 @@ export class Lease implements Lock {
   }
 
   /** A renewal whose response was lost has changed the ETag, but not the value. Learns the new ETag. */
-  async #isStillOurs(call: object): Promise<boolean> {
-    const { client, key, holder } = this.#claim;
-    const got = await client.get(key, { ...call, fresh: true });
-    if (got.status !== "found" || got.value.text() !== holder) return false;
+  async #isStillOurs(call: CallOptions): Promise<boolean> {
+    const got = await read(this.#claim.client, this.#claim.key, call);
+    if (got?.value.text() !== this.#id) return false;
     this.#etag = got.etag;
     return true;
   }
 
   async #release(): Promise<boolean> {
-    const { client, namespace, key } = this.#claim;
     const wasHeld = !this.signal.aborted;
     this.#end("it was released");
-    try {
-      for (let attempt = 0; attempt < RELEASE_ATTEMPTS_MAX; attempt++) {
-        const isDeleted = await client.delete(key, { namespace, ifMatch: this.#etag }).then(
-          () => true,
-          (error) => (isConflict(error) ? false : Promise.reject(error)),
-        );
-        if (isDeleted || !(await this.#isStillOurs({ namespace }))) break;
+    const [isTakenAway] = await Promise.all([this.#free(), this.#withdrawn]);
+    if (wasHeld && isTakenAway) this.#lose(TAKEN_AWAY);
+    return wasHeld && !isTakenAway;
+  }
+
+  /** Deletes the key if it is this holder's. True if somebody else has changed it during the lease. Never rejects. */
+  async #free(): Promise<boolean> {
+    const { client, clock, namespace, key } = this.#claim;
+    for (let attempt = 0; attempt < RELEASE_ATTEMPTS_MAX; attempt++) {
+      try {
+        await client.delete(key, { namespace, ifMatch: this.#etag });
+        break;
+      } catch (error) {
+        // The lease is no longer renewed, so the lock frees itself.
+        if (!isConflict(error)) break;
+        // An earlier copy of the delete, or the lease's end while it was under way, also fails the condition.
+        const isUnexplained = !error.indeterminate && clock.nowMs() < this.#endMs;
+        const isOurs = await this.#isStillOurs({ namespace }).catch(() => undefined);
+        if (!isOurs) return isUnexplained && (isOurs === false || !this.#isEtagUncertain);
       }
-    } catch {
-      // The lease is no longer renewed, so the lock frees itself.
     }
-    return wasHeld;
+    return false;
   }
 }

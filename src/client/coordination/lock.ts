@@ -1,32 +1,31 @@
-/** The entry point of gyre/client/lock: locks with a lease and a fencing token, on atomic keys (decision 0063). */
+/** The entry point of gyre/client/lock: locks with a lease and a fencing token (decisions 0063, 0075). */
 import { checkCall, checkFunction } from "../checks.ts";
 import { GyreConnectionError, GyreError } from "../errors.ts";
 import { unlessAborted } from "../signals.ts";
 import type { CallOptions, GyreClient } from "../types.ts";
-import { checkKind, suggestsWrongKind } from "./kinds.ts";
-import {
-  type Claim,
-  endOfLease,
-  type Grant,
-  isConflict,
-  Lease,
-  type Lock,
-  type LockClock,
-} from "./lease.ts";
-import { checkWhole } from "./numbers.ts";
+import { Contender, holderOf } from "./contender.ts";
+import { read } from "./keys.ts";
+import { checkKind, explain } from "./kinds.ts";
+import type { Held, Lock, LockClock, LockHolder } from "./lease.ts";
+import { checkWhole, TIMER_MS_MAX } from "./numbers.ts";
+import { warnOfUnknown, warnOnce } from "./options.ts";
 
 // biome-ignore lint/performance/noBarrelFile: an entry point, whose users can import no other file.
 export { WrongKindError } from "./kinds.ts";
-export { type Lock, type LockClock, LockLostError } from "./lease.ts";
+export { type Lock, type LockClock, type LockHolder, LockLostError } from "./lease.ts";
 
 export interface TryLockOptions {
   /** An atomic namespace. Default: the client's. */
   readonly namespace?: string | undefined;
   /** How long the lock outlives a holder that has crashed. Default: 15 s. At least 100 ms. */
   readonly leaseMs?: number | undefined;
+  /** The lease in seconds, unless `leaseMs` is given. */
+  readonly ttl?: number | undefined;
+  /** Tells others who holds the lock, such as a host name. Up to 150 characters. */
+  readonly owner?: string | undefined;
   /** Whether the lease is renewed until the lock is released. Default: true. */
   readonly renew?: boolean | undefined;
-  /** Ends the attempt to acquire. It does not release a lock that was acquired. */
+  /** Ends the attempt to acquire, and undoes it. It does not release a lock that was acquired. */
   readonly signal?: AbortSignal | undefined;
   readonly clock?: LockClock | undefined;
 }
@@ -36,34 +35,55 @@ export interface LockOptions extends TryLockOptions {
   readonly waitMs?: number | undefined;
 }
 
-/** Somebody else held the lock for all of `waitMs`. */
+/** The lock was held, or reserved for a longer wait, at each attempt within `waitMs`. */
 export class LockTimeoutError extends Error {
   override readonly name = "LockTimeoutError";
+  /** Who had it last. Undefined if it was just changing hands. */
+  declare readonly holder: LockHolder | undefined;
+
+  constructor(
+    message?: string,
+    options?: { readonly cause?: unknown; readonly holder?: LockHolder | undefined },
+  ) {
+    super(message, options);
+    this.holder = options?.holder;
+  }
 }
 
+const TRY_OPTIONS = ["leaseMs", "ttl", "renew", "owner", "namespace", "signal", "clock"];
+const WAIT_OPTIONS = ["waitMs", ...TRY_OPTIONS];
+/** Fits into metadata, even if each character needs an escape. */
+const OWNER_LENGTH_MAX = 150;
 const DEFAULT_LEASE_MS = 15_000;
 const LEASE_MS_MIN = 100;
-/** The longest timer that runtimes support. */
-const LEASE_MS_MAX = 2 ** 31 - 1;
 const DEFAULT_WAIT_MS = 30_000;
 /** A waiter polls with exponential backoff and jitter. */
 const POLL_BASE_MS = 20;
 const POLL_CAP_MS = 500;
+/** For the waiter that is next, because a free lock is idle until it polls. */
+const NEXT_POLL_CAP_MS = 100;
+/** How long a failed call waits for its writes to be undone. After that this goes on in the background. */
+const GIVE_UP_MS = 1_000;
 /** However little of the wait is left, a request gets this long. */
 const REQUEST_MS_MIN = 2_000;
 const REQUEST_MS_MAX = 10_000;
 
-/** Undefined if somebody else holds the lock. @throws WrongKindError, and what the client throws. */
+/**
+ * Undefined if somebody else holds the lock, or a waiter is about to take it.
+ * @throws WrongKindError, and what the client throws.
+ */
 export async function tryLock(
   client: GyreClient,
   key: string,
   options: TryLockOptions = {},
 ): Promise<Lock | undefined> {
-  return await new Contender(client, key, options).attempt(undefined);
+  warnOfUnknown("tryLock", options, TRY_OPTIONS);
+  const contender = contenderOf(client, key, options);
+  return await orGiveUp(contender, contender.attempt(undefined, false));
 }
 
 /**
- * Waits for the lock, also through an outage. Waiters are not served in order.
+ * Waits for the lock, also through an outage. Waiters are served roughly in the order of their arrival.
  * @throws LockTimeoutError, WrongKindError, or the client's error if the last attempt failed.
  */
 export async function acquireLock(
@@ -71,34 +91,13 @@ export async function acquireLock(
   key: string,
   options: LockOptions = {},
 ): Promise<Lock> {
-  const { waitMs = DEFAULT_WAIT_MS, signal } = options;
-  if (waitMs !== Number.POSITIVE_INFINITY) checkWhole("waitMs", waitMs, 0, Number.MAX_SAFE_INTEGER);
-  const contender = new Contender(client, key, options);
-  const { clock } = contender;
-  const endMs = clock.nowMs() + waitMs;
-  const leftMs = (): number => endMs - clock.nowMs();
-  for (let attempt = 0; ; attempt++) {
-    try {
-      const lock = await contender.attempt(
-        Math.min(REQUEST_MS_MAX, Math.max(REQUEST_MS_MIN, leftMs())),
-      );
-      if (lock !== undefined) return lock;
-    } catch (error) {
-      if (leftMs() <= 0 || !isOutage(error)) throw error;
-    }
-    if (leftMs() <= 0)
-      throw new LockTimeoutError(
-        `Cannot acquire the lock ${JSON.stringify(key)}: it was not free within ${waitMs} ms`,
-      );
-    const backoffMs =
-      Math.min(POLL_CAP_MS, POLL_BASE_MS * 2 ** attempt) * (0.5 + Math.random() / 2);
-    await sleep(clock, Math.min(backoffMs, leftMs()), signal);
-  }
+  warnOfUnknown("acquireLock", options, WAIT_OPTIONS);
+  return await acquire(client, key, options);
 }
 
 /**
  * Runs `work` under the lock, and releases it however `work` ends. `work` must stop when `lock.signal` aborts.
- * @throws LockLostError if the lease was lost before `work` ended; also what `acquireLock` or `work` throws.
+ * @throws LockLostError if the lock was lost before `work` ended; also what `acquireLock` or `work` throws.
  */
 export async function withLock<T>(
   client: GyreClient,
@@ -107,85 +106,128 @@ export async function withLock<T>(
   options: LockOptions = {},
 ): Promise<T> {
   checkFunction("the work", work);
-  const lock = await acquireLock(client, key, options);
+  warnOfUnknown("withLock", options, WAIT_OPTIONS);
+  const lease = await acquire(client, key, options);
   try {
-    const result = await work(lock);
-    if (!(await lock.release())) throw lock.signal.reason;
+    const result = await work(lease);
+    await lease.finish();
     return result;
   } finally {
-    await lock.release();
+    await lease.release();
   }
 }
 
-/** One caller's attempts to acquire a lock. */
-class Contender {
-  readonly clock: LockClock;
-  readonly #claim: Omit<Claim, "holder">;
-  readonly #options: TryLockOptions;
-  /** The values of earlier attempts that may have taken effect unnoticed. */
-  readonly #uncertain = new Set<string>();
-  #isFirst = true;
+/** Who holds the lock now. Undefined if nobody does. @throws WrongKindError, and what the client throws. */
+export async function getLockHolder(
+  client: GyreClient,
+  key: string,
+  options: CallOptions = {},
+): Promise<LockHolder | undefined> {
+  warnOfUnknown("getLockHolder", options, ["namespace", "timeoutMs", "signal"]);
+  const { namespace, timeoutMs, signal } = options;
+  const call = { namespace, timeoutMs, signal };
+  const got = await read(client, key, call).catch((error) =>
+    explain(error, client, "atomic", "a lock", call),
+  );
+  if (got?.revision === undefined) await checkKind(client, "atomic", "a lock", call);
+  return got && holderOf(got);
+}
 
-  constructor(client: GyreClient, key: string, options: TryLockOptions) {
-    const { namespace, leaseMs = DEFAULT_LEASE_MS, clock = systemClock() } = options;
-    checkWhole("leaseMs", leaseMs, LEASE_MS_MIN, LEASE_MS_MAX);
-    checkCall(options);
-    this.clock = clock;
-    this.#claim = { client, clock, namespace, key, leaseMs };
-    this.#options = options;
-  }
+function contenderOf(client: GyreClient, key: string, options: TryLockOptions): Contender {
+  const { namespace, leaseMs = leaseMsOf(options.ttl), clock = systemClock() } = options;
+  checkWhole("leaseMs", leaseMs, LEASE_MS_MIN, TIMER_MS_MAX);
+  checkCall(options);
+  const [renews, owner] = [options.renew ?? true, ownerOf(options.owner)];
+  return new Contender({ client, clock, namespace, key, leaseMs, renews, owner }, options.signal);
+}
 
-  /** Undefined if somebody else holds the lock. */
-  async attempt(timeoutMs: number | undefined): Promise<Lock | undefined> {
-    const { client, key, namespace } = this.#claim;
-    const call = { namespace, timeoutMs, signal: this.#options.signal };
-    const isFirst = this.#isFirst;
-    this.#isFirst = false;
+function leaseMsOf(ttl: unknown): number {
+  const leaseMs = typeof ttl === "number" ? Math.round(ttl * 1000) : 0;
+  if (leaseMs >= LEASE_MS_MIN && leaseMs <= TIMER_MS_MAX) return leaseMs;
+  if (ttl !== undefined)
+    warnOnce("A lock ignores the option ttl unless it is a number of seconds from 0.1 to 2147483");
+  return DEFAULT_LEASE_MS;
+}
+
+function ownerOf(owner: unknown): string | undefined {
+  if (typeof owner === "string" && owner.length <= OWNER_LENGTH_MAX) return owner;
+  if (owner !== undefined)
+    warnOnce(
+      `A lock ignores the option owner unless it is a string of up to ${OWNER_LENGTH_MAX} characters`,
+    );
+  return undefined;
+}
+
+function acquire(client: GyreClient, key: string, options: LockOptions): Promise<Held> {
+  const { waitMs = DEFAULT_WAIT_MS, signal } = options;
+  if (waitMs !== Number.POSITIVE_INFINITY) checkWhole("waitMs", waitMs, 0, Number.MAX_SAFE_INTEGER);
+  const contender = contenderOf(client, key, options);
+  return orGiveUp(contender, poll(contender, waitMs, signal));
+}
+
+async function poll(
+  contender: Contender,
+  waitMs: number,
+  signal: AbortSignal | undefined,
+): Promise<Held> {
+  const { clock } = contender.claim;
+  const endMs = clock.nowMs() + waitMs;
+  const leftMs = (): number => endMs - clock.nowMs();
+  for (let attempt = 0; ; attempt++) {
     try {
-      // A waiter polls with gets, which write nothing.
-      const got = isFirst ? undefined : await client.get(key, { ...call, fresh: true });
-      if (got?.status !== "found") return await this.#create(call);
-      const holder = got.value.text();
-      return this.#uncertain.has(holder) ? await this.#adopt(holder, got.etag, call) : undefined;
+      const timeoutMs = Math.min(REQUEST_MS_MAX, Math.max(REQUEST_MS_MIN, leftMs()));
+      const lease = await contender.attempt(timeoutMs, leftMs() > 0);
+      if (lease !== undefined) return lease;
     } catch (error) {
-      if (isConflict(error)) return undefined;
-      if (suggestsWrongKind(error)) await checkKind(client, "atomic", "a lock", call);
-      throw error;
+      if (leftMs() <= 0 || !isOutage(error)) throw error;
     }
+    if (leftMs() <= 0) throw await timeoutOf(contender, waitMs, signal);
+    const capMs = contender.reservation.isOurs ? NEXT_POLL_CAP_MS : POLL_CAP_MS;
+    const backoffMs = Math.min(capMs, POLL_BASE_MS * 2 ** attempt) * (0.5 + Math.random() / 2);
+    await sleep(clock, Math.min(backoffMs, leftMs()), signal);
   }
+}
 
-  /** Adds a random number to a missing key. Unlike a put, that is refused by every other kind of namespace. */
-  async #create(call: CallOptions): Promise<Lock | undefined> {
-    const { client, key, leaseMs } = this.#claim;
-    const [high = 0, low = 0] = crypto.getRandomValues(new Uint32Array(2));
-    const id = (high >>> 12) * 2 ** 32 + low + 1;
-    const holder = String(id);
-    const sentMs = this.clock.nowMs();
-    this.#uncertain.add(holder);
-    try {
-      const added = await client.add(key, id, { ...call, ifNoneMatch: "*", ttl: leaseMs / 1000 });
-      return await this.#hold(holder, { ...added, sentMs } as Grant, call);
-    } catch (error) {
-      if (error instanceof GyreError && !error.indeterminate && isConflict(error))
-        this.#uncertain.delete(holder);
-      throw error;
+async function timeoutOf(
+  contender: Contender,
+  waitMs: number,
+  signal: AbortSignal | undefined,
+): Promise<LockTimeoutError> {
+  const { client, key, namespace } = contender.claim;
+  const call = { namespace, signal, timeoutMs: REQUEST_MS_MIN };
+  // A refused write does not show the holder.
+  const holder =
+    contender.holder ??
+    (await read(client, key, call).then(
+      (got) => got && holderOf(got),
+      () => undefined,
+    ));
+  let why = "others took it first";
+  if (holder !== undefined) {
+    const end = Number.isFinite(holder.expiresMs) ? new Date(holder.expiresMs) : undefined;
+    const name = holder.owner === undefined ? "somebody else" : JSON.stringify(holder.owner);
+    why = `${name} holds it ${end ? `until ${end.toISOString()}` : "without an expiry"}`;
+  }
+  const message = `Cannot acquire the lock ${JSON.stringify(key)} within ${waitMs} ms: ${why}`;
+  return new LockTimeoutError(message, { holder });
+}
+
+/** Settles like `acquired`. Without a lease, it first undoes the attempts, so that the program may exit at once. */
+async function orGiveUp<T>(contender: Contender, acquired: Promise<T>): Promise<T> {
+  let lease: T | undefined;
+  try {
+    lease = await acquired;
+    return lease;
+  } finally {
+    const undone = lease === undefined ? contender.giveUp() : undefined;
+    if (undone !== undefined) {
+      let cancel = (): void => undefined;
+      await new Promise<void>((resolve) => {
+        cancel = contender.claim.clock.after(GIVE_UP_MS, resolve);
+        void undone.then(() => resolve());
+      });
+      cancel();
     }
-  }
-
-  /** Begins a new lease on a key that this caller has created. */
-  async #adopt(holder: string, ifMatch: string, call: CallOptions): Promise<Lock | undefined> {
-    const { client, key, leaseMs } = this.#claim;
-    const sentMs = this.clock.nowMs();
-    const touched = await client.touch(key, { ...call, ifMatch, ttl: leaseMs / 1000 });
-    return touched && (await this.#hold(holder, { ...touched, sentMs }));
-  }
-
-  /** A response may arrive after its lease is over. With `call`, one more request then tries to extend it. */
-  async #hold(holder: string, grant: Grant, call?: CallOptions): Promise<Lock | undefined> {
-    const claim = { ...this.#claim, holder };
-    if (this.clock.nowMs() < endOfLease(claim, grant))
-      return new Lease(claim, grant, this.#options.renew ?? true);
-    return call && (await this.#adopt(holder, grant.etag, call));
   }
 }
 

@@ -5,3 +5,6 @@ export function checkWhole(name: string, value: unknown, min: number, max: numbe
     `Cannot use ${JSON.stringify(value)} as ${name}: want a whole number from ${min} to ${max}`,
   );
 }
+
+/** The longest timer that runtimes support. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;

@@ -1,17 +1,10 @@
 /** The state of a sliding window: when each request in it was allowed, and at what cost. Pure. */
+import type { Decision } from "./algorithm.ts";
 
 export interface Entry {
   /** Milliseconds since 1970. */
   readonly atMs: number;
   readonly cost: number;
-}
-
-export interface Decision {
-  readonly allowed: boolean;
-  /** The cost that the window still has room for. */
-  readonly remaining: number;
-  /** When `remaining` rises next, in ms since 1970. For a refused request, when one of its cost can be allowed. */
-  readonly resetMs: number;
 }
 
 /** An entry takes at most 30 bytes, so that the log fits into an atomic value of 64 KiB. */
@@ -23,6 +16,7 @@ export class WindowLog {
   readonly #windowMs: number;
   readonly #nowMs: number;
   #used = 0;
+  #isChanged = false;
 
   /** `stored` is the result of `toJSON`, or undefined. @throws TypeError for any other value. */
   constructor(stored: unknown, windowMs: number, nowMs: number) {
@@ -41,17 +35,36 @@ export class WindowLog {
     }
   }
 
+  get isChanged(): boolean {
+    return this.#isChanged;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.length === 0;
+  }
+
   /** Records the request if it is allowed. REQUIRES: cost <= limit. */
   decide(cost: number, limit: number): Decision {
     const allowed = this.#used + cost <= limit;
     if (allowed) this.#record(cost);
-    let excess = allowed ? 1 : this.#used + cost - limit;
-    const last = this.#entries.find((entry) => {
-      excess -= entry.cost;
-      return excess <= 0;
-    });
-    const resetMs = (last?.atMs ?? this.#nowMs) + this.#windowMs;
-    return { allowed, remaining: Math.max(0, limit - this.#used), resetMs };
+    return this.#describe(allowed, cost, limit);
+  }
+
+  /** Like `decide`, but records nothing. */
+  peek(cost: number, limit: number): Decision {
+    return this.#describe(this.#used + cost <= limit, cost, limit);
+  }
+
+  /** Removes up to this much, from the newest entries. */
+  refund(cost: number): void {
+    for (let left = Math.min(cost, this.#used); left > 0; ) {
+      const newest = this.#entries.pop() as Entry;
+      const taken = Math.min(left, newest.cost);
+      if (taken < newest.cost) this.#entries.push({ ...newest, cost: newest.cost - taken });
+      left -= taken;
+      this.#used -= taken;
+      this.#isChanged = true;
+    }
   }
 
   /** For each entry, the milliseconds since the one before, and its cost. */
@@ -62,7 +75,18 @@ export class WindowLog {
     ]);
   }
 
+  #describe(allowed: boolean, cost: number, limit: number): Decision {
+    let excess = allowed ? 1 : this.#used + cost - limit;
+    const last = this.#entries.find((entry) => {
+      excess -= entry.cost;
+      return excess <= 0;
+    });
+    const resetMs = last === undefined ? this.#nowMs : last.atMs + this.#windowMs;
+    return { allowed, remaining: Math.max(0, limit - this.#used), resetMs };
+  }
+
   #record(cost: number): void {
+    this.#isChanged = true;
     const entries = this.#entries;
     this.#used += cost;
     // A clock that is behind that of the last writer must not date a request before an earlier one.

@@ -1,0 +1,112 @@
+/**
+ * Keeps different windows on one key apart (decision 0075). A key's metadata names the window that uses it. Any other
+ * window counts in a side key, for as long as that lives.
+ */
+import type { GyreClient, GyreValue } from "../types.ts";
+import type { Call } from "./algorithm.ts";
+import { msOf, read, sideKeyOf } from "./keys.ts";
+import { checkKind } from "./kinds.ts";
+import { warnOnce } from "./options.ts";
+
+export interface Window {
+  readonly algorithm: "fixed" | "sliding";
+  readonly limit: number;
+  readonly windowMs: number;
+  readonly nowMs: () => number;
+}
+
+/** Returns the new value, null to delete the key, or undefined to leave it. It may be called again. */
+type Change = (value: GyreValue | undefined) => string | null | undefined;
+
+/** A log outlives its last entry by this much, in case a node's clock is ahead. */
+const LOG_SLACK_MS = 5_000;
+/** How far this machine's clock may be behind the nodes'. */
+const CLOCK_SLACK_MS = 60_000;
+/** A key that is forgotten costs its next call more gets. */
+const REMEMBERED_MAX = 10_000;
+
+export class WindowKeys {
+  readonly #client: GyreClient;
+  readonly #window: Window;
+  readonly #name: string;
+  /** Keys that this window has used, and until when it will. Oldest first. */
+  readonly #remembered = new Map<string, number>();
+  #isAtomic = false;
+
+  constructor(client: GyreClient, window: Window) {
+    this.#client = client;
+    this.#window = window;
+    this.#name = `${window.algorithm}-${window.windowMs}`;
+  }
+
+  remember(key: string, untilMs: number): void {
+    this.#remembered.delete(key);
+    if (this.#remembered.set(key, untilMs).size > REMEMBERED_MAX)
+      this.#remembered.delete(this.#remembered.keys().next().value as string);
+  }
+
+  /** The time that `remember` got, unless it has passed. */
+  recall(key: string): number | undefined {
+    const untilMs = this.#remembered.get(key) ?? 0;
+    return untilMs > this.#window.nowMs() ? untilMs : undefined;
+  }
+
+  /** Changes this window's value by compare-and-swap. A write begins a new lifetime. Returns the key that has it. */
+  async update(key: string, change: Change, call: Call): Promise<string> {
+    const sideKey = sideKeyOf(key, this.#name);
+    const readSide = () => read(this.#client, sideKey, call());
+    // These run beside the first get.
+    const checked = this.#checkKind(call);
+    let early = this.recall(key) === undefined ? readSide() : undefined;
+    for (const promise of [checked, early]) promise?.catch(() => undefined);
+    let isDisplaced = false;
+    const changeUnlessDisplaced = async (value: GyreValue | undefined) => {
+      await checked;
+      const side = early;
+      early = undefined;
+      const use = this.#useOf(value);
+      if (use === "other")
+        warnOnce("Rate limiters with different windows share a key. Give each its own prefix");
+      isDisplaced =
+        use === "other" ? sideKey !== undefined : use === "open" && !!(await (side ?? readSide()));
+      return isDisplaced ? undefined : change(value);
+    };
+    await this.#update(key, changeUnlessDisplaced, call);
+    if (!isDisplaced || sideKey === undefined) return key;
+    this.#remembered.delete(key);
+    await this.#update(sideKey, change, call);
+    return sideKey;
+  }
+
+  #useOf(value: GyreValue | undefined): "own" | "other" | "open" {
+    const name = (value?.metadata as { readonly window?: unknown } | undefined)?.window;
+    if (name !== undefined) return name === this.#name ? "own" : "other";
+    // Older clients name no window, but a longer one shows in the expiry.
+    const { nowMs, windowMs } = this.#window;
+    return value?.expires && msOf(value.expires) > nowMs() + windowMs + CLOCK_SLACK_MS
+      ? "other"
+      : "open";
+  }
+
+  async #update(
+    key: string,
+    change: (value: GyreValue | undefined) => ReturnType<Change> | Promise<ReturnType<Change>>,
+    call: Call,
+  ): Promise<void> {
+    const isLog = this.#window.algorithm === "sliding";
+    await this.#client.update(key, ([value]) => change(value), {
+      ...call(),
+      ttl: (this.#window.windowMs + (isLog ? LOG_SLACK_MS : 0)) / 1000,
+      contentType: isLog ? "application/json" : "text/plain",
+      metadata: { window: this.#name },
+      ifUnchanged: true,
+    });
+  }
+
+  /** A plain namespace would take the writes, and let too many requests pass. */
+  async #checkKind(call: Call): Promise<void> {
+    if (this.#isAtomic) return;
+    await checkKind(this.#client, "atomic", `a ${this.#window.algorithm} window`, call());
+    this.#isAtomic = true;
+  }
+}
