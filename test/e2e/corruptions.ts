@@ -27,7 +27,7 @@ import {
 import { type Done, damageOne, flipMany } from "./damage.ts";
 import { RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { addressOf, RegisterLoad } from "./register-load.ts";
-import { ask, jsonOf, listAll, parallel, until } from "./requests.ts";
+import { ask, askWhenReady, jsonOf, listAll, parallel, until } from "./requests.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 
 const NODES = 3;
@@ -290,9 +290,7 @@ class Corruptions {
     await parallel(keys, READERS, async (key) => {
       const body = new Uint8Array(load.valueFor(key));
       await ask(addressOf(this.#cluster.node(index).url, key), { method: "PUT", body }).catch(
-        (error: unknown) => {
-          if (!(error instanceof TypeError)) throw error;
-        },
+        ignoreExit,
       );
     });
   }
@@ -309,6 +307,13 @@ class Corruptions {
     const listed = await until("a whole list", list, REPAIR_MS);
     const missing = this.#load.acknowledged.filter((key) => !listed.has(key));
     if (missing.length > 0) this.#fault(`${name}: a list lacks ${missing.join(", ")}`);
+    // Registers and unacknowledged writes have rows too, whose damage would otherwise wait for the scrub.
+    const others = [...listed].filter((key) => !this.#load.acknowledged.includes(key));
+    await parallel(others, READERS, async (key) => {
+      const url = `${addressOf(this.#cluster.node(index).url, key)}?consistency=one`;
+      await askWhenReady(url).catch(ignoreExit);
+    });
+    await this.#supervisor.restartExited();
   }
 
   /** Checks the responses of the damaged node, and its repair. */
@@ -331,11 +336,7 @@ class Corruptions {
       await this.#supervisor.restartExited();
       await parallel(keys, READERS, async (key) => {
         const url = `${addressOf(this.#cluster.node(victim).url, key)}?consistency=${consistency}`;
-        const got = await ask(url).catch((error: unknown) => {
-          // The process exited during the request, which is not a wrong response.
-          if (error instanceof TypeError) return null;
-          throw error;
-        });
+        const got = await ask(url).catch(ignoreExit);
         if (got === null) return;
         this.#figures.responsesRead++;
         if (got.status === 503) return;
@@ -398,6 +399,12 @@ class Corruptions {
     const isSound = owners.length === NODES && owners.every(({ error }) => error === undefined);
     return isSound && new Set(holds).size === 1 && holds[0] !== "" ? null : holds.join(" | ");
   }
+}
+
+/** A process that exits during a request gives no wrong response. */
+function ignoreExit(error: unknown): null {
+  if (error instanceof TypeError) return null;
+  throw error;
 }
 
 /** What `gyre verify` would report as damage. */

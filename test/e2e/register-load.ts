@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
-import { ask, parallel, type Reply, until } from "./requests.ts";
+import { ask, askWhenReady, parallel, type Reply, until } from "./requests.ts";
 
 /** Key prefix of large values. */
 const LARGE = "large";
@@ -137,7 +137,7 @@ export class RegisterLoad {
     if (restartExited === undefined) return await ask(addressOf(this.#urlOf(node), key));
     return await until("a node that answers", async () => {
       try {
-        return await ask(addressOf(this.#urlOf(node), key));
+        return await askWhenReady(addressOf(this.#urlOf(node), key));
       } catch (error) {
         if (!(error instanceof TypeError)) throw error;
         await restartExited();

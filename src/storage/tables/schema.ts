@@ -165,12 +165,13 @@ export function configureConnection(database: SqliteDatabase, durability: Durabi
 }
 
 /**
- * Migrates the schema, one transaction per step. Returns true if it had to repair the application id or the version
- * number from the tables. @throws NewerSchemaError, or SqliteError: "not-a-database" for another program's file, and
+ * Migrates the schema, one transaction per step. Returns true if it had to repair a column name, the application id or
+ * the version number. @throws NewerSchemaError, or SqliteError: "not-a-database" for another program's file, and
  * "corrupt" if `expectData` is set and the file has none of our tables.
  */
 export function migrate(database: SqliteDatabase, expectData: boolean): boolean {
-  const isRepaired = repairNumbers(database);
+  const isRenamed = repairColumnNames(database);
+  const isRepaired = repairNumbers(database) || isRenamed;
   const version = pragmaNumber(database, "user_version");
   const application = pragmaNumber(database, "application_id");
   if (
@@ -208,6 +209,22 @@ export function raiseFormat(database: SqliteDatabase): void {
   if (pragmaNumber(database, "user_version") === SCHEMA_VERSION) return;
   database.exec(`ALTER TABLE main.counter ADD COLUMN kinds INTEGER;
     PRAGMA main.user_version=${SCHEMA_VERSION}`);
+}
+
+/** One bit makes a letter a capital. SQL still finds the column, but its values would be missing from result rows. */
+function repairColumnNames(database: SqliteDatabase): boolean {
+  if (pragmaNumber(database, "application_id") !== APPLICATION_ID) return false;
+  if (pragmaNumber(database, "user_version") > SCHEMA_VERSION) return false;
+  const renames = TABLES.flat().flatMap((table) =>
+    database
+      .prepare(`PRAGMA table_info(${table})`)
+      .all()
+      .map(({ name }) => String(name))
+      .filter((name) => /^\w+$/.test(name) && name !== name.toLowerCase())
+      .map((name) => `ALTER TABLE ${table} RENAME COLUMN ${name} TO ${name.toLowerCase()}`),
+  );
+  for (const rename of renames) database.exec(rename);
+  return renames.length > 0;
 }
 
 function repairNumbers(database: SqliteDatabase): boolean {

@@ -218,6 +218,19 @@ for (const driver of await sqliteDrivers()) {
     });
   });
 
+  test(`a capital in the name of a column costs nothing, with ${driver.name}`, () => {
+    for (const column of ["key BLOB", "place INTEGER", "head BLOB"]) {
+      fill(path);
+      change((bytes) => {
+        const at = bytes.indexOf(column, bytes.indexOf("CREATE TABLE record"));
+        bytes.write(column.charAt(0).toUpperCase(), at);
+      });
+      expect(run(readAll)).toMatchObject([
+        { event: "database-checked", fields: { isWhole: true } },
+      ]);
+    }
+  });
+
   describe(`damage that fails the start with a misleading error, with ${driver.name}`, () => {
     const damages: Readonly<Record<string, (bytes: Buffer) => void>> = {
       "the name of a column": (bytes) => void bytes.write("m", bytes.lastIndexOf("note BLOB")),

@@ -85,8 +85,11 @@ async function damage(): Promise<string[]> {
 
 const fill = builtOnce(() => void run(serve));
 
-/** 144: the name of a meta row became NULL, and every start failed with a TypeError. */
-const FOUND = [144];
+/**
+ * 144: the name of a meta row became NULL, and every start failed with a TypeError.
+ * 278: a column's name got a capital, and every start recounted the rows in vain.
+ */
+const FOUND = [144, 278];
 
 for (const seed of new Set([...FOUND, ...Array.from({ length: SEEDS }, (_, i) => i + 1)])) {
   test(`40 flipped bits are repaired within three starts, seed ${seed}`, async () => {
