@@ -11,7 +11,7 @@ const FACTS = ["reason", "value", "expiresAtMs", "horizonMs", "siblings", "bytes
 
 type ErrorOf<Facts> = Facts extends ErrorFacts ? GyreError<Facts> : never;
 
-/** The `prototype` of a generic class has `any` for its facts. That tells GyreError from a subclass, which keeps its type. */
+/** Only the `prototype` of GyreError itself has `any` for its facts. A subclass keeps its own type. */
 type Instance<Prototype> = 0 extends 1 & Prototype["code" & keyof Prototype]
   ? ErrorOf<KnownFacts | OtherFacts>
   : Prototype;

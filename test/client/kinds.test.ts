@@ -45,6 +45,21 @@ claim("add, touch and take show values, expiry and rising revisions", async () =
   expect(await reasonOf(client.add("n", { ttl: 5 } as never))).toBeInstanceOf(TypeError);
 });
 
+claim("the ETags of an atomic key work behind a proxy that weakens them", async () => {
+  const client = cluster.client();
+  client.intercept = async (_request, deliver) => {
+    const response = await deliver();
+    const headers = new Headers(response.headers);
+    if (headers.has("etag")) headers.set("etag", `W/${headers.get("etag")}`);
+    return new Response(response.body, { status: response.status, headers });
+  };
+  const put = await client.put("gzip", "1");
+  const added = await client.add("gzip", 1, { ifMatch: put.etag ?? "" });
+  const touched = await client.touch("gzip", { ttl: 60, ifMatch: added.etag ?? "" });
+  expect(await client.get("gzip")).toMatchObject({ etag: `"${touched?.revision}"` });
+  expect((await client.take("gzip", { ifMatch: touched?.etag }))?.text()).toBe("2");
+});
+
 claim("a new client adds to either kind with one request", async () => {
   for (const namespace of ["atomic", "counters"]) {
     const client = cluster.client(0, { namespace });

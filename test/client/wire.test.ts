@@ -1,6 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { fromBase64, keyPath, toBase64, withQuery } from "../../src/client/wire.ts";
+import { decodeEtag, fromBase64, keyPath, toBase64, withQuery } from "../../src/client/wire.ts";
+
+test.each(["0123456789abcdef0123456789abcdef", "1798444262000001", "-3@1798444320000"])(
+  "the ETag %s is restored after any compressing proxy",
+  (tag) => {
+    const altered = [`"${tag}"`, `W/"${tag}"`, `"${tag}-gzip"`, `W/"${tag}--br"`, `"${tag};gzip"`];
+    for (const header of altered) expect(decodeEtag(header)).toBe(`"${tag}"`);
+  },
+);
 
 describe("key paths", () => {
   test.each([

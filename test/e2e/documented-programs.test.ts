@@ -285,7 +285,7 @@ async function end(child: ChildProcess): Promise<void> {
 
 test("the examples of the client's manual run one after the other", () => {
   const said = execFileSync(join(PINNED, "node"), [build("manual", MANUAL)], { encoding: "utf8" });
-  expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\n");
+  expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\nonly 5 left\n");
 });
 
 test("the examples of the guide to atomic keys run one after the other", async () => {

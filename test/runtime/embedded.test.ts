@@ -88,6 +88,17 @@ test("an embedded node serves watches to its client and through its handler, and
   expect(text).toMatch(/event: reset.*"flag:a".*event: sync.*event: end.*"status":503/s);
 });
 
+test("closing an embedded node ends the mirrors of its clients, whose options may be inherited", async () => {
+  const node = await started();
+  await node.client().ensureNamespace("flags");
+  const client = node.client(Object.create({ namespace: "flags" }));
+  expect(client.namespace).toBe("flags");
+  const mirror = await client.mirror("flag:");
+  await node.close();
+  await expect(mirror.closed).rejects.toMatchObject({ status: 410, code: "node_closed" });
+  expect(() => mirror.get("flag:a")).toThrow("has ended");
+});
+
 const refusalOf = (options: NodeOptions): Promise<string> =>
   createNode(options).then(String, (error: Error) => error.message);
 
