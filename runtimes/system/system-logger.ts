@@ -1,5 +1,6 @@
 import { writeSync } from "node:fs";
 import { configureSync, getLogger, type LogLevel, type LogRecord } from "@logtape/logtape";
+import { terminalName } from "../../src/cli/kit/output.ts";
 import type { LogFields, Logger } from "../../src/env/logger.ts";
 
 /** The lowest level that is logged. `silent` logs nothing. */
@@ -51,9 +52,9 @@ function formatLine(record: LogRecord): string {
   });
 }
 
-/** Synchronous: the last line before a fail-stop is the one that matters. */
+/** Synchronous: the last line before a fail-stop is the one that matters. Logs are read on terminals too. */
 export function writeStderr(line: string): void {
-  const bytes = Buffer.from(`${line}\n`);
+  const bytes = Buffer.from(`${terminalName(line)}\n`);
   let written = 0;
   try {
     while (written < bytes.length) written += writeSync(STDERR, bytes, written);

@@ -2,15 +2,18 @@
 import { hideTokens } from "../core/access/access-token.ts";
 import { findCall, loadAll, loadGroup } from "./catalog.ts";
 import { commandHelp, groupHelp, overview } from "./help/help.ts";
-import { explainClientError } from "./kit/client-errors.ts";
+import { explainClientError, missesDefaultNode } from "./kit/client-errors.ts";
 import { CliError, EXIT, type ExitCode } from "./kit/errors.ts";
 import type { Platform } from "./kit/platform.ts";
+import { guardTerminal } from "./kit/terminal.ts";
+import { devHint } from "./nodes/dev-registry.ts";
 
 const HELP: ReadonlySet<string> = new Set(["help", "--help", "-h"]);
 const VERSION: ReadonlySet<string> = new Set(["version", "--version", "-v"]);
 
 /** `argv` excludes the program name. Never rejects. */
-export async function runCli(argv: readonly string[], platform: Platform): Promise<ExitCode> {
+export async function runCli(argv: readonly string[], system: Platform): Promise<ExitCode> {
+  const platform = guardTerminal(system);
   let program = "gyre";
   try {
     const [first, ...others] = argv;
@@ -53,6 +56,8 @@ async function report(platform: Platform, program: string, error: unknown): Prom
   const hint = exitCode === EXIT.usage ? `Try: ${program} --help\n` : "";
   try {
     await platform.stderr.write(`${program}: ${hideTokens(message)}\n${hint}`);
+    // Only a hint: a command never acts on a cluster that the user did not name.
+    if (missesDefaultNode(error)) await platform.stderr.write(await devHint(platform));
   } catch {
     // stderr is closed too. The exit code still reports the failure.
   }

@@ -26,6 +26,7 @@ export interface FakePlatform extends Platform {
   stdinIsTerminal: boolean;
   stdinFileBytes: number | null;
   stdoutIsTerminal: boolean;
+  stderrIsTerminal: boolean;
   confirms: boolean;
   /** What onStopSignal was given. */
   readonly stopListeners: Set<(signal: string) => void>;
@@ -53,7 +54,7 @@ export function createFakePlatform(): FakePlatform {
   const stopListeners = new Set<(signal: string) => void>();
   const output = (chunks: Uint8Array[]) => ({
     get isTerminal() {
-      return chunks === out && platform.stdoutIsTerminal;
+      return chunks === out ? platform.stdoutIsTerminal : platform.stderrIsTerminal;
     },
     write: (data: string | Uint8Array) => {
       chunks.push(typeof data === "string" ? new TextEncoder().encode(data) : data.slice());
@@ -125,6 +126,7 @@ export function createFakePlatform(): FakePlatform {
     stdinIsTerminal: false,
     stdinFileBytes: null,
     stdoutIsTerminal: false,
+    stderrIsTerminal: false,
     confirms: false,
     stopListeners,
     run: (...argv) => runCli(argv, platform),

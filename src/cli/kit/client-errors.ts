@@ -2,6 +2,7 @@
 import { GyreConnectionError, GyreError, GyreHeaderError } from "../../client/errors.ts";
 import { DEFAULT_URL } from "./connection.ts";
 import { CliError, EXIT, usageError } from "./errors.ts";
+import { terminalName } from "./output.ts";
 
 /** A retry, later or at another node, may succeed. */
 const NOT_REACHED_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504]);
@@ -19,7 +20,7 @@ export function explainClientError(error: unknown): CliError | undefined {
   if (error instanceof GyreHeaderError) return usageError(error.message, error);
   if (!(error instanceof GyreError)) return undefined;
   const id = error.requestId === null ? "" : `, request ${error.requestId}`;
-  const message = `${sentenceOf(error)} (${error.code}${id})`;
+  const message = terminalName(`${sentenceOf(error)} (${error.code}${id})`);
   if (error.wrongAddress) return usageError(message, error);
   return new CliError(message, {
     exitCode: NOT_REACHED_STATUSES.has(error.status) ? EXIT.notReached : EXIT.failed,
@@ -30,10 +31,15 @@ export function explainClientError(error: unknown): CliError | undefined {
 function connectionHint(endpoint: string): string {
   if (endpoint.startsWith("https:"))
     return `Nodes serve plain http: did you mean --url ${endpoint.replace("https:", "http:")}?`;
-  const choose = "Is a node running there? Choose another one with --url or GYRE_URL";
-  return endpoint === DEFAULT_URL
-    ? `${choose}; the first node of \`gyre dev\` is http://127.0.0.1:7101`
-    : choose;
+  return "Is a node running there? Choose another one with --url or GYRE_URL";
+}
+
+/** True if the error, or one of its causes, says that there is no node at the default address. */
+export function missesDefaultNode(error: unknown): boolean {
+  const isAbsent =
+    error instanceof GyreConnectionError || (error instanceof GyreError && error.wrongAddress);
+  if (isAbsent) return error.endpoint === DEFAULT_URL;
+  return error instanceof Error && missesDefaultNode(error.cause);
 }
 
 function sentenceOf(error: GyreError): string {

@@ -5,8 +5,9 @@ export async function printJson(platform: Platform, value: unknown): Promise<voi
   await platform.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
 }
 
-/** Aligns the cells in columns. The last column is not padded. */
-export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+/** Aligns the cells in columns. The last column is not padded. Each row takes one line, whatever it holds. */
+export function table(head: readonly string[], given: readonly (readonly string[])[]): string {
+  const rows = given.map((row) => row.map(terminalName));
   const widths = head.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => (row[column] ?? "").length)),
   );
@@ -56,19 +57,31 @@ export function textOrUndefined(bytes: Uint8Array): string | undefined {
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matching them is the point
 const CONTROLS = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f]/;
 
-/** The value as text that is safe for a terminal; undefined if it is binary. */
+/** The value as lines for a terminal; undefined if it is binary. */
 export function terminalText(bytes: Uint8Array): string | undefined {
   const text = textOrUndefined(bytes);
   if (text === undefined || CONTROLS.test(text)) return undefined;
   return text.endsWith("\n") ? text : `${text}\n`;
 }
 
+/** C0, DEL and C1, and the bidirectional embeddings, overrides and isolates, which reorder the text after them. */
+const UNSAFE = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
+/** A carriage return without a newline would let the rest of a line overwrite its start. */
+const UNSAFE_IN_LINES = new RegExp(`(?![\\t\\n]|\\r\\n)${UNSAFE.source}`, "gu");
+
+/** The notation of JSON, so that escaped JSON parses to the same value. */
+function escaped(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}
+
 /** Escapes control characters for one line of a terminal: a newline becomes `\u000a`. */
 export function terminalName(name: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: matching them is the point
-  return name.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {
-    return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  });
+  return name.replace(UNSAFE, escaped);
+}
+
+/** Like `terminalName`, but keeps tabs and line ends. */
+export function terminalLines(text: string): string {
+  return text.replace(UNSAFE_IN_LINES, escaped);
 }
 
 /** `1 key`, `2 keys` */

@@ -11,6 +11,7 @@ import {
   untilReady,
 } from "./dev-nodes.ts";
 import type { DevPlan } from "./dev-plan.ts";
+import { registerNode, unregisterNode } from "./dev-registry.ts";
 import { forgetNode, writeSettings } from "./dev-settings.ts";
 
 /** Triggered by the first SIGINT, SIGTERM or SIGHUP. */
@@ -42,6 +43,7 @@ export async function announce(
   await untilReady(platform, started, aborted);
   if (stop.asked) return;
   const { node, child } = started;
+  await registerNode(platform, node);
   await platform.stdout.write(
     `node=${node.number} region=${node.region} url=${node.url} pid=${child.pid} ready\n`,
   );
@@ -71,7 +73,9 @@ export async function watchUntilStopped(
 ): Promise<ExitCode> {
   const ends = processes.map((started) =>
     started.child.exited.then(async () => {
-      if (stop.asked) return;
+      const wasAsked = stop.asked;
+      await unregisterNode(platform, started.node.port);
+      if (wasAsked) return;
       started.hasLeft ||= await isRemoved(platform, started);
       if (started.hasLeft) await forgetNode(platform, plan, started.node.number);
       await platform.stderr.write(reportEnd(platform, plan, started));
@@ -83,6 +87,7 @@ export async function watchUntilStopped(
     throw new CliError(processes.length > 1 ? "No node is left running" : "The node has ended");
   }
   const killed = await stopAll(platform, processes);
+  await Promise.all(ends);
   if (killed.length === 0) return EXIT.done;
   throw new CliError(`Had to kill node ${killed.join(", ")}, which did not shut down cleanly`);
 }

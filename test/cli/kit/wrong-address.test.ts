@@ -52,10 +52,8 @@ test("a server behind a path keeps it", async () => {
   expect(platform.errText()).toContain("as --url http://proxy/store (");
 });
 
-test("without any address given, the one of `gyre dev` is named", async () => {
+test("an https address that does not respond gets the plain one suggested", async () => {
   platform.servers.clear();
-  expect(await platform.run("get", "k")).toBe(3);
-  expect(platform.errText()).toContain("http://127.0.0.1:7101");
   expect(await platform.run("get", "k", "--url", "https://127.0.0.1:7101")).toBe(3);
   expect(platform.errText()).toContain("--url http://127.0.0.1:7101");
 });
