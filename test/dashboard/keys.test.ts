@@ -115,6 +115,46 @@ describe.skipIf(lacksBrowser)("the data view in Chromium", () => {
     expect(await stored("k")).toEqual(["text/never", "a\r\nb", ""]);
   });
 
+  // Regression: editing one word turned every line end into LF.
+  test("keeps the line ends of an edited value", async () => {
+    site.store("k", "Hello\r\nAnn\rand\nBen\r\n");
+    await openKey("k");
+    await user.button("Edit");
+    await saveAs("text/saved", { value: "Hello\nnew\nAnn\nand\nBo\n" });
+    expect((await stored("k"))[1]).toBe("Hello\r\nnew\r\nAnn\rand\nBo\r\n");
+  });
+
+  test("asks before Escape or leaving the page discards a draft, and only if there is one", async () => {
+    const draft = () => user.run(`${one("dialog[open] textarea")}?.value`);
+    const prompts = site.page.prompts.length;
+    site.store("k");
+    await openKey("k");
+    await user.button("Edit");
+    await user.see("dialog[open]");
+    await site.page.press("Escape");
+    await user.gone("dialog");
+    await user.button("Edit");
+    await user.fill({ value: "draft" });
+    await user.click("textarea");
+    await site.page.press("Escape");
+    await user.button("Keep editing");
+    await user.see("textarea:focus");
+    // The browser lets a page cancel only the first of these.
+    for (let presses = 0; presses < 3; presses++) await site.page.press("Escape");
+    await user.see("dialog[open] #discard");
+    await user.go("#/tokens");
+    await user.gone("#data");
+    expect(await draft()).toBe("draft");
+    await user.button("Discard");
+    await user.gone("dialog");
+    await openKey("k");
+    expect(site.page.prompts.slice(prompts)).toEqual([]);
+    await user.button("New key");
+    await user.fill({ value: "draft" });
+    await site.open("/livez");
+    expect([site.page.prompts.slice(prompts), site.count("PUT")]).toEqual([["beforeunload"], 0]);
+  });
+
   test("formats JSON, and keeps the input when it is invalid or the new key exists", async () => {
     site.store("taken", "{", { contentType: "application/json" });
     await openKey("taken");

@@ -136,10 +136,48 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.submit("dialog");
     await user.see("#detail .warning", "concurrent");
     await user.gone("dialog");
+    expect((await cluster.fetch("/v1/kv/default/raced")).status).toBe(404);
+    await site.open("/#/data/default?prefix=raced");
+    await user.choose("raced");
     await user.button("Edit");
     await user.submit("dialog");
     await user.gone("#detail .warning");
     expect(await (await cluster.fetch("/v1/kv/default/raced")).text()).toBe("second");
+  });
+
+  test("brings back the row of a key when the delete that the watch reports only hides its value", async () => {
+    const context = (await put("hidden", "first")).headers.get("gyre-context") ?? "";
+    await put("hidden", "second");
+    await site.open("/#/data/default?prefix=hidden");
+    await user.see("#liveness", "Live");
+    await user.seeRows(["hidden"]);
+    const headers = { "gyre-context": context };
+    await cluster.fetch("/v1/kv/default/hidden", { method: "DELETE", headers });
+    await put("hidden2");
+    await user.seeRows(["hidden", "hidden2"]);
+  });
+
+  // Regression: saving silently hid the other write behind a sibling.
+  test("warns of each change to the key while it is edited, and replaces only what the user accepts", async () => {
+    const read = () => cluster.fetch("/v1/kv/default/shared?conflict=siblings");
+    await put("shared", "first");
+    await site.open("/#/data/default?key=shared");
+    await user.button("Edit");
+    await user.fill({ value: "mine" });
+    await put("shared", "theirs");
+    await user.see("#conflict pre", "theirs");
+    await user.click("#conflict input");
+    await cluster.fetch("/v1/kv/default/shared", { method: "DELETE" });
+    await user.see("#conflict", "deleted");
+    await put("shared", "theirs again");
+    await user.submit("dialog");
+    await user.see("dialog .error", "Not saved");
+    expect(await (await read()).text()).toBe("theirs again");
+    await user.see("#conflict pre", "theirs again");
+    await user.click("#conflict input:not(:checked)");
+    await user.submit("dialog");
+    await user.gone("dialog");
+    expect(await (await read()).text()).toBe("mine");
   });
 
   // Regression: the second attempt reused the idempotency key, and got the first one's refusal.

@@ -82,6 +82,15 @@ async function capture(page: BrowserPage, client: GyreClient, adminToken: string
   await user.see("#liveness", "Live");
   await save("key", "dashboard.png");
   await saveDialog("editor", "Edit");
+  await user.button("Edit");
+  await user.fill({ value: '{"items":[]}' });
+  await client.putJson("cart:ann", { items: ["coffee"] });
+  await user.see("#conflict");
+  await save("edit-conflict");
+  await page.press("Escape");
+  await user.see("#discard");
+  await save("discard");
+  await user.button("Discard");
   await user.go("#/data/default?key=assets/logo.svg");
   await user.see("img");
   await user.button("Where does it live?");

@@ -24,6 +24,11 @@ const OFFLINE_FLAGS = [
   "--disable-sync",
   "--no-first-run",
 ];
+/** The browser's own handling of these keys needs more than their names. */
+const KEYS: Readonly<Record<string, object>> = {
+  Enter: { text: "\r", windowsVirtualKeyCode: 13 },
+  Escape: { windowsVirtualKeyCode: 27 },
+};
 const POLL_MS = 50;
 const PATIENCE_MS = 30_000;
 
@@ -47,6 +52,8 @@ export interface BrowserPage {
   screenshot(scale: number): Promise<Uint8Array>;
   /** Errors of scripts and refusals of the Content-Security-Policy so far. */
   readonly complaints: readonly string[];
+  /** The types of the browser's own prompts so far, such as `beforeunload`. Each was accepted. */
+  readonly prompts: readonly string[];
   close(): Promise<void>;
 }
 
@@ -78,10 +85,15 @@ export async function openPage(url: string): Promise<BrowserPage> {
   const ended = new Promise((resolve) => child.once("close", resolve));
   const connection = await connect(await debuggerUrl(child));
   const complaints: string[] = [];
+  const prompts: string[] = [];
   const loaded = new Set<unknown>();
   connection.onEvent = ({ method, params }) => {
     if (method === "Page.lifecycleEvent" && params?.["name"] === "load") {
       loaded.add(params["loaderId"]);
+    }
+    if (method === "Page.javascriptDialogOpening") {
+      prompts.push(String(params?.["type"]));
+      void connection.send("Page.handleJavaScriptDialog", { accept: true }, session);
     }
     if (method === "Runtime.exceptionThrown" || method === "Audits.issueAdded") {
       complaints.push(JSON.stringify(params));
@@ -112,8 +124,11 @@ export async function openPage(url: string): Promise<BrowserPage> {
     await patiently(`${to} has reloaded`, () => loaded.size > loads);
   };
   const press = async (key: string): Promise<void> => {
-    const enter = key === "Enter" && { text: "\r", windowsVirtualKeyCode: 13 };
-    await connection.send("Input.dispatchKeyEvent", { type: "keyDown", key, ...enter }, session);
+    await connection.send(
+      "Input.dispatchKeyEvent",
+      { type: "keyDown", key, ...KEYS[key] },
+      session,
+    );
     await connection.send("Input.dispatchKeyEvent", { type: "keyUp", key }, session);
   };
   const setColourScheme = async (value: string): Promise<void> => {
@@ -182,6 +197,7 @@ export async function openPage(url: string): Promise<BrowserPage> {
     resize,
     screenshot,
     complaints,
+    prompts,
     close,
   };
 }

@@ -43,6 +43,7 @@ export function Traffic() {
     colour: `var(--${colour})`,
     values: samples.map(({ rates }) => rates?.[field]),
   });
+  const hasFailures = samples.some(({ rates }) => (rates?.serverErrors ?? 0) > 0);
   const regions = [...new Set(members.map(({ region }) => region))].sort();
   const pairs = regions.flatMap((a, index) =>
     regions.slice(regions.length === 1 ? 0 : index + 1).map((b) => pairName(a, b)),
@@ -82,8 +83,8 @@ export function Traffic() {
           unit="per second"
           timesMs={timesMs}
           lines={[
-            line("clientErrors", "warn", "4xx, with misses"),
-            line("serverErrors", "danger", "5xx"),
+            line("clientErrors", "blue", "4xx, with misses"),
+            line("serverErrors", hasFailures ? "danger" : "soft", "5xx"),
           ]}
         />
         <Chart title="Round trips" unit="ms" timesMs={timesMs} lines={trips} />

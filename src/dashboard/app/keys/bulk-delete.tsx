@@ -131,7 +131,7 @@ export function BulkDelete(props: Props) {
         )}
       </ul>
       {found && found.length > keys.length && (
-        <p class="warning">
+        <p class="caution">
           More keys are selected, and only these will be deleted. Repeat this for the rest, or use{" "}
           <code>gyre delete --prefix</code>.
         </p>

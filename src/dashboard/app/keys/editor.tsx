@@ -5,6 +5,8 @@ import { navigate } from "../kit/browser.ts";
 import { Dialog } from "../kit/dialog.tsx";
 import { Name, Time } from "../kit/parts.tsx";
 import { formatJson, isJsonType, jsonError } from "../model/json.ts";
+import { restoreLineEnds, withLineFeeds } from "../model/line-ends.ts";
+import { EditConflict, isSameVersion } from "./edit-conflict.tsx";
 import type { Scope } from "./scope.ts";
 import {
   headersOfSeen,
@@ -43,22 +45,38 @@ function draftOf({ scope, stored, sibling }: Props): Draft {
   const { expires, contentType, metadata } = sibling;
   // At least 1, because 0 means never and this clock may be ahead of the node's.
   const ttl = expires === null ? 0 : Math.max(1, Math.round(expires - Date.now() / 1000));
-  // A textarea has only line feeds.
-  const value = editableText(sibling)?.replace(/\r\n?/g, "\n") ?? "";
+  const value = withLineFeeds(editableText(sibling) ?? "");
   return { key, type: contentType, value, ttl: String(ttl), metadata };
 }
 
-async function save({ scope, stored, sibling }: Props, before: Draft, draft: Draft): Promise<void> {
+/** Reads the key again. @throws Error unless it is as the user has `accepted` it, or missing for a new key. */
+async function readUnchanged(
+  scope: Scope,
+  key: string,
+  accepted: StoredKey | undefined,
+): Promise<StoredKey | undefined> {
+  if (!scope.may("read", key)) return accepted;
+  const seen = await readKey(scope.namespace.name, key);
+  if (accepted === undefined && seen.siblings.length > 0)
+    throw new Error("This key already has a value: review it, then edit it.");
+  if (accepted !== undefined && !isSameVersion(seen, accepted))
+    throw new Error("Not saved: the key has changed. To save anyway, tick the box above.");
+  return seen;
+}
+
+async function save(
+  { scope, stored, sibling }: Props,
+  before: Draft,
+  draft: Draft,
+  accepted: StoredKey | undefined,
+): Promise<void> {
   const { key, file, value, metadata } = draft;
   const isKept = stored !== undefined && sibling !== undefined && value === before.value;
   const isChecked =
     !file && isJsonType(draft.type) && !(isKept && (draft.type === before.type || value === ""));
   const fault = isChecked && jsonError(value);
   if (fault) throw new Error("Not saved: correct the JSON, or change the content type.");
-  const seen =
-    stored ?? (scope.may("read", key) ? await readKey(scope.namespace.name, key) : undefined);
-  if (stored === undefined && seen?.siblings.length)
-    throw new Error("This key already has a value: review it, then edit it.");
+  const seen = await readUnchanged(scope, key, accepted);
   const headers = {
     "content-type": draft.type || "application/octet-stream",
     ...(seen ? headersOfSeen(seen) : { "if-none-match": "*" }),
@@ -68,7 +86,9 @@ async function save({ scope, stored, sibling }: Props, before: Draft, draft: Dra
     sibling?.expires && draft.ttl === before.ttl
       ? `expires=${sibling.expires}`
       : new URLSearchParams({ ttl: draft.ttl.trim() || "0" });
-  const body = file ?? (isKept ? await wholeValue(stored, sibling) : value);
+  const original = (sibling && editableText(sibling)) ?? "";
+  const body =
+    file ?? (isKept ? await wholeValue(stored, sibling) : restoreLineEnds(original, value));
   await request(`${keyTarget(scope.namespace.name, key)}&${lifetime}`, {
     method: "PUT",
     headers,
@@ -83,7 +103,37 @@ export function Editor(given: Props) {
   const props = { ...given, sibling };
   const [before] = useState(() => draftOf(props));
   const [draft, setDraft] = useState(before);
+  const [accepted, accept] = useState(stored);
+  const [isSaving, setSaving] = useState(false);
   const change = (part: Partial<Draft>) => setDraft((old) => ({ ...old, ...part }));
+  const submit = async (_: unknown, closed: AbortSignal): Promise<void> => {
+    setSaving(true);
+    await save(props, before, draft, accepted).finally(() => {
+      setSaving(false);
+      scope.live.reload();
+    });
+    if (!closed.aborted && stored === undefined && scope.may("read", draft.key))
+      navigate({ ...scope.route, key: draft.key });
+  };
+  return (
+    <Dialog title={stored ? "Edit" : "New key"} action="Save" guardsDraft onSubmit={submit}>
+      <Fields stored={stored} before={before} draft={draft} change={change} />
+      {sibling && <Notes sibling={sibling} />}
+      {stored && (
+        <EditConflict scope={scope} stored={stored} isHidden={isSaving} onAccept={accept} />
+      )}
+    </Dialog>
+  );
+}
+
+interface FieldsProps {
+  readonly stored: StoredKey | undefined;
+  readonly before: Draft;
+  readonly draft: Draft;
+  readonly change: (part: Partial<Draft>) => void;
+}
+
+function Fields({ stored, before, draft, change }: FieldsProps) {
   const bind = (name: TextField) => ({
     name,
     class: "mono",
@@ -91,13 +141,8 @@ export function Editor(given: Props) {
     onInput: (event: Event) => change({ [name]: (event.target as HTMLInputElement).value }),
   });
   const choose = (file: File | undefined) => change({ file, type: file?.type ?? before.type });
-  const submit = async (_: unknown, closed: AbortSignal): Promise<void> => {
-    await save(props, before, draft).finally(scope.live.reload);
-    if (!closed.aborted && stored === undefined && scope.may("read", draft.key))
-      navigate({ ...scope.route, key: draft.key });
-  };
   return (
-    <Dialog title={stored ? "Edit" : "New key"} action="Save" onSubmit={submit}>
+    <>
       {stored ? (
         <p class="mono">
           <Name text={stored.name} />
@@ -141,8 +186,7 @@ export function Editor(given: Props) {
         <option value="application/json" />
         <option value="text/plain" />
       </datalist>
-      {sibling && <Notes sibling={sibling} />}
-    </Dialog>
+    </>
   );
 }
 

@@ -49,7 +49,7 @@ export function KeyList({ scope }: { readonly scope: Scope }) {
           {summary(root)}
         </span>
         {selected.length > 0 && (
-          <button type="button" class="danger" onClick={remove}>
+          <button type="button" onClick={remove}>
             Delete selected
           </button>
         )}

@@ -22,16 +22,13 @@ function useStoredKey({ namespace, route, live, may }: Scope, name: string): Res
   );
   const { value, reload } = resource;
   useLayoutEffect(() => {
-    const listener = (changed = name): void => {
-      if (changed === name) reload();
-    };
-    live.listeners.add(listener);
+    const stopListening = live.listen(name, reload);
     const timer = setInterval(() => {
       if (value?.siblings.some(({ expires }) => expires !== null && expires * 1000 < Date.now()))
         reload();
     }, POLL_MS);
     return () => {
-      live.listeners.delete(listener);
+      stopListening();
       clearInterval(timer);
     };
   }, [live, name, value, reload]);
@@ -129,12 +126,7 @@ function Actions(props: Props) {
     <>
       <div id="actions" class="row">
         {offered.map(([label, Form]) => (
-          <button
-            key={label}
-            type="button"
-            class={Form === DeleteDialog ? "danger" : ""}
-            onClick={() => openDialog(<Form {...props} />)}
-          >
+          <button key={label} type="button" onClick={() => openDialog(<Form {...props} />)}>
             {label}
           </button>
         ))}

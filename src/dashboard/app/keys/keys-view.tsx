@@ -51,7 +51,10 @@ function Browser({
   const { key, split = DELIMITERS[0], prefix = firstPrefix(catalog.permit, name, key) } = route;
   const may: Scope["may"] = (right, text) => mayUseKey(catalog.permit, right, name, text);
   const mayList = may("list", prefix);
-  const live = useMemo(() => new LiveKeys(name, prefix, split), [id, name, prefix, split, mayList]);
+  const live = useMemo(
+    () => new LiveKeys(namespace, prefix, split),
+    [id, name, prefix, split, mayList],
+  );
   useLayoutEffect(() => {
     if (mayList) live.start();
     else live.stop();

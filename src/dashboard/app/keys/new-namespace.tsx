@@ -39,7 +39,7 @@ export function NewNamespace({ reload, onCreated }: Props) {
     if (!closed.aborted) onCreated(field("name"));
   };
   return (
-    <Dialog title="New namespace" action="Create" onSubmit={submit}>
+    <Dialog title="New namespace" action="Create" guardsDraft onSubmit={submit}>
       <label>
         Name
         <input name="name" autocomplete="off" class="mono" required />
@@ -82,7 +82,7 @@ export function NewNamespace({ reload, onCreated }: Props) {
       </div>
       <p class="soft small">The kind and the placement policy are fixed at creation.</p>
       {kind !== "plain" && (
-        <p class="warning">
+        <p class="caution">
           After this, nodes cannot be downgraded to a version without atomic keys and counters.
         </p>
       )}

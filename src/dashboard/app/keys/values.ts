@@ -1,4 +1,5 @@
 /** Reads and writes keys exactly as they are stored. */
+import { decodeEtag } from "../../../client/wire.ts";
 import { getJson, request, withTimeout } from "../kit/api.ts";
 import type { KeyPage, ListQuery } from "../model/folder-scan.ts";
 import { FETCHED_BYTES_MAX } from "../model/limits.ts";
@@ -21,13 +22,14 @@ export interface StoredKey {
 export const keyTarget = (namespace: string, key: string): string =>
   `/v1/kv/${namespace}?${new URLSearchParams({ key })}`;
 
+/** Includes the keys whose value a concurrent delete hides under the namespace's conflict policy. */
 export function listKeys(
   namespace: string,
   query: Partial<ListQuery>,
   signal: AbortSignal,
 ): Promise<KeyPage> {
   const given = Object.entries(query).filter(([, value]) => value !== "");
-  return getJson(`/v1/keys/${namespace}?${new URLSearchParams(given)}`, signal);
+  return getJson(`/v1/keys/${namespace}?${new URLSearchParams(given)}&conflict=siblings`, signal);
 }
 
 export async function readKey(
@@ -64,7 +66,7 @@ export function siblingOf(headers: Headers, value: Bytes) {
     expires: expires === null ? null : Number(expires),
     modified: headers.get("last-modified"),
     acks: headers.get("gyre-acks"),
-    etag: headers.get("etag") ?? "",
+    etag: decodeEtag(headers.get("etag")) ?? "",
     revision: headers.get("gyre-revision"),
     dot: headers.get("gyre-dot"),
   };

@@ -2,6 +2,7 @@
 import { type ComponentChildren, cloneElement, type VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { messageOf } from "./api.ts";
+import { DiscardQuestion, useDraftGuard } from "./draft-guard.tsx";
 import { Store } from "./store.ts";
 
 export const currentDialog = new Store<VNode | null>(null);
@@ -23,19 +24,15 @@ interface Props {
   readonly action?: string;
   readonly isDangerous?: boolean;
   readonly isDisabled?: boolean;
+  /** Once the form has changed, Escape and leaving the page ask first. */
+  readonly guardsDraft?: boolean;
   /** If it throws, the dialog stays open with its input. `closed` aborts when the user closes it. */
   readonly onSubmit?: (field: Fields, closed: AbortSignal) => Promise<void>;
   readonly children: ComponentChildren;
 }
 
-export function Dialog({
-  title,
-  action,
-  isDangerous = false,
-  isDisabled = false,
-  onSubmit,
-  children,
-}: Props) {
+export function Dialog(props: Props) {
+  const { title, guardsDraft = false, onSubmit, children } = props;
   const element = useRef<HTMLDialogElement>(null);
   const { self, closed } = useMemo(
     () => ({ self: currentDialog.value, closed: new AbortController() }),
@@ -43,11 +40,27 @@ export function Dialog({
   );
   const [error, setError] = useState("");
   const [isBusy, setBusy] = useState(false);
+  /** While the user is asked whether to discard the draft: the element that had the focus. */
+  const [asking, setAsking] = useState<{ readonly focus: Element | null } | null>(null);
+  const hasDraft = useDraftGuard(element, guardsDraft);
   useLayoutEffect(() => element.current?.showModal(), []);
   const close = (): void => {
     closed.abort();
     element.current?.close();
     if (currentDialog.value === self) currentDialog.set(null);
+  };
+  const dismiss = (event: Event): void => {
+    // A file input whose picker is dismissed fires `cancel` too.
+    if (event.target !== element.current) return;
+    if (closed.signal.aborted || !hasDraft()) return close();
+    event.preventDefault();
+    setAsking(asking ?? { focus: document.activeElement });
+    // A page cannot prevent a second Escape from closing the dialog.
+    if (!element.current?.open) element.current?.showModal();
+  };
+  const keep = (): void => {
+    if (asking?.focus instanceof HTMLElement) asking.focus.focus();
+    setAsking(null);
   };
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
@@ -55,6 +68,7 @@ export function Dialog({
     const data = new FormData(event.currentTarget as HTMLFormElement);
     setBusy(true);
     setError("");
+    setAsking(null);
     try {
       await onSubmit?.((name) => String(data.get(name) ?? ""), closed.signal);
       close();
@@ -65,7 +79,7 @@ export function Dialog({
     }
   };
   return (
-    <dialog ref={element} aria-labelledby="dialog-title" onClose={close}>
+    <dialog ref={element} aria-labelledby="dialog-title" onCancel={dismiss} onClose={dismiss}>
       <form onSubmit={submit} autocomplete="off" spellcheck={false}>
         <h2 id="dialog-title">{title}</h2>
         {children}
@@ -74,22 +88,33 @@ export function Dialog({
             {error}
           </p>
         )}
-        <div class="row end">
-          <button type="button" onClick={close}>
-            {action === undefined || isBusy ? "Close" : "Cancel"}
-          </button>
-          {action && (
-            <button
-              type="submit"
-              class={isDangerous ? "main danger" : "main"}
-              disabled={isDisabled}
-              aria-busy={isBusy}
-            >
-              {action}
-            </button>
-          )}
-        </div>
+        {asking ? (
+          <DiscardQuestion onKeep={keep} onDiscard={close} />
+        ) : (
+          <Buttons {...props} isBusy={isBusy} onClose={close} />
+        )}
       </form>
     </dialog>
+  );
+}
+
+function Buttons(props: Props & { readonly isBusy: boolean; readonly onClose: () => void }) {
+  const { action, isDangerous = false, isDisabled = false, isBusy, onClose } = props;
+  return (
+    <div class="row end">
+      <button type="button" onClick={onClose}>
+        {action === undefined || isBusy ? "Close" : "Cancel"}
+      </button>
+      {action && (
+        <button
+          type="submit"
+          class={isDangerous ? "main destructive" : "main"}
+          disabled={isDisabled}
+          aria-busy={isBusy}
+        >
+          {action}
+        </button>
+      )}
+    </div>
   );
 }

@@ -64,9 +64,10 @@ export class KeyTree {
     return this.#load(folder, "more");
   }
 
-  /** Any key may have changed. */
-  invalidate(): void {
-    for (const folder of this.#folders.values()) folder.isStale = true;
+  /** This key may have changed; without a name, any key. */
+  invalidate(name?: string): void {
+    for (const folder of this.#folders.values())
+      folder.isStale ||= name?.startsWith(folder.prefix) ?? true;
   }
 
   /** Marks folders with an expired row as stale. It removes nothing, because this machine's clock may be wrong. */

@@ -36,3 +36,5 @@ export const BULK_BATCH_KEYS_MIN = 10;
 export const BULK_RETRIES_MAX = 30;
 /** Charts drop older samples. */
 export const CHART_SPAN_MS = 300_000;
+/** Of a value that has changed under the editor, this much is shown there. */
+export const PREVIEW_BYTES_MAX = 2048;

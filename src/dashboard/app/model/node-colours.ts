@@ -1,6 +1,7 @@
 /** Colours of nodes. A hash alone would give two of six nodes nearly the same hue most of the time. */
 
-const HUES = [260, 60, 150, 350, 305, 200, 25, 115] as const;
+/** From green to purple: red and orange mean trouble. */
+const HUES = [260, 130, 155, 320, 305, 205, 215, 265] as const;
 /** Neighbouring hues differ in lightness too. Each round through the hues shifts this by one. */
 const LIGHTNESS = [0.57, 0.76] as const;
 
@@ -24,6 +25,7 @@ export function assignSlots(known: Slots, ids: readonly string[]): Slots {
 export function colourOfSlot(slot: number | undefined): string {
   if (slot === undefined) return "gray";
   const round = Math.floor(slot / HUES.length);
-  const hue = (HUES[slot % HUES.length] ?? 0) + 7 * round;
-  return `oklch(${LIGHTNESS[(slot + round) % LIGHTNESS.length]} 0.14 ${hue})`;
+  const hue = (HUES[slot % HUES.length] ?? 0) + 2 * (round % 8);
+  const chroma = round % 2 === 0 ? 0.14 : 0.07;
+  return `oklch(${LIGHTNESS[(slot + round) % LIGHTNESS.length]} ${chroma} ${hue})`;
 }

@@ -49,7 +49,7 @@ export function NewToken({ namespaces, reload }: Props) {
     );
   };
   return (
-    <Dialog title="New token" action="Create" onSubmit={submit}>
+    <Dialog title="New token" action="Create" guardsDraft onSubmit={submit}>
       <div class="columns">
         <label>
           Name

@@ -100,7 +100,6 @@ function Row(props: RowProps) {
         {!token.revoked && (
           <button
             type="button"
-            class="danger"
             aria-label={`Revoke ${token.name || token.id}`}
             onClick={() => openDialog(<Revoke {...props} />)}
           >
@@ -142,7 +141,7 @@ function Revoke({ token, reload }: RowProps) {
         Requests with “<Name text={token.name || token.id} />” will be refused. This cannot be
         undone.
       </p>
-      {isOwn(token) && <p class="warning">This tab uses that token.</p>}
+      {isOwn(token) && <p class="caution">This tab uses that token.</p>}
     </Dialog>
   );
 }

@@ -1,0 +1,10 @@
+import { expect, test } from "bun:test";
+import { colourOfSlot } from "../../../src/dashboard/app/model/node-colours.ts";
+
+// Regression: healthy nodes were red and orange.
+test("nodes get different colours, and none is red or orange", () => {
+  const colours = Array.from({ length: 64 }, (_, slot) => colourOfSlot(slot));
+  expect(new Set(colours).size).toBe(64);
+  const hues = colours.map((colour) => Number(/([\d.]+)\)$/.exec(colour)?.[1]));
+  expect(hues.filter((hue) => !(hue >= 120 && hue <= 335))).toEqual([]);
+});
