@@ -8,7 +8,10 @@ function contentOf(dialog: HTMLDialogElement | null): string {
 }
 
 /** Returns a test of whether the form has changed since it opened. If so, the browser asks before it leaves the page. */
-export function useDraftGuard(dialog: RefObject<HTMLDialogElement | null>, isOn: boolean): () => boolean {
+export function useDraftGuard(
+  dialog: RefObject<HTMLDialogElement | null>,
+  isOn: boolean,
+): () => boolean {
   const initial = useRef("");
   const hasDraft = useMemo(
     () => () => isOn && contentOf(dialog.current) !== initial.current,
