@@ -34,7 +34,7 @@ type Callback<Result = void> = (error: unknown, result?: Result) => void;
 export interface SessionStore {
   /** The type Data is not checked. */
   get<Data = SessionData>(id: string, callback: Callback<Data | null>): void;
-  /** Does nothing for a session that its request has loaded or saved, and that has been destroyed or has expired since. */
+  /** Does nothing if the session was loaded or saved before, and has been destroyed or has expired since. */
   set(id: string, session: SessionData, callback?: Callback): void;
   /** Renews the expiry, if the session still exists. */
   touch(id: string, session: SessionData, callback?: Callback): void;

@@ -1,4 +1,4 @@
-/** Reads errors by their fields, because a shared client may come from the package's other build, with its own classes. */
+/** Reads errors by their fields, because a shared client may come from the package's other build. */
 import type { GyreConnectionError, GyreError } from "../../client/errors.ts";
 
 /** For `catch`: a condition that did not hold becomes undefined. */

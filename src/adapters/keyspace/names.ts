@@ -40,7 +40,7 @@ export async function nameOf(prefix: string, key: string): Promise<string> {
   return hashedName(headOf(whole), await digestOf(whole));
 }
 
-/** A name for the adapter's own data about `name`. No key leads to it, and listings skip it if it holds no line feed. */
+/** A name for the adapter's own data about `name`. No key leads to it. Listings skip it if it holds no LF. */
 export async function sideName(name: string, purpose: string): Promise<string> {
   return hashedName(headOfName(name), await digestOf([name, purpose]));
 }
