@@ -161,7 +161,7 @@ class Corruptions {
     for (let isSound = true; isSound && this.#figures.trials < end; ) {
       isSound = await this.#trial(
         (data) => flipMany(data, flips, (limit) => load.below(limit)),
-        (name) => this.#untilVerified(name, this.#victim),
+        (name) => this.#untilVerified(name, this.#victim, load.acknowledged),
       );
     }
   }
@@ -192,14 +192,18 @@ class Corruptions {
       );
       if (!isSound) return;
     }
+    this.#supervisor.reset();
+    // This reads every key at every owner, which exposes the damage that no trial hit.
+    await this.#equal("at the end", load.acknowledged);
     for (let index = 0; index < NODES; index++) {
       await this.#supervisor.restartExited();
       await this.#cluster.node(index).stop();
       this.#supervisor.reset();
-      await this.#untilVerified("at the end", index);
+      await this.#untilVerified("at the end", index, []);
       this.#supervisor.reset();
-      if (index < NODES - 1) await this.#supervisor.start(index);
+      await this.#supervisor.start(index);
     }
+    await this.#equal("at the very end", load.acknowledged);
   }
 
   /** Damages the stopped victim, and runs `check`. False after a fault, which would spoil this cluster's later trials. */
@@ -258,15 +262,14 @@ class Corruptions {
   }
 
   /**
-   * Starts a stopped node, uses all its keys, stops it and verifies its files. A node repairs some damage only at its
+   * Starts a stopped node, uses these keys and a list, stops it and verifies its files. A node repairs some damage only at its
    * next start, so this repeats while the node has starts left.
    */
-  async #untilVerified(name: string, index: number): Promise<void> {
-    const { acknowledged } = this.#load;
+  async #untilVerified(name: string, index: number, keys: readonly string[]): Promise<void> {
     for (;;) {
       await this.#supervisor.start(index);
       await this.#rewrite(index);
-      await this.#follow(name, index, acknowledged);
+      await this.#follow(name, index, keys);
       await this.#list(name, index);
       await this.#untilRebuilt(name);
       await this.#cluster.node(index).stop();
