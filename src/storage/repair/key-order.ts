@@ -51,7 +51,7 @@ interface DamagedRow {
 }
 
 /**
- * Restores each row's original key and position, and with them the key order. Reads the whole table. The caller must recount usage.
+ * Restores the original key and position of each row. Reads the whole table. The caller must recount usage.
  * Before the commit, `onOrdered` gets the number of rows lost: their keys are unrecoverable, were rewritten since, or
  * survive only in the index. @throws SqliteError
  */

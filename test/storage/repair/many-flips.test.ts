@@ -1,6 +1,6 @@
 /**
  * The storage layer's share of `npm run campaign:corrupt`, without processes: after many flipped bits, a database whose
- * rows have other owners is intact again within three starts. GYRE_FLIP_SEEDS=500 runs more seeds.
+ * rows have other owners is intact again within three starts. FLIP_SEEDS=500 runs more seeds.
  */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { join } from "node:path";
@@ -20,7 +20,7 @@ import {
 } from "../../support/sqlite-drivers.ts";
 import { FailStop, type StoreBench, storeOver } from "../../support/store-bench.ts";
 
-const SEEDS = Number(process.env["GYRE_FLIP_SEEDS"] ?? 10);
+const SEEDS = Number(process.env["FLIP_SEEDS"] ?? 10);
 const STARTS_MAX = 3;
 const KEYS = Array.from({ length: 120 }, (_, i) => `key-${i}`);
 const driver = await systemDriver();
