@@ -1,6 +1,6 @@
 /** Looks up and creates namespaces. */
 import { checkType, fieldsOf } from "./checks.ts";
-import { adviseKind, GyreError, kindFlags, ownError, type NamespaceKind } from "./errors.ts";
+import { adviseKind, GyreError, kindFlags, type NamespaceKind, ownError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
 import { withInherited } from "./inherited.ts";
 import { errorOf, jsonOf, type Pacer, type Requester } from "./request.ts";

@@ -38,7 +38,10 @@ export function findSlip(value: string): Slip | null {
   return { cause: causes.join(", and "), meant: visible.replace(QUOTES_AT_ENDS, "").trim() };
 }
 
-/** Also finds unexpanded shell syntax, URLs and remote paths, which the file system would accept as names of new directories. */
+/**
+ * Also finds unexpanded shell syntax, URLs and remote paths, which the file system would accept as names of new
+ * directories.
+ */
 export function findPathSlip(path: string): Slip | null {
   const around = findSlip(path);
   const inside = findSlipInside(around?.meant ?? path);

@@ -24,8 +24,8 @@ export function visibleKey(permit: Permit, namespace: NamespaceEntry, key: Liste
 }
 
 /**
- * The substitute ETag is the same on every node. It is a MAC, because a plain hash of a total could be guessed. It covers
- * the key and the time of the last write, so that equal totals cannot be recognized either.
+ * The substitute ETag is the same on every node. It is a MAC, because a plain hash of a total could be guessed. It
+ * covers the key and the time of the last write, so that equal totals cannot be recognized either.
  */
 export function visibleEvent(
   { env, keyring }: Pick<ServiceParts, "env" | "keyring">,

@@ -32,7 +32,7 @@ function open(cluster: ClientCluster, prefix: string) {
 }
 
 /** Runs `act` before the client's next request that matches, which is not delivered if `act` rejects. */
-function before(client: WatchedClient, request: RegExp, act: () => Promise<unknown>): void {
+function interject(client: WatchedClient, request: RegExp, act: () => Promise<unknown>): void {
   const { intercept } = client;
   client.intercept = async ({ method, target }, deliver) => {
     if (request.test(`${method} ${target}`)) {
@@ -83,13 +83,13 @@ describe("a large value", () => {
   claim("is read whole while it is replaced or deleted", async (cluster) => {
     const [reader, writer] = [open(cluster, "race:"), open(cluster, "race:")];
     await writer.keys.set(entry(large("a")));
-    before(reader.client, /batch/, () => writer.keys.set(entry(large("b"))));
+    interject(reader.client, /batch/, () => writer.keys.set(entry(large("b"))));
     expect(await reader.keys.getText("k")).toBe(large("a"));
-    before(reader.client, /batch/, () =>
+    interject(reader.client, /batch/, () =>
       writer.keys.delete("k").then(() => writer.keys.set(entry(large("c")))),
     );
     expect(await reader.keys.getText("k")).toBe(large("c"));
-    before(reader.client, /batch/, () => writer.keys.delete("k"));
+    interject(reader.client, /batch/, () => writer.keys.delete("k"));
     expect(await reader.keys.getText("k")).toBeUndefined();
   });
 
@@ -116,7 +116,7 @@ describe("a large value", () => {
   claim("goes to one taker, even if it is overwritten meanwhile", async (cluster) => {
     const [taker, other] = [open(cluster, "take:"), open(cluster, "take:")];
     await other.keys.set(entry(large("a")));
-    before(taker.client, /batch/, async () => {
+    interject(taker.client, /batch/, async () => {
       await other.keys.set(entry("next"));
       expect(await other.keys.take("k")).toBe("next");
     });
@@ -128,7 +128,7 @@ describe("a large value", () => {
     const { client, keys, listed } = open(cluster, "replace:");
     await keys.set(entry("small"));
     expect(await keys.replace(entry(large("a")))).toBe(true);
-    before(client, /^PUT/, () => open(cluster, "replace:").keys.delete("k"));
+    interject(client, /^PUT/, () => open(cluster, "replace:").keys.delete("k"));
     expect(await keys.replace(entry(large("b")))).toBe(false);
     expect(await listed()).toEqual([]);
   });
@@ -142,7 +142,7 @@ describe("a large value", () => {
     await other.keys.set(entry(large("a"), 60_000));
     await one.keys.touch("k", 600_000);
     expect(await one.minutesLeft()).toEqual([10, 11, 11]);
-    before(one.client, /batch/, () => other.keys.touch("k", 3_600_000));
+    interject(one.client, /batch/, () => other.keys.touch("k", 3_600_000));
     await one.keys.touch("k", 120_000);
     expect(await one.minutesLeft()).toEqual([60, 61, 61]);
   });
@@ -158,7 +158,7 @@ describe("a large value", () => {
         () => keys.set(entry(large("c"), undefined, "other")),
       ];
       for (const [index, sweep] of sweeps.entries()) {
-        before(client, /^PUT/, crash);
+        interject(client, /^PUT/, crash);
         await reasonOf(keys.set(entry(large("b"), undefined, key)));
         await Array.fromAsync(keys.keys());
         expect(await listed()).toHaveLength(5);
@@ -180,7 +180,7 @@ describe("a failed write", () => {
       await storage.set(key, "admin", 60);
     for (const key of ["refused", "active-sessions-1"])
       expect(await reasonOf(storage.set(key, TOO_LARGE, 60))).toBeInstanceOf(RangeError);
-    before(client, /^PUT/, crash);
+    interject(client, /^PUT/, crash);
     await reasonOf(storage.set("broken", "user", 60));
     expect(await Promise.all(["refused", "broken", "active-sessions-1"].map(storage.get))).toEqual([
       null,

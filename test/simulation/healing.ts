@@ -2,16 +2,17 @@
  * The phase after the faults: all nodes run and the network is clean. Within deadlines in virtual time, strict
  * operations must succeed, the membership must settle, and all owners must converge without help.
  */
+
+import { RECEIPTS_MAX } from "../../src/core/base/limits.ts";
 import { staysAvailable } from "./availability.ts";
 import { divergence, pendingSideRow, strayRows } from "./checkers/convergence.ts";
 import type { KeyResponse } from "./client-call.ts";
+import type { ExcuseName } from "./excuses.ts";
 import type { Faults } from "./faults/faults.ts";
 import { FORM_LIMIT_MS, membersNotUp, untilReady } from "./forming.ts";
 import type { KeyState } from "./key-state.ts";
 import { copiesOf } from "./ring/owner-sets.ts";
 import { ringComesToRest } from "./ring/rest.ts";
-import { RECEIPTS_MAX } from "../../src/core/base/limits.ts";
-import type { ExcuseName } from "./excuses.ts";
 import { majority, STRICT_READ, type Terms } from "./terms.ts";
 import type { Workload } from "./workload/workload.ts";
 import type { World } from "./world.ts";

@@ -9,8 +9,8 @@ import {
   endOfLease,
   type Grant,
   type Held,
-  leaseOf,
   type LockHolder,
+  leaseOf,
 } from "./lease.ts";
 import { Reservation } from "./reservation.ts";
 

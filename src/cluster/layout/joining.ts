@@ -101,7 +101,9 @@ export class Joining {
     return [...this.#reasons].map(([url, reason]) => `${url} (${reason})`).join(", ");
   }
 
-  /** Why the cluster refuses this node. Null unless a member has refused it, and none has welcomed it since the start. */
+  /**
+   * Why the cluster refuses this node. Null unless a member has refused it, and none has welcomed it since the start.
+   */
   get refusal(): string | null {
     return this.#greeted ? null : this.#refusal;
   }

@@ -35,7 +35,7 @@ function cli(files: FakePlatform | null, server: FakeServer = cluster.server): F
 }
 
 /** Acts once, before the first such request is executed. */
-function before(isIt: (request: Request) => boolean, act: () => Promise<unknown>): FakeServer {
+function interject(isIt: (request: Request) => boolean, act: () => Promise<unknown>): FakeServer {
   let acting: Promise<unknown> | undefined;
   return async (request) => {
     if (isIt(request)) acting ??= act();
@@ -91,7 +91,7 @@ describe("a restore", () => {
   ])("fails if its namespace is created again while it %s", async (name, isIt) => {
     const path = `namespaces/${name}`;
     const renew = () => call("DELETE", path).then(() => call("PUT", path, "{}"));
-    const run = cli(backup, before(isIt, renew));
+    const run = cli(backup, interject(isIt, renew));
     expect(await restore(run, "default", name)).toEqual({ code: 1 });
     expect(run.errText()).toContain(`The namespace ${name} was deleted since`);
   });
@@ -112,7 +112,7 @@ describe("a restore", () => {
 
   test("names the keys that a client deleted or replaced, and brings back only the deleted ones", async () => {
     const write = () => call("DELETE", "kv/busy/a").then(() => call("PUT", "kv/busy/b", "new"));
-    const run = cli(backup, before(isRead, write));
+    const run = cli(backup, interject(isRead, write));
     const summary = await restore(run, "default", "busy");
     expect(summary).toMatchObject({ code: 1, keys: 1, bytes: 1, missing: 1, changed: 1 });
     expect(
@@ -129,7 +129,7 @@ describe("a restore", () => {
   test("succeeds beside an earlier put, and names its key", async () => {
     const run = cli(
       backup,
-      before(isLoad, () => call("PUT", "kv/early/a", "new")),
+      interject(isLoad, () => call("PUT", "kv/early/a", "new")),
     );
     const summary = await restore(run, "default", "early");
     expect(summary).toMatchObject({ code: 0, keys: 3, withSiblings: 1 });
@@ -149,7 +149,7 @@ describe("a restore", () => {
   test("raises a sequence that an add began again, keeps a put, and names both", async () => {
     const write = () =>
       call("POST", "kv/seq/invoice?add=1").then(() => call("PUT", "kv/seq/stock", "5"));
-    const run = cli(backup, before(isRead, write));
+    const run = cli(backup, interject(isRead, write));
     expect(await restore(run, "exact", "seq")).toMatchObject({ code: 1, keys: 0, changed: 2 });
     expect(run.errText()).toContain('not restored "invoice" in seq');
     expect(await call("POST", "kv/seq/invoice?add=1")).toBe("1001");
@@ -167,7 +167,7 @@ describe("a restore", () => {
   test("keeps an add that reached a counter first", async () => {
     const run = cli(
       backup,
-      before(isLoad, () => call("POST", "kv/counted/page?add=7")),
+      interject(isLoad, () => call("POST", "kv/counted/page?add=7")),
     );
     expect(await restore(run, "hits", "counted")).toMatchObject({ code: 1, changed: 1 });
     expect(await call("GET", "kv/counted/page")).toBe("1007");

@@ -7,7 +7,9 @@ function contentOf(dialog: HTMLDialogElement | null): string {
   return JSON.stringify(fields, (_, value) => (value instanceof File ? value.name : value));
 }
 
-/** Returns a test of whether the form has changed since it opened. If so, the browser asks before it leaves the page. */
+/**
+ * Returns a test of whether the form has changed since it opened. If so, the browser asks before it leaves the page.
+ */
 export function useDraftGuard(
   dialog: RefObject<HTMLDialogElement | null>,
   isOn: boolean,
