@@ -5,7 +5,7 @@ import { createFakePlatform, type FakePlatform } from "../../support/cli-platfor
 
 const URL_1 = "http://127.0.0.1:9301";
 const URL_2 = "http://127.0.0.1:9302";
-const REGISTRY = "/home/ann/.local/state/gyre/dev/";
+const REGISTRY = "/people/ann/.local/state/gyre/dev/";
 
 let platform: FakePlatform;
 let requests: string[];
@@ -15,7 +15,7 @@ const records = () => [...platform.stored.keys()].filter((path) => path.startsWi
 beforeEach(() => {
   platform = createFakePlatform();
   requests = [];
-  platform.environment["HOME"] = "/home/ann";
+  platform.environment["HOME"] = "/people/ann";
   Object.assign(platform, {
     spawnGyre: async () => {
       const { promise: exited, resolve } = Promise.withResolvers<{ code: number; signal: null }>();

@@ -52,7 +52,10 @@ export function Dialog(props: Props) {
   const dismiss = (event: Event): void => {
     // A file input whose picker is dismissed fires `cancel` too.
     if (event.target !== element.current) return;
-    if (closed.signal.aborted || !hasDraft()) return close();
+    if (closed.signal.aborted || !hasDraft()) {
+      close();
+      return;
+    }
     event.preventDefault();
     setAsking(asking ?? { focus: document.activeElement });
     // A page cannot prevent a second Escape from closing the dialog.
