@@ -10,9 +10,10 @@ import { RECORD_BYTES_MAX, SIBLINGS_MAX } from "../../core/base/limits.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
 import { type Add, nextShare } from "../../core/records/counter.ts";
 import { addTimeMs, counterTimeMs } from "../../core/records/counter-time.ts";
-import { decideDot, mintedAfterReplication } from "../../core/records/mint.ts";
+import { decideDot, type MintedDot, mintedAfterReplication } from "../../core/records/mint.ts";
 import {
   EMPTY_RECORD,
+  isLive,
   hasTombstone,
   mergeRecords,
   newestStamp,
@@ -54,6 +55,13 @@ export type CoordinatedOutcome =
   | { readonly status: "idempotency-mismatch" | "not-a-number" };
 
 const NO_CONTEXT: Context = [];
+
+interface TimedAdd extends Add {
+  readonly nowMs: number;
+  readonly addMs: number;
+  /** Continuing the node's column would replace a share that still counts. */
+  readonly needsNewColumn: boolean;
+}
 
 export class Replica {
   readonly #store: RecordStore;
@@ -104,9 +112,10 @@ export class Replica {
     const hint = fallbackFor === null ? null : hintFor(sideRows, fallbackFor);
     const replaced = fallbackFor === null ? stored : hint;
     const minted = replaced !== null && "minted" in replaced ? replaced.minted : null;
+    const add = put.add && this.#timed(put.add, local ?? EMPTY_RECORD, put, minted);
     const dot = decideDot({
       actorId: this.#store.actorId,
-      minted: this.#store.mayCountOn(minted) ? minted : null,
+      minted: this.#store.mayCountOn(minted) && !add?.needsNewColumn ? minted : null,
       localContext: local?.context ?? NO_CONTEXT,
       incomingContext: put.context?.entries ?? NO_CONTEXT,
       takeEpoch: () => this.#store.takeEpoch(),
@@ -116,7 +125,7 @@ export class Replica {
       put.session?.newestStamp ?? 0,
       local === null ? 0 : newestStamp(local),
     );
-    const filled = put.add === undefined ? put : this.#withShare(put, put.add, local, dot);
+    const filled = add === undefined ? put : this.#withShare(put, add, local, dot);
     if (filled === null) return { status: "not-a-number" };
     const sibling = this.#siblingOf(filled, dot, stamp);
     let record = putSibling(local, filled.context?.entries ?? null, sibling);
@@ -178,16 +187,28 @@ export class Replica {
     return { sequence: this.#store.write(key, merged, minted, head), changed: true };
   }
 
+  /** While the clocks are split, the node's share may still count although the add belongs to a later window. */
+  #timed(add: Add, record: CausalRecord, put: CoordinatedPut, minted: MintedDot | null): TimedAdd {
+    const nowMs = counterTimeMs(this.#clock, record, put.session);
+    const addMs = addTimeMs(this.#clock, nowMs);
+    const needsNewColumn = record.siblings.some(
+      (share) =>
+        share.dot.actor === minted?.actor &&
+        share.dot.epoch === minted.epoch &&
+        isLive(share, nowMs) &&
+        !isLive(share, addMs),
+    );
+    return { by: add.by, windowMs: add.windowMs, nowMs, addMs, needsNewColumn };
+  }
+
   /** Null if the sum would be out of range. */
   #withShare(
     put: CoordinatedPut,
-    add: Add,
+    add: TimedAdd,
     local: CausalRecord | null,
     dot: Dot,
   ): CoordinatedPut | null {
-    const record = local ?? EMPTY_RECORD;
-    const nowMs = counterTimeMs(this.#clock, record, put.session);
-    const share = nextShare(record, dot, add, nowMs, addTimeMs(this.#clock, nowMs));
+    const share = nextShare(local ?? EMPTY_RECORD, dot, add, add.nowMs, add.addMs);
     if (share === null) return null;
     const { metadata, expiresAtMs, context: entries } = share;
     const content = { ...put.content, metadata, expiresAtMs };
