@@ -15,6 +15,15 @@ const LONG = "😀".repeat(200);
 
 for (const namespace of ["default", "atomic"]) {
   describe(`in the namespace ${namespace}`, () => {
+    claim("a set with a condition leaves a missing key missing", async (cluster) => {
+      const keys = new Keyspace({ client: cluster.client(), namespace }, adapter("condition:"));
+      expect(await reasonOf(keys.set(entry("k"), { ifMatch: "*" }))).toMatchObject({ status: 412 });
+      await keys.set(entry("k"));
+      await keys.set(entry("k", "new"), { ifMatch: "*" });
+      expect(await keys.getText("k")).toBe("new");
+      await keys.clear();
+    });
+
     claim("any string is a key of its own", async (cluster) => {
       const keys = new Keyspace({ client: cluster.client(), namespace }, adapter(""));
       const hashed = [`${LONG}a`, `${LONG}\n`, "", "\ud800", "\ud801", await nameOf("", "")];

@@ -191,7 +191,7 @@ function namesInOpenApi(document: Tree): string[] {
       }
       names.push(...bodyOf(`${route} body`, operation["requestBody"]));
       for (const [status, response] of entriesOf(operation["responses"])) {
-        names.push(...bodyOf(`${route} ${status}`, response));
+        names.push(...bodyOf(`${route} ${status}`, resolve(response)));
         for (const [header] of entriesOf(resolve(response)["headers"])) {
           names.push(`header ${header.toLowerCase()}`);
         }

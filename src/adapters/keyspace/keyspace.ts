@@ -108,8 +108,16 @@ export class Keyspace {
     return texts;
   }
 
-  async set(entry: Entry): Promise<void> {
-    await this.write(entry, false);
+  /** `condition` is for subclasses of the Keyv stores. The value must then fit one key. */
+  async set(entry: Entry, { ifMatch }: { readonly ifMatch?: string } = {}): Promise<void> {
+    const write = ifMatch === undefined ? undefined : writeOf(await this.nameOf(entry.key), entry);
+    if (write === undefined) {
+      await this.write(entry, false);
+      return;
+    }
+    const { name, key, content, options } = write;
+    const { client, namespace } = await this.open();
+    await client.put(name, wrap(name, key, content), { ...options, ifMatch, namespace });
   }
 
   /** Returns false if `onlyIfPresent` prevented the write. */
