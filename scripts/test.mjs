@@ -40,13 +40,16 @@ const FULL_ON_DENO = [
 const QUICK_E2E = ["test/e2e/dev.test.ts", "test/e2e/restart.test.ts"];
 /** A step of its own, because it installs more runtimes. */
 const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts"];
+/** A step of its own, because it takes three clusters through an upgrade, one after another. */
+const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
 /** The other end-to-end files run in this many steps, each with its own time limit. */
-const E2E_SHARDS = 2;
+const E2E_SHARDS = 3;
 
 const E2E_REST = Object.fromEntries(
   Array.from({ length: E2E_SHARDS }, (_, index) => {
     const name = `e2e-${index + 1}`;
-    const files = [...without([...QUICK_E2E, ...CLIENT_E2E]), `--shard=${index + 1}/${E2E_SHARDS}`];
+    const others = without([...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E]);
+    const files = [...others, `--shard=${index + 1}/${E2E_SHARDS}`];
     return [name, vitest(name, NODE, "e2e", files)];
   }),
 );
@@ -81,6 +84,7 @@ const STEPS = {
   "e2e-quick": vitest("e2e-quick", NODE, "e2e", QUICK_E2E),
   "e2e-client": { ...vitest("e2e-client", NODE, "e2e", CLIENT_E2E), install: ensureEdgeRuntimes },
   ...E2E_REST,
+  "e2e-upgrade": vitest("e2e-upgrade", NODE, "e2e", UPGRADE_E2E),
   conformance: { command: ["node", "scripts/conformance.mjs"], count: countLastLine },
 };
 
@@ -89,9 +93,17 @@ const STATIC_CHECKS = ["types", "lint", "dead-code"];
 /** @type {Record<string, string[]>} */
 const GROUPS = {
   quick: [...STATIC_CHECKS, "bun", "coverage", "node-quick", "deno-quick", "sim", "e2e-quick"],
-  full: ["walls", "node-rest", "deno-rest", "e2e-client", ...Object.keys(E2E_REST), "conformance"],
+  full: [
+    "walls",
+    "node-rest",
+    "deno-rest",
+    "e2e-client",
+    ...Object.keys(E2E_REST),
+    "e2e-upgrade",
+    "conformance",
+  ],
   ok: [...STATIC_CHECKS, "bun", "sim"],
-  e2e: ["e2e-quick", "e2e-client", ...Object.keys(E2E_REST)],
+  e2e: ["e2e-quick", "e2e-client", ...Object.keys(E2E_REST), "e2e-upgrade"],
 };
 
 /** These groups are run interactively, so they stop at the first failed step. */
