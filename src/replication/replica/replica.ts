@@ -13,8 +13,8 @@ import { addTimeMs, counterTimeMs } from "../../core/records/counter-time.ts";
 import { decideDot, type MintedDot, mintedAfterReplication } from "../../core/records/mint.ts";
 import {
   EMPTY_RECORD,
-  isLive,
   hasTombstone,
+  isLive,
   mergeRecords,
   newestStamp,
   putSibling,
