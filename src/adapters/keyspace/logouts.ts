@@ -26,8 +26,8 @@ const MARK_TTL_SECONDS = 86_400;
 
 export class Logouts {
   readonly #keys: AtomicKeyspace;
-  /** Sessions that are or were in the store. `doubt` is the failure of a first save that may have taken effect. */
-  readonly #stored = new WeakMap<object, { readonly id: string; readonly doubt?: unknown }>();
+  /** Sessions that are or were in the store. `failure` is the error of a first save that may have taken effect. */
+  readonly #stored = new WeakMap<object, { readonly id: string; readonly failure?: unknown }>();
   /** By id, the first saves that are under way. They never reject. */
   readonly #creating = new Map<string, Promise<void>>();
   /** By id, the sessions that running requests have generated. `cookieId` is the id that the store did not have. */
@@ -61,7 +61,7 @@ export class Logouts {
     if (stored?.id === id) {
       if (await this.#keys.replace(entry)) this.noteLoaded(id, session);
       // Either a logout, or the first save was lost. Only the first would be a success.
-      else if (stored.doubt !== undefined) throw stored.doubt;
+      else if (stored.failure !== undefined) throw stored.failure;
       return;
     }
     // Data that a program passes to the store by itself belongs to no request.
@@ -79,7 +79,7 @@ export class Logouts {
     const isLoggedOut = async () => res?.headersSent === true && (await this.#isMarked(id));
     if (await isLoggedOut()) return this.noteLoaded(id, session);
     await this.#keys.set(entry).catch((error) => {
-      if (isUncertain(error)) this.#stored.set(session, { id, doubt: error });
+      if (isUncertain(error)) this.#stored.set(session, { id, failure: error });
       throw error;
     });
     this.noteLoaded(id, session);
