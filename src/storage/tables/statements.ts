@@ -90,8 +90,9 @@ export function prepareStatements(database: SqliteDatabase): Statements {
       scanPositions("named.place >= ?"),
       scanPositions("(named.place, named.namespace, named.key) > (?, ?, ?)"),
     ],
+    // A corrupt position can exceed 2^53, and node:sqlite refuses to return such an integer.
     positionBehind: database.prepare(
-      `SELECT named.place, row.place IS named.place AS isPlaced
+      `SELECT CAST(named.place AS REAL) AS place, row.place IS named.place AS isPlaced
        FROM record AS named INDEXED BY record_place
        LEFT JOIN record AS row ON row.namespace = named.namespace AND row.key = named.key
        WHERE (named.place, named.namespace, named.key) > (?, ?, ?)
