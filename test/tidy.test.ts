@@ -275,6 +275,12 @@ describe("tests", () => {
     expect(found(TESTS, /\b(?:describe|test|it)\.(?:only|skip|todo|failing)\(/)).toEqual([]);
   });
 
+  test("none uses a matcher that only Bun has: it would fail later, on Node and Deno", () => {
+    const bunOnly =
+      /\.to(?:StartWith|EndWith|Include|Be(?:Within|Number|Integer|String|Boolean|True|False|Nil|Empty|Array|Object|Function|Positive|Negative)\w*|Contain(?:All|Any)?(?:Key|Value)s?)\(/;
+    expect(found(TESTS, bunOnly)).toEqual([]);
+  });
+
   test("none is retried", () => {
     expect(found(TESTS, /\bretry:\s*[1-9]/)).toEqual([]);
   });

@@ -134,7 +134,8 @@ describe("the load", () => {
       await net.at(first).respond(value);
       await got;
     }
-    expect(net.requests.length).toBeWithin(115, 121);
+    expect(net.requests.length).toBeGreaterThanOrEqual(115);
+    expect(net.requests.length).toBeLessThanOrEqual(120);
   });
 
   test("of a paused server moves on, however many calls it holds", async () => {
@@ -201,7 +202,7 @@ describe("a dated write", () => {
     const { net, result } = await hedged((client) => client.add("k"));
     await net.at(2).respond(dropped);
     await net.at(0).respond(dropped);
-    expect(net.at(-1).headers.get("gyre-write-id")).toEndWith(".1.1001");
+    expect(net.at(-1).headers.get("gyre-write-id")).toMatch(/\.1\.1001$/);
     await net.at(-1).respond(sum);
     expect(await result).toMatchObject({ value: 7 });
   });

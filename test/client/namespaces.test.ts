@@ -18,7 +18,7 @@ claim("a created namespace has its settings, and works at once on every node", a
   const settings = { kind: "atomic", defaultTtlSeconds: 60 } as const;
   expect(await cluster.client().createNamespace("made", settings)).toMatchObject(settings);
   const adds = [0, 1, 2].map((i) => cluster.client(i).add(`n${i}`, 1, { namespace: "made" }));
-  for (const added of await Promise.all(adds)) expect(added.expires).toBeNumber();
+  for (const added of await Promise.all(adds)) expect(added.expires).toBeTypeOf("number");
   const again = cluster.client().createNamespace("made", { kind: "atomic", defaultTtlSeconds: 5 });
   expect((await errorOf(again)).code).toBe("namespace_exists");
   expect(await cluster.client().ensureNamespace("made", settings)).toMatchObject(settings);

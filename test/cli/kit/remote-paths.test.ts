@@ -41,5 +41,5 @@ test("a path below an existing folder of such a name is used, with a warning", a
   const platform = createFakePlatform();
   platform.stored.set("vault:", new Uint8Array(0));
   await checkPath(platform, "--to", "vault:/srv/gyre");
-  expect(platform.errText()).toStartWith("warning:");
+  expect(platform.errText()).toMatch(/^warning:/);
 });
