@@ -1,5 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
+import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** Tests import `bun:test`. On Node and Deno this alias maps it to vitest (docs/development/testing.md). */
 const bunTest = fileURLToPath(new URL("./test/bun-shim.ts", import.meta.url));
@@ -7,10 +8,22 @@ const bunTest = fileURLToPath(new URL("./test/bun-shim.ts", import.meta.url));
 const ROOT = fileURLToPath(new URL(".", import.meta.url));
 const PRODUCT = new RegExp(`^${ROOT.replaceAll(/\W/g, "\\$&")}(?:src|runtimes)/`);
 
+/** These files take minutes. Started last, each would keep one worker busy while the others have nothing left. */
+const SLOWEST =
+  /\/(?:package|campaigns|large-values|backups-during-rebalance|kill-loop|cluster-backup|rolling-restart)\.test\.ts$/;
+
+class SlowestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification): number => (SLOWEST.test(moduleId) ? 0 : 1);
+    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
+  }
+}
+
 export default defineConfig({
   resolve: { alias: { "bun:test": bunTest } },
   test: {
     watch: false,
+    sequence: { sequencer: SlowestFirst },
     // The runtime loads the product itself. Vite would transform it first, and turn each use of an import into a call.
     server: { deps: { external: [PRODUCT] } },
     // Generous, because other tests and programs may keep the CPU and the disk busy.

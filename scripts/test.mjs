@@ -14,13 +14,15 @@ import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports
 /**
  * @typedef {import("./test-reports.mjs").Counts} Counts
  * @typedef {import("./test-reports.mjs").Ran} Ran
- * @typedef {{ command: string[], report?: string, install?: () => void, count: (step: Ran) => Counts | null }} Step
+ * @typedef {{ report?: string, env?: Record<string, string>, install?: () => void }} StepOptions
+ * @typedef {{ command: string[], count: (step: Ran) => Counts | null } & StepOptions} Step
  * @typedef {{ name: string, seconds: number } & Counts} Result
  */
 
 const REPORTS = ".cache/test";
+const BUNDLES = ".cache/bundles";
 /** A step that takes longer is considered hung. */
-const STEP_TIMEOUT_MS = 1_200_000;
+const STEP_TIMEOUT_MS = 1_800_000;
 /** The summary lists at most this many failed tests per step. */
 const MOST_NAMED = 10;
 const SLOWEST_SHOWN = 10;
@@ -42,17 +44,8 @@ const QUICK_E2E = ["test/e2e/dev.test.ts", "test/e2e/restart.test.ts"];
 const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts"];
 /** A step of its own, because it takes three clusters through an upgrade, one after another. */
 const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
-/** The other end-to-end files run in this many steps, each with its own time limit. */
-const E2E_SHARDS = 3;
-
-const E2E_REST = Object.fromEntries(
-  Array.from({ length: E2E_SHARDS }, (_, index) => {
-    const name = `e2e-${index + 1}`;
-    const others = without([...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E]);
-    const files = [...others, `--shard=${index + 1}/${E2E_SHARDS}`];
-    return [name, vitest(name, NODE, "e2e", files)];
-  }),
-);
+/** Hundreds of processes start in these steps, so they run a bundle (test/e2e/bundled-program.ts). */
+const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 
 /** @type {Record<string, Step>} */
 const STEPS = {
@@ -82,10 +75,17 @@ const STEPS = {
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
   sim: { command: ["node", "test/simulation/main.ts", "--smoke"], count: countLastLine },
   "e2e-quick": vitest("e2e-quick", NODE, "e2e", QUICK_E2E),
-  "e2e-client": { ...vitest("e2e-client", NODE, "e2e", CLIENT_E2E), install: ensureEdgeRuntimes },
-  ...E2E_REST,
-  "e2e-upgrade": vitest("e2e-upgrade", NODE, "e2e", UPGRADE_E2E),
-  conformance: { command: ["node", "scripts/conformance.mjs"], count: countLastLine },
+  "e2e-client": {
+    ...vitest("e2e-client", NODE, "e2e", CLIENT_E2E),
+    ...BUNDLED,
+    install: ensureEdgeRuntimes,
+  },
+  "e2e-rest": {
+    ...vitest("e2e-rest", NODE, "e2e", without([...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E])),
+    ...BUNDLED,
+  },
+  "e2e-upgrade": { ...vitest("e2e-upgrade", NODE, "e2e", UPGRADE_E2E), ...BUNDLED },
+  conformance: { command: ["node", "scripts/conformance.mjs"], count: countLastLine, ...BUNDLED },
 };
 
 const STATIC_CHECKS = ["types", "lint", "dead-code"];
@@ -93,17 +93,9 @@ const STATIC_CHECKS = ["types", "lint", "dead-code"];
 /** @type {Record<string, string[]>} */
 const GROUPS = {
   quick: [...STATIC_CHECKS, "bun", "coverage", "node-quick", "deno-quick", "sim", "e2e-quick"],
-  full: [
-    "walls",
-    "node-rest",
-    "deno-rest",
-    "e2e-client",
-    ...Object.keys(E2E_REST),
-    "e2e-upgrade",
-    "conformance",
-  ],
+  full: ["walls", "node-rest", "deno-rest", "e2e-client", "e2e-rest", "e2e-upgrade", "conformance"],
   ok: [...STATIC_CHECKS, "bun", "sim"],
-  e2e: ["e2e-quick", "e2e-client", ...Object.keys(E2E_REST), "e2e-upgrade"],
+  e2e: ["e2e-quick", "e2e-client", "e2e-rest", "e2e-upgrade"],
 };
 
 /** These groups are run interactively, so they stop at the first failed step. */
@@ -125,7 +117,7 @@ function main(names) {
   }
   const { root, env } = ensureInstalled();
   process.chdir(root);
-  rmSync(COMPILED, { recursive: true, force: true });
+  for (const cache of [COMPILED, BUNDLES]) rmSync(cache, { recursive: true, force: true });
   mkdirSync(REPORTS, { recursive: true });
   const failsFast = names.some((name) => FAIL_FAST.includes(name));
   const results = [];
@@ -155,7 +147,7 @@ function run(name, step, env) {
   const [command = "", ...args] = step.command;
   const keep = step.count === countLastLine;
   const done = spawnSync(command, args, {
-    env,
+    env: { ...env, ...step.env },
     encoding: "utf8",
     maxBuffer: 1 << 30,
     stdio: ["ignore", keep ? "pipe" : "inherit", "inherit"],

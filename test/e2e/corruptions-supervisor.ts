@@ -1,38 +1,9 @@
 /** Restarts the nodes of a cluster as a service manager does, and counts the starts. */
-import { symlinkSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { buildSync } from "esbuild";
-import { gyreCommand, type Runtime } from "./dev-cluster.ts";
 import type { ServeCluster } from "./serve-cluster.ts";
 
 const READY_MS = 120_000;
 /** A damaged node must serve, and be repaired, after this many starts. */
 export const STARTS_MAX = 3;
-
-/** Bundles the sources into `directory`, and returns the command. Loading them one by one would be most of a start. */
-export function bundledGyre(runtime: Runtime, directory: string): readonly string[] {
-  const command = gyreCommand(runtime);
-  if (runtime === "deno") return command;
-  const outfile = join(directory, "gyre.mjs");
-  symlinkSync(
-    fileURLToPath(new URL("../../node_modules", import.meta.url)),
-    join(directory, "node_modules"),
-  );
-  buildSync({
-    entryPoints: command.slice(-1),
-    outfile,
-    bundle: true,
-    platform: "node",
-    format: "esm",
-    external: ["better-sqlite3", "bun", "bun:*"],
-    banner: {
-      js: 'const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);',
-    },
-    logLevel: "error",
-  });
-  return [...command.slice(0, -1), outfile];
-}
 
 export class TooManyStartsError extends Error {}
 

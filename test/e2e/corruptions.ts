@@ -18,14 +18,9 @@ import { readCommandLine } from "../support/command-line.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import { systemDriver } from "../support/sqlite-drivers.ts";
 import { Totals } from "./campaign.ts";
-import {
-  bundledGyre,
-  STARTS_MAX,
-  Supervisor,
-  TooManyStartsError,
-} from "./corruptions-supervisor.ts";
+import { STARTS_MAX, Supervisor, TooManyStartsError } from "./corruptions-supervisor.ts";
 import { type Done, damageOne, flipMany } from "./damage.ts";
-import { RUNTIMES, type Runtime } from "./dev-cluster.ts";
+import { bundledCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { addressOf, RegisterLoad } from "./register-load.ts";
 import { ask, askWhenReady, jsonOf, listAll, parallel, until } from "./requests.ts";
 import { ServeCluster } from "./serve-cluster.ts";
@@ -81,7 +76,7 @@ export async function corruptions(options: CorruptionOptions): Promise<Corruptio
   const scratch = mkdtempSync(join(tmpdir(), "gyre-corrupt-"));
   const environment = { NODE_COMPILE_CACHE: join(scratch, "compiled") };
   try {
-    const command = bundledGyre(options.runtime, scratch);
+    const command = bundledCommand(options.runtime);
     while (figures.trials < options.trials) {
       const regions = ["eu", "us", "ap"];
       const cluster = new ServeCluster({

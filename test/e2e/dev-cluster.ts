@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { bundleOf } from "./bundled-program.ts";
 import { freePortRange } from "./ports.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
@@ -17,12 +18,23 @@ export interface DevNode {
   pid: number;
 }
 
-/** The command that starts `gyre` on a runtime, from the sources in `root` (with a trailing slash). */
+/**
+ * The command that starts `gyre` on a runtime, from the sources in `root` (with a trailing slash). With E2E_BUNDLED=1
+ * in the environment, it runs a bundle of them.
+ */
 export function gyreCommand(runtime: Runtime, root = ROOT): readonly [string, ...string[]] {
-  const bin = (name: string) => `${ROOT}node_modules/.bin/${name}`;
-  if (runtime === "bun") return [bin("bun"), `${root}runtimes/bun.ts`];
-  if (runtime === "deno") return [bin("deno"), "run", "-A", `${root}runtimes/deno.ts`];
-  return [bin("node"), `${root}runtimes/node.ts`];
+  if (process.env["E2E_BUNDLED"] === "1") return bundledCommand(runtime, root);
+  return commandOf(runtime, `${root}runtimes/${runtime}.ts`);
+}
+
+/** Like `gyreCommand`, but always runs a bundle, which starts faster. */
+export function bundledCommand(runtime: Runtime, root = ROOT): readonly [string, ...string[]] {
+  return commandOf(runtime, `${bundleOf(root)}/dist/runtimes/${runtime}.js`);
+}
+
+function commandOf(runtime: Runtime, entry: string): readonly [string, ...string[]] {
+  const program = `${ROOT}node_modules/.bin/${runtime}`;
+  return runtime === "deno" ? [program, "run", "-A", entry] : [program, entry];
 }
 
 /** Offset from a `gyre dev` node's client port to its peer port. */

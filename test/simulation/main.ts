@@ -12,13 +12,13 @@
 import { execFileSync } from "node:child_process";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
 import { readCommandLine } from "../support/command-line.ts";
-import { runSchedules, SCHEDULES } from "./directed/run-schedule.ts";
+import { SCHEDULES } from "./directed/run-schedule.ts";
 import { addFigures, type Figures, figuresOf, tableOf } from "./figures.ts";
 import onceFailing from "./found-seeds.json" with { type: "json" };
 import { runCanary } from "./mutant-runs.ts";
 import { PROFILES, type Profile } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
-import { runSeeds, serveSeeds } from "./seed-jobs.ts";
+import { runSchedulesInChildren, runSeeds, serveSeeds } from "./seed-jobs.ts";
 import { addToTotals, digestOfCode, freshSeeds, nameOfTotal, readTotals } from "./totals.ts";
 
 /** A smoke run fills up the regression seeds of a profile to this many. */
@@ -155,7 +155,10 @@ async function smoke(jobs: number): Promise<void> {
     ran += seeds.length;
     failed += await many(seeds, profile, jobs);
   }
-  failed += await runSchedules(SCHEDULES, 1, await createSystemHasher());
+  failed += await runSchedulesInChildren(
+    SCHEDULES.map(({ name }) => name),
+    jobs,
+  );
   const canary = await runCanary();
   print(canary.text);
   const bad = failed + (canary.caught ? 0 : 1);

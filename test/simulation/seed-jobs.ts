@@ -1,5 +1,5 @@
-/** Spreads seeds over child processes. Each child gets the next seed when it finishes one. */
-import { type ChildProcess, spawn } from "node:child_process";
+/** Spreads seeds and schedules over child processes. Each child gets the next seed when it finishes one. */
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
@@ -7,6 +7,7 @@ import type { Profile } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 
 const MAIN = fileURLToPath(new URL("./main.ts", import.meta.url));
+const SCHEDULES_MAIN = fileURLToPath(new URL("./directed/main.ts", import.meta.url));
 /**
  * A seed that takes longer fails, and its child is killed. The limit is generous because the machine may be busy. A
  * real hang is a loop of microtasks, in which no virtual time passes and no deadline fires.
@@ -37,6 +38,27 @@ export async function runSeeds(
     }
   };
   await Promise.all(Array.from({ length: Math.min(jobs, seeds.length) }, lane));
+}
+
+/** Plays each schedule once, and prints a line for each. Returns how many failed; all of a child that crashes do. */
+export async function runSchedulesInChildren(
+  names: readonly string[],
+  jobs: number,
+): Promise<number> {
+  const play = (share: readonly string[]): Promise<number> =>
+    new Promise((resolve) => {
+      const args = [...runtimeFlagsOfChild(), SCHEDULES_MAIN, "--only", share.join()];
+      execFile(process.execPath, args, { maxBuffer: 1 << 26 }, (_error, stdout, stderr) => {
+        const totals = /^(\d+) passed, \d+ failed\n/m;
+        process.stdout.write(stdout.replace(totals, ""));
+        process.stderr.write(stderr);
+        resolve(share.length - Number(totals.exec(stdout)?.[1] ?? 0));
+      });
+    });
+  const shares = Array.from({ length: Math.min(jobs, names.length) }, (_, job) =>
+    names.filter((_name, index) => index % jobs === job),
+  );
+  return (await Promise.all(shares.map(play))).reduce((sum, failed) => sum + failed, 0);
 }
 
 interface SeedChild {

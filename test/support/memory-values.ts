@@ -1,5 +1,4 @@
 /** LargeValues in memory, for tests above storage. */
-import { concatBytes } from "../../src/core/base/bytes.ts";
 import type { Hasher } from "../../src/core/base/hasher.ts";
 import type { LargeValue } from "../../src/core/records/version.ts";
 import {
@@ -25,9 +24,21 @@ export class MemoryValues implements LargeValues {
     const value = this.#name();
     const release = this.hold(value);
     const written = (): Uint8Array => this.files.get(value.name) ?? new Uint8Array(0);
+    let buffer = new Uint8Array(0);
+    let length = 0;
     return {
       value,
-      write: async (bytes) => void this.files.set(value.name, concatBytes(written(), bytes)),
+      write: async (bytes) => {
+        // The buffer doubles, so that an upload in many chunks takes linear time.
+        if (length + bytes.length > buffer.length) {
+          const larger = new Uint8Array(Math.max(2 * buffer.length, length + bytes.length));
+          larger.set(buffer);
+          buffer = larger;
+        }
+        buffer.set(bytes, length);
+        length += bytes.length;
+        this.files.set(value.name, buffer.subarray(0, length));
+      },
       end: async () => this.#taken(value, written(), release),
       abandon: () => {
         this.files.delete(value.name);
