@@ -69,7 +69,13 @@ function faultsOf(world: World, key: KeyState, entries: readonly Entry[]): [stri
   if (recovery !== undefined) {
     world.count("atomic history checked after a loss");
     const later = historyOf(entries, ({ op }) => op.began > recovery.atMs);
-    histories.push(historyFrom(recovery, later));
+    const hidden = revisionsHiddenBy(recovery, entries);
+    histories.push(
+      historyFrom(
+        recovery,
+        later.map((one) => withoutRevisions(hidden, one)),
+      ),
+    );
   }
   for (const verdict of histories.map((history) => checkLinearizable(history))) {
     if (verdict.status === "linearizable") continue;
@@ -102,6 +108,21 @@ function historyFrom({ atMs, value }: Recovery, history: readonly KeyOperation[]
     result: value.stamp === 0 ? { status: "ok" } : { status: "ok", revision: value.stamp },
   };
   return [recovered, ...history.map((one) => ({ ...one, began: Math.max(one.began, atMs) }))];
+}
+
+/** The new revisions that operations under way at the recovery have shown. Their results are not checked. */
+function revisionsHiddenBy({ atMs, value }: Recovery, entries: readonly Entry[]): Set<number> {
+  const underWay = entries.filter(({ op }) => op.began <= atMs && op.ended >= atMs);
+  const revisions = underWay.flatMap(({ op }) => op.result?.revision ?? []);
+  return new Set(revisions.filter((revision) => revision > value.stamp));
+}
+
+/** The search knows a revision only from a result, so a condition that held for a hidden one says only "present". */
+function withoutRevisions(hidden: ReadonlySet<number>, operation: KeyOperation): KeyOperation {
+  const { request, result } = operation;
+  if (request.op === "get" || typeof request.condition !== "object") return operation;
+  if (!hidden.has(request.condition.revision) || result?.status === "refused") return operation;
+  return { ...operation, request: { ...request, condition: "present" } };
 }
 
 function entryOf(world: World, op: AtomicOp): Entry {
