@@ -3,6 +3,7 @@ import { hideTokens } from "../core/access/access-token.ts";
 import { findCall, loadAll, loadGroup } from "./catalog.ts";
 import { commandHelp, groupHelp, overview } from "./help/help.ts";
 import { explainClientError, missesDefaultNode } from "./kit/client-errors.ts";
+import { ignoringClosedPipe, isClosedPipe } from "./kit/closed-pipe.ts";
 import { CliError, EXIT, type ExitCode } from "./kit/errors.ts";
 import type { Platform } from "./kit/platform.ts";
 import { guardTerminal } from "./kit/terminal.ts";
@@ -10,10 +11,14 @@ import { devHint } from "./nodes/dev-registry.ts";
 
 const HELP: ReadonlySet<string> = new Set(["help", "--help", "-h"]);
 const VERSION: ReadonlySet<string> = new Set(["version", "--version", "-v"]);
+/** These end with the reader of their stdout, as in `gyre list | head`. Other commands outlast it. */
+const STREAMING: ReadonlySet<string> = new Set(["get", "list", "export", "watch", "dev"]);
 
 /** `argv` excludes the program name. Never rejects. */
 export async function runCli(argv: readonly string[], system: Platform): Promise<ExitCode> {
-  const platform = guardTerminal(system);
+  const streaming = guardTerminal({ ...system, stderr: ignoringClosedPipe(system.stderr) });
+  const platform = { ...streaming, stdout: ignoringClosedPipe(streaming.stdout) };
+  let isStreaming = false;
   let program = "gyre";
   try {
     const [first, ...others] = argv;
@@ -34,11 +39,13 @@ export async function runCli(argv: readonly string[], system: Platform): Promise
       await platform.stdout.write(groupHelp(await loadGroup(entry, platform)));
       return wantsHelp ? EXIT.done : EXIT.usage;
     }
-    const command = await entry.load(platform);
+    isStreaming = STREAMING.has(path.join(" "));
+    const command = await entry.load(isStreaming ? streaming : platform);
     if (!wantsHelp) return await command.run(rest);
     await platform.stdout.write(commandHelp(command));
     return EXIT.done;
   } catch (error) {
+    if (isStreaming && isClosedPipe(error)) return EXIT.done;
     return await report(platform, program, error);
   }
 }
@@ -50,8 +57,6 @@ function asksForHelp(args: readonly string[]): boolean {
 }
 
 async function report(platform: Platform, program: string, error: unknown): Promise<ExitCode> {
-  // The reader closed the pipe (`gyre list | head`), which is not an error.
-  if ((error as { readonly code?: unknown } | null)?.code === "EPIPE") return EXIT.done;
   const { message, exitCode } = explain(error);
   const hint = exitCode === EXIT.usage ? `Try: ${program} --help\n` : "";
   try {
@@ -59,7 +64,7 @@ async function report(platform: Platform, program: string, error: unknown): Prom
     // Only a hint: a command never acts on a cluster that the user did not name.
     if (missesDefaultNode(error)) await platform.stderr.write(await devHint(platform));
   } catch {
-    // stderr is closed too. The exit code still reports the failure.
+    // stderr cannot be written. The exit code still reports the failure.
   }
   return exitCode;
 }

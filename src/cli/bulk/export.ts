@@ -1,3 +1,4 @@
+import { ignoringClosedPipe } from "../kit/closed-pipe.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, CONSISTENCY_ARG, connect, namespaceOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
@@ -112,7 +113,7 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
   if (!end.complete) throw new CliError(`Stopped after ${end.items} keys${output.resumeHint}`);
   await output.finish();
   const seconds = (platform.clock.monotonicMs() - startedMs) / 1000;
-  await summarize(platform, flags, {
+  await summarize({ ...platform, stdout: ignoringClosedPipe(platform.stdout) }, flags, {
     format,
     items: end.items,
     leftOut: end.leftOut,
