@@ -1,4 +1,8 @@
-import type { ListedKey } from "../../client/types.ts";
+import type { GyreClient } from "../../client/client.ts";
+import { pagesOf } from "../../client/pages.ts";
+import type { ListedKey, ListOptions } from "../../client/types.ts";
+import { findTarget } from "../bulk/bulk-target.ts";
+import { guardTarget } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
@@ -44,21 +48,21 @@ export function listCommand(platform: Platform): Command {
       const client = await connect(platform, args);
       const limit =
         parseCount("--limit", args.limit, 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;
-      const keys = client.list({
+      const options = {
+        namespace: namespaceOf(platform, args),
         prefix: args.prefix,
         start: args.start,
         end: args.end,
         reverse: args.reverse === true ? true : undefined,
-        limit: Math.min(PAGE_KEYS, limit),
         consistency: args.consistency,
         conflict: args.conflict,
-      });
+      };
       const nameOf = ({ name }: ListedKey): string =>
         platform.stdout.isTerminal ? terminalName(name) : name;
       let count = 0;
       // Buffer a page of lines: a system call per key would cost more than the listing.
       let lines = "";
-      for await (const key of keys) {
+      for await (const key of listKeys(client, options, limit)) {
         lines += `${args.json === true ? JSON.stringify(key) : nameOf(key)}\n`;
         count += 1;
         if (count % PAGE_KEYS === 0 || count >= limit) {
@@ -70,10 +74,29 @@ export function listCommand(platform: Platform): Command {
       await platform.stdout.write(lines);
       // On a terminal, no output at all looks like a failure.
       if (count === 0 && platform.stdout.isTerminal)
-        await platform.stderr.write(
-          `no such keys in the namespace ${namespaceOf(platform, args)}\n`,
-        );
+        await platform.stderr.write(`no such keys in the namespace ${options.namespace}\n`);
       return EXIT.done;
     },
   });
+}
+
+/**
+ * Yields at least the first `limit` keys. A cursor alone does not bind the pages to one namespace: its successor refuses
+ * the cursor like an expired one, and the listing would go on there from the last key.
+ */
+async function* listKeys(
+  client: GyreClient,
+  options: ListOptions & { readonly namespace: string },
+  limit: number,
+): AsyncGenerator<ListedKey, void, void> {
+  const wanted = { ...options, limit: Math.min(PAGE_KEYS, limit) };
+  const first = await client.listPage(wanted);
+  if (first.complete || first.keys.length >= limit) return yield* first.keys;
+  // The first page is read again, because nothing tells which target it came from.
+  const target = await findTarget(client, options.namespace);
+  const guard = guardTarget(client, target, "The list is incomplete");
+  for await (const page of pagesOf(wanted, (next) => client.listPage(next))) {
+    await guard.confirm();
+    yield* page.keys;
+  }
 }

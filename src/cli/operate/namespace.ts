@@ -2,6 +2,8 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
+import { findTarget } from "../bulk/bulk-target.ts";
+import { guardTarget } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
@@ -122,10 +124,12 @@ export function namespaceDeleteCommand(platform: Platform): Command {
       const client = await connect(platform, args);
       if (args.yes !== true) {
         if ((await find(client, name)) === undefined) throw missing(name);
+        const guard = guardTarget(client, await findTarget(client, name), "Nothing was deleted");
         const what = `the namespace ${name} with ${await keysOf(client, name)}`;
         if (!platform.stdin.isTerminal)
           throw usageError(`Would delete ${what}: confirm with --yes`);
         if (!(await platform.confirm(`Delete ${what}?`))) throw new CliError("Nothing was deleted");
+        await guard.confirm();
       }
       const { headers } = await client.send({
         method: "DELETE",

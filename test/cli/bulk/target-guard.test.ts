@@ -95,3 +95,60 @@ test.each([
   expect(await platform.run("delete", "--all", "-n", "shop")).toBe(1);
   expect((await world.call("GET", "/v1/kv/shop/k")).status).toBe(200);
 });
+
+test("namespace delete spares a namespace that was created again during its question", async () => {
+  platform.servers.set(ORIGIN, current);
+  platform.stdinIsTerminal = true;
+  platform.confirm = () => recreateNamespace().then(() => true);
+  expect(await platform.run("namespace", "delete", "shop")).toBe(1);
+  expect((await world.call("GET", "/v1/kv/shop/k")).status).toBe(200);
+});
+
+describe("a list", () => {
+  /** Pages end early, as a node's may. The change precedes the first request with a cursor. */
+  function paged(server: FakeServer, change: () => Promise<void>): string[] {
+    const targets: string[] = [];
+    let changing: Promise<void> | undefined;
+    platform.servers.set(ORIGIN, async (request) => {
+      targets.push(request.target);
+      if (request.target.includes("cursor=")) changing ??= change();
+      await changing;
+      return await server({ ...request, target: request.target.replace("limit=1000", "limit=2") });
+    });
+    return targets;
+  }
+
+  beforeEach(async () => {
+    for (const key of ["a", "b"]) await world.call("PUT", `/v1/kv/shop/${key}`, { body: "v" });
+  });
+
+  test.each([
+    ["cluster", current, replaceCluster],
+    ["cluster of released nodes", released, replaceCluster],
+    ["namespace", current, recreateNamespace],
+    [
+      "namespace on released nodes, with a restricted token,",
+      restricted(released),
+      recreateNamespace,
+    ],
+  ])("fails if its %s is replaced between two pages", async (_name, server, change) => {
+    paged(server, change);
+    expect(await platform.run("list", "-n", "shop")).toBe(1);
+    expect(platform.errText()).toContain("The list is incomplete");
+  });
+
+  test("prints each key once, also with a restricted token on a released node", async () => {
+    paged(restricted(released), () => Promise.resolve());
+    expect(await platform.run("list", "-n", "shop")).toBe(0);
+    expect(platform.outText()).toBe("a\nb\nk\n");
+  });
+
+  test.each([
+    ["--prefix", "a"],
+    ["--limit", "1"],
+  ])("that fits one page with %s takes one request", async (flag, value) => {
+    const targets = paged(current, () => Promise.resolve());
+    expect(await platform.run("list", "-n", "shop", flag, value)).toBe(0);
+    expect([platform.outText(), targets.length]).toEqual(["a\n", 1]);
+  });
+});
