@@ -30,6 +30,8 @@ export interface Checked {
   withSiblings: number;
   /** Keys of an earlier run that were gone, and have been loaded again. */
   reloaded: number;
+  /** Keys whose values have all expired since the backup. They are loaded, but no read finds them. */
+  expired: number;
   /** The missing and the changed keys, by the name of their namespace. */
   readonly notRestored: Map<string, Totals>;
 }
@@ -58,12 +60,21 @@ export async function checkRestored(
   const reader = await RecordsReader.open(platform, directory);
   const progress = startProgress(platform, "check", reader.sizeBytes, session.isQuiet);
   const notRestored = new Map<string, Totals>();
-  const checked: Checked = { missing: 0, changed: 0, withSiblings: 0, reloaded: 0, notRestored };
+  const checked: Checked = {
+    missing: 0,
+    changed: 0,
+    withSiblings: 0,
+    reloaded: 0,
+    expired: 0,
+    notRestored,
+  };
   const reading: { readonly batch: Batch; readonly done: Promise<Finding[]> }[] = [];
   const done = { keys: 0, bytes: 0 };
   const finishOldest = async (): Promise<void> => {
     const oldest = reading.shift() as (typeof reading)[number];
     for (const finding of await oldest.done) await report(session, checked, finding);
+    const nowMs = platform.clock.wallMs();
+    checked.expired += oldest.batch.items.filter((item) => hasExpired(item, nowMs)).length;
     done.keys += oldest.batch.items.length;
     done.bytes += oldest.batch.readBytes;
     progress.update(done.bytes, counted(done.keys, "key"));
@@ -149,6 +160,12 @@ function compare(
   }
   if (present.every((value) => includes(values, value))) return null;
   return { status: "withSiblings", note: "a client has written a sibling, which a get may prefer" };
+}
+
+function hasExpired({ entry }: Item, nowMs: number): boolean {
+  return entry.siblings.every(
+    ({ deleted, expiresAtMs }) => deleted || (expiresAtMs !== 0 && expiresAtMs <= nowMs),
+  );
 }
 
 function includes(values: readonly Uint8Array[], value: Uint8Array): boolean {

@@ -50,10 +50,11 @@ export async function summarize(
   await platform.stdout.write(text);
 }
 
-function describeChecked({ missing, changed, withSiblings, reloaded }: Checked): string {
+function describeChecked({ missing, changed, withSiblings, reloaded, expired }: Checked): string {
   const line = (count: number, text: (keys: string) => string): string =>
     count === 0 ? "" : `${text(counted(count, "key"))}\n`;
   return (
+    line(expired, (keys) => `Of these, expired since the backup: ${keys}.`) +
     line(reloaded, (keys) => `Restored again: ${keys} that had gone since an earlier run.`) +
     line(
       withSiblings,

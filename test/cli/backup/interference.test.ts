@@ -164,6 +164,21 @@ describe("a restore", () => {
     expect(await call("GET", "kv/sold/stock")).toBe("999");
   });
 
+  test("counts the keys that have expired since the backup, and does not look for them", async () => {
+    await call("PUT", "namespaces/brief", "{}");
+    await call("PUT", "kv/brief/gone?ttl=3600", "v");
+    await call("PUT", "kv/brief/stays", "v");
+    const made = cli(null);
+    expect(await made.run("backup", "--cluster", "b")).toBe(0);
+    const run = cli(
+      made,
+      interject(isRead, () => call("DELETE", "kv/late/gone")),
+    );
+    Object.assign(run.clock, { wallMs: () => Date.now() + 7_200_000 });
+    const summary = await restore(run, "brief", "late");
+    expect(summary).toMatchObject({ code: 0, keys: 2, expired: 1, missing: 0 });
+  });
+
   test("keeps an add that reached a counter first", async () => {
     const run = cli(
       backup,
