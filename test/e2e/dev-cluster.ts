@@ -1,6 +1,7 @@
 /** A `gyre dev` cluster as a child process: real processes, real sockets, real files. For end-to-end tests. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import process from "node:process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { bundleOf } from "./bundled-program.ts";
@@ -50,6 +51,7 @@ export class DevCluster {
   readonly nodes: DevNode[] = [];
   readonly #program: readonly [string, ...string[]];
   readonly #directory: string;
+  readonly #data: string;
   readonly #args: readonly string[];
   readonly #children: ChildProcess[] = [];
 
@@ -64,6 +66,7 @@ export class DevCluster {
   }) {
     this.#program = options.installed?.program ?? gyreCommand(options.runtime);
     this.#directory = options.installed?.at ?? ROOT;
+    this.#data = options.data;
     this.#args = [
       ...["--nodes", String(options.nodes), "--data", options.data],
       ...["--port", String(options.port), "--runtime", options.runtime],
@@ -109,6 +112,8 @@ export class DevCluster {
     const [command, ...prefix] = this.#program;
     const child = spawn(command, [...prefix, "dev", ...this.#args, ...extra], {
       cwd: this.#directory,
+      // For the scripts that run without state-folder.ts.
+      env: { XDG_STATE_HOME: `${this.#data}/state`, ...process.env },
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#children.push(child);
