@@ -357,6 +357,18 @@ describe("data commands", () => {
     expect(platform.outText()).toMatch(/^Node \w{8}: It is too old$/m);
   });
 
+  test.each([
+    ["all nodes are up", { state: "up" }, true, 0],
+    ["a member is refused", { refused: "It is too old" }, true, 1],
+    ["a member is suspected", { state: "suspect" }, true, 1],
+    ["the node has no cluster", { state: "up" }, false, 1],
+  ] as const)("status --check, if %s", async (_name, member, hasCluster, code) => {
+    world.otherMember = member;
+    if (!hasCluster) world.layout = undefined;
+    expect(await platform.run("status", "--check")).toBe(code);
+    expect(platform.outText()).toContain("nodes up");
+  });
+
   test("a node of a restored backup shows how often it was started, not its incarnation", async () => {
     const { bootsText } = await import("../../src/cli/kit/output.ts");
     expect([1, 65_535, 65_537, 65_540].map(bootsText)).toEqual([

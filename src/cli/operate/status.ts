@@ -2,7 +2,7 @@ import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/request.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS, urlsOf } from "../kit/connection.ts";
-import { EXIT } from "../kit/errors.ts";
+import { CliError, EXIT } from "../kit/errors.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { type RestoreView, restoreLines } from "./gaps.ts";
@@ -64,8 +64,12 @@ export function statusCommand(platform: Platform): Command {
   return makeCommand({
     name: "status",
     description: "Show the nodes, the layout and the namespaces of a cluster",
-    args: { ...SERVER_ARGS, ...JSON_ARG },
-    examples: ["gyre status"],
+    args: {
+      check: { type: "boolean", description: "Exit with 1 unless every node is up" },
+      ...SERVER_ARGS,
+      ...JSON_ARG,
+    },
+    examples: ["gyre status", "gyre status --check"],
     run: async (args) => {
       const client = await connect(platform, args);
       const cluster = await getJson<ClusterView>(client, "/v1/cluster");
@@ -73,9 +77,20 @@ export function statusCommand(platform: Platform): Command {
       if (args.json === true) await printJson(platform, { ...cluster, namespaces });
       else
         await platform.stdout.write(render(cluster, namespaces, urlsOf(platform, args)[0] ?? ""));
+      if (args.check === true) demandAllUp(cluster);
       return EXIT.done;
     },
   });
+}
+
+/** @throws CliError */
+function demandAllUp({ layout, nodes }: ClusterView): void {
+  // A node without a cluster lists only itself, as up.
+  if (layout.formed === false) throw new CliError("This node is not in a formed cluster");
+  const missing = nodes.filter(({ state }) => state !== "up");
+  if (missing.length === 0) return;
+  const names = missing.map((node) => `${node.id.slice(0, 8)} (${stateText(node)})`);
+  throw new CliError(`Not every node is up: ${names.join(", ")}`);
 }
 
 async function readNamespaces(client: GyreClient): Promise<readonly NamespaceView[]> {
