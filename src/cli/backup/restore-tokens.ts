@@ -37,7 +37,8 @@ export async function loadTokens(
       method: "POST",
       target: `${BACKUP_PATH}/tokens`,
       body,
-      repeatable: true,
+      // Only the session retries, after a check: once tokens close a new cluster, it no longer tells its id.
+      repeatable: false,
       accept: [200],
     } as const;
     await session.retryClosing(async () => (await session.admin()).send(request));

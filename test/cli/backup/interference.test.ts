@@ -1,11 +1,11 @@
 /** Backups and restores whose cluster changes under them, against whole nodes in this process. */
-import { afterAll, describe, expect, test } from "bun:test";
+import { afterAll, describe, expect, onTestFinished, test } from "bun:test";
 import {
   createFakePlatform,
   type FakePlatform,
   type FakeServer,
 } from "../../support/cli-platform.ts";
-import { LiveCluster } from "../../support/live-cluster.ts";
+import { LIVE_SECRET, LiveCluster } from "../../support/live-cluster.ts";
 
 const cluster = await LiveCluster.start(7200, ["eu"]);
 const other = await LiveCluster.start(7201, ["eu"]);
@@ -177,6 +177,33 @@ describe("a restore", () => {
     Object.assign(run.clock, { wallMs: () => Date.now() + 7_200_000 });
     const summary = await restore(run, "brief", "late");
     expect(summary).toMatchObject({ code: 0, keys: 2, expired: 1, missing: 0 });
+  });
+
+  // Regression: the client resent the tokens, which closed the new cluster before it could be asked for its id.
+  test("fails if its cluster is replaced while it loads the tokens", async () => {
+    const [first, second, third] = [
+      await LiveCluster.start(7202, ["eu"]),
+      await LiveCluster.start(7203, ["eu"]),
+      await LiveCluster.start(7204, ["eu"]),
+    ];
+    onTestFinished(
+      async () => void (await Promise.all([first.stop(), second.stop(), third.stop()])),
+    );
+    const secret = ["--cluster-secret-file", "secret"];
+    const made = cli(null, first.server);
+    await made.files.writeText("secret", LIVE_SECRET);
+    expect(await made.run("token", "create", "--allow", "admin", ...secret)).toBe(0);
+    made.environment["GYRE_TOKEN"] = made.outText().trim();
+    expect(await made.run("backup", "--cluster", "b")).toBe(0);
+    let target = second;
+    const run = cli(made, (request) => {
+      if (target === third || request.target !== "/v1/cluster/backup/tokens")
+        return target.server(request);
+      target = third;
+      return Promise.reject(new TypeError("fetch failed"));
+    });
+    expect(await run.run("restore", "b", "--with-tokens", ...secret)).toBe(1);
+    expect(run.errText()).toContain("now belongs to the cluster");
   });
 
   test("keeps an add that reached a counter first", async () => {

@@ -96,6 +96,12 @@ test.each([
   expect((await world.call("GET", "/v1/kv/shop/k")).status).toBe(200);
 });
 
+test("delete --prefix does not report that there are no such keys in a successor", async () => {
+  await world.call("PUT", "/v1/kv/shop/old", { body: "v" });
+  changeAt("/v1/keys/", current, recreateNamespace);
+  expect(await platform.run("delete", "--prefix", "old", "--yes", "-n", "shop")).toBe(1);
+});
+
 test("namespace delete spares a namespace that was created again during its question", async () => {
   platform.servers.set(ORIGIN, current);
   platform.stdinIsTerminal = true;
