@@ -102,7 +102,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     import: ["kit", "bulk", "sources"],
     rebalance: ["kit", "bulk"],
     nodes: ["kit", "rebalance"],
-    operate: ["kit"],
+    operate: ["kit", "bulk"],
     backup: ["kit", "bulk", "operate"],
     bench: ["kit", "operate"],
     help: ["kit"],

@@ -81,8 +81,8 @@ export function listCommand(platform: Platform): Command {
 }
 
 /**
- * Yields at least the first `limit` keys. A cursor alone does not bind the pages to one namespace: its successor refuses
- * the cursor like an expired one, and the listing would go on there from the last key.
+ * Yields at least the first `limit` keys. A cursor alone does not bind the pages to one namespace: its successor
+ * refuses the cursor like an expired one, and the listing would go on there from the last key.
  */
 async function* listKeys(
   client: GyreClient,
