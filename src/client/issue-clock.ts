@@ -15,17 +15,22 @@ export interface IssueClock {
 
 /**
  * Of two clocks, either can be the wrong one. A time that is too early costs one request, whereas one that is too late
- * can make a write count as undated. So the earlier clock counts, until a key refuses it.
+ * can make a write count as undated. So the earlier clock counts, until a key refuses it. The time that the key names
+ * is then a third clock, and the median counts.
  */
 export function createIssueClock(world: ClientWorld): IssueClock {
   /** The cluster's time minus the monotonic time, so that a step of the client's clock does not move it. */
   let offsetMs = Number.NaN;
   let hasDate = false;
-  let takesLater = false;
+  /** Likewise, of the last refusal. */
+  let refusalOffsetMs = Number.NEGATIVE_INFINITY;
   const nowMs = (): number => {
     const ownMs = Date.now();
-    const aheadMs = Math.round(offsetMs + world.nowMs() - ownMs);
-    return (takesLater ? aheadMs : -aheadMs) > TOLERANCE_MS ? ownMs + aheadMs : ownMs;
+    const monotonicMs = world.nowMs();
+    const dateMs = offsetMs + monotonicMs;
+    const laterMs = Math.min(Math.max(ownMs, dateMs), refusalOffsetMs + monotonicMs);
+    const medianMs = Math.round(Math.max(Math.min(ownMs, dateMs), laterMs));
+    return Math.abs(medianMs - ownMs) > TOLERANCE_MS ? medianMs : ownMs;
   };
   return {
     nowMs,
@@ -42,9 +47,9 @@ export function createIssueClock(world: ClientWorld): IssueClock {
     },
     refused: ({ horizonMs }) => {
       if (!horizonMs) return;
-      takesLater ||= horizonMs > nowMs() + TOLERANCE_MS;
+      refusalOffsetMs = horizonMs - world.nowMs();
       // A browser may hide Date. The horizon is second best, because another client's clock can have moved it.
-      if (!hasDate) offsetMs = horizonMs - world.nowMs();
+      if (!hasDate) offsetMs = refusalOffsetMs;
     },
   };
 }

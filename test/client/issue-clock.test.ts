@@ -58,6 +58,16 @@ test("a horizon that another client has moved does not reach later writes", asyn
   expect(issued).toEqual([0, 120, 0]);
 });
 
+test("a client that was refused once does not follow a node that is days ahead", async () => {
+  const clocks = { cluster: 10, node: 10 };
+  const { client, issued } = sceneOf(clocks);
+  await client.add("k");
+  clocks.node = 3_000;
+  await client.get("k");
+  await client.add("k");
+  expect(issued).toEqual([0, 10, 10]);
+});
+
 test("the date of a response that may be cached is ignored", async () => {
   const cached = { date: new Date(1e12).toUTCString(), "cache-control": "max-age=60" };
   const { client, issued } = sceneOf({ cluster: 0 }, {}, cached);
