@@ -113,13 +113,14 @@ export class Ledger {
     const pool = isLent ? this.#poolForNode(retry) : this.#poolForClient(retry, home, last);
     if ("status" in pool) return pool;
     const effect = apply();
-    // Eviction must shut out the lane's earlier writes too, even if the client's clock went back.
-    const issuedMs = pool === pinned ? 0 : Math.max(retry.issuedMs ?? 0, last?.issuedMs ?? 0);
+    const { sequence, issuedMs } = retry;
+    const receipt = { sequence, digest, atMs: this.#nowMs, issuedMs: issuedMs ?? 0, effect };
     // A lane that becomes pinned leaves its dated receipt behind, which will raise the horizon.
-    pool.receipts.delete(lane);
-    if (pool.receipts.size >= this.#limits.max) this.#evictOldest(pool);
-    const { sequence } = retry;
-    pool.receipts.set(lane, { sequence, digest, atMs: this.#nowMs, issuedMs, effect });
+    this.#keep(pool, lane, pool === pinned ? { ...receipt, issuedMs: 0 } : receipt);
+    // So does a dated write in a pinned lane. A second receipt need not hold the result, which may be large.
+    if (home === pinned && issuedMs !== null && this.#canDate(issuedMs, dated.receipts.get(lane))) {
+      this.#keep(dated, lane, { ...receipt, effect: { status: "taken-and-dropped" } });
+    }
     if (effect.status === "taken") this.#boundTakenValues(effect);
     this.#isChanged = true;
     return effect;
@@ -146,6 +147,14 @@ export class Ledger {
   /** A writer whose time was ahead may have left the horizon in the future. Refused clients then send such times. */
   get #presentMs(): number {
     return Math.max(this.#nowMs, this.#pools.dated.horizonMs);
+  }
+
+  #keep(pool: Pool, lane: string, receipt: Receipt): void {
+    // Eviction must shut out the lane's earlier writes too, even if the client's clock went back.
+    const issuedMs = Math.max(receipt.issuedMs, pool.receipts.get(lane)?.issuedMs ?? 0);
+    pool.receipts.delete(lane);
+    if (pool.receipts.size >= this.#limits.max) this.#evictOldest(pool);
+    pool.receipts.set(lane, { ...receipt, issuedMs });
   }
 
   #poolForNode({ issuedMs }: RetryId): Pool | LedgerRefusal {

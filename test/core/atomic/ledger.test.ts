@@ -191,6 +191,19 @@ describe("a late copy of a dated write", () => {
     expect(key.run(first).status).toBe("receipt-dropped");
   });
 
+  test("is refused although its lane began without an issue time, and has been busy since", () => {
+    const key = new AtomicKey();
+    let last = add({ lane: "a" });
+    key.run(last);
+    for (let sequence = 1; sequence <= 60; sequence++) {
+      key.nowMs += 60_000;
+      last = add({ lane: "a", sequence, issuedMs: key.nowMs });
+      key.run(last);
+    }
+    key.nowMs += RECEIPT_LIFE_MS;
+    expect([key.run(last).status, key.text()]).toEqual(["receipt-dropped", "61"]);
+  });
+
   test("is refused after an older node has dropped its receipt", () => {
     // The ledger that such a node leaves after one add at START_MS: it has no horizon.
     const bytes = Buffer.from(
