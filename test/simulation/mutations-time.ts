@@ -96,9 +96,9 @@ const BUGS: readonly Mutation[] = [
     name: "a clock is trusted until two peers refute it",
     schedule: "atomic-beside-dead-peer",
     file: HEARD,
-    find: "if (this.#lows.length === 0) return null;",
+    find: "if (this.#samples.size === 0) return null;",
     replace:
-      "if (this.#lows.length === 0) return null; if (this.#lows.length === 1) return { passedMs: ownWallMs, startMs: ownWallMs };",
+      "if (this.#samples.size === 0) return null; if (this.#samples.size === 1) return { passedMs: ownWallMs, startMs: ownWallMs };",
   },
   {
     name: "an atomic key is written without a sample",

@@ -81,7 +81,7 @@ export class ClockWatch implements ClockGuard {
     const peerSleptMs = before === undefined ? 0 : wallAtZeroMs - before.wallAtZeroMs;
     if (sleptMs > SLEEP_MIN_MS && Math.abs(peerSleptMs - sleptMs) < SLEEP_MIN_MS) {
       this.#samples.clear();
-      this.#heard.slept(sleptMs, nowMs);
+      this.#heard.mayHaveSlept(sleptMs, ownAtZeroMs, nowMs);
       if (this.#trustedWallAtZeroMs !== null) this.#trustedWallAtZeroMs += sleptMs;
     }
     // The peer has rounded its time down.

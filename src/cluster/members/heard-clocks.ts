@@ -16,38 +16,63 @@ export interface ClockSample {
   readonly takenMs: number;
 }
 
+interface Heard extends ClockSample {
+  /** The local clock when the sample was taken, plus `sleptMs`. */
+  readonly ownMs: number;
+  /** How long the machine may have slept since. */
+  readonly sleptMs: number;
+}
+
+/** The bounds of the samples, each ascending. */
+interface Bounds {
+  readonly lows: readonly number[];
+  readonly highs: readonly number[];
+}
+
 export class HeardClocks {
-  readonly #samples = new Map<NodeId, ClockSample>();
-  /** The bounds of the samples, each ascending. */
-  #lows: readonly number[] = [];
-  #highs: readonly number[] = [];
+  readonly #samples = new Map<NodeId, Heard>();
+  /** As the samples were taken, and as they would be after a sleep. */
+  #awake: Bounds = { lows: [], highs: [] };
+  #slept: Bounds = this.#awake;
   /** When the oldest sample expires, monotonic. */
   #validUntilMs = Number.POSITIVE_INFINITY;
   /** The last time that more than half of the clocks showed. It decides an even split. */
   #majorityMs = Number.NaN;
 
   add(peer: NodeId, sample: ClockSample, ownMs: number): void {
-    this.#samples.set(peer, sample);
+    this.#samples.set(peer, { ...sample, ownMs, sleptMs: 0 });
     this.#sort(sample.takenMs);
     const { passedMs, startMs } = this.#medians(ownMs);
-    if (!isNear(passedMs, startMs)) return;
-    const near = [ownMs, ...this.#lows].filter((ms) => isNear(ms, passedMs));
-    if (2 * near.length > this.#lows.length + 1 || isNear(this.#majorityMs, passedMs)) {
-      this.#majorityMs = passedMs;
+    const isRemembered = isNear(this.#majorityMs, passedMs);
+    if (!isNear(passedMs, startMs)) {
+      // The clocks have drifted apart, and either half may be the wrong one.
+      if (isRemembered) this.#majorityMs = Number.NaN;
+      return;
+    }
+    const { lows } = this.#awake;
+    const near = [ownMs, ...lows].filter((ms) => isNear(ms, passedMs));
+    if (2 * near.length > lows.length + 1 || isRemembered) {
+      this.#majorityMs = (passedMs + startMs) / 2;
     }
   }
 
-  /** The machine has slept, so the monotonic clock has missed this much. */
-  slept(sleptMs: number, nowMs: number): void {
-    this.#samples.clear();
+  /**
+   * The local clock has jumped to `ownMs` together with a peer's. Either the machine has slept and the earlier samples
+   * are behind, or both clocks are wrong. So those samples end values as they are, and start them `sleptMs` later.
+   */
+  mayHaveSlept(sleptMs: number, ownMs: number, nowMs: number): void {
+    for (const [peer, heard] of this.#samples) {
+      if (ownMs - heard.ownMs < sleptMs / 2) continue;
+      this.#samples.set(peer, { ...heard, ownMs, sleptMs: heard.sleptMs + ownMs - heard.ownMs });
+    }
     this.#sort(nowMs);
-    this.#majorityMs += sleptMs;
+    this.#majorityMs = Number.NaN;
   }
 
   /** In ms since 1970. Null without a sample. */
   agreed(ownWallMs: number, nowMs: number): AgreedTime | null {
     if (nowMs > this.#validUntilMs) this.#sort(nowMs);
-    if (this.#lows.length === 0) return null;
+    if (this.#samples.size === 0) return null;
     const ownMs = ownWallMs - nowMs;
     const { passedMs, startMs } = this.#medians(ownMs);
     // As differences, so that rounding cannot change the local clock's own reading.
@@ -55,26 +80,17 @@ export class HeardClocks {
   }
 
   #medians(ownMs: number): AgreedTime {
-    const peers = this.#lows.length;
+    const peers = this.#samples.size;
     const [lower, upper] = [peers >> 1, (peers + 1) >> 1];
-    const passedMs = this.#ranked(lower, ownMs, this.#lows);
-    const startMs = this.#ranked(upper, ownMs, this.#highs);
-    if (isNear(passedMs, startMs)) return { passedMs, startMs };
-    if (isNear(passedMs, this.#majorityMs)) {
-      return { passedMs, startMs: this.#ranked(lower, ownMs, this.#highs) };
+    const passedMs = ranked(lower, ownMs, this.#awake, "lows");
+    const startMs = ranked(upper, ownMs, this.#slept, "highs");
+    const keepsToLower = isNear(passedMs, this.#majorityMs);
+    if (isNear(passedMs, startMs) || keepsToLower === isNear(startMs, this.#majorityMs)) {
+      return { passedMs, startMs };
     }
-    if (isNear(startMs, this.#majorityMs)) {
-      return { passedMs: this.#ranked(upper, ownMs, this.#lows), startMs };
-    }
-    return { passedMs, startMs };
-  }
-
-  /** The local clock if it may have this rank among all clocks, or else a bound of the sample that has it. */
-  #ranked(rank: number, ownMs: number, bounds: readonly number[]): number {
-    if (rank > 0 && ownMs < (this.#lows[rank - 1] as number)) return bounds[rank - 1] as number;
-    if (rank < bounds.length && ownMs > (this.#highs[rank] as number))
-      return bounds[rank] as number;
-    return ownMs;
+    return keepsToLower
+      ? { passedMs, startMs: ranked(lower, ownMs, this.#slept, "highs") }
+      : { passedMs: ranked(upper, ownMs, this.#awake, "lows"), startMs };
   }
 
   #sort(nowMs: number): void {
@@ -85,9 +101,24 @@ export class HeardClocks {
       else this.#validUntilMs = Math.min(this.#validUntilMs, untilMs);
     }
     const samples = [...this.#samples.values()];
-    this.#lows = samples.map(({ lowMs }) => lowMs).sort((a, b) => a - b);
-    this.#highs = samples.map(({ highMs }) => highMs).sort((a, b) => a - b);
+    this.#awake = boundsOf(samples, () => 0);
+    this.#slept = boundsOf(samples, ({ sleptMs }) => sleptMs);
   }
+}
+
+function boundsOf(samples: readonly Heard[], laterMs: (sample: Heard) => number): Bounds {
+  return {
+    lows: samples.map((one) => one.lowMs + laterMs(one)).sort((a, b) => a - b),
+    highs: samples.map((one) => one.highMs + laterMs(one)).sort((a, b) => a - b),
+  };
+}
+
+/** The local clock if it may have this rank among all clocks, or else a bound of the sample that has it. */
+function ranked(rank: number, ownMs: number, bounds: Bounds, side: keyof Bounds): number {
+  const { lows, highs } = bounds;
+  if (rank > 0 && ownMs < (lows[rank - 1] as number)) return bounds[side][rank - 1] as number;
+  if (rank < highs.length && ownMs > (highs[rank] as number)) return bounds[side][rank] as number;
+  return ownMs;
 }
 
 function isNear(aMs: number, bMs: number): boolean {

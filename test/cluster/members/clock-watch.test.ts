@@ -2,7 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { ClockWatch } from "../../../src/cluster/members/clock-watch.ts";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
 
-const [A, B, C] = ["a", "b", "c"].map((digit) => parseNodeId(digit.repeat(32))) as [
+const [A, B, C, D] = ["a", "b", "c", "d"].map((digit) => parseNodeId(digit.repeat(32))) as [
+  NodeId,
   NodeId,
   NodeId,
   NodeId,
@@ -256,6 +257,27 @@ describe("a jump of the local clock", () => {
     expect(node.watch.isSampled).toBe(false);
     node.respond(A, 0);
     expect([node.watch.isSampled, node.watch.agreed().passedMs]).toEqual([true, node.wallMs]);
+  });
+
+  test("together with one of four peers ends nothing early, although it looks like a sleep", () => {
+    for (const refuting of [[], [B, C, D]]) {
+      const node = new Watched();
+      for (const peer of [A, B, C, D]) node.respond(peer, 0, 0);
+      node.wallMs += HOUR_MS;
+      for (const peer of refuting) node.respond(peer, -HOUR_MS, 0);
+      node.respond(A, 0, 0);
+      expect(node.watch.agreed().passedMs - node.wallMs).toBe(-HOUR_MS);
+    }
+  });
+
+  test("that was a sleep starts nothing early, and ends values on time once most peers have responded", () => {
+    const node = new Watched();
+    for (const peer of [A, B, C, D]) node.respond(peer, 0, 0);
+    node.wallMs += HOUR_MS;
+    node.respond(A, 0, 0);
+    expect(node.watch.agreed().startMs).toBe(node.wallMs);
+    node.respond(B, 0, 0);
+    expect(node.watch.agreed()).toEqual({ passedMs: node.wallMs, startMs: node.wallMs });
   });
 
   test("counts for reaping after an hour, however many follow it", () => {

@@ -69,6 +69,19 @@ describe("the agreed time", () => {
     }
   });
 
+  test("does not follow one of two clocks that drifts away", () => {
+    for (const stepMs of [-4_000, -100, 100, 4_000]) {
+      for (const isOwn of [false, true]) {
+        const clocks = new HeardClocks();
+        for (let errorMs = 0; Math.abs(errorMs) <= 60_000; errorMs += stepMs) {
+          const [ownMs, peerMs] = isOwn ? [errorMs, 0] : [0, errorMs];
+          const [passedMs = 1, startMs = -1] = errorsOf(hear(clocks, ownMs, [peerMs]), ownMs) ?? [];
+          expect([errorMs, passedMs <= 0, startMs >= 0]).toEqual([errorMs, true, true]);
+        }
+      }
+    }
+  });
+
   test("does not remember a median that no majority has shown", () => {
     const clocks = new HeardClocks();
     hear(clocks, HOUR_MS, [0, 2 * HOUR_MS]);
