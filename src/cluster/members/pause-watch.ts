@@ -8,7 +8,7 @@ import { SUSPICION_TICK_MS } from "./cluster-limits.ts";
  * The longest that a request waits for a catch-up; an isolated node then continues with what it has. Above
  * SETTINGS_PATIENCE_MS, so that a layout whose settings never arrive is still adopted in time.
  */
-const CATCH_UP_MAX_MS = 1_500;
+export const CATCH_UP_MAX_MS = 1_500;
 
 /**
  * Shorter pauses do not set `isBehind`. A revocation takes up to two seconds to reach all nodes anyway, and a busy

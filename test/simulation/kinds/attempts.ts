@@ -1,4 +1,5 @@
 /** Sends single HTTP requests to nodes, and hands over the responses in an order that is the same on every runtime. */
+import { CATCH_UP_MAX_MS } from "../../../src/cluster/members/pause-watch.ts";
 import { urlOf } from "../client-call.ts";
 import type { KeyState } from "../key-state.ts";
 import type { SimProcess } from "../sim-process.ts";
@@ -26,8 +27,8 @@ export interface Reply {
   };
 }
 
-/** A node must respond within this time after its own deadline. */
-const GRACE_MS = 1_000;
+/** A node must respond within this time after its own deadline, which starts after a paused node's catch-up. */
+const GRACE_MS = CATCH_UP_MAX_MS + 1;
 
 export class Attempts {
   readonly #world: World;

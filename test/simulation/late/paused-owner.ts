@@ -22,6 +22,8 @@ export async function staysAvailableBesidePausedOwner(
   const random = streamOf(world.options.seed, "trials");
   const key = random.pick([...world.kinds.atomic.keys()]);
   if (key.owners.length < 3) return;
+  // A write waits for its key's running round, whose messages an earlier fault may have lost.
+  await world.clock.runUntil(() => workload.open === 0, 20_000, "the earlier requests end");
   await untilSure(world, key);
   world.count("atomic availability checked");
   const paused = world.node(random.pick(key.owners));
@@ -44,6 +46,8 @@ export async function staysAvailableBesidePausedOwner(
     paused.process?.stall(forMs);
     await keepBusy(forMs, STEP_MS);
   }
+  // The last requests may not have started yet.
+  await world.clock.run(world.nowMs + TOGETHER_MS);
   await world.clock.runUntil(() => workload.open === 0, 20_000, "the gets and adds end");
 }
 
