@@ -16,9 +16,6 @@ export interface SecondaryStorage {
   delete(key: string): Promise<void>;
 }
 
-/** better-auth's list of a user's sessions. It revokes only the sessions that it finds there. */
-const SESSION_LIST = "active-sessions-";
-
 /** Needs an atomic namespace. The default prefix is `auth:`. @throws TypeError for wrong options. */
 export function createSecondaryStorage(options: SecondaryStorageOptions): SecondaryStorage {
   const keys = new AtomicKeyspace(options, {
@@ -33,7 +30,7 @@ export function createSecondaryStorage(options: SecondaryStorageOptions): Second
     set: async (key, value, ttl) => {
       await keys.set({ key, value, ttlMs: ttlMsOfSeconds(ttl) }).catch(async (error) => {
         // better-auth only logs a failure to update the user in a session, which would then keep its old role.
-        if (!String(key).startsWith(SESSION_LIST)) await keys.discard(key);
+        if (isSession(value)) await keys.discard(key);
         throw error;
       });
     },
@@ -41,4 +38,14 @@ export function createSecondaryStorage(options: SecondaryStorageOptions): Second
       await keys.delete(key);
     },
   };
+}
+
+/** Only a session is safe to lose. Other values record revocations, or are the only copy, such as of an API key. */
+function isSession(value: string): boolean {
+  try {
+    const { session, user } = JSON.parse(value);
+    return Boolean(session && user);
+  } catch {
+    return false;
+  }
 }

@@ -173,20 +173,27 @@ describe("a large value", () => {
 });
 
 describe("a failed write", () => {
-  claim("ends a session of better-auth, but keeps its list of sessions", async (cluster) => {
+  claim("ends a session of better-auth, but keeps its other values", async (cluster) => {
     const client = cluster.client(0, { endpoints: "http://node:1", retries: 0 });
     const storage = createSecondaryStorage({ client });
-    for (const key of ["refused", "broken", "active-sessions-1"])
-      await storage.set(key, "admin", 60);
-    for (const key of ["refused", "active-sessions-1"])
-      expect(await reasonOf(storage.set(key, TOO_LARGE, 60))).toBeInstanceOf(RangeError);
-    interject(client, /^PUT/, crash);
-    await reasonOf(storage.set("broken", "user", 60));
-    expect(await Promise.all(["refused", "broken", "active-sessions-1"].map(storage.get))).toEqual([
-      null,
-      null,
-      "admin",
-    ]);
+    const sessionOf = (image: string) => JSON.stringify({ session: {}, user: { image } });
+    const values = {
+      session: sessionOf(""),
+      "active-sessions-1": '[{"token":"session"}]',
+      "revoked-sessions-before-1": "1700000000000",
+      "api-key:1": '{"id":"1"}',
+      text: "no JSON",
+    };
+    for (const [key, value] of Object.entries(values)) {
+      await storage.set(key, "old", 60);
+      interject(client, /^PUT/, crash);
+      await reasonOf(storage.set(key, value, 60));
+      expect([key, await storage.get(key)]).toEqual([key, key === "session" ? null : "old"]);
+    }
+    await storage.set("refused", sessionOf(""), 60);
+    const refusal = await reasonOf(storage.set("refused", sessionOf(TOO_LARGE), 60));
+    expect(refusal).toBeInstanceOf(RangeError);
+    expect(await storage.get("refused")).toBeNull();
   });
 
   claim("ends a session of express-session that has become too large", async (cluster) => {
