@@ -13,7 +13,7 @@ export type DriverOptions = KeyspaceOptions & {
   readonly ttl?: number | undefined;
   /**
    * Stores values above 64 KiB in an atomic namespace too. Off by default, because earlier releases of the driver
-   * would read such an item as empty.
+   * would return a wrong value for a raw item.
    */
   readonly largeValues?: boolean | undefined;
   /** Called if a watch ends for good, as when its token is revoked, or a listener throws. Default: console.error. */
@@ -71,6 +71,8 @@ export function createDriver(options: DriverOptions): Driver {
     key,
     value,
     ttlMs: ttlMsOfSeconds(given?.ttl) ?? defaultTtlMs,
+    // unstorage parses a text, and takes null for a miss.
+    placeholder: typeof value === "string" ? "null" : undefined,
     contentType:
       typeof value !== "string" && looksEncoded(toBytes(value)) ? LITERAL_TYPE : undefined,
   });

@@ -128,3 +128,18 @@ describe("a watch", () => {
     expect(told).toEqual(["second a"]);
   });
 });
+
+claim(
+  "a large text is null to a released driver, which unstorage takes for a miss",
+  async (cluster) => {
+    const client = cluster.client();
+    const driver = createDriver({ client, prefix: "old:", largeValues: true });
+    const value = "x".repeat(70_000);
+    await driver.setItem("one", value);
+    await driver.setItems([{ key: "many", value }]);
+    for (const key of ["one", "many"]) {
+      expect(await client.getText(`old:${key}`)).toBe("null");
+      expect(await driver.getItem(key)).toBe(value);
+    }
+  },
+);

@@ -1,6 +1,6 @@
 /**
  * The format of a value that is too large for one atomic key (decision 0074). It is cut into immutable chunks, and its
- * own key holds a manifest as metadata, and no content:
+ * own key holds a manifest as metadata, and at most a placeholder as content:
  *
  *   manifest       = {"gyre-chunks-v1": {"id": id, "bytes": length}}
  *   id             = hex12(ms since 1970) hex44(random)

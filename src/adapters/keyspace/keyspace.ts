@@ -44,6 +44,7 @@ export interface Entry {
   /** Zero or less deletes the key. Undefined leaves the expiry to the namespace's default. */
   readonly ttlMs: number | undefined;
   readonly contentType?: string | undefined;
+  readonly placeholder?: Write["placeholder"];
 }
 
 /** A "key" is the host's, and a "name" is what Gyre stores it under. Methods reject with the client's errors. */
@@ -228,14 +229,14 @@ export class Keyspace {
 
 /** Undefined if the entry deletes its key. */
 function writeOf(name: string, entry: Entry): Write | undefined {
-  const { key, value, ttlMs } = entry;
+  const { key, value, ttlMs, placeholder } = entry;
   if (isOver(ttlMs)) return undefined;
   const contentType = typeof value === "string" ? TEXT_TYPE : entry.contentType;
   const options = {
     ...(contentType !== undefined && { contentType }),
     ...(ttlMs !== undefined && { ttl: ttlOption(ttlMs) }),
   };
-  return { name, key, content: toBytes(value), options };
+  return { name, key, content: toBytes(value), options, placeholder };
 }
 
 /** Keeps a leading byte order mark, which is part of the host's value. */

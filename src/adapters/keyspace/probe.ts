@@ -2,6 +2,7 @@
 import type { Requester } from "../../client/request.ts";
 import { readGetResponse } from "../../client/responses.ts";
 import { keyPath, withQuery } from "../../client/wire.ts";
+import { manifestIn } from "./chunks.ts";
 import type { Connection } from "./connection.ts";
 
 export interface Stat {
@@ -12,8 +13,8 @@ export interface Stat {
 }
 
 /**
- * Not HEAD, whose 404 cannot tell a missing key from a missing namespace. Returns `unknown` for an empty value, which
- * may be a manifest, and if a browser hides the header with the size.
+ * Not HEAD, whose 404 cannot tell a missing key from a missing namespace. Returns `unknown` for a manifest, an empty
+ * value, and if a browser hides the header with the size.
  */
 export async function probe(
   { client, namespace }: Connection,
@@ -35,5 +36,6 @@ export async function probe(
     response.status === 206
       ? Number(response.headers.get("content-range")?.split("/")[1])
       : response.body.length;
-  return size > 0 ? { size, expires: got.value.expires } : "unknown";
+  const { metadata, expires } = got.value;
+  return size > 0 && !manifestIn(metadata) ? { size, expires } : "unknown";
 }

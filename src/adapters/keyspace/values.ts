@@ -4,7 +4,7 @@
  */
 import { fetchNamespace } from "../../client/namespaces.ts";
 import type { GyreValue, PutOptions } from "../../client/types.ts";
-import type { Bytes } from "../../client/wire.ts";
+import { type Bytes, toBytes } from "../../client/wire.ts";
 import {
   ATOMIC_BYTES_MAX,
   CHUNKED_BYTES_MAX,
@@ -31,6 +31,8 @@ export interface Write {
   readonly key: string;
   readonly content: Bytes;
   readonly options: { readonly ttl?: number; readonly contentType?: string };
+  /** What a released adapter reads instead of a large value. Default: nothing. */
+  readonly placeholder?: string | undefined;
   /** A missing key stays missing. */
   readonly onlyIfPresent?: boolean;
 }
@@ -143,8 +145,8 @@ export class Values {
 
   /** Conditional on what it has read, so that each of several concurrent writers knows which chunks it replaced. */
   async #switch(write: Write, manifest: Manifest, ttl: number): Promise<boolean> {
-    const { name, key, onlyIfPresent } = write;
-    const value = wrap(name, key, new Uint8Array(0));
+    const { name, key, onlyIfPresent, placeholder = "" } = write;
+    const value = wrap(name, key, toBytes(placeholder));
     const options = { ...write.options, ttl, metadata: metadataOf(manifest) };
     const put = (condition: PutOptions) =>
       this.replacing([name], () => this.#put(name, value, { ...options, ...condition }));
