@@ -76,6 +76,10 @@ claim("a count that has lost its expiry gets one again", async () => {
   }
   await client.add("negative", -1);
   expect((await exact("fixed", 2, 1).limit("negative")).remaining).toBe(1);
+  await client.add("unseen", 1);
+  expect(await exact("fixed", 3, 1).limit("unseen")).toMatchObject({ remaining: 1 });
+  await cluster.sleep(1_100);
+  expect(await client.getText("unseen")).toBeUndefined();
 });
 
 for (const short of EXACT) {
@@ -130,6 +134,43 @@ claim("a fixed window takes one add for each request after the first", async () 
   client.sent.length = 0;
   for (const _ of [1, 2]) await limiter.limit("cheap");
   expect(client.sent.map(({ method }) => method)).toEqual(["POST", "POST"]);
+});
+
+claim("a new limiter decides in one round trip while the window lasts", async () => {
+  const { resetMs } = await exact("fixed", 2, 11).limit("worker");
+  for (const allowed of [true, false]) {
+    const client = cluster.client();
+    let sentBeforeResponse = 0;
+    client.intercept = (_request, deliver) =>
+      deliver().finally(() => {
+        sentBeforeResponse ||= client.sent.length;
+      });
+    const result = await exact("fixed", 2, 11, client).limit("worker");
+    expect(result).toEqual({ allowed, remaining: 0, resetMs, limit: 2 });
+    expect([client.sent.length, sentBeforeResponse]).toEqual([3, 3]);
+  }
+});
+
+claim("new limiters add to another window's count only once, and take that back", async () => {
+  await exact("fixed", 5, 3601).limit("guessed");
+  const client = cluster.client();
+  await warningsOf(async () => {
+    for (const remaining of [3, 1])
+      expect(await exact("fixed", 5, 61, client).limit("guessed", { cost: 2 })).toMatchObject({
+        remaining,
+      });
+  });
+  const adds = client.sent.flatMap(({ target }) => /guessed\?add=(-?\d)/.exec(target)?.[1] ?? []);
+  expect([adds, await client.getText("guessed")]).toEqual([["2", "-2"], "1"]);
+});
+
+claim("a fixed window shares the count of a released limiter, which has no name", async () => {
+  const client = cluster.client();
+  const releasedLimit = () => client.add("mixed", 1, { max: 4, ttl: 12 });
+  const { expires } = await releasedLimit();
+  const resetMs = Math.round(Number(expires) * 1000);
+  expect(await exact("fixed", 4, 12).limit("mixed")).toMatchObject({ remaining: 2, resetMs });
+  expect((await releasedLimit()).value).toBe(3);
 });
 
 claim("a fixed window that is shorter than a round trip allows requests", async () => {

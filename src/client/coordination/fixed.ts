@@ -1,6 +1,6 @@
 /** An exact fixed window: a number that expires with the window, changed by bounded adds. */
 import { GyreError } from "../errors.ts";
-import type { GyreClient, GyreValue } from "../types.ts";
+import type { AddOptions, GyreClient, GyreValue } from "../types.ts";
 import type { Algorithm, Call, Decision } from "./algorithm.ts";
 import { isConflict, msOf } from "./keys.ts";
 import { type Window, WindowKeys } from "./window-keys.ts";
@@ -11,6 +11,12 @@ interface Count {
   readonly used: number;
   /** Undefined if there is no window, or it has just begun. */
   readonly resetMs: number | undefined;
+}
+
+interface Beginning {
+  readonly count: Omit<Count, "used">;
+  /** Of an add to that count, if one was made. */
+  readonly decision?: Decision | undefined;
 }
 
 /** A window that is shorter than a round trip ends before each add. The last attempt lets the add begin one. */
@@ -28,15 +34,15 @@ export class FixedWindow implements Algorithm {
   }
 
   async limit(key: string, cost: number, call: Call): Promise<Decision> {
-    const recalledMs = this.#keys.recall(key);
-    let count: Omit<Count, "used"> | undefined =
-      recalledMs === undefined ? undefined : { at: key, resetMs: recalledMs };
+    let { count, decision } = await this.#begin(key, cost, call);
     for (let attempt = 1; ; attempt++) {
       const isLast = attempt === ATTEMPTS_MAX;
-      const { at, resetMs } = count ?? (await this.#open(key, call, true));
-      const decision = await this.#add(at, cost, call, isLast);
-      count = undefined;
-      if (decision === undefined) continue;
+      const { at, resetMs } = count;
+      decision ??= await this.#add(at, cost, call, isLast ? {} : { ifMatch: "*" });
+      if (decision === undefined) {
+        count = await this.#open(key, call, true);
+        continue;
+      }
       const ends = Number.isFinite(decision.resetMs);
       const isExpected = ends && (resetMs ?? decision.resetMs) === decision.resetMs;
       this.#keys.remember(key, isExpected && at === key ? decision.resetMs : 0);
@@ -48,7 +54,24 @@ export class FixedWindow implements Algorithm {
         return ends ? decision : { ...decision, resetMs: endMs };
       }
       if (decision.allowed) await this.#subtract(at, cost, call);
+      decision = undefined;
     }
+  }
+
+  /**
+   * Finds the count. Most keys hold it themselves, so the add goes out beside the reads that check this, and has
+   * decided if they agree. Another window's count is too high until the add is taken back.
+   */
+  async #begin(key: string, cost: number, call: Call): Promise<Beginning> {
+    const resetMs = this.#keys.recall(key);
+    if (resetMs !== undefined) return { count: { at: key, resetMs } };
+    if (this.#keys.wasDisplaced) return { count: await this.#open(key, call, true) };
+    // A negative count must be mended first.
+    const added = this.#add(key, cost, call, { ifMatch: "*", min: cost });
+    const [decision, count] = await Promise.all([added, this.#open(key, call, true, added)]);
+    if (count.at === key) return { count, decision };
+    if (decision?.allowed) await this.#subtract(key, cost, call);
+    return { count };
   }
 
   async peek(key: string, cost: number, call: Call): Promise<Decision> {
@@ -73,7 +96,7 @@ export class FixedWindow implements Algorithm {
   }
 
   /** Reads the count, and gives it an expiry if it has none. With `begins`, a missing one is created. */
-  async #open(key: string, call: Call, begins = false): Promise<Count> {
+  async #open(key: string, call: Call, begins = false, proof?: Promise<unknown>): Promise<Count> {
     let [used, expires] = [0, null as number | null];
     const mend = (value: GyreValue | undefined): string | undefined => {
       [used, expires] = value === undefined ? [0, null] : [numberIn(value), value.expires];
@@ -85,26 +108,31 @@ export class FixedWindow implements Algorithm {
       used = Math.max(0, used);
       return String(used);
     };
-    const at = await this.#keys.update(key, mend, call);
+    const at = await this.#keys.update(key, mend, call, proof);
     return { at, used, resetMs: expires === null ? undefined : msOf(expires) };
   }
 
-  /** Undefined if the count is gone, unless `isLast`. */
-  async #add(at: string, cost: number, call: Call, isLast: boolean): Promise<Decision | undefined> {
+  /** Undefined if `condition` fails, or the count is gone. Without one, the add may create the count. */
+  async #add(
+    at: string,
+    cost: number,
+    call: Call,
+    condition: Pick<AddOptions, "ifMatch" | "min">,
+  ): Promise<Decision | undefined> {
     const { limit: max, windowMs } = this.#window;
-    const options = { ...call(), max, ttl: windowMs / 1000, ifMatch: isLast ? undefined : "*" };
+    const options = { ...call(), ...condition, max, ttl: windowMs / 1000 };
     try {
       const { value, expires } = await this.#client.add(at, cost, options);
       return { allowed: true, remaining: max - value, resetMs: msOf(expires) };
     } catch (error) {
       if (!(error instanceof GyreError)) throw error;
       const { reason, value, expiresAtMs = Number.POSITIVE_INFINITY } = error.problem;
-      if (reason === "out_of_range") {
+      if (reason === "out_of_range" && Number(value) + cost > max) {
         const remaining = Math.max(0, max - Number(value));
         return { allowed: false, remaining, resetMs: Number(expiresAtMs) };
       }
       const isGone = error.status === 412 || error.code === "not_a_number";
-      if (isGone && !isLast && !error.indeterminate) return undefined;
+      if (isGone && condition.ifMatch && !error.indeterminate) return undefined;
       throw error;
     }
   }

@@ -24,6 +24,11 @@ const LOG_SLACK_MS = 5_000;
 const CLOCK_SLACK_MS = 60_000;
 /** A key that is forgotten costs its next call more gets. */
 const REMEMBERED_MAX = 10_000;
+/** Bounds the memory, in case a program computes its windows. */
+const DISPLACED_MAX = 1_000;
+
+/** The names of the windows that have needed a side key. It outlives a limiter that is made for one request. */
+const displaced = new Set<string>();
 
 export class WindowKeys {
   readonly #client: GyreClient;
@@ -39,6 +44,11 @@ export class WindowKeys {
     this.#name = `${window.algorithm}-${window.windowMs}`;
   }
 
+  /** Whether a limiter of this process with this window has found another window on a key. */
+  get wasDisplaced(): boolean {
+    return displaced.has(this.#name) || displaced.size === DISPLACED_MAX;
+  }
+
   remember(key: string, untilMs: number): void {
     this.#remembered.delete(key);
     if (this.#remembered.set(key, untilMs).size > REMEMBERED_MAX)
@@ -51,12 +61,15 @@ export class WindowKeys {
     return untilMs > this.#window.nowMs() ? untilMs : undefined;
   }
 
-  /** Changes this window's value by compare-and-swap. A write begins a new lifetime. Returns the key that has it. */
-  async update(key: string, change: Change, call: Call): Promise<string> {
+  /**
+   * Changes this window's value by compare-and-swap. A write begins a new lifetime. Returns the key that has it.
+   * `proof` is a request under way that only an atomic namespace accepts, which saves looking up the kind.
+   */
+  async update(key: string, change: Change, call: Call, proof?: Promise<unknown>): Promise<string> {
     const sideKey = sideKeyOf(key, this.#name);
     const readSide = () => read(this.#client, sideKey, call());
     // These run beside the first get.
-    const checked = this.#checkKind(call);
+    const checked = proof ?? this.#checkKind(call);
     let early = this.recall(key) === undefined ? readSide() : undefined;
     for (const promise of [checked, early]) promise?.catch(() => undefined);
     let isDisplaced = false;
@@ -74,6 +87,7 @@ export class WindowKeys {
     await this.#update(key, changeUnlessDisplaced, call);
     if (!isDisplaced || sideKey === undefined) return key;
     this.#remembered.delete(key);
+    if (!this.wasDisplaced) displaced.add(this.#name);
     await this.#update(sideKey, change, call);
     return sideKey;
   }
