@@ -70,8 +70,10 @@ export class Gossip {
 
   /** Starts one round of exchanges without waiting, so that a slow peer does not delay the others. */
   round(): number {
-    const { env, own, intervalMs } = this.#parts;
+    const { env, own, clocks, intervalMs } = this.#parts;
     own(true);
+    // An idle node that hears no peer must also notice a jump of its clock when it happens, not at the next request.
+    clocks.wallMs();
     this.#rounds++;
     const nowMs = env.clock.monotonicMs();
     const full = nowMs >= this.#nextFullMs;
