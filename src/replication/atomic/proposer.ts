@@ -121,7 +121,8 @@ export class Proposer {
     r.counters.atomicPrepares++;
     const round = await this.#ask(this.#queue, route, promiseRecord(term), {
       knownBallot: ballotOf(own),
-      isThrifty: this.#setbacks === 0,
+      // While two rivals wait for a paused owner, each one's promise to itself would refuse the other, again and again.
+      isThrifty: this.#setbacks === 0 && !this.#host.terms.isContended(this.#key),
       choiceOf: ({ before }) => (before < term ? term : null),
     });
     if (round.status !== "won") return round;

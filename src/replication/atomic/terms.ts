@@ -37,9 +37,14 @@ export class Terms {
 
   /** No other owner seems to be writing. A lost round shows that one is, even if its stamps look old. */
   isCold(key: Key, row: CausalRecord | null): boolean {
-    const { clock, env } = this.#r;
-    const outvotedMs = this.#outvotedMs.get(key.id) ?? Number.NEGATIVE_INFINITY;
-    if (env.clock.monotonicMs() - outvotedMs <= ATOMIC_COLD_MS) return false;
+    if (this.isContended(key)) return false;
+    const { clock } = this.#r;
     return row === null || clock.nowForExpiryMs() - termOf(newestStamp(row)) > ATOMIC_COLD_MS;
+  }
+
+  /** This node was outvoted lately. */
+  isContended(key: Key): boolean {
+    const outvotedMs = this.#outvotedMs.get(key.id) ?? Number.NEGATIVE_INFINITY;
+    return this.#r.env.clock.monotonicMs() - outvotedMs <= ATOMIC_COLD_MS;
   }
 }

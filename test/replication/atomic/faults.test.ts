@@ -109,6 +109,19 @@ describe("one faulty owner stops nothing", () => {
     }
   });
 
+  test("an owner that was outvoted does not wait for the nearest one again", async () => {
+    const c = new AtomicCluster();
+    const [first, second, nearest] = c.order;
+    c.drop = (_from, to) => (to === c.node(nearest).id ? "silence" : "deliver");
+    const earlier = c.begin(first);
+    await c.pass(10);
+    await c.settle(Promise.all([earlier, c.begin(second)]));
+    expect(c.total("atomicRoundsLost")).toBe(1);
+    // The lost round ends after 150 ms. Waiting for the nearest owner would add 40 ms, in which a rival can cut in.
+    expect(c.clock.monotonicMs()).toBeLessThan(150 + 40);
+    expect(await c.text(second)).toBe("2");
+  });
+
   test("the writer's disk is full; if all are, the write is refused and gets go on", async () => {
     const c = new AtomicCluster();
     const [first, second, third] = c.order;
