@@ -1,13 +1,15 @@
 /** Implements GyreClient.batch. */
 import { wrongType } from "./checks.ts";
-import { type Defaults, neededKind } from "./defaults.ts";
+import type { Defaults } from "./defaults.ts";
 import { type GyreError, isClientError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
+import { limitsOf, pick } from "./inherited.ts";
 import { inNamespace } from "./namespaces.ts";
-import { batchRequest } from "./posts.ts";
 import { mayBeExecuted, type Requester } from "./request.ts";
 import { readBatch, resultOf } from "./responses.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "./types.ts";
+import type { Outgoing } from "./upload.ts";
+import { JSON_TYPE, namespacePath, withQuery } from "./wire.ts";
 import { REDATES_MAX } from "./write-ids.ts";
 import { wireOperation } from "./writes.ts";
 
@@ -34,7 +36,7 @@ export async function runBatch(
       ...(issuedMs && { timeoutMs: leftMs() }),
     };
     const sent = needsId ? ids.send(sender, namespace, request, issuedMs) : sender.send(request);
-    return inNamespace(sent, neededKind(defaults, namespace, request));
+    return inNamespace(sent, defaults.kindOf(namespace, request.isChange));
   };
   const response = await send(operations);
   const results = readBatch(response, numbers, operations);
@@ -64,6 +66,30 @@ export async function runBatch(
     }
   }
   return results;
+}
+
+/** REQUIRES: the operations are in their wire form. */
+function batchRequest(
+  namespace: string,
+  operations: readonly BatchOperation[],
+  options: BatchOptions,
+): Outgoing {
+  const isGet = operations.every(({ op }) => op === "get");
+  return {
+    method: "POST",
+    target: withQuery(
+      namespacePath("batch", namespace),
+      pick(options, "consistency", "conflict", "sloppy"),
+    ),
+    headers: { "content-type": JSON_TYPE, accept: JSON_TYPE },
+    body: JSON.stringify({ ops: operations }),
+    repeatable: isGet,
+    isGet,
+    isChange: operations.some(({ op }) => ["add", "touch", "take"].includes(op)),
+    accept: [200],
+    subject: { namespace, keys: operations.map(({ key }) => key) },
+    ...limitsOf(options),
+  };
 }
 
 /**

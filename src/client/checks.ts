@@ -39,6 +39,10 @@ export function checkFunction(name: string, value: unknown): void {
   if (typeof value !== "function") throw wrongType(name, value, "a function");
 }
 
+export function checkString(name: string, value: unknown): void {
+  if (typeof value !== "string") throw wrongType(name, value, "a string");
+}
+
 /** Undefined passes. */
 export function checkType(name: string, value: unknown, type: "string" | "number"): void {
   if (value !== undefined && (typeof value !== type || Number.isNaN(value)))
@@ -81,10 +85,8 @@ export function checkDelete(options: unknown): void {
 
 export function checkList(options: unknown): void {
   const given = fieldsOf(options, '{ prefix: "cache:" }');
-  for (const name of ["prefix", "start", "end"]) {
-    const bound = given[name];
-    if (typeof bound === "object") throw wrongType(name, bound, "a string");
-  }
+  for (const name of ["prefix", "start", "end"])
+    if (typeof given[name] === "object") checkString(name, given[name]);
   if (given["prefix"] === undefined) refuse(given, FILTER, "*");
 }
 

@@ -48,14 +48,15 @@ export function createClient(options: ClientOptions): GyreClient {
   const requester = create(transport);
   const namespace = options.namespace ?? "default";
   const ids = new WriteIds(requester, clock);
-  if (options.atomic) ids.atomic.add(namespace);
+  const { atomic } = options;
+  if (atomic) ids.atomic.add(namespace);
   return new Client(requester, {
+    ...transport,
     namespace,
-    transport,
     ids,
     numbers: options.numbers ?? "value",
     hasTimeout: options.timeoutMs !== undefined,
-    atomic: options.atomic,
+    kindOf: (name, isChange) => (isChange || (atomic && name === namespace) ? "atomic" : "plain"),
     pacer: requester,
     written: new WrittenKeys(),
   });
@@ -74,6 +75,6 @@ function systemWorld(): ClientWorld {
         const stopSignal = onAbort(signal, () => clearTimeout(timer));
       }),
     timeout: (delayMs) => AbortSignal.timeout(Math.min(delayMs, TIMEOUT_MS_MAX)),
-    chance: () => (crypto.getRandomValues(new Uint32Array(1))[0] ?? 0) / 2 ** 32,
+    chance: Math.random,
   };
 }

@@ -1,6 +1,6 @@
 import { GyreError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
-import { withInherited } from "./inherited.ts";
+import { pick, withInherited } from "./inherited.ts";
 import type { BatchResult, GyreValue, Resolver } from "./types.ts";
 import { type Bytes, fromBase64, fromUtf8, toBytes } from "./wire.ts";
 
@@ -38,10 +38,10 @@ export class Result extends Content implements BatchResult {
   declare readonly error?: Readonly<Record<string, unknown>>;
   readonly #origin: Origin;
 
-  constructor(fields: Fields<BatchResult>, { headers, endpoint }: Origin) {
+  constructor(fields: Fields<BatchResult>, origin: Origin) {
     super();
     Object.assign(this, fields);
-    this.#origin = { headers, endpoint };
+    this.#origin = pick(origin, "headers", "endpoint");
   }
 
   get bytes(): Bytes {

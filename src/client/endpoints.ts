@@ -37,7 +37,7 @@ export function createEndpoints(addresses: readonly string[], nowMs: () => numbe
       const now = nowMs();
       const lengthOf = (endpoint: string): number => coolDowns.get(endpoint)?.lengthMs ?? 0;
       const isCooling = (endpoint: string): boolean => {
-        const endMs = coolDowns.get(endpoint)?.endMs ?? Number.NEGATIVE_INFINITY;
+        const endMs = coolDowns.get(endpoint)?.endMs ?? now;
         return now < endMs + (repeatable ? 0 : lengthOf(endpoint));
       };
       // If all have failed, prefer a server that failed once to one that has been down for long.
@@ -60,20 +60,13 @@ export function createEndpoints(addresses: readonly string[], nowMs: () => numbe
 }
 
 function parseEndpoint(address: string): string {
-  let url: URL | undefined;
   try {
-    url = new URL(address);
+    const { protocol, search, origin, pathname } = new URL(address);
+    if (/^https?:$/.test(protocol) && !search) return origin + pathname.replace(/\/+$/, "");
   } catch {
     // Refused below. Not every runtime has URL.canParse.
   }
-  if (
-    url === undefined ||
-    (url.protocol !== "http:" && url.protocol !== "https:") ||
-    url.search !== ""
-  ) {
-    throw cannotUse(
-      `the endpoint ${JSON.stringify(address)}, want a URL such as http://127.0.0.1:7070`,
-    );
-  }
-  return url.origin + url.pathname.replace(/\/+$/, "");
+  throw cannotUse(
+    `the endpoint ${JSON.stringify(address)}, want a URL such as http://127.0.0.1:7070`,
+  );
 }

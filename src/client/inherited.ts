@@ -1,3 +1,7 @@
+import type { CallOptions } from "./types.ts";
+
+type Limits = Pick<CallOptions, "timeoutMs" | "signal">;
+
 /**
  * A copy of options that can be spread. A spread alone would lose those of a prototype, and the getters and methods of
  * a class. With `names`, separated by spaces, only these are inherited.
@@ -12,4 +16,14 @@ export function withInherited<T extends object>(options: T, names?: string): T {
         copy[name] = typeof value === "function" ? value.bind(options) : value;
     }
   return copy;
+}
+
+/** These options, also if they are inherited. Absent ones are undefined. */
+export function pick<T, Name extends keyof T>(options: T, ...names: Name[]): Pick<T, Name> {
+  return Object.fromEntries(names.map((name) => [name, options[name]])) as Pick<T, Name>;
+}
+
+/** The options that end a request early. */
+export function limitsOf(options: Limits): Limits {
+  return pick(options, "timeoutMs", "signal");
 }

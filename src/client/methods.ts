@@ -2,12 +2,11 @@
 
 import { runBatch } from "./batch.ts";
 import { checkDelete, checkFunction, checkList, checkWrite, wrongType } from "./checks.ts";
-import { type Defaults, neededKind } from "./defaults.ts";
+import type { Defaults } from "./defaults.ts";
 import type { HttpResponse } from "./http.ts";
-import { withInherited } from "./inherited.ts";
+import { limitsOf, pick, withInherited } from "./inherited.ts";
 import { inNamespace, makeNamespace } from "./namespaces.ts";
 import { listRequest, pagesOf } from "./pages.ts";
-import { type ChangeQuery, changeRequest } from "./posts.ts";
 import type { Requester } from "./request.ts";
 import {
   liveValues,
@@ -56,23 +55,28 @@ import { BYTES, json, type Updater, updateKey } from "./update.ts";
 import { isStream, type Outgoing, Upload } from "./upload.ts";
 import { openMirror } from "./watch/mirror.ts";
 import type { MirrorOptions, OpenMirror, WatchEvent, WatchOptions } from "./watch/types.ts";
-import { type WatchContext, watch } from "./watch/watch.ts";
+import { watch } from "./watch/watch.ts";
 import {
   type ByteStream,
   type Bytes,
   encodeMetadata,
   hasTag,
+  JSON_TYPE,
   keyPath,
   toBytes,
   withQuery,
 } from "./wire.ts";
-import { longTimeoutMs, writeHeaders } from "./writes.ts";
+import { type ChangeQuery, longTimeoutMs, writeHeaders } from "./writes.ts";
 
 interface GetMode {
   readonly ifNoneMatch?: string | undefined;
   readonly streamed?: true;
-  readonly forUpdate?: true;
+  readonly forUpdate?: true | undefined;
 }
+
+type Query = Parameters<typeof withQuery>[1];
+/** What differs between the requests on a key. */
+type KeyRequest = Omit<Outgoing, "target" | "subject" | "repeatable"> & Pick<GetMode, "forUpdate">;
 
 export class Client implements GyreClient {
   readonly namespace: string;
@@ -82,7 +86,7 @@ export class Client implements GyreClient {
 
   constructor(requester: Requester, defaults: Defaults) {
     this.namespace = defaults.namespace;
-    this.timeoutMs = defaults.transport.timeoutMs;
+    this.timeoutMs = defaults.timeoutMs;
     this.#requester = requester;
     this.#defaults = defaults;
   }
@@ -92,7 +96,7 @@ export class Client implements GyreClient {
   }
 
   session(token?: string): GyreSession {
-    return new Session(this.#requester, this.#defaults, token ?? null);
+    return new Session(this.#defaults, token ?? null);
   }
 
   createNamespace(name: string, options: NamespaceOptions = {}): Promise<Namespace> {
@@ -131,37 +135,49 @@ export class Client implements GyreClient {
     options: ReadOptions,
     { ifNoneMatch, streamed, forUpdate }: GetMode = {},
   ): Promise<HttpResponse> {
-    const { consistency, r, sloppy, resolve, timeoutMs, signal } = options;
+    const { resolve, fresh } = options;
     if (resolve) checkFunction("resolve", resolve);
-    const conflict = options.conflict ?? (resolve ? "siblings" : undefined);
-    const stale = options.fresh ? undefined : options.stale;
-    const path = keyPath(this.#namespace(options), key);
-    return this.#onKey(options, {
+    const query = {
+      ...pick(options, "consistency", "r", "sloppy"),
+      conflict: options.conflict ?? (resolve ? "siblings" : undefined),
+      stale: fresh ? undefined : options.stale,
+    };
+    return this.#onKey(key, options, query, {
       method: "GET",
-      target: withQuery(path, { consistency, r, sloppy, conflict, stale }),
       // A single value comes back as raw bytes regardless. Accept only selects JSON for siblings.
       headers: {
-        accept: "application/json, */*;q=0.5",
+        accept: `${JSON_TYPE}, */*;q=0.5`,
         ...(ifNoneMatch && { "if-none-match": ifNoneMatch }),
       },
-      repeatable: true,
       isGet: true,
       accept: ifNoneMatch ? [200, 300, 304, 404] : [200, 300, 404],
-      fresh: options.fresh || this.#defaults.written.has(this.#namespace(options), key),
+      fresh: fresh || this.#defaults.written.has(this.#namespace(options), key),
       streamed,
-      subject: { namespace: this.#namespace(options), keys: [key], forUpdate },
-      timeoutMs,
-      signal,
+      forUpdate,
     });
   }
 
   /** Sends a request on one key, and notes whether its namespace is atomic. */
-  async #onKey(options: WriteOptions, request: Outgoing): Promise<HttpResponse> {
-    const { ids } = this.#defaults;
+  async #onKey(
+    key: string,
+    options: WriteOptions,
+    query: Query,
+    { forUpdate, ...fields }: KeyRequest,
+  ): Promise<HttpResponse> {
+    const { ids, kindOf, written } = this.#defaults;
     const namespace = this.#namespace(options);
-    const isDated = !request.isGet && (options.issuedMs || options.idempotencyKey === undefined);
+    const request = {
+      target: withQuery(keyPath(namespace, key), query),
+      subject: { namespace, keys: [key], forUpdate },
+      // Not for a key that the client made: a record forgets it, so a late retry could apply an update twice.
+      repeatable: fields.isGet || options.idempotencyKey !== undefined,
+      ...limitsOf(options),
+      ...fields,
+    };
+    if (!fields.isGet) written.add(namespace, key);
+    const isDated = !fields.isGet && (options.issuedMs || options.idempotencyKey === undefined);
     const sent = isDated ? ids.send(this, namespace, request) : this.send(request);
-    const response = await inNamespace(sent, neededKind(this.#defaults, namespace, request));
+    const response = await inNamespace(sent, kindOf(namespace, fields.isChange));
     if (response.headers.has("gyre-revision")) ids.atomic.add(namespace);
     else if (response.status === 204) ids.atomic.delete(namespace);
     return response;
@@ -198,7 +214,7 @@ export class Client implements GyreClient {
 
   async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<WriteResult> {
     checkWrite(options);
-    const contentType = options.contentType ?? "application/json";
+    const contentType = options.contentType ?? JSON_TYPE;
     return await this.put(key, JSON.stringify(value), {
       ...withInherited(options),
       contentType,
@@ -217,19 +233,12 @@ export class Client implements GyreClient {
     headers: Record<string, string>,
     body: Bytes | Blob | Upload | undefined,
   ): Promise<WriteResult> {
-    const { consistency, w, sloppy, conflict, ttl, expires } = options;
-    const path = keyPath(this.#namespace(options), key);
-    this.#defaults.written.add(this.#namespace(options), key);
-    const response = await this.#onKey(options, {
+    const query = pick(options, "consistency", "w", "sloppy", "conflict", "ttl", "expires");
+    const response = await this.#onKey(key, options, query, {
       method: body === undefined ? "DELETE" : "PUT",
-      target: withQuery(path, { consistency, w, sloppy, conflict, ttl, expires }),
       headers,
-      // Not for a key that the client made: a record forgets it, so a late retry could apply an update twice.
-      repeatable: options.idempotencyKey !== undefined,
       accept: [204],
-      subject: { namespace: this.#namespace(options), keys: [key] },
       timeoutMs: options.timeoutMs ?? (this.#defaults.hasTimeout ? undefined : longTimeoutMs(body)),
-      signal: options.signal,
       ...(body && { body }),
     });
     return readWritten(response);
@@ -237,9 +246,7 @@ export class Client implements GyreClient {
 
   async add(key: string, by = 1, options: AddOptions = {}): Promise<AddResult> {
     if (typeof by !== "number") throw wrongType("the amount", by, "a number");
-    return readSum(
-      await this.#change(key, { add: by, min: options.min, max: options.max }, options),
-    );
+    return readSum(await this.#change(key, { add: by, ...pick(options, "min", "max") }, options));
   }
 
   async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
@@ -250,9 +257,15 @@ export class Client implements GyreClient {
     return readTaken(await this.#change(key, { take: true }, options), this.#defaults.numbers);
   }
 
-  #change(key: string, query: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
-    this.#defaults.written.add(this.#namespace(options), key);
-    return this.#onKey(options, changeRequest(this.#namespace(options), key, query, options));
+  #change(key: string, change: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
+    checkWrite(options);
+    const query = { ...change, ...pick(options, "consistency", "w", "sloppy", "ttl", "expires") };
+    return this.#onKey(key, options, query, {
+      method: "POST",
+      headers: writeHeaders(options),
+      isChange: true,
+      accept: "add" in change ? [200] : [200, 204, 404],
+    });
   }
 
   async listPage(options: ListOptions = {}): Promise<ListPage> {
@@ -260,7 +273,7 @@ export class Client implements GyreClient {
     const namespace = this.#namespace(options);
     const response = await inNamespace(
       this.send(listRequest(namespace, options)),
-      neededKind(this.#defaults, namespace),
+      this.#defaults.kindOf(namespace),
     );
     return readJson(response, this.#defaults.numbers, "keys") as ListPage;
   }
@@ -271,16 +284,11 @@ export class Client implements GyreClient {
   }
 
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
-    return watch(this.#watchContext(), options);
+    return watch(this.#defaults, options);
   }
 
   mirror(prefix: string, options: MirrorOptions = {}): Promise<OpenMirror> {
-    return openMirror(this.#watchContext(), prefix, options);
-  }
-
-  #watchContext(): WatchContext {
-    const { transport, namespace, numbers } = this.#defaults;
-    return { ...transport, namespace, numbers, kindOf: (name) => neededKind(this.#defaults, name) };
+    return openMirror(this.#defaults, prefix, options);
   }
 
   batch(
@@ -321,9 +329,8 @@ export class Client implements GyreClient {
 class Session extends Client implements GyreSession {
   readonly #sender: SessionRequester;
 
-  constructor(requester: Requester, defaults: Defaults, token: string | null) {
-    const plain = requester instanceof SessionRequester ? requester.plain : requester;
-    const sender = new SessionRequester(plain, token);
+  constructor(defaults: Defaults, token: string | null) {
+    const sender = new SessionRequester(defaults.pacer, token);
     super(sender, defaults);
     this.#sender = sender;
   }

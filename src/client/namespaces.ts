@@ -1,11 +1,11 @@
 /** Looks up and creates namespaces. */
-import { checkType, fieldsOf } from "./checks.ts";
+import { checkString, fieldsOf } from "./checks.ts";
 import { adviseKind, GyreError, kindFlags, type NamespaceKind, ownError } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
-import { withInherited } from "./inherited.ts";
+import { limitsOf, withInherited } from "./inherited.ts";
 import { errorOf, jsonOf, type Pacer, type Requester } from "./request.ts";
 import type { CallOptions, Namespace, NamespaceOptions } from "./types.ts";
-import { fromUtf8, namespacePath } from "./wire.ts";
+import { fromUtf8, JSON_TYPE, namespacePath } from "./wire.ts";
 
 /** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
 export async function inNamespace(
@@ -25,7 +25,7 @@ export async function inNamespace(
 export async function fetchNamespace(
   sender: Pick<Requester, "send">,
   namespace: string,
-  { timeoutMs, signal }: CallOptions,
+  options: CallOptions,
 ): Promise<Namespace & { readonly endpoint: string }> {
   const response = await sender.send({
     method: "GET",
@@ -33,8 +33,7 @@ export async function fetchNamespace(
     repeatable: true,
     isGet: true,
     accept: [200],
-    timeoutMs,
-    signal,
+    ...limitsOf(options),
   });
   return { ...readNamespace(response), endpoint: response.endpoint };
 }
@@ -53,7 +52,7 @@ export async function makeNamespace(
   options: NamespaceOptions,
   mayExist: boolean,
 ): Promise<Namespace> {
-  checkType("a namespace", name ?? null, "string");
+  checkString("a namespace", name);
   fieldsOf(options, '{ kind: "atomic" }');
   const { timeoutMs, signal, kind = "plain", ...settings } = withInherited(options);
   const { windowSeconds } = settings;
@@ -69,7 +68,7 @@ export async function makeNamespace(
     const response = await sender.send({
       method: "PUT",
       target: namespacePath("namespaces", name),
-      headers: { "content-type": "application/json", "if-none-match": "*" },
+      headers: { "content-type": JSON_TYPE, "if-none-match": "*" },
       // Nodes up to version 0.2.0 refuse the field `kind`.
       body: JSON.stringify({ ...settings, kind: kind === "plain" ? undefined : kind }),
       repeatable: true,

@@ -1,15 +1,23 @@
 import { GyreError } from "./errors.ts";
 import type { HttpRequest } from "./http.ts";
-import { withInherited } from "./inherited.ts";
+import { limitsOf, pick, withInherited } from "./inherited.ts";
 import type { ListOptions, ListPage } from "./types.ts";
 import { namespacePath, withQuery } from "./wire.ts";
 
 export function listRequest(namespace: string, options: ListOptions): HttpRequest {
-  const { prefix, start, end, reverse, limit, cursor, conflict, consistency, timeoutMs, signal } =
-    options;
-  const query = { prefix, start, end, reverse, limit, cursor, conflict, consistency };
+  const query = pick(
+    options,
+    "prefix",
+    "start",
+    "end",
+    "reverse",
+    "limit",
+    "cursor",
+    "conflict",
+    "consistency",
+  );
   const target = withQuery(namespacePath("keys", namespace), query);
-  return { method: "GET", target, repeatable: true, accept: [200], timeoutMs, signal };
+  return { method: "GET", target, repeatable: true, accept: [200], ...limitsOf(options) };
 }
 
 /** Yields all pages, each key once. If a cursor expires under a slow consumer, resumes from the last key. */

@@ -31,22 +31,19 @@ export function readGetResponse(
     if (error.wrongAddress || error.code !== "not_found") throw error;
     return { status: "missing", context };
   }
-  const etag = etagOf(response) ?? "";
+  const found = { status: "found", etag: etagOf(response) ?? "", context } as const;
   if (status === 300) {
     const read = readJson(response, numbers, "siblings") as { readonly siblings: WireSibling[] };
     const values = read.siblings.sort((a, b) => b.stamp - a.stamp).map(readSibling);
-    if (resolve === undefined) return { status: "siblings", context, etag, values };
-    const value = resolved(values, resolve);
-    return { status: "found", etag, context, siblings: values.length, value };
+    if (resolve === undefined) return { ...found, status: "siblings", values };
+    return { ...found, siblings: values.length, value: resolved(values, resolve) };
   }
   const siblings = headers.get("gyre-siblings");
   // Some web servers return one HTML page for every URL. Cross-origin, the browser may hide our header.
   if (siblings === null && !response.hidesHeaders && contentType.startsWith("text/html"))
     throw errorOf(response);
   return {
-    status: "found",
-    etag,
-    context,
+    ...found,
     siblings: Number(siblings ?? 1),
     ...revisionOf(response),
     value: new Value({
@@ -122,9 +119,9 @@ export function readStream(response: HttpResponse, parse: () => GetResult): Gyre
   try {
     const got = parse();
     if (got.status === "missing") return undefined;
-    const { bytes, contentType, metadata, expires } = liveValues(got)[0] as GyreValue;
+    const { bytes, ...fields } = liveValues(got)[0] as GyreValue;
     const body = response.stream ?? new Blob([bytes]).stream();
-    return { body, contentType, metadata, expires, etag: got.etag, context: got.context };
+    return { ...fields, body, etag: got.etag, context: got.context };
   } catch (error) {
     response.stream?.cancel().catch(() => undefined);
     throw error;

@@ -14,12 +14,12 @@ const BEGIN = "new";
  */
 export class SessionRequester implements Requester {
   /** The underlying requester, without a session. */
-  readonly plain: Requester;
+  readonly #plain: Requester;
   #token: string | null;
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(plain: Requester, token: string | null) {
-    this.plain = plain;
+    this.#plain = plain;
     this.#token = token;
   }
 
@@ -39,7 +39,7 @@ export class SessionRequester implements Requester {
 
   async #sendNow(request: Outgoing): Promise<HttpResponse> {
     const headers = { ...request.headers, [HEADER]: this.#token ?? BEGIN };
-    const response = await this.plain.send({ ...request, headers, fresh: true });
+    const response = await this.#plain.send({ ...request, headers, fresh: true });
     // A list does not advance the session, so its response has no token.
     this.#token = response.headers.get(HEADER) ?? this.#token;
     return response;

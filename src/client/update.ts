@@ -17,6 +17,7 @@ import type {
   UpdateOptions,
   UpdateResult,
 } from "./types.ts";
+import { JSON_TYPE } from "./wire.ts";
 
 /** An update that returns null may have a `ttl` for its other outcome. The server refuses that on a delete. */
 const NO_EXPIRY = { ttl: undefined, expires: undefined };
@@ -46,7 +47,7 @@ export const BYTES: Format<readonly GyreValue[], PutValue> = {
 
 export function json<T>(): Format<T | undefined, T> {
   return {
-    contentType: "application/json",
+    contentType: JSON_TYPE,
     decode: ([value]) => value?.json<T>(),
     encode: (next) => JSON.stringify(next),
   };
@@ -93,8 +94,11 @@ export async function updateKey<Given, Next>(
           ...(await client.delete(key, { ...wanted, ...NO_EXPIRY, ...call() })),
           value: null,
         };
-      expires = await keptExpiry(updater, values[0], response, { ...write, ...call() });
-      const fields = keptFields(write, values[0], format.contentType, expires);
+      const [old] = values;
+      expires = await keptExpiry(client, old, response, { ...write, ...call() });
+      const { contentType = old?.contentType ?? format.contentType, metadata = old?.metadata } =
+        write;
+      const fields = { contentType, metadata, expires: expires ?? write.expires };
       return {
         ...(await client.put(key, format.encode(value), { ...wanted, ...fields, ...call() })),
         value,
@@ -113,7 +117,7 @@ export async function updateKey<Given, Next>(
 
 /** The old value's expiry, unless the caller gives another or the namespace's default TTL is to renew it. */
 async function keptExpiry(
-  updater: Updater,
+  client: GyreClient,
   old: GyreValue | undefined,
   { headers }: HttpResponse,
   options: PutOptions,
@@ -122,17 +126,7 @@ async function keptExpiry(
   // Nodes up to version 0.2.0 do not send the header.
   const defaultTtl =
     headers.get("gyre-default-ttl") ??
-    (await fetchNamespace(updater.client, options.namespace ?? updater.client.namespace, options))
+    (await fetchNamespace(client, options.namespace ?? client.namespace, options))
       .defaultTtlSeconds;
   return Number(defaultTtl) > 0 ? undefined : old.expires;
-}
-
-function keptFields(
-  given: PutOptions,
-  old: GyreValue | undefined,
-  newContentType: string | undefined,
-  expires: number | undefined,
-): PutOptions {
-  const { contentType = old?.contentType ?? newContentType, metadata = old?.metadata } = given;
-  return { contentType, metadata, expires: expires ?? given.expires };
 }

@@ -1,12 +1,14 @@
 /** Wire encodings: paths, headers and base64. */
 import { type KeptNumbers, parseJson } from "../core/base/json-numbers.ts";
-import { cannotUse, tagOf, wrongType } from "./checks.ts";
+import { cannotUse, checkString, tagOf } from "./checks.ts";
 
 /** A Uint8Array over an ArrayBuffer, as Blob and fetch require, in a form that TypeScript before 5.7 accepts. */
 export type Bytes = ReturnType<typeof Uint8Array.of>;
 
 /** The header with the caller's `issuedMs`. */
 export const ISSUED = "gyre-issued";
+
+export const JSON_TYPE = "application/json";
 
 export type ByteStream = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array | string>;
 
@@ -16,9 +18,12 @@ export function keyPath(namespace: string, key: string): string {
 }
 
 export function namespacePath(route: string, namespace: string): string {
-  if (typeof namespace === "object") throw wrongType("namespace", namespace, "a string");
+  if (typeof namespace === "object") checkString("namespace", namespace);
   return `/v1/${route}/${encodeURIComponent(namespace)}`;
 }
+
+/** A segment that is empty, "." or "..", a backslash, or U+0000. */
+const FRAGILE = /(^|\/)\.{0,2}(\/|$)|[\\\0]/;
 
 /**
  * `base/key`, or `base?key=` if a path would be altered: URL parsers resolve dot segments and turn backslashes into
@@ -26,16 +31,11 @@ export function namespacePath(route: string, namespace: string): string {
  * @throws TypeError for a key that is not a well-formed string.
  */
 export function keyTarget(base: string, key: string): string {
-  if (typeof key !== "string") throw wrongType("a key", key, "a string");
+  checkString("a key", key);
   if (/\p{Surrogate}/u.test(key))
     throw cannotUse("a key with a lone surrogate: it has no UTF-8 form");
-  const segments = key.split("/");
-  const isFragile = segments.some(
-    (segment) => segment === "" || segment === "." || segment === "..",
-  );
-  if (isFragile || key.includes("\\") || key.includes("\0"))
-    return `${base}?key=${encodeURIComponent(key)}`;
-  return `${base}/${segments.map(encodeURIComponent).join("/")}`;
+  if (FRAGILE.test(key)) return `${base}?key=${encodeURIComponent(key)}`;
+  return `${base}/${key.split("/").map(encodeURIComponent).join("/")}`;
 }
 
 /** Appends query parameters, skipping undefined ones. */
@@ -46,7 +46,7 @@ export function withQuery(
   let result = target;
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined) continue;
-    result += `${result.includes("?") ? "&" : "?"}${name}=${encodeURIComponent(String(value))}`;
+    result += `${result.includes("?") ? "&" : "?"}${name}=${encodeURIComponent(value)}`;
   }
   return result;
 }
@@ -64,8 +64,8 @@ const TAG = /"(?:[0-9a-f]{32}|-?[\d@]+\b)/;
 
 /** Restores the ETag. Compressing proxies weaken it (`W/"..."`) or extend it (`"...-gzip"`), which breaks If-Match. */
 export function decodeEtag(header: string | null): string | null {
-  const own = header === null ? null : TAG.exec(header);
-  return own === null ? header : `${own[0]}"`;
+  const own = header?.match(TAG);
+  return own ? `${own[0]}"` : header;
 }
 
 /**

@@ -2,7 +2,7 @@
 import { sizeOf } from "./attempt.ts";
 import { cannotUse, isObject, wrongType } from "./checks.ts";
 import { withInherited } from "./inherited.ts";
-import type { BatchOperation, PutValue, WriteOptions } from "./types.ts";
+import type { AddOptions, BatchOperation, PutValue, WriteOptions } from "./types.ts";
 import { type Outgoing, Upload } from "./upload.ts";
 import { ISSUED, randomId, toBase64, toBytes } from "./wire.ts";
 
@@ -18,6 +18,11 @@ const ISSUED_MS = /^\d{13}$/;
 /** A class of operations may have other members, which the server would refuse. */
 const WRITE_FIELDS =
   "op key value text by min max context ifMatch ifNoneMatch idempotencyKey sequence issuedMs ttl expires contentType metadata";
+
+export type ChangeQuery =
+  | ({ readonly add: number } & Pick<AddOptions, "min" | "max">)
+  | { readonly touch: true }
+  | { readonly take: true };
 
 /** The default timeout of a large put. Undefined for other writes. */
 export function longTimeoutMs(body: Outgoing["body"]): number | undefined {

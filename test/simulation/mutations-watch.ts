@@ -275,8 +275,9 @@ const BUGS: readonly Mutation[] = [
     name: "the client dates a mark by its arrival",
     schedule: "watch-late-mark",
     file: "src/client/watch/connection.ts",
-    find: "const jumpMs =",
-    replace: 'if (event?.type === "sync") event.monotonicMs = world.nowMs(); const jumpMs =',
+    find: "if (event) yield event;",
+    replace:
+      'if (event?.type === "sync") event.monotonicMs = world.nowMs(); if (event) yield event;',
   },
   {
     name: "the named value with the highest ballot is told",

@@ -23,20 +23,14 @@ export interface Connection extends RequesterOptions {
   readonly signal: AbortSignal;
 }
 
-interface Origin {
-  readonly response: HttpResponse;
-  /** When the request was sent, by each clock. */
-  readonly timeMs: number;
-  readonly monotonicMs: number;
-}
-
 /**
  * Ends when the server closes the stream, when `signal` aborts, or when the request's time is no longer of use.
  * @throws GyreError for a refusal or an `end` event, GyreConnectionError for a broken or silent stream.
  */
 export async function* connect(connection: Connection): AsyncGenerator<WatchEvent, void, void> {
   const { world, endpoint, target, lastEventId, silenceMs, signal } = connection;
-  const sent = { timeMs: Date.now(), monotonicMs: world.nowMs() };
+  const sentTimeMs = Date.now();
+  const sentMonotonicMs = world.nowMs();
   const headers = {
     accept: "text/event-stream",
     ...(lastEventId && { "last-event-id": lastEventId }),
@@ -54,24 +48,19 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
     if (!(reader && response.headers.get("content-type")?.startsWith(headers.accept)))
       throw errorOf(response);
     const parse = createEventParser();
-    const origin = { response, ...sent };
     for (;;) {
       const { done, value } = await within(world, silenceMs, reader.read());
       if (done) return;
       for (const fields of parse(value)) {
-        const event = readEvent(fields, origin, connection.numbers);
-        const jumpMs = Date.now() - sent.timeMs - (world.nowMs() - sent.monotonicMs);
-        if (event?.type === "sync" && Math.abs(jumpMs) > CLOCK_JUMP_MS) {
-          // Only a new request can date a sync again. One of the clocks is wrong, so take the earlier reading.
-          const { timeMs, monotonicMs } = event;
-          const times = {
-            timeMs: timeMs + Math.min(0, jumpMs),
-            monotonicMs: monotonicMs - Math.max(0, jumpMs),
-          };
-          yield { ...event, ...times };
-          return;
-        }
+        const jumpMs = Date.now() - sentTimeMs - (world.nowMs() - sentMonotonicMs);
+        // After a jump one of the clocks is wrong, so take the earlier reading.
+        const errorMs = Math.abs(jumpMs) > CLOCK_JUMP_MS ? jumpMs : 0;
+        const timeMs = sentTimeMs + Math.min(0, errorMs);
+        const monotonicMs = sentMonotonicMs - Math.max(0, errorMs);
+        const event = readEvent(fields, response, timeMs, monotonicMs, connection.numbers);
         if (event) yield event;
+        // Only a new request can date a sync again.
+        if (errorMs && event?.type === "sync") return;
       }
     }
   } catch (cause) {
@@ -94,10 +83,12 @@ function within<T>(world: ClientWorld, delayMs: number, read: Promise<T>): Promi
   }).finally(() => timer.abort(null));
 }
 
-/** Undefined for an event of a later version. */
+/** The times are those of the request. Undefined for an event of a later version. */
 function readEvent(
   fields: EventFields,
-  { response, timeMs, monotonicMs }: Origin,
+  response: HttpResponse,
+  timeMs: number,
+  monotonicMs: number,
   numbers: KeptNumbers,
 ): WatchEvent | undefined {
   const type = fields.get("event");

@@ -1,8 +1,15 @@
 /** A local copy of a key range, kept current by a watch. */
-import { cannotUse, checkCall, checkFunction, checkList, checkType, wrongType } from "../checks.ts";
+import {
+  cannotUse,
+  checkCall,
+  checkFunction,
+  checkList,
+  checkString,
+  checkType,
+} from "../checks.ts";
 import { disposable } from "../disposal.ts";
 import { GyreMirrorError } from "../errors.ts";
-import { withInherited } from "../inherited.ts";
+import { pick, withInherited } from "../inherited.ts";
 import { onAbort, unlessAborted } from "../signals.ts";
 import type { GyreValue } from "../types.ts";
 import { MirroredValue } from "./mirrored-value.ts";
@@ -31,7 +38,7 @@ export async function openMirror(
   prefix: string,
   options: MirrorOptions,
 ): Promise<OpenMirror> {
-  if (typeof prefix !== "string") throw wrongType("prefix", prefix, "a string");
+  checkString("prefix", prefix);
   checkList(options);
   checkCall(options);
   for (const name of ["maxStaleMs", "maxBytes", "beat"] as const) {
@@ -92,14 +99,11 @@ class Mirror implements GyreMirror {
     this.#nowMs = context.world.nowMs;
     this.#maxStaleMs = options.maxStaleMs;
     this.#maxBytes = options.maxBytes ?? MIRROR_BYTES_DEFAULT;
-    const { namespace, retries, onRetry } = withInherited(options);
     const events = watch(
       context,
       {
-        namespace,
+        ...pick(withInherited(options), "namespace", "retries", "onRetry"),
         beat: beatOf(options),
-        retries,
-        onRetry,
         prefix,
         signal: this.#stop.signal,
         state: true,
@@ -117,7 +121,7 @@ class Mirror implements GyreMirror {
     this.#checkUsable();
     const entry = this.#entries.get(key);
     if (entry === undefined) {
-      if (typeof key !== "string") throw wrongType("a key", key, "a string");
+      checkString("a key", key);
       if (key.startsWith(this.#prefix)) return undefined;
       throw this.#error("outside_prefix", `does not cover the key ${JSON.stringify(key)}`);
     }
@@ -159,7 +163,7 @@ class Mirror implements GyreMirror {
   }
 
   /** Resolves at the next `sync` that names a later time. */
-  async reaches(monotonicMs: number, signal?: AbortSignal): Promise<void> {
+  reaches(monotonicMs: number, signal?: AbortSignal): Promise<void> {
     let check: () => void = () => undefined;
     const reached = new Promise<void>((resolve, reject) => {
       check = () => {
@@ -169,11 +173,7 @@ class Mirror implements GyreMirror {
     });
     this.#waiters.add(check);
     if (this.#ended) check();
-    try {
-      await unlessAborted(reached, signal);
-    } finally {
-      this.#waiters.delete(check);
-    }
+    return unlessAborted(reached, signal).finally(() => this.#waiters.delete(check));
   }
 
   close(): void {

@@ -11,6 +11,7 @@ import {
   type NamespaceKind,
   retryAfterMs,
 } from "../errors.ts";
+import { pick } from "../inherited.ts";
 import type { RequesterOptions } from "../request.ts";
 import { onAbort, unlessAborted } from "../signals.ts";
 import { namespacePath, withQuery } from "../wire.ts";
@@ -88,9 +89,12 @@ async function* reconnecting(
   renewal: Renewal,
 ): Events {
   const { world } = context;
-  const { prefix, key, state, values, beat, expiries } = options;
+  const { state, beat } = options;
   const path = namespacePath("watch", options.namespace ?? context.namespace);
-  const target = withQuery(path, { prefix, key, state, values, beat, expiries });
+  const target = withQuery(
+    path,
+    pick(options, "prefix", "key", "state", "values", "beat", "expiries"),
+  );
   const silenceMs = (Math.max(1, Number(beat)) || BEAT_SECONDS) * SILENT_BEATS_MAX * 1000;
   // Not the client's cool-downs: a server that cannot watch may serve all other requests well.
   const endpoints = [...new Set(createEndpoints(context.endpoints, world.nowMs).order(true))];
@@ -125,8 +129,15 @@ async function* reconnecting(
     const stopSignal = onAbort(signal, () => cut.abort());
     renewal.renew = () => hasProgressed && lastEventId && cut.abort();
     try {
-      const connection = { ...context, endpoint, target, lastEventId, silenceMs };
-      for await (const event of connect({ ...connection, signal: cut.signal })) {
+      const connection = {
+        ...context,
+        endpoint,
+        target,
+        lastEventId,
+        silenceMs,
+        signal: cut.signal,
+      };
+      for await (const event of connect(connection)) {
         if (hasGap) yield { type: "reset" };
         hasGap = false;
         if (event.type === "reset") lastEventId = undefined;
