@@ -160,7 +160,9 @@ export class DatabaseFile {
       disk.abandon();
       return this.#openExisting(state);
     }
-    this.#nextStart.clearCheck();
+    // The running node repairs the pointer map. If it stops first, the next start must find the damage again.
+    if (disk.isPointerMapDamaged) disk.suspect();
+    else this.#nextStart.clearCheck();
     if (!isSound && mayDiscard) {
       disk.abandon();
       return this.#discard("its structure is broken");

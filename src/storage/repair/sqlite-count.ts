@@ -4,42 +4,49 @@ import type { Counters } from "../tables/counter-row.ts";
 import { bodyBytesIn } from "../tables/large-bodies.ts";
 import { LOCAL_BYTES } from "../tables/row-bytes.ts";
 import type { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
+import { repairLargeBodies } from "./large-body-columns.ts";
 import { isDamage } from "./malformed-rows.ts";
 
 /** One check stops after this many faults. */
 const FAULTS_MAX = 100;
-/**
- * A row with a non-BLOB value fails its checksum and is repaired individually. The pointer map is used only to move
- * pages, and SQLite does not move a page whose entry is wrong (database-space.ts).
- */
-const HARMLESS =
-  /^non-BLOB value in \w+\.(?:note|head|body)$|: (?:Bad ptr map entry|Failed to read ptrmap) key=/;
+/** A row with a non-BLOB value fails its checksum and is repaired individually. */
+const ROW_FAULT = /^non-BLOB value in \w+\.(?:note|head|body)$/;
+/** No row depends on the pointer map, and copying the database rebuilds it (database-space.ts). */
+const POINTER_MAP_FAULT = /: (?:Bad ptr map entry|Failed to read ptrmap) key=/;
 
 /** `integrity_check` also compares each index with its table, which takes several times as long. */
 export type StructureCheck = "quick_check" | "integrity_check";
 
-/** Checks the structure only, not the content of the rows. */
-function isSound(database: SqliteDatabase, check: StructureCheck): boolean {
-  const faults = database
-    .prepare(`PRAGMA ${check}(${FAULTS_MAX})`)
-    .all()
-    // SQLite reports all page faults in one string, under a heading.
-    .flatMap((row) => String(row[check]).split("\n"))
-    .filter((fault) => fault !== "ok" && !fault.startsWith("***"));
-  return faults.length < FAULTS_MAX && faults.every((fault) => HARMLESS.test(fault));
+interface Recount extends Pick<Counters, "rows" | "bytes" | "sequence"> {
+  readonly isPointerMapDamaged: boolean;
 }
 
-/** Recounts the records and the side tables. Null if the structure is broken. */
+/** Checks the structure only, not the content of the rows. */
+function faultsIn(database: SqliteDatabase, check: StructureCheck): string[] {
+  return (
+    database
+      .prepare(`PRAGMA ${check}(${FAULTS_MAX})`)
+      .all()
+      // SQLite reports all page faults in one string, under a heading.
+      .flatMap((row) => String(row[check]).split("\n"))
+      .filter((fault) => fault !== "ok" && !fault.startsWith("***"))
+  );
+}
+
+/** Repairs `large_body`, and recounts the records and the side tables. Null if the structure is broken. */
 export function countIfSound(
   database: SqliteDatabase,
   side: SqliteSideTables,
   check: StructureCheck,
-): ReturnType<typeof countRecords> | null {
+): Recount | null {
   try {
-    if (!isSound(database, check)) return null;
+    const faults = faultsIn(database, check);
+    const others = faults.filter((fault) => !POINTER_MAP_FAULT.test(fault));
+    if (faults.length >= FAULTS_MAX || !others.every((fault) => ROW_FAULT.test(fault))) return null;
+    repairLargeBodies(database);
     const counted = countRecords(database);
     side.count();
-    return counted;
+    return { ...counted, isPointerMapDamaged: others.length < faults.length };
   } catch (error) {
     if (isDamage(error)) return null;
     throw error;

@@ -2,7 +2,7 @@ import { hex32, keyAfter } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { hashOf, type Key, positionOf } from "../../core/base/key.ts";
-import { largeNamesIn } from "../../core/records/large-value.ts";
+import { largeNamesIn, valueBytesOf } from "../../core/records/large-value.ts";
 import { decodeHead, decodeRecord, valuesIntact } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { bodyBytesOf, type Disk, type DiskRow, type DiskRowHead } from "../../env/disk.ts";
@@ -116,7 +116,10 @@ export class RowReader {
     } catch (error) {
       return this.#unknown(key, error instanceof Error ? error.message : String(error));
     }
-    const encodedBytes = row.head.length + bodyBytesOf(row);
+    // No checksum covers the stored size. The next start corrects it.
+    const valueBytes = valueBytesOf(record);
+    if (row.valueBytes !== valueBytes) this.#disk.suspect?.();
+    const encodedBytes = row.head.length + (valueBytes ?? row.body.length);
     const { minted, sequence } = row;
     const found: FoundRecord = {
       state: "record",

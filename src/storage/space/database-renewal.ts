@@ -1,6 +1,6 @@
 /**
- * Database files from the first releases cannot release free pages. When such a file is mostly free, its rows are
- * copied into a new one that can, while the node runs. The old file stays complete and in use until the rename.
+ * Copies the rows into a new file while the node runs, to give it an intact pointer map: files from the first releases
+ * have none, and so cannot release free pages. The old file stays complete and in use until the rename.
  */
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
@@ -70,14 +70,14 @@ export class DatabaseRenewal {
   }
 
   /** Returns false if there is nothing to do now. REQUIRES no open transaction. */
-  step(rows: number, usedPages: number): boolean {
+  step(rows: number, usedPages: number, onRenewed: () => void): boolean {
     if (this.#isGivenUp) return false;
     if (this.#database.isBeingCopied) {
       this.#halt();
       return false;
     }
     try {
-      return this.#step(rows, usedPages);
+      return this.#step(rows, usedPages, onRenewed);
     } catch (error) {
       if (!(error instanceof SqliteError)) throw error;
       this.#parts.logger.warn("database-not-renewed", { file: this.#path, reason: error.message });
@@ -94,7 +94,7 @@ export class DatabaseRenewal {
     this.#isHalted = true;
   }
 
-  #step(rows: number, usedPages: number): boolean {
+  #step(rows: number, usedPages: number, onRenewed: () => void): boolean {
     const free = this.#parts.freeBytes();
     if (this.#copy === null) {
       // The copy needs the used pages, plus a margin for its log and some growth.
@@ -111,7 +111,7 @@ export class DatabaseRenewal {
     if (this.#copy.step(rows) || !this.#sync()) return true;
     if (!this.#copy.finish())
       throw new SqliteError("corrupt", "the row counts of the copy do not match");
-    this.#end(true);
+    if (this.#end(true)) onRenewed();
     return false;
   }
 
@@ -158,8 +158,11 @@ export class DatabaseRenewal {
     this.#parts.logger.info("database-renewal-began", { file: this.#path });
   }
 
-  /** Always reopens the connection: only closing it releases the attached file and the prepared statements. */
-  #end(isWhole = false): void {
+  /**
+   * True if the copy has replaced the file. Always reopens the connection: only closing it releases the attached file
+   * and the prepared statements.
+   */
+  #end(isWhole = false): boolean {
     const { files, logger } = this.#parts;
     this.#copy = null;
     this.#isHalted = false;
@@ -180,5 +183,6 @@ export class DatabaseRenewal {
     });
     if (isRenewed) logger.info("database-renewed", { file: this.#path });
     else if (isWhole) this.#isGivenUp = true;
+    return isRenewed;
   }
 }

@@ -16,6 +16,8 @@ const FREE_PARTS = 8;
 export class DatabaseSpace {
   /** The disk was found full, and has not had more free space than the reserve since. */
   isTight = false;
+  /** SQLite's pointer map is corrupt. `tidy` then copies the database, which rebuilds the map. */
+  isPointerMapDamaged = false;
   readonly #database: SqliteDatabase;
   readonly #reserve: Reserve | undefined;
   readonly #renewal: DatabaseRenewal | undefined;
@@ -23,8 +25,6 @@ export class DatabaseSpace {
   readonly #pages: SqliteStatement;
   readonly #autoVacuum: SqliteStatement;
   #isReleasing = false;
-  /** SQLite's pointer map is corrupt. Copying the database rebuilds it. */
-  #isPointerMapDamaged = false;
 
   constructor(
     database: SqliteDatabase,
@@ -81,25 +81,30 @@ export class DatabaseSpace {
     const free = numberIn(this.#free);
     const all = numberIn(this.#pages);
     // Finish a renewal even if the free pages are reused meanwhile: it tracks every change until it ends.
-    if (this.#renewal?.isUnderWay === true) return this.#renewal.step(pages, all - free);
+    if (this.#renewal?.isUnderWay === true) return this.#renew(pages, all - free);
+    if (this.isPointerMapDamaged && this.#renew(pages, all - free)) return true;
     const parts = this.#isReleasing ? FREE_PARTS * 4 : FREE_PARTS;
     this.#isReleasing = free >= FREE_PAGES_MIN && free * parts >= all;
     if (!this.#isReleasing) return false;
     // Files from the first releases have no pointer map, without which no page can be moved.
-    if (numberIn(this.#autoVacuum) === 0 || this.#isPointerMapDamaged) {
-      this.#isPointerMapDamaged = false;
-      return this.#renewal?.step(pages, all - free) ?? false;
-    }
+    if (numberIn(this.#autoVacuum) === 0) return this.#renew(pages, all - free);
     try {
       this.#database.exec(`PRAGMA incremental_vacuum(${pages})`);
+      return true;
     } catch (error) {
-      this.#isPointerMapDamaged = isDamage(error);
       // "full" means that the log has no space for the moved pages.
-      if (!this.#isPointerMapDamaged && !(error instanceof SqliteError && error.kind === "full"))
-        throw error;
-      return this.#isPointerMapDamaged && this.#renewal !== undefined;
+      if (error instanceof SqliteError && error.kind === "full") return false;
+      if (!isDamage(error)) throw error;
+      this.isPointerMapDamaged = true;
+      return this.#renew(pages, all - free);
     }
-    return true;
+  }
+
+  #renew(pages: number, usedPages: number): boolean {
+    const onRenewed = (): void => {
+      this.isPointerMapDamaged = false;
+    };
+    return this.#renewal?.step(pages, usedPages, onRenewed) ?? false;
   }
 }
 

@@ -242,6 +242,7 @@ export class SqliteDisk implements Disk {
   verify(commits = 0, check: StructureCheck = "quick_check"): boolean {
     const counted = countIfSound(this.#database, this.#side, check);
     if (counted === null) return false;
+    this.#space.isPointerMapDamaged = counted.isPointerMapDamaged;
     this.begin(true);
     this.#counter.count(counted, commits);
     this.commit();
@@ -264,6 +265,11 @@ export class SqliteDisk implements Disk {
     return this.#space.isTight;
   }
 
+  /** Known after `verify`, or after pages could not be released. `tidy` repairs it. */
+  get isPointerMapDamaged(): boolean {
+    return this.#space.isPointerMapDamaged;
+  }
+
   makeSpace(): void {
     this.#space.makeSpace();
     this.maintain();
@@ -272,6 +278,7 @@ export class SqliteDisk implements Disk {
   tidy(pages: number): boolean {
     const isMore = this.#space.tidy(pages);
     if (isMore) this.#log.released(pages);
+    if (this.isPointerMapDamaged) this.suspect();
     return isMore;
   }
 

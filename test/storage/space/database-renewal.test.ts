@@ -34,6 +34,7 @@ let logger: ReturnType<typeof recordingLogger>;
 /** The process dies after this many more crash points. */
 let livesFor: number;
 let sequence: number;
+let isSuspected: boolean;
 /** What the disk must hold: the bytes of each row's body. */
 let model: Map<string, number>;
 
@@ -44,6 +45,7 @@ beforeEach(() => {
   synced = () => DONE;
   livesFor = Number.POSITIVE_INFINITY;
   sequence = 0;
+  isSuspected = false;
   model = new Map();
   const database = driver.open(path);
   database.exec(
@@ -76,7 +78,10 @@ function open(): void {
     },
   };
   const renewal = { files, logger, freeBytes: () => freeBytes };
-  disk = openSqliteDisk(driver, path, { durability: "process", hasher, renewal });
+  const onSuspect = (): void => {
+    isSuspected = true;
+  };
+  disk = openSqliteDisk(driver, path, { durability: "process", hasher, renewal, onSuspect });
 }
 
 function mayDie(): void {
@@ -291,7 +296,7 @@ test("a backup ends a copy that is being made, and the next one begins after it"
   expectWhole();
 });
 
-test("a corrupt pointer map costs no rows: a copy rebuilds it", async () => {
+test("a corrupt pointer map that a move finds costs no rows: a copy rebuilds it", async () => {
   while (disk.tidy(100)) await DONE;
   for (let i = 0; i < 50; i++) put(`k${i}`, 100_000);
   put("last", 100_000);
@@ -305,8 +310,8 @@ test("a corrupt pointer map costs no rows: a copy rebuilds it", async () => {
   bytes[at] = (bytes[at] ?? 0) ^ 1;
   writeFileSync(path, bytes);
   open();
-  expect(disk.verify()).toBe(true);
   while (disk.tidy(100)) await DONE;
+  expect(isSuspected).toBe(true);
   expect(events()).toEqual(["database-renewal-began", "database-renewed"]);
   expectWhole();
   disk.close();
