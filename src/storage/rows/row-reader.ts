@@ -47,7 +47,8 @@ export interface ReplacedRow {
   readonly head: Uint8Array;
   /** The value files that it references. */
   readonly largeNames: readonly string[];
-  readonly encodedBytes: number;
+  /** Undefined if the disk must look it up. */
+  readonly encodedBytes: number | undefined;
 }
 
 /** The row that a write replaces: null if there is none, `unknown` if it is unreadable. */
@@ -153,7 +154,8 @@ export class RowReader {
         this.#checkPosition(row);
         return "unknown";
       }
-      const encodedBytes = row.head.length + bodyBytesOf(row);
+      // An empty body may be one that damage hides from reads, but that the usage counter includes.
+      const encodedBytes = row.body.length === 0 ? undefined : row.head.length + bodyBytesOf(row);
       const isPlain = row.valueBytes === undefined;
       const largeNames = isPlain ? [] : largeNamesIn(decodeRecord(row.head, row.body));
       return { head: row.head, encodedBytes, largeNames };

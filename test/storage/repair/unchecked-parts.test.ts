@@ -157,6 +157,16 @@ for (const driver of await sqliteDrivers()) {
       expect(await damage()).toBe("");
     });
 
+    test("a row whose body has a corrupt position is counted correctly when it is replaced", async () => {
+      await fill();
+      change((bytes) => flip(bytes, endOfTypes(bytes, 7) + 7, 1));
+      await run(({ values, write }) => {
+        expect(values("key-7")).toBe("unknown");
+        write("key-7", "small");
+      });
+      expect(await damage()).toBe("");
+    });
+
     for (const bytes of ["bytes + 64", "NULL", "1 << 62"]) {
       test(`the size of a value in a file is corrected from ${bytes}`, async () => {
         await run((bench) => writeLarge(bench, "large"));
