@@ -22,7 +22,8 @@ export async function connectRedis(server: RedisServer): Promise<RedisConnection
   const tls = { ...clientCertificate, ...(isIP(host) === 0 ? { servername: host } : {}) };
   // With DEBUG=*, the library would log every command, including AUTH with its password.
   delete process.env["DEBUG"];
-  const { Redis } = await import("ioredis");
+  // The package is CommonJS. A bundler that splits the code gives such a module only a default export.
+  const { Redis } = (await import("ioredis")).default;
   const client = new Redis({
     host,
     port,

@@ -11,7 +11,7 @@ import { DevCluster, freeDevPort, isAlive } from "./dev-cluster.ts";
 import { type Example, examplesOf, patternOf } from "./examples.ts";
 import { installGyre } from "./installed-gyre.ts";
 import { freePorts } from "./ports.ts";
-import { ask, jsonOf, until } from "./requests.ts";
+import { ask, type ClusterView, jsonOf, until } from "./requests.ts";
 import { E2E_RUNTIME } from "./serve-cluster.ts";
 
 setDefaultTimeout(180_000);
@@ -170,6 +170,15 @@ describe("docs/reference/cli.md", () => {
 });
 
 describe("the examples of --help", () => {
+  // The reference page's `gyre verify` leaves node 3 down, and `gyre status --check` needs every node.
+  beforeAll(async () => {
+    if (!isAlive(cluster.node(3).pid)) await cluster.restart(3);
+    await until("all nodes to be up", async () => {
+      const { nodes } = jsonOf<ClusterView>(await ask(`${url}/v1/cluster`));
+      return nodes.every(({ state }) => state === "up") ? true : undefined;
+    });
+  });
+
   test("are there", () => {
     expect(HELP_EXAMPLES.length).toBeGreaterThan(12);
   });
