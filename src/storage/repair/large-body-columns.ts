@@ -1,6 +1,6 @@
 /**
- * Repairs the parts of `large_body` that no checksum covers. Rewriting the row would not help: it reads as intact with a
- * corrupt `bytes`, and a body with a corrupt type can outlive it.
+ * Repairs the parts of `large_body` that no checksum covers. Rewriting the row would not help: it reads as intact with
+ * a corrupt `bytes`, and a body with a corrupt type can outlive it.
  */
 import { FormatError } from "../../core/base/errors.ts";
 import { valueBytesOf } from "../../core/records/large-value.ts";

@@ -57,9 +57,7 @@ export function countIfSound(
  * Counts the records and their bytes. The highest sequence also covers side rows and all large bodies, because the
  * bodies of restored rows must not be overwritten either.
  */
-export function countRecords(
-  database: SqliteDatabase,
-): Pick<Counters, "rows" | "bytes" | "sequence"> {
+function countRecords(database: SqliteDatabase): Pick<Counters, "rows" | "bytes" | "sequence"> {
   const count = database
     .prepare(
       `SELECT count(*) AS rows, ifnull(sum(length(head) - ${LOCAL_BYTES} + ${bodyBytesIn("record")}), 0) AS bytes,
