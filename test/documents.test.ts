@@ -1,7 +1,7 @@
 /** The metrics, log events, error codes, commands and flags in the docs must exist. test/e2e runs the examples. */
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { resolveServeConfig } from "../src/config/config.ts";
 import { findUnknownVariables } from "../src/config/config-names.ts";
 import { SERVE_OPTION_KEYS } from "../src/config/config-options.ts";
@@ -148,6 +148,67 @@ async function commandExists([program, name = "", ...rest]: readonly string[]): 
   const help = (await helpOf([name, ...rest.slice(0, 1)].join(" "))) ?? (await helpOf(name));
   return help !== null && rest.every((word) => !word.startsWith("--") || help.includes(word));
 }
+
+describe("the decisions", () => {
+  const INDEX = "docs/decisions/README.md";
+  const pages = filesIn("docs/decisions", ".md")
+    .filter((path) => path !== INDEX)
+    .map((path) => ({ name: basename(path), number: parseInt(basename(path), 10), path }));
+  const numbers = pages.map(({ number }) => number);
+  /** The numbers that were merged into other pages, by the number of each such page. */
+  const merged = new Map(
+    [...text(INDEX).matchAll(/^\| ([\d, ]+) \| \[(\d+)\]/gm)].map(([, from = "", into]) => [
+      Number(into),
+      from.split(", ").map(Number),
+    ]),
+  );
+
+  test("use each number once", () => {
+    expect(pages.filter(({ name }) => !/^\d{4}-[a-z0-9-]+\.md$/.test(name))).toEqual([]);
+    const used = [...numbers, ...[...merged.values()].flat()];
+    expect(used.filter((number, at) => used.indexOf(number) !== at)).toEqual([]);
+  });
+
+  test("fit 100 lines, and 30 more for each decision that was merged into them", () => {
+    const linesMax = (number: number) => 100 + 30 * (merged.get(number)?.length ?? 0);
+    expect(
+      pages.filter(({ path, number }) => text(path).split("\n").length > linesMax(number)),
+    ).toEqual([]);
+  });
+
+  test("have a status below the title, and the same headings", () => {
+    const start = /^# (\d+)\. .+\n\nStatus: (?:current|amended by (\d+))\n\n## Context\n/;
+    const headings = /^## Context,## Decision(?:,## Consequences)?(?:,## Alternatives)?$/;
+    const malformed = pages.filter(({ path, number }) => {
+      const [, own, amender = own] = start.exec(text(path)) ?? [];
+      const hasHeadings = headings.test(String(text(path).match(/^## .+/gm)));
+      return Number(own) !== number || !numbers.includes(Number(amender)) || !hasHeadings;
+    });
+    expect(malformed).toEqual([]);
+  });
+
+  test("are each in the index, under their title", () => {
+    const entries = pages.map(
+      ({ name, path }) => `- [${text(path).slice(2, text(path).indexOf("\n"))}](${name})`,
+    );
+    const listed = [...(text(INDEX).match(/^- \[.+/gm) ?? [])];
+    expect(listed.sort()).toEqual(entries.sort());
+  });
+
+  test("are cited only by numbers and file names that exist", () => {
+    const files = [
+      ...MANUAL,
+      ...pages.map(({ path }) => path),
+      ...filesIn("test/simulation", ".ts"),
+    ];
+    const all = [SOURCE, ...files.map(text)].join("\n");
+    const cited = [...all.matchAll(/\bdecisions?\s+(\d+)\b/gi)].map(([, number]) => Number(number));
+    const names = [...all.matchAll(/\bdecisions\/(\d[\w-]+\.md)/g)].map(([, name]) => name);
+    expect(cited.length).toBeGreaterThan(50);
+    expect(cited.filter((number) => !numbers.includes(number))).toEqual([]);
+    expect(names.filter((name) => !pages.some((page) => page.name === name))).toEqual([]);
+  });
+});
 
 /** For each question: the pages and headings that lead to the answer, and a fragment of it. */
 const QUESTIONS: Readonly<Record<string, readonly [...path: string[], answer: string]>> = {

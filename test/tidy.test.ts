@@ -349,16 +349,6 @@ describe("text", () => {
     }
     expect(PAGES.filter((page) => !seen.has(page))).toEqual([]);
   });
-
-  test("decisions are numbered once and fit a page", () => {
-    const pages = PAGES.filter((path) => path.startsWith("docs/decisions/"));
-    expect(pages.filter((path) => !/^docs\/decisions\/\d{4}-[a-z0-9-]+\.md$/.test(path))).toEqual(
-      [],
-    );
-    const numbers = pages.map((path) => path.slice("docs/decisions/".length).slice(0, 4));
-    expect(numbers.filter((number, index) => numbers.indexOf(number) !== index)).toEqual([]);
-    expect(pages.filter((path) => text(path).split("\n").length > 100)).toEqual([]);
-  });
 });
 
 interface Link {

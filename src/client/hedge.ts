@@ -1,4 +1,4 @@
-/** Hedged requests (Dean and Barroso, "The Tail at Scale", 2013). Decision 0072 says which requests, and why. */
+/** Hedged requests (Dean and Barroso, "The Tail at Scale", 2013). Decision 63 says which requests, and why. */
 import type { Hedge } from "./attempt.ts";
 import type { Endpoints } from "./endpoints.ts";
 import type { HttpResponse } from "./http.ts";

@@ -1,4 +1,4 @@
-/** The clock that dates writes: the client's own, or the cluster's where the two differ (decision 0072). */
+/** The clock that dates writes: the client's own, or the cluster's where the two differ (decision 63). */
 import type { ClientWorld } from "./http.ts";
 
 /** The Date header has steps of one second, and takes a while to arrive. */

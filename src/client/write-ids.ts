@@ -1,5 +1,5 @@
 /**
- * Makes the writes to atomic keys take effect once, without knowing a namespace's kind beforehand (decision 0063).
+ * Makes the writes to atomic keys take effect once, without knowing a namespace's kind beforehand (decision 63).
  * Each write carries a Gyre-Write-Id, which plain namespaces ignore, and is repeated only if its namespace is atomic.
  */
 import { GyreError } from "./errors.ts";

@@ -1,5 +1,5 @@
 /**
- * The format of a value that is too large for one atomic key (decision 0074). It is cut into immutable chunks, and its
+ * The format of a value that is too large for one atomic key (decision 68). It is cut into immutable chunks, and its
  * own key holds a manifest as metadata, and at most a placeholder as content:
  *
  *   manifest       = {"gyre-chunks-v1": {"id": id, "bytes": length}}

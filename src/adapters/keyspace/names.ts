@@ -1,5 +1,5 @@
 /**
- * Maps a host's keys, which are any strings, to names that Gyre accepts (decision 0068). A name is the prefix and the
+ * Maps a host's keys, which are any strings, to names that Gyre accepts (decision 68). A name is the prefix and the
  * key. If that is not a legal key, the name is its start and a digest, and the value begins with the key:
  *
  *   name  = head "#sha256:" hex(SHA-256(JSON(prefix + key)))

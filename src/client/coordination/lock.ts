@@ -1,4 +1,4 @@
-/** The entry point of gyre/client/lock: locks with a lease and a fencing token (decisions 0063, 0075). */
+/** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
 import { checkCall, checkFunction } from "../checks.ts";
 import { GyreConnectionError, GyreError } from "../errors.ts";
 import { unlessAborted } from "../signals.ts";

@@ -1,5 +1,5 @@
 /**
- * The next turn at a lock (decision 0075). A waiter reserves it in a side key, and others leave the lock alone.
+ * The next turn at a lock (decision 75). A waiter reserves it in a side key, and others leave the lock alone.
  * Only fairness depends on this, never mutual exclusion.
  */
 import type { CallOptions } from "../types.ts";

@@ -1,5 +1,5 @@
 /**
- * Keeps different windows on one key apart (decision 0075). A key's metadata names the window that uses it. Any other
+ * Keeps different windows on one key apart (decision 75). A key's metadata names the window that uses it. Any other
  * window counts in a side key, for as long as that lives.
  */
 import type { GyreClient, GyreValue } from "../types.ts";

@@ -1,6 +1,6 @@
 /**
  * The titles of namespaces. They are ordinary keys, so older nodes replicate them and backups contain them
- * (docs/decisions/0067-namespace-titles.md). Callers check the rights. All functions throw an HttpProblem or a Refusal.
+ * (decision 66). Callers check the rights. All functions throw an HttpProblem or a Refusal.
  */
 import { EVERYTHING } from "../../core/access/permit.ts";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";

@@ -169,7 +169,7 @@ export class DotBook {
 
   /**
    * No start may reuse the epoch of another start. A restart may be the only sign that a machine was rolled back
-   * (decision 18).
+   * (decision 16).
    */
   #judgeStart({ start, node, dotText, op }: Mint, column: string): void {
     const first = this.#startOf.get(column) ?? start;
