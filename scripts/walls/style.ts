@@ -1,7 +1,7 @@
 import type { Plant } from "./plant.ts";
 
 const LINES_OVER_A_SCREEN = 80;
-const LINES_OVER_A_FILE = 310;
+const LINES_OVER_A_FILE = 510;
 
 function planted(rule: string, name: string, expected: RegExp, text: string): Plant {
   return { rule, file: `src/core/planted-${name}.ts`, text, tool: "biome", expected };
@@ -29,7 +29,7 @@ export function sizes(): Plant[] {
       `export function long(): number {\n  let n = 0;\n${statements}\n  return n;\n}\n`,
     ),
     planted(
-      "a file longer than 300 lines",
+      "a file longer than 500 lines",
       "long-file",
       /noExcessiveLinesPerFile/,
       `${repeat(LINES_OVER_A_FILE, (index) => `export const line${index} = ${index};`)}\n`,
