@@ -65,7 +65,8 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     get: DATA_PATH,
     atomic: DATA_PATH,
     handoff: DATA_PATH,
-    "anti-entropy": DATA_PATH,
+    transfer: DATA_PATH,
+    "anti-entropy": [...DATA_PATH, "transfer"],
     recovery: DATA_PATH,
     put: [...DATA_PATH, "get"],
     counters: ["bulk", "put", "replica"],
@@ -73,7 +74,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     backup: [...DATA_PATH, "atomic", "get", "put", "bulk"],
     watch: [...DATA_PATH, "atomic", "get", "put"],
     reaping: [...DATA_PATH, "recovery"],
-    rebalance: [...DATA_PATH, "anti-entropy"],
+    rebalance: [...DATA_PATH, "transfer"],
   },
   "src/http": {
     message: [],

@@ -15,7 +15,6 @@ import { handoffWorker } from "../replication/handoff/handoff.ts";
 import { PeerService } from "../replication/peer-service.ts";
 import type { Horizons } from "../replication/reaping/horizons.ts";
 import { createReaping, type ReapingParts } from "../replication/reaping/reaping.ts";
-import { shardPuller } from "../replication/rebalance/pull-shards.ts";
 import { createShardTransfer } from "../replication/rebalance/shard-transfer.ts";
 import { introductions } from "../replication/recovery/actors-in-use.ts";
 import { ActorsSeen } from "../replication/recovery/actors-seen.ts";
@@ -81,7 +80,6 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     r,
     trees,
     keyId,
-    pullShards: shardPuller(r),
     intervalMs: config.antiEntropyIntervalMs,
     bytesPerSecond: config.antiEntropyBytesPerSecond,
   });

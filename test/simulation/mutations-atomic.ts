@@ -26,7 +26,7 @@ const BUGS: readonly Mutation[] = [
   {
     name: "a rebuilding owner copies rows without their promises",
     schedule: "promise-rebuilt",
-    file: "src/replication/rebalance/take-rows.ts",
+    file: "src/replication/transfer/take-rows.ts",
     find: "r.replica.merge(key, record, head);",
     replace: `r.replica.merge(key, {
       context: record.context.slice(0, 2),

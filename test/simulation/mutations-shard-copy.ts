@@ -86,14 +86,14 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   {
     name: "ring: a row that arrives with its body is not stored",
     schedule: "empty-newcomer",
-    file: "src/replication/rebalance/take-rows.ts",
+    file: "src/replication/transfer/take-rows.ts",
     find: "const merged = r.replica.merge(key, record, head);",
     replace: "const merged = { sequence: 0, changed: true };",
   },
   {
     name: "ring: a rebuilding owner is a source",
     schedule: "poor-sources",
-    file: "src/replication/rebalance/shard-source.ts",
+    file: "src/replication/transfer/shard-source.ts",
     find: "r.may.showAsAll && r.may.countForShard({ layout, policy, partition });",
     replace: "r.may.showAsAll;",
   },
@@ -137,7 +137,7 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   {
     name: "ring: an owner confirms orphaned rows that it lacks",
     schedule: "only-copy",
-    file: "src/replication/rebalance/held-rows.ts",
+    file: "src/replication/transfer/held-rows.ts",
     find: "lacking.push(index);",
     replace: "continue;",
   },

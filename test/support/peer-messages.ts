@@ -7,15 +7,17 @@ import { JOIN } from "../../src/cluster/layout/joining.ts";
 import { DECIDED } from "../../src/cluster/layout/layout-codec.ts";
 import { LAYOUT } from "../../src/cluster/layout/recovery.ts";
 import { GOSSIP } from "../../src/cluster/members/gossip.ts";
-import type { MessageHandler, MessageHandlers } from "../../src/cluster/peers/peer-channel.ts";
-import { type MessageKind, PROBE } from "../../src/cluster/peers/peer-channel.ts";
+import {
+  type MessageHandler,
+  type MessageHandlers,
+  type MessageKind,
+  PROBE,
+} from "../../src/cluster/peers/peer-channel.ts";
 import { RING } from "../../src/cluster/rebalance/proposal.ts";
 import { PROPOSE } from "../../src/cluster/settings/namespaces.ts";
 import { SETTINGS } from "../../src/cluster/settings/settings-store.ts";
 import { TRAFFIC } from "../../src/cluster/traffic.ts";
 import {
-  TREE_PULL,
-  TREE_PUSH,
   TREE_ROOTS,
   TREE_ROWS,
   TREE_SUMS,
@@ -31,11 +33,12 @@ import { FORWARD } from "../../src/replication/messages/forward-message.ts";
 import { HINT, HINTS } from "../../src/replication/messages/hint-messages.ts";
 import { HORIZONS, REAP_ASK, REAP_DO } from "../../src/replication/reaping/reap-messages.ts";
 import { RESTORED } from "../../src/replication/reaping/restored-messages.ts";
-import { HELD_ROWS, MANY_HELD_ROWS } from "../../src/replication/rebalance/held-rows.ts";
-import { SHARD_ROWS } from "../../src/replication/rebalance/shard-rows.ts";
 import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
 import { ACCEPT_GAPS, HOLDINGS } from "../../src/replication/recovery/gap-messages.ts";
 import { INTRODUCE } from "../../src/replication/recovery/introduction.ts";
+import { HELD_ROWS, MANY_HELD_ROWS } from "../../src/replication/transfer/held-rows.ts";
+import { TREE_PULL, TREE_PUSH } from "../../src/replication/transfer/record-messages.ts";
+import { SHARD_ROWS } from "../../src/replication/transfer/shard-rows.ts";
 import { PIECE } from "../../src/replication/values/piece-messages.ts";
 import { PUSH, PUSH_ABORT } from "../../src/replication/values/push-messages.ts";
 import { CHANGES } from "../../src/replication/watch/changes-message.ts";

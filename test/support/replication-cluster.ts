@@ -41,7 +41,6 @@ import { treeWorld } from "../../src/replication/anti-entropy/tree-world.ts";
 import { windowHandlers } from "../../src/replication/backup/read-window.ts";
 import { Coordinator } from "../../src/replication/coordinator.ts";
 import { PeerService } from "../../src/replication/peer-service.ts";
-import { shardPuller } from "../../src/replication/rebalance/pull-shards.ts";
 import {
   createShardTransfer,
   type ShardTransfer,
@@ -342,7 +341,6 @@ export class ReplicationCluster {
       r: replication,
       trees,
       keyId: this.digestKeyId,
-      pullShards: shardPuller(replication),
     });
     const shardTransfer = createShardTransfer({
       ...{ r: replication, trees, keyId: this.digestKeyId },

@@ -2,6 +2,7 @@
  * One anti-entropy round with one peer (Dynamo section 4.7): compare Merkle roots, descend, compare again, exchange
  * records. The roots cost 18 bytes per shared shard. Below them, only subtrees that differ are requested.
  */
+
 import type { MessageKind, PeerError, WireFields } from "../../cluster/peers/peer-channel.ts";
 import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
@@ -14,23 +15,23 @@ import { READ } from "../messages/data-messages.ts";
 import { type Ask, isTooLarge } from "../messages/read-whole.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
 import { committed } from "../replica/rows.ts";
+import { hasNoSpace } from "../transfer/exchange-records.ts";
+import { type ExchangeHead, TREE_PULL, TREE_PUSH } from "../transfer/record-messages.ts";
+import { pullShards } from "../transfer/shard-copy.ts";
+import type { Shard } from "../transfer/transfer-parts.ts";
 import {
   decodeMasks,
   decodeRootsResponse,
-  type ExchangeHead,
   encodeRoots,
   encodeSums,
   type PolicyRoots,
   type PositionRange,
   type SumsItem,
-  TREE_PULL,
-  TREE_PUSH,
   TREE_ROOTS,
   TREE_SUMS,
 } from "./exchange-messages.ts";
-import { hasNoSpace } from "./exchange-records.ts";
 import { repairRanges } from "./repair-ranges.ts";
-import { areCompared, RoundAborted, type RoundParts, type Shard } from "./round-parts.ts";
+import { areCompared, RoundAborted, type RoundParts } from "./round-parts.ts";
 import { bitsOf, childSums, rowsOfRange } from "./tree-ranges.ts";
 
 /** A difference must outlast this delay and a few round trips. Otherwise it may be a write in flight. */
@@ -163,7 +164,7 @@ export class Round {
   async #catchUp(policy: string, partitions: readonly number[]): Promise<ReadonlySet<number>> {
     const shards = partitions.map((partition) => ({ policy, partition: partition as PartitionId }));
     const pull = async (some: readonly Shard[]): Promise<number> =>
-      (await this.#parts.pullShards(this.#parts, this.#layout, some, this.#peer)).rows;
+      (await pullShards(this.#parts, this.#layout, some, this.#peer)).rows;
     if (shards.length === 0) return new Set();
     const rows = await this.#exchange(async () => {
       const first = await pull(shards.slice(0, 1));

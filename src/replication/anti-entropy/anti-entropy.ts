@@ -1,4 +1,5 @@
 /** Anti-entropy: runs background rounds that bring replicas into sync, and handles the rounds of peers. */
+
 import {
   type MessageContext,
   type MessageHandlers,
@@ -16,9 +17,10 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
-import type { Needs } from "../replica/context.ts";
 import { Pace } from "../replica/pace.ts";
 import { shardsOf } from "../replica/shard-set.ts";
+import { pullShards } from "../transfer/shard-copy.ts";
+import type { LayoutCheck, Shard } from "../transfer/transfer-parts.ts";
 import {
   type AntiEntropyFigures,
   type AntiEntropyView,
@@ -29,20 +31,16 @@ import { Round } from "./anti-entropy-round.ts";
 import { Busy } from "./busy.ts";
 import { EXCHANGE_MESSAGES } from "./exchange-messages.ts";
 import { type ExchangeKind, ExchangeResponder } from "./exchange-responder.ts";
-import { type PullShards, RoundAborted, type RoundParts, type Shard } from "./round-parts.ts";
+import { RoundAborted, type RoundParts } from "./round-parts.ts";
 
 export interface AntiEntropyOptions {
-  readonly r: RoundParts["r"] & Needs<"adoptRefusal" | "may">;
+  readonly r: RoundParts["r"];
   readonly trees: Trees;
   /** Identifies the secret that keys the row digests. */
   readonly keyId: string;
-  readonly pullShards: PullShards;
   readonly intervalMs?: number | undefined;
   readonly bytesPerSecond?: number | undefined;
 }
-
-/** Resolves once this node holds the sender's layout. @throws PeerError refused */
-export type LayoutCheck = (layoutVersion: number, from: NodeId) => Promise<void> | null;
 
 const PAUSE_MIN_MS = 50;
 /** The pause while Merkle trees are being built or no peer is available. */
@@ -74,7 +72,6 @@ export class AntiEntropy {
       rowsPace: new Pace(clock, ANTI_ENTROPY_ROWS_PER_SECOND, () => r.threadShare.isIdle),
       busy: new Busy(clock),
       isStopping: () => this.#stopping,
-      pullShards: options.pullShards,
     };
     this.#responses = new ExchangeResponder(this.#parts);
   }
@@ -150,7 +147,7 @@ export class AntiEntropy {
    * rows arrive: a change of the layout must not end a transfer that takes hours. @throws DiskFullError
    */
   async pullAll(peer: NodeId): Promise<void> {
-    const { r, busy, figures, pullShards } = this.#parts;
+    const { r, busy, figures } = this.#parts;
     busy.isPullingAll = true;
     try {
       for (;;) {

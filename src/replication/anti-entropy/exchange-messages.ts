@@ -2,6 +2,7 @@
  * Codecs of the anti-entropy messages (docs/internals/protocol/anti-entropy.md). Each request begins with the layout
  * version and the id of the secret that keys the sender's row digests. Lists of small numbers are packed into bytes.
  */
+
 import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
 import {
   asFields,
@@ -11,44 +12,29 @@ import {
   readInt,
   readString,
 } from "../../cluster/peers/wire-read.ts";
+import { concatBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
-import type { NodeId } from "../../core/base/ids.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
 import { PARTITIONS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
 import { powerOfTwo } from "../../core/base/power-of-two.ts";
-import { encodeBody, encodeHead } from "../../core/records/record-codec.ts";
-import type { CausalRecord } from "../../core/records/version.ts";
 import { DIGEST_BYTES } from "../../storage/contract/row-digest.ts";
-import { badMessage, decodeKey, decodeWireRecord } from "../messages/data-messages.ts";
+import { badMessage } from "../messages/data-messages.ts";
+import {
+  type ExchangeHead,
+  headFields,
+  readKeys,
+  TREE_PULL,
+  TREE_PUSH,
+} from "../transfer/record-messages.ts";
 
 export const TREE_ROOTS = messageKind(32, "treeRoots", "nothing-stored");
 export const TREE_SUMS = messageKind(33, "treeSums", "nothing-stored");
 export const TREE_ROWS = messageKind(34, "treeRows", "nothing-stored");
-export const TREE_PULL = messageKind(35, "treePull", "nothing-stored");
-/** The response counts the records that fitted on the disk. It is `disk_full` only if none did. */
-export const TREE_PUSH = messageKind(36, "treePush", "nothing-stored");
 export const EXCHANGE_MESSAGES = [TREE_ROOTS, TREE_SUMS, TREE_ROWS, TREE_PULL, TREE_PUSH] as const;
 /** Child sums and row digests are truncated to their low half on the wire: 64 bits of a keyed hash. */
 export const SHORT_BYTES = 8;
-const KEY_ID_CHARS_MAX = 32;
 const NAME_CHARS_MAX = 64;
 const ITEMS_MAX = 4096;
-
-export interface ExchangeHead {
-  readonly layoutVersion: number;
-  readonly keyId: string;
-}
-
-export function decodeExchangeHead(fields: WireFields): ExchangeHead {
-  return {
-    layoutVersion: readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER),
-    keyId: readString(fields, 1, "keyId", KEY_ID_CHARS_MAX),
-  };
-}
-
-function headFields(head: ExchangeHead): WireFields {
-  return [head.layoutVersion, head.keyId];
-}
 
 // ---- Merkle roots, one per shared shard ----------------------------------------------------------------------------
 
@@ -106,7 +92,7 @@ export function encodeSums(
     policy,
     packU16(items.map((item) => item.partition)),
     packU16(items.map((item) => item.group ?? ALL_GROUPS)),
-    concat(items.map((item) => item.sums)),
+    concatBytes(...items.map((item) => item.sums)),
   ];
 }
 
@@ -230,74 +216,6 @@ export function decodeRowsResponse(
   });
 }
 
-// ---- records --------------------------------------------------------------------------------------------------------
-
-export function encodePull(head: ExchangeHead, keys: readonly Key[]): WireFields {
-  return [...headFields(head), keys.flatMap((key) => [key.namespace, key.text])];
-}
-
-export function decodePull(hasher: Hasher, fields: WireFields, keysMax: number): Key[] {
-  return readKeys(hasher, readArray(fields, 2, "keys", keysMax * 2));
-}
-
-/** The records of a prefix of the requested keys. Null for a row that is absent or unreadable. */
-export function encodePullResponse(records: readonly (CausalRecord | null)[]): WireFields {
-  return records.map((record) =>
-    record === null ? null : [encodeHead(record), encodeBody(record)],
-  );
-}
-
-export function decodePullResponse(
-  hasher: Hasher,
-  fields: WireFields,
-  from: NodeId,
-  keys: number,
-): readonly (CausalRecord | null)[] {
-  if (fields.length === 0 || fields.length > keys) throw badMessage("records: wrong count");
-  return fields.map((value) =>
-    value === null ? null : readRecord(hasher, asFields(value, "record"), 0, from),
-  );
-}
-
-export interface PushedRecord {
-  readonly key: Key;
-  readonly record: CausalRecord;
-}
-
-export function encodePush(head: ExchangeHead, records: readonly PushedRecord[]): WireFields {
-  const list = records.map(({ key, record }) => [
-    key.namespace,
-    key.text,
-    encodeHead(record),
-    encodeBody(record),
-  ]);
-  return [...headFields(head), list];
-}
-
-export function decodePush(
-  hasher: Hasher,
-  fields: WireFields,
-  from: NodeId,
-  recordsMax: number,
-): readonly PushedRecord[] {
-  return readArray(fields, 2, "records", recordsMax).map((value) => {
-    const each = asFields(value, "record", 4);
-    return { key: decodeKey(hasher, each, 0), record: readRecord(hasher, each, 2, from) };
-  });
-}
-
-function readKeys(hasher: Hasher, fields: WireFields): Key[] {
-  const keys: Key[] = [];
-  for (let at = 0; at < fields.length; at += 2) keys.push(decodeKey(hasher, fields, at));
-  return keys;
-}
-
-function readRecord(hasher: Hasher, fields: WireFields, at: number, from: NodeId): CausalRecord {
-  const head = readBytes(fields, at, "head", Number.MAX_SAFE_INTEGER);
-  const body = readBytes(fields, at + 1, "body", Number.MAX_SAFE_INTEGER);
-  return decodeWireRecord(hasher, head, body, from);
-}
-
 // ---- packing --------------------------------------------------------------------------------------------------------
 
 /** REQUIRES: numbers below 2^16. */
@@ -317,16 +235,4 @@ function unpackU16(bytes: Uint8Array): number[] {
     numbers.push(((bytes[at] as number) << 8) | (bytes[at + 1] as number));
   }
   return numbers;
-}
-
-function concat(parts: readonly Uint8Array[]): Uint8Array {
-  let length = 0;
-  for (const part of parts) length += part.length;
-  const bytes = new Uint8Array(length);
-  let at = 0;
-  for (const part of parts) {
-    bytes.set(part, at);
-    at += part.length;
-  }
-  return bytes;
 }

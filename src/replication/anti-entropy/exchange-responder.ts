@@ -22,27 +22,30 @@ import type { Trees } from "../../storage/trees/trees.ts";
 import { badMessage } from "../messages/data-messages.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
-import { hasForeignValue, withOwnValues } from "../values/own-values.ts";
-import { isSentWhole, withWholeValues } from "../values/whole-values.ts";
 import {
   decodeExchangeHead,
   decodePull,
   decodePush,
+  encodePullResponse,
+  type PushedRecord,
+} from "../transfer/record-messages.ts";
+import { refuseIfStopping } from "../transfer/transfer-parts.ts";
+import { hasForeignValue, withOwnValues } from "../values/own-values.ts";
+import { isSentWhole, withWholeValues } from "../values/whole-values.ts";
+import {
   decodeRoots,
   decodeRows,
   decodeSums,
   encodeMasks,
-  encodePullResponse,
   encodeRootsResponse,
   encodeRowsResponse,
   type PolicyRoots,
-  type PushedRecord,
   type RowsItem,
   type RowsResponseItem,
   SHORT_BYTES,
   type SumsItem,
 } from "./exchange-messages.ts";
-import { areCompared, type RoundParts, refuseIfStopping } from "./round-parts.ts";
+import { areCompared, type RoundParts } from "./round-parts.ts";
 import {
   childSums,
   differenceMask,

@@ -2,7 +2,8 @@
 import type { Key } from "../../core/base/key.ts";
 import { ANTI_ENTROPY_LIST_ROWS_MAX, ANTI_ENTROPY_WHOLE_ROWS_MAX } from "../../core/base/limits.ts";
 import { keyOf } from "../replica/rows.ts";
-import { allEnded } from "./all-ended.ts";
+import { allEnded } from "../transfer/all-ended.ts";
+import { exchangeRecords, type Peer } from "../transfer/exchange-records.ts";
 import {
   decodeRowsResponse,
   encodeRows,
@@ -12,7 +13,6 @@ import {
   type RowsItem,
   TREE_ROWS,
 } from "./exchange-messages.ts";
-import { exchangeRecords, type Peer } from "./exchange-records.ts";
 import type { RoundParts } from "./round-parts.ts";
 import {
   bitsOf,

@@ -7,8 +7,8 @@ import { RangeScan } from "../../storage/trees/tree-scan.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs } from "../replica/context.ts";
 import { keyOf, noteUnreadable } from "../replica/rows.ts";
+import { scrubValues } from "../values/scrub-values.ts";
 import type { AntiEntropyFigures } from "./anti-entropy-figures.ts";
-import { scrubValues } from "./scrub-values.ts";
 
 type Deps = Needs<"env" | "rebuild" | "store">;
 

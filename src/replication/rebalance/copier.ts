@@ -15,10 +15,10 @@ import { blockOf } from "../../core/layout/consistency.ts";
 import type { RebalanceRound } from "../../core/layout/layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
-import { allEnded } from "../anti-entropy/all-ended.ts";
-import type { Shard } from "../anti-entropy/round-parts.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
-import { type CopyParts, copyShards, inLanes, keepsLastCopy } from "./shard-copy.ts";
+import { allEnded } from "../transfer/all-ended.ts";
+import { copyShards, inLanes, keepsLastCopy } from "../transfer/shard-copy.ts";
+import type { Shard, TransferParts } from "../transfer/transfer-parts.ts";
 
 type Deps = Needs<"env" | "may" | "membership" | "newShards" | "rebuild" | "region" | "self">;
 
@@ -60,12 +60,12 @@ interface Progress {
 export class Copier implements Worker {
   readonly name = "copier";
   readonly #r: Deps;
-  readonly #parts: CopyParts;
+  readonly #parts: TransferParts;
   readonly #syncHorizons: SyncHorizons;
   #progress: Progress | null = null;
   #rate = { sinceMs: 0, bytes: 0, perSecond: 0 };
 
-  constructor(parts: CopyParts, syncHorizons: SyncHorizons) {
+  constructor(parts: TransferParts, syncHorizons: SyncHorizons) {
     this.#r = parts.r;
     this.#parts = parts;
     this.#syncHorizons = syncHorizons;

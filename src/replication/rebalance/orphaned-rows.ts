@@ -12,13 +12,12 @@ import { decodeHead } from "../../core/records/record-codec.ts";
 import { DiskFullError, type PositionCursor } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
-import { allEnded } from "../anti-entropy/all-ended.ts";
-import type { Shard } from "../anti-entropy/round-parts.ts";
 import { committed, keyOf } from "../replica/rows.ts";
-import { giveRows } from "./give-rows.ts";
-import { HELD_ROWS_MAX, type RowHead } from "./held-rows.ts";
+import { allEnded } from "../transfer/all-ended.ts";
+import { giveRows } from "../transfer/give-rows.ts";
+import { HELD_ROWS_MAX, type RowHead } from "../transfer/held-rows.ts";
+import type { Shard, TransferParts } from "../transfer/transfer-parts.ts";
 import { estimateRows, orphanedShards } from "./orphaned-shards.ts";
-import type { CopyParts } from "./shard-copy.ts";
 
 /** The pause while there are no orphaned rows. */
 const REST_MS = 1_000;
@@ -48,7 +47,7 @@ interface Batch {
 
 export class OrphanedRows implements Worker {
   readonly name = "left-overs";
-  readonly #parts: CopyParts;
+  readonly #parts: TransferParts;
   /** Shards that had orphaned rows at the last check. */
   #shards: readonly Shard[] = [];
   /** The layout of the last check. */
@@ -65,7 +64,7 @@ export class OrphanedRows implements Worker {
   /** The owners that failed to take the last rows meant for them. Null stands for this node. */
   readonly #failures = new Map<NodeId | null, Obstacle>();
 
-  constructor(parts: CopyParts) {
+  constructor(parts: TransferParts) {
     this.#parts = parts;
   }
 

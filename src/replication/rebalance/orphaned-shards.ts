@@ -1,14 +1,13 @@
 /** Finds the shards in which this node has rows that it does not own. It reads the Merkle trees, and scans nothing. */
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
-import type { Shard } from "../anti-entropy/round-parts.ts";
 import { keyOf } from "../replica/rows.ts";
 import { shardsOf } from "../replica/shard-set.ts";
 import { routeOf } from "../routing/route.ts";
-import type { CopyParts } from "./shard-copy.ts";
+import type { Shard, TransferParts } from "../transfer/transfer-parts.ts";
 
 /** A shard whose Merkle tree is not built yet may be missing from the result. */
-export function orphanedShards(parts: CopyParts, layout: ActiveLayout): readonly Shard[] {
+export function orphanedShards(parts: TransferParts, layout: ActiveLayout): readonly Shard[] {
   const { r, trees } = parts;
   const others: Shard[] = [];
   let ownsAny = false;
@@ -28,7 +27,7 @@ export function orphanedShards(parts: CopyParts, layout: ActiveLayout): readonly
 
 /** The rows in that many shards, assuming that all non-empty shards of this node have the same size. */
 export function estimateRows(
-  { r, trees }: CopyParts,
+  { r, trees }: TransferParts,
   layout: ActiveLayout,
   shards: number,
 ): number {
@@ -40,7 +39,7 @@ export function estimateRows(
 }
 
 /** Shards with unreadable rows, which no Merkle tree covers, as `policy/partition`. */
-function damagedShards({ r, trees }: CopyParts, layout: ActiveLayout): ReadonlySet<string> {
+function damagedShards({ r, trees }: TransferParts, layout: ActiveLayout): ReadonlySet<string> {
   const shards = new Set<string>();
   for (const { namespace, keyBytes, partition } of trees.leftOut) {
     const key = keyOf(r, namespace, keyBytes);

@@ -21,20 +21,18 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Worker } from "../../env/worker.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
-import type { LayoutCheck } from "../anti-entropy/anti-entropy.ts";
-import { newAntiEntropyFigures } from "../anti-entropy/anti-entropy-figures.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { hintUsage } from "../replica/hint-rows.ts";
 import { Pace } from "../replica/pace.ts";
+import { HELD_ROWS, handleHeldRows, MANY_HELD_ROWS } from "../transfer/held-rows.ts";
+import { decodeShardsRequest, encodeShardPages, SHARD_ROWS } from "../transfer/shard-rows.ts";
+import { shardPages } from "../transfer/shard-source.ts";
+import type { LayoutCheck, TransferParts } from "../transfer/transfer-parts.ts";
 import { Copier } from "./copier.ts";
-import { HELD_ROWS, handleHeldRows, MANY_HELD_ROWS } from "./held-rows.ts";
 import { OrphanedRows } from "./orphaned-rows.ts";
-import type { CopyParts } from "./shard-copy.ts";
-import { decodeShardsRequest, encodeShardPages, SHARD_ROWS } from "./shard-rows.ts";
-import { shardPages } from "./shard-source.ts";
 
 export interface ShardTransferOptions {
-  readonly r: CopyParts["r"];
+  readonly r: TransferParts["r"];
   readonly trees: Trees;
   /** Identifies the secret that keys the row digests. */
   readonly keyId: string;
@@ -55,12 +53,12 @@ export interface ShardTransfer {
 export function createShardTransfer(options: ShardTransferOptions): ShardTransfer {
   const { r, trees, keyId, isStopping, syncHorizons } = options;
   let rate = options.bytesPerSecond ?? COPY_BYTES_PER_SECOND;
-  const parts: CopyParts = {
+  const parts: TransferParts = {
     r,
     trees,
     keyId,
     isStopping,
-    figures: newAntiEntropyFigures(),
+    figures: { rowsSent: 0, rowsReceived: 0, bytesSent: 0, bytesReceived: 0 },
     bytesPace: new Pace(r.env.clock, rate),
     // Even a tiny row has a fixed cost.
     rowsPace: new Pace(r.env.clock, rate / COPY_ROW_BYTES),
@@ -118,7 +116,7 @@ function rowsHeld({ store }: Needs<"store">): number {
 
 /** The workers do nothing while this node may not use its rows, so their last `failures` are outdated then. */
 function obstaclesOf(
-  { r, bytesPace, rowsPace }: CopyParts,
+  { r, bytesPace, rowsPace }: TransferParts,
   failures: readonly Obstacle[],
 ): readonly Obstacle[] {
   if (r.rebuild.any) return [obstacle("rebuilding")];

@@ -12,13 +12,12 @@ import { DiskFullError } from "../../../src/env/disk.ts";
 import { AntiEntropy } from "../../../src/replication/anti-entropy/anti-entropy.ts";
 import {
   decodeRootsResponse,
-  encodePush,
   encodeRoots,
 } from "../../../src/replication/anti-entropy/exchange-messages.ts";
-import { exchangeRecords } from "../../../src/replication/anti-entropy/exchange-records.ts";
 import type { RoundParts } from "../../../src/replication/anti-entropy/round-parts.ts";
 import { rowsOfRange } from "../../../src/replication/anti-entropy/tree-ranges.ts";
-import { shardPuller } from "../../../src/replication/rebalance/pull-shards.ts";
+import { exchangeRecords } from "../../../src/replication/transfer/exchange-records.ts";
+import { encodePush } from "../../../src/replication/transfer/record-messages.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import { type FakeNode, fillDisk, ReplicationCluster } from "../../support/replication-cluster.ts";
@@ -393,7 +392,6 @@ describe("a round of anti-entropy", () => {
       r: replication,
       trees,
       keyId: "key-2",
-      pullShards: shardPuller(replication),
     });
     const layout = replication.membership.layout();
     if (layout === undefined) throw new Error("no layout");

@@ -4,9 +4,9 @@ import { partitionOf } from "../../../src/core/base/key.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { localRead } from "../../../src/replication/get/local-read.ts";
-import { decodeShardPages } from "../../../src/replication/rebalance/shard-rows.ts";
 import { createShardTransfer } from "../../../src/replication/rebalance/shard-transfer.ts";
 import { NewShards } from "../../../src/replication/replica/new-shards.ts";
+import { decodeShardPages } from "../../../src/replication/transfer/shard-rows.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
 

@@ -10,7 +10,7 @@ import { largeBytesOf } from "../../core/records/large-value.ts";
 import { equalRecords, recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { type Ask, isTooLarge, readWhole } from "../messages/read-whole.ts";
-import type { Needs, RecordMerge, RecordSend } from "../replica/context.ts";
+import type { Needs, RecordSend } from "../replica/context.ts";
 import { stillOwns } from "../routing/still-owns.ts";
 import { hasForeignValue, type Incoming, withOwnValues } from "../values/own-values.ts";
 import { isSentWhole, withWholeValues } from "../values/whole-values.ts";
@@ -23,8 +23,8 @@ import {
   type PushedRecord,
   TREE_PULL,
   TREE_PUSH,
-} from "./exchange-messages.ts";
-import type { RoundParts } from "./round-parts.ts";
+} from "./record-messages.ts";
+import type { TransferParts } from "./transfer-parts.ts";
 
 /** Messages in flight per lane of a round, to hide the round trip between regions. */
 export const MESSAGES_AT_ONCE = 2;
@@ -34,11 +34,6 @@ export interface Peer {
   readonly node: NodeId;
   readonly ask: Ask;
   readonly head: ExchangeHead;
-}
-
-/** The subset of a round's parts that is needed to exchange records. */
-export interface ExchangeParts extends Pick<RoundParts, "figures" | "bytesPace" | "rowsPace"> {
-  readonly r: RecordMerge & Needs<"threadShare">;
 }
 
 /** The peer refused a push because its disk is full. */
@@ -51,7 +46,7 @@ export function hasNoSpace(error: unknown): error is PeerError {
  * key in both lists is pushed only if the merged record differs from the peer's. Returns the records transferred.
  */
 export async function exchangeRecords(
-  parts: ExchangeParts,
+  parts: TransferParts,
   peer: Peer,
   pull: readonly Key[],
   push: readonly Key[],
@@ -88,7 +83,7 @@ function chunksOf(keys: readonly Key[], size: number): (readonly Key[])[] {
 }
 
 async function pullSome(
-  parts: ExchangeParts,
+  parts: TransferParts,
   peer: Peer,
   keys: readonly Key[],
   settled: Set<string>,
@@ -128,7 +123,7 @@ async function pullSome(
 
 /** If the record's large values do not arrive, it is left to the next round and blocks no other record. */
 async function pullLarge(
-  { r, figures, bytesPace }: ExchangeParts,
+  { r, figures, bytesPace }: TransferParts,
   incoming: Incoming,
   merge: (key: Key, theirs: CausalRecord) => number,
 ): Promise<void> {
@@ -171,7 +166,7 @@ async function pullFirst(
 }
 
 async function pushSome(
-  { r, figures, bytesPace, rowsPace }: ExchangeParts,
+  { r, figures, bytesPace, rowsPace }: TransferParts,
   peer: Peer,
   keys: readonly Key[],
 ): Promise<number> {

@@ -16,11 +16,9 @@ import type { PositionCursor } from "../../env/disk.ts";
 import type { PlacedRow, PositionScanRequest } from "../../storage/contract/record-store.ts";
 import { LOW_BYTES } from "../../storage/trees/shard-tree.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
-import { refuseIfStopping } from "../anti-entropy/round-parts.ts";
 import type { Needs } from "../replica/context.ts";
 import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
-import type { CopyParts } from "./shard-copy.ts";
 import {
   NAMESPACE_MAX,
   type ShardPage,
@@ -28,6 +26,7 @@ import {
   type ShardRow,
   type ShardsRequest,
 } from "./shard-rows.ts";
+import { refuseIfStopping, type TransferParts } from "./transfer-parts.ts";
 
 type Deps = Needs<"env" | "may" | "membership" | "rebuild" | "self" | "store">;
 
@@ -42,7 +41,7 @@ interface Span {
  * requester's layout. @throws PeerError refused `not_home`
  */
 export async function shardPages(
-  parts: CopyParts,
+  parts: TransferParts,
   request: ShardsRequest,
   layout: ActiveLayout,
 ): Promise<readonly ShardPage[]> {
@@ -100,7 +99,7 @@ function isSpent({ rows, bodies, scanned, bytes, isLate }: Budget): boolean {
 
 /** `areSumsComparable`: both sides key their digests with the same secret. */
 async function readPage(
-  { r, trees, isStopping }: CopyParts,
+  { r, trees, isStopping }: TransferParts,
   request: ShardRequest,
   areSumsComparable: boolean,
   budget: Budget,

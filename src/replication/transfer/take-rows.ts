@@ -3,17 +3,13 @@ import type { Key } from "../../core/base/key.ts";
 import { ANTI_ENTROPY_ROWS_PER_MESSAGE } from "../../core/base/limits.ts";
 import { EMPTY_RECORD, mergeRecords, recordBytes } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
-import {
-  type ExchangeParts,
-  exchangeRecords,
-  MESSAGES_AT_ONCE,
-  type Peer,
-} from "../anti-entropy/exchange-records.ts";
 import { decodeWireRecord } from "../messages/data-messages.ts";
 import { keyOf } from "../replica/rows.ts";
 import { stillOwns } from "../routing/still-owns.ts";
 import { hasForeignValue } from "../values/own-values.ts";
+import { exchangeRecords, MESSAGES_AT_ONCE, type Peer } from "./exchange-records.ts";
 import type { ShardRow } from "./shard-rows.ts";
+import type { TransferParts } from "./transfer-parts.ts";
 
 interface Taken {
   /** The rows that no durable local record covers, with their keys. */
@@ -24,7 +20,7 @@ interface Taken {
 
 /** Bodies are merged until `diesMs`. Reports the share of the rows that is done. @throws PeerError, DiskFullError */
 export async function takeRows(
-  parts: ExchangeParts,
+  parts: TransferParts,
   peer: Peer,
   rows: readonly ShardRow[],
   diesMs: number,
@@ -64,7 +60,7 @@ function expecting(peer: Peer, rows: Iterable<ShardRow>): Peer {
 
 /** When it resolves, each row is either durable here or in `lacking`. Returns how many it has changed. */
 async function takeSlice(
-  { r }: ExchangeParts,
+  { r }: TransferParts,
   { node }: Peer,
   rows: readonly ShardRow[],
   diesMs: number,

@@ -4,8 +4,8 @@ import type { Obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { exchangeRecords, type Peer } from "../anti-entropy/exchange-records.ts";
 import type { Ask } from "../messages/read-whole.ts";
+import { exchangeRecords, type Peer } from "./exchange-records.ts";
 import {
   askLacking,
   HELD_ROWS,
@@ -14,7 +14,7 @@ import {
   type RowHead,
 } from "./held-rows.ts";
 import { peerObstacle } from "./peer-obstacle.ts";
-import type { CopyParts } from "./shard-copy.ts";
+import type { TransferParts } from "./transfer-parts.ts";
 
 interface Given<Row> {
   /** The rows that the owner has not confirmed. It holds all others durably. */
@@ -27,7 +27,7 @@ interface Given<Row> {
 
 /** @throws DiskFullError */
 export async function giveRows<Row extends RowHead>(
-  parts: CopyParts,
+  parts: TransferParts,
   layout: ActiveLayout,
   owner: NodeId,
   rows: readonly Row[],
@@ -54,7 +54,7 @@ export async function giveRows<Row extends RowHead>(
 }
 
 function peerOf(
-  { r, keyId }: CopyParts,
+  { r, keyId }: TransferParts,
   layout: ActiveLayout,
   node: NodeId,
   onFailure: (error: PeerError) => void,

@@ -14,12 +14,11 @@ import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import type { Peer } from "../anti-entropy/exchange-records.ts";
-import { refuseIfStopping } from "../anti-entropy/round-parts.ts";
 import { decodeKey, readHead } from "../messages/data-messages.ts";
 import { holdsDurably } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
-import type { CopyParts } from "./shard-copy.ts";
+import type { Peer } from "./exchange-records.ts";
+import { refuseIfStopping, type TransferParts } from "./transfer-parts.ts";
 
 export const HELD_ROWS = messageKind(38, "heldRows", "nothing-stored");
 export const MANY_HELD_ROWS = messageKind(68, "manyHeldRows", "nothing-stored");
@@ -66,7 +65,7 @@ async function ask<Row extends RowHead>(
 
 /** REQUIRES: this node holds the requester's layout. @throws PeerError, BadMessageError */
 export async function handleHeldRows(
-  { r, isStopping }: CopyParts,
+  { r, isStopping }: TransferParts,
   fields: WireFields,
   layout: ActiveLayout,
 ): Promise<WireFields> {

@@ -1,4 +1,5 @@
 /** Copies shards from one owner, and proves that every row it had at the time of the request is now durable here. */
+
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
@@ -14,14 +15,13 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
-import { allEnded } from "../anti-entropy/all-ended.ts";
-import type { ExchangeParts, Peer } from "../anti-entropy/exchange-records.ts";
-import type { Shard } from "../anti-entropy/round-parts.ts";
-import { scrubValues } from "../anti-entropy/scrub-values.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
-import type { Needs, RecordMerge } from "../replica/context.ts";
+import type { Needs } from "../replica/context.ts";
 import { committed, keyOf } from "../replica/rows.ts";
+import { scrubValues } from "../values/scrub-values.ts";
+import { allEnded } from "./all-ended.ts";
+import type { Peer } from "./exchange-records.ts";
 import { peerObstacle } from "./peer-obstacle.ts";
 import {
   decodeShardPages,
@@ -32,15 +32,7 @@ import {
   type ShardRow,
 } from "./shard-rows.ts";
 import { takeRows } from "./take-rows.ts";
-
-/** Shared by the copier and the worker for orphaned rows. */
-export interface CopyParts extends ExchangeParts {
-  readonly r: RecordMerge &
-    Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region" | "threadShare">;
-  readonly trees: Trees;
-  readonly keyId: string;
-  readonly isStopping: () => boolean;
-}
+import type { Shard, TransferParts } from "./transfer-parts.ts";
 
 /**
  * True if this node will become the shard's sole owner. This is its last opportunity to replace silently corrupted rows
@@ -85,9 +77,34 @@ export async function inLanes<U>(
   await allEnded(Array.from({ length: SHARD_LANES }, lane));
 }
 
+/**
+ * Fetches the rows of these shards that `source` has and this node lacks, for a node that is rebuilding or catching up.
+ * Returns how many arrived, and whether a request failed. It proves nothing: the caller compares afterwards.
+ * @throws DiskFullError
+ */
+export async function pullShards(
+  parts: TransferParts,
+  layout: ActiveLayout,
+  shards: readonly Shard[],
+  source: NodeId,
+): Promise<{ readonly rows: number; readonly isCutShort: boolean }> {
+  const held = shards.filter(({ policy, partition }) =>
+    layout.owners(policy, partition).writes[0].includes(source),
+  );
+  let rows = 0;
+  let isCutShort = false;
+  await inLanes(held, async (batch) => {
+    const copied = await copyShards(parts, layout, batch, source);
+    rows += copied.rows;
+    isCutShort ||= copied.isSilent;
+    return !copied.isSilent;
+  });
+  return { rows, isCutShort };
+}
+
 /** Calls `onProgress` with the share of a shard, from 0 to 1, that has arrived. @throws DiskFullError */
 export async function copyShards<U extends Shard>(
-  parts: CopyParts,
+  parts: TransferParts,
   layout: ActiveLayout,
   shards: readonly U[],
   source: NodeId,
@@ -162,7 +179,7 @@ function isComplete(
 }
 
 /** Every request of a copy first waits for the rate limits. */
-function peerOf(parts: CopyParts, layout: ActiveLayout, node: NodeId): Peer {
+function peerOf(parts: TransferParts, layout: ActiveLayout, node: NodeId): Peer {
   const { r, keyId, figures, bytesPace, rowsPace } = parts;
   const ask: Ask = async (kind, fields, fetchedBytes = 0) => {
     // `askPages` has already waited, so that the wait does not count against the lifetime of the records.
@@ -183,7 +200,7 @@ function peerOf(parts: CopyParts, layout: ActiveLayout, node: NodeId): Peer {
 
 /** The bodies in the pages may be merged until `diesMs`. */
 async function askPages(
-  { r, trees, keyId, bytesPace, rowsPace }: CopyParts,
+  { r, trees, keyId, bytesPace, rowsPace }: TransferParts,
   layout: ActiveLayout,
   { ask, head }: Peer,
   asked: readonly Asked<Shard>[],
@@ -225,7 +242,7 @@ const NO_SUMS = new Uint8Array(0);
 const ROWS_OF_LARGE_SHARD = 2_048;
 
 /** Verifies the local rows of these keys on disk. A damaged row is rewritten from the cache or counts as missing. */
-async function checkRows({ r }: CopyParts, rows: readonly ShardRow[]): Promise<void> {
+async function checkRows({ r }: TransferParts, rows: readonly ShardRow[]): Promise<void> {
   const keys = rows.flatMap(({ namespace, keyBytes }) => keyOf(r, namespace, keyBytes) ?? []);
   const large: Key[] = [];
   await r.threadShare.inSlices(keys, (slice) => {

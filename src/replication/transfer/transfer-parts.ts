@@ -1,0 +1,39 @@
+import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import type { Trees } from "../../storage/trees/trees.ts";
+import type { Needs, RecordMerge } from "../replica/context.ts";
+import type { Pace } from "../replica/pace.ts";
+
+/** What has crossed the network. Bytes are estimates. */
+export interface TransferFigures {
+  rowsSent: number;
+  rowsReceived: number;
+  bytesSent: number;
+  bytesReceived: number;
+}
+
+/** What a transfer of rows needs. Anti-entropy and rebalancing each have their own, with their own rate limits. */
+export interface TransferParts {
+  readonly r: RecordMerge &
+    Needs<"adoptRefusal" | "may" | "newShards" | "rebuild" | "region" | "threadShare">;
+  readonly trees: Trees;
+  /** Identifies the secret that keys the row digests. Nodes with different secrets cannot compare trees. */
+  readonly keyId: string;
+  readonly figures: TransferFigures;
+  readonly bytesPace: Pace;
+  readonly rowsPace: Pace;
+  readonly isStopping: () => boolean;
+}
+
+export interface Shard {
+  readonly policy: string;
+  readonly partition: PartitionId;
+}
+
+/** @throws PeerError refused `overloaded` */
+export function refuseIfStopping({ isStopping }: Pick<TransferParts, "isStopping">): void {
+  if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
+}
+
+/** Resolves once this node holds the sender's layout. @throws PeerError refused */
+export type LayoutCheck = (layoutVersion: number, from: NodeId) => Promise<void> | null;
