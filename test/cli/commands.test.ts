@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { checkArguments } from "../../src/cli/kit/arguments.ts";
+import { parseArguments } from "../../src/cli/kit/arguments.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../support/cli-platform.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
 
@@ -115,9 +115,8 @@ describe("the command line", () => {
   });
 
   test("operands after -- may start with dashes", async () => {
-    expect(() =>
-      checkArguments(["--", "--json"], { key: { type: "positional", required: true } }),
-    ).not.toThrow();
+    const args = { key: { type: "positional", required: true } } as const;
+    expect(parseArguments(["--", "--json"], args)).toEqual({ key: "--json" });
     expect(await platform.run("put", "--", "--key", "--value")).toBe(0);
     expect(await platform.run("get", "--", "--key")).toBe(0);
     expect(platform.outText()).toBe("--value");

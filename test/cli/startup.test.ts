@@ -28,9 +28,8 @@ test("the program starts without the code of any command, and without the node's
   expect(
     loaded.filter((path) => /^(?:node|config|config-options|data-tools)\.ts$/.test(path)),
   ).toEqual([]);
-  // citty is small, and reads the arguments of every command.
   const packages = loaded.filter((path) =>
-    /^import (?!type )[^;]*from "(?!\.|citty")/m.test(
+    /^import (?!type )[^;]*from "(?!\.)/m.test(
       readFileSync(new URL(`../${path}`, ENTRY), "utf8"),
     ),
   );

@@ -3,8 +3,8 @@
  * their values, the usage for `--help`, and an error message with exit code 2 for invalid input.
  */
 import process from "node:process";
-import { type ArgsDef, defineCommand, parseArgs, renderUsage } from "citty";
-import { checkArguments } from "../../src/cli/kit/arguments.ts";
+import { defineCommand, renderUsage } from "citty";
+import { parseArguments } from "../../src/cli/kit/arguments.ts";
 import { CliError, EXIT, usageError } from "../../src/cli/kit/errors.ts";
 
 interface Described {
@@ -75,9 +75,7 @@ export function parseCommandLine<const O extends Options>(
   { options }: CommandLine<O>,
   argv: readonly string[],
 ): Values<O> {
-  const args = argsOf(options);
-  checkArguments(argv, args);
-  const given: Readonly<Record<string, unknown>> = parseArgs([...argv], args);
+  const given = parseArguments(argv, argsOf(options));
   const values = Object.entries(options).map(([name, option]) => [
     name,
     readValue(name, option, given[name]),
@@ -97,7 +95,13 @@ export async function usageOf({
   return usage.replace(/\u001b\[\d+m/g, "");
 }
 
-function argsOf(options: Options): ArgsDef {
+interface Flag {
+  readonly type: "boolean" | "string";
+  readonly description: string;
+  readonly valueHint?: string;
+}
+
+function argsOf(options: Options): Record<string, Flag> {
   return Object.fromEntries(
     Object.entries(options).map(([name, option]) => {
       if (option.type === "flag")

@@ -1,5 +1,5 @@
 /** The shell-independent description from which completion scripts are generated. */
-import type { ArgDef } from "citty";
+import type { ArgDef } from "../kit/arguments.ts";
 import type { Command, Group } from "../kit/command.ts";
 import { lastWord } from "./help.ts";
 
@@ -67,7 +67,7 @@ function wordsOf({ name, description, args, hiddenFlags }: Command): CommandWord
 }
 
 function valuesOf(name: string, arg: ArgDef): Values {
-  if ("options" in arg && arg.options !== undefined) return arg.options;
+  if (arg.options !== undefined) return arg.options;
   if (name === "shell") return ["bash", "zsh", "fish"];
   return PATHS.has(arg.valueHint ?? name.toUpperCase()) ? "path" : "unknown";
 }

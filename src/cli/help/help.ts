@@ -1,5 +1,5 @@
 /** Renders `--help`. */
-import type { ArgDef } from "citty";
+import type { ArgDef } from "../kit/arguments.ts";
 import type { Command, Group } from "../kit/command.ts";
 
 /** Longer labels go above their description instead of beside it. */
@@ -54,7 +54,7 @@ export function commandHelp(command: Command): string {
 }
 
 function flagRow([name, arg]: readonly [string, ArgDef]): Row {
-  const alias = "alias" in arg && typeof arg.alias === "string" ? `-${arg.alias}, ` : "";
+  const alias = arg.alias === undefined ? "" : `-${arg.alias}, `;
   const isListed = arg.type === "enum" && arg.valueHint === undefined;
   const choices = isListed ? `: ${(arg.options ?? []).join(", ")}` : "";
   return [`${alias}--${name}${hintOf(arg)}`, `${arg.description ?? ""}${choices}`];

@@ -1,4 +1,4 @@
-import type { ParsedArgs } from "citty";
+import type { ParsedArgs } from "../kit/arguments.ts";
 import type { WatchEvent } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { unlessAborted } from "../../client/signals.ts";

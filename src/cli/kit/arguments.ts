@@ -1,18 +1,45 @@
-/** Rejects what citty would accept: unknown flags, missing values and repeated flags. */
-import type { ArgDef, ArgsDef } from "citty";
+/** Declares and parses the flags and operands of a command. */
 import { usageError } from "./errors.ts";
 import { didYouMean } from "./suggest.ts";
 
+export interface ArgDef {
+  /** An `enum` is a string from `options`. Operands are `positional`, in the order of their declaration. */
+  readonly type: "boolean" | "string" | "enum" | "positional";
+  readonly description?: string;
+  /** The placeholder for the value in the help. */
+  readonly valueHint?: string;
+  /** One letter, as in `-n`. */
+  readonly alias?: string;
+  readonly options?: readonly string[];
+  readonly default?: string;
+  /** By default operands are required, and flags are not. */
+  readonly required?: boolean;
+}
+
+export type ArgsDef = Readonly<Record<string, ArgDef>>;
+
+type ValueOf<Arg extends ArgDef> = Arg extends { readonly options: readonly (infer Option)[] }
+  ? Option
+  : { boolean: boolean; string: string; enum: string; positional: string }[Arg["type"]];
+
+type AlwaysSet = { readonly required: true } | { readonly default: string };
+
+export type ParsedArgs<Args extends ArgsDef> = {
+  readonly [Name in keyof Args]:
+    | ValueOf<Args[Name]>
+    | (Args[Name] extends AlwaysSet ? never : undefined);
+};
+
 /**
- * Returns the arguments in an unambiguous form: `--flag=value`, then `--` and the operands.
+ * Returns the values by name. A boolean flag that is not given is undefined.
  * @throws CliError (usage) for an unknown, repeated, missing or incomplete flag and for a wrong number of operands.
  */
-export function checkArguments(
+export function parseArguments<const Args extends ArgsDef>(
   rawArgs: readonly string[],
-  args: ArgsDef,
+  args: Args,
   hiddenFlags: readonly string[] = [],
-): string[] {
-  const flags = new Map<string, string>();
+): ParsedArgs<Args> {
+  const flags = new Map<string, string | true>();
   const operands: string[] = [];
   for (let i = 0; i < rawArgs.length; i++) {
     const arg = rawArgs[i] ?? "";
@@ -32,18 +59,22 @@ export function checkArguments(
     const equals = arg.indexOf("=");
     if (definition.type === "boolean") {
       if (equals !== -1) throw usageError(`--${name} takes no value: ${arg}`);
-      flags.set(name, `--${name}`);
+      flags.set(name, true);
       continue;
     }
     if (equals === -1) i += 1;
     const value = equals === -1 ? rawArgs[i] : arg.slice(equals + 1);
     if (value === undefined) throw usageError(`--${name} needs a value`);
     checkChoice(name, value, definition);
-    flags.set(name, `--${name}=${value}`);
+    flags.set(name, value);
   }
   checkOperands(operands, args);
   checkRequired(flags, args);
-  return [...flags.values(), "--", ...operands];
+  const values = Object.entries(args).map(([name, definition]) => {
+    const given = definition.type === "positional" ? operands.shift() : flags.get(name);
+    return [name, given ?? definition.default];
+  });
+  return Object.fromEntries(values);
 }
 
 /** For flags that belong to another form of the command. `why` follows the flag's name. @throws CliError (usage) */
@@ -71,8 +102,7 @@ function findFlag(
   for (const [name, definition] of Object.entries(args)) {
     if (definition.type === "positional") continue;
     if (given === `--${name}`) return [name, definition];
-    const alias = "alias" in definition ? definition.alias : undefined;
-    if (typeof alias === "string" && given === `-${alias}`) return [name, definition];
+    if (definition.alias !== undefined && given === `-${definition.alias}`) return [name, definition];
   }
   const shown = Object.keys(args).filter(
     (name) => args[name]?.type !== "positional" && !hiddenFlags.includes(name),

@@ -1,6 +1,5 @@
-/** The definition of a command: arguments, help and action. citty parses the arguments. */
-import { type ArgsDef, type ParsedArgs, parseArgs } from "citty";
-import { checkArguments } from "./arguments.ts";
+/** The definition of a command: arguments, help and action. */
+import { type ArgsDef, type ParsedArgs, parseArguments } from "./arguments.ts";
 import type { ExitCode } from "./errors.ts";
 
 export interface Command {
@@ -42,6 +41,6 @@ export function makeCommand<const Args extends ArgsDef>(
     hiddenFlags,
     examples,
     run: async (rawArgs) =>
-      await definition.run(parseArgs<Args>(checkArguments(rawArgs, args, hiddenFlags), args)),
+      await definition.run(parseArguments(rawArgs, args, hiddenFlags)),
   };
 }

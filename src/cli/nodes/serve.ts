@@ -1,4 +1,4 @@
-import type { ArgsDef } from "citty";
+import type { ArgDef, ArgsDef } from "../kit/arguments.ts";
 import { type ConfigWarning, resolveServeConfig, type ServeConfig } from "../../config/config.ts";
 import type { ServeOption } from "../../config/config-option.ts";
 import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-options.ts";
@@ -41,9 +41,9 @@ function isInternal(key: (typeof SERVE_OPTION_KEYS)[number]): boolean {
   return option.internal === true;
 }
 
-/** The flags have no citty default, because it would override the environment and the configuration file. */
+/** The flags have no default, because it would override the environment and the configuration file. */
 function serveArgs(): ArgsDef {
-  const args: ArgsDef = {
+  const args: Record<string, ArgDef> = {
     config: {
       type: "string",
       valueHint: "FILE",
