@@ -4,160 +4,77 @@ import { usageError } from "./kit/errors.ts";
 import type { Platform } from "./kit/platform.ts";
 import { didYouMean } from "./kit/suggest.ts";
 
-interface Named {
-  readonly name: string;
-  /** Names familiar from other stores. They work, but the help does not list them. */
-  readonly aliases?: readonly string[];
-}
+/**
+ * Keys are `name|alias|alias`, in the order of the help. Aliases are names familiar from other stores: they work, but
+ * the help does not list them.
+ */
+type Table<Entry> = Readonly<Record<string, Entry>>;
 
-interface CommandEntry extends Named {
-  load(platform: Platform): Promise<Command>;
-}
+/** The import path must be a literal, so that bundlers find it. */
+type CommandEntry = () => Promise<(platform: Platform) => Command>;
 
-interface GroupEntry extends Named {
+interface GroupEntry {
   readonly description: string;
-  readonly commands: readonly CommandEntry[];
+  readonly commands: Table<CommandEntry>;
 }
 
-const CATALOG: readonly (CommandEntry | GroupEntry)[] = [
-  { name: "serve", load: async (to) => (await import("./nodes/serve.ts")).serveCommand(to) },
-  { name: "dev", load: async (to) => (await import("./nodes/dev.ts")).devCommand(to) },
-  { name: "get", load: async (to) => (await import("./keys/get.ts")).getCommand(to) },
-  {
-    name: "put",
-    aliases: ["set"],
-    load: async (to) => (await import("./keys/put.ts")).putCommand(to),
-  },
-  {
-    name: "delete",
-    aliases: ["del", "rm"],
-    load: async (to) => (await import("./keys/delete.ts")).deleteCommand(to),
-  },
-  { name: "add", load: async (to) => (await import("./keys/change.ts")).addCommand(to) },
-  { name: "touch", load: async (to) => (await import("./keys/change.ts")).touchCommand(to) },
-  { name: "take", load: async (to) => (await import("./keys/change.ts")).takeCommand(to) },
-  {
-    name: "list",
-    aliases: ["ls", "keys"],
-    load: async (to) => (await import("./keys/list.ts")).listCommand(to),
-  },
-  { name: "watch", load: async (to) => (await import("./keys/watch.ts")).watchCommand(to) },
-  { name: "status", load: async (to) => (await import("./operate/status.ts")).statusCommand(to) },
-  { name: "explain", load: async (to) => (await import("./keys/explain.ts")).explainCommand(to) },
-  {
-    name: "cluster",
-    description: "Grow, shrink and rebalance a running cluster",
-    commands: [
-      {
-        name: "ring",
-        aliases: ["status"],
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterRingCommand(to),
-      },
-      {
-        name: "plan",
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterPlanCommand(to),
-      },
-      {
-        name: "apply",
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterApplyCommand(to),
-      },
-      {
-        name: "abort",
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterAbortCommand(to),
-      },
-      {
-        name: "leave",
-        aliases: ["decommission"],
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterLeaveCommand(to),
-      },
-      {
-        name: "remove",
-        aliases: ["rm"],
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterRemoveCommand(to),
-      },
-      {
-        name: "replace",
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterReplaceCommand(to),
-      },
-      {
-        name: "copies",
-        load: async (to) => (await import("./rebalance/copies.ts")).clusterCopiesCommand(to),
-      },
-      {
-        name: "rate",
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterRateCommand(to),
-      },
-      {
-        name: "force",
-        load: async (to) => (await import("./rebalance/cluster.ts")).clusterForceCommand(to),
-      },
-      {
-        name: "accept-gaps",
-        load: async (to) => (await import("./rebalance/accept-gaps.ts")).acceptGapsCommand(to),
-      },
-    ],
-  },
-  {
-    name: "namespace",
-    aliases: ["ns"],
+const CLUSTER: Table<CommandEntry> = {
+  "ring|status": async () => (await import("./rebalance/cluster.ts")).clusterRingCommand,
+  plan: async () => (await import("./rebalance/cluster.ts")).clusterPlanCommand,
+  apply: async () => (await import("./rebalance/cluster.ts")).clusterApplyCommand,
+  abort: async () => (await import("./rebalance/cluster.ts")).clusterAbortCommand,
+  "leave|decommission": async () => (await import("./rebalance/cluster.ts")).clusterLeaveCommand,
+  "remove|rm": async () => (await import("./rebalance/cluster.ts")).clusterRemoveCommand,
+  replace: async () => (await import("./rebalance/cluster.ts")).clusterReplaceCommand,
+  copies: async () => (await import("./rebalance/copies.ts")).clusterCopiesCommand,
+  rate: async () => (await import("./rebalance/cluster.ts")).clusterRateCommand,
+  force: async () => (await import("./rebalance/cluster.ts")).clusterForceCommand,
+  "accept-gaps": async () => (await import("./rebalance/accept-gaps.ts")).acceptGapsCommand,
+};
+
+const NAMESPACE: Table<CommandEntry> = {
+  "list|ls": async () => (await import("./operate/namespace.ts")).namespaceListCommand,
+  create: async () => (await import("./operate/namespace.ts")).namespaceCreateCommand,
+  set: async () => (await import("./operate/namespace.ts")).namespaceSetCommand,
+  "delete|del|rm": async () => (await import("./operate/namespace.ts")).namespaceDeleteCommand,
+};
+
+const TOKEN: Table<CommandEntry> = {
+  create: async () => (await import("./operate/token.ts")).tokenCreateCommand,
+  "list|ls": async () => (await import("./operate/token.ts")).tokenListCommand,
+  "revoke|delete|del|rm": async () => (await import("./operate/token.ts")).tokenRevokeCommand,
+};
+
+const CATALOG: Table<CommandEntry | GroupEntry> = {
+  serve: async () => (await import("./nodes/serve.ts")).serveCommand,
+  dev: async () => (await import("./nodes/dev.ts")).devCommand,
+  get: async () => (await import("./keys/get.ts")).getCommand,
+  "put|set": async () => (await import("./keys/put.ts")).putCommand,
+  "delete|del|rm": async () => (await import("./keys/delete.ts")).deleteCommand,
+  add: async () => (await import("./keys/change.ts")).addCommand,
+  touch: async () => (await import("./keys/change.ts")).touchCommand,
+  take: async () => (await import("./keys/change.ts")).takeCommand,
+  "list|ls|keys": async () => (await import("./keys/list.ts")).listCommand,
+  watch: async () => (await import("./keys/watch.ts")).watchCommand,
+  status: async () => (await import("./operate/status.ts")).statusCommand,
+  explain: async () => (await import("./keys/explain.ts")).explainCommand,
+  cluster: { description: "Grow, shrink and rebalance a running cluster", commands: CLUSTER },
+  "namespace|ns": {
     description: "List, create, change and delete namespaces",
-    commands: [
-      {
-        name: "list",
-        aliases: ["ls"],
-        load: async (to) => (await import("./operate/namespace.ts")).namespaceListCommand(to),
-      },
-      {
-        name: "create",
-        load: async (to) => (await import("./operate/namespace.ts")).namespaceCreateCommand(to),
-      },
-      {
-        name: "set",
-        load: async (to) => (await import("./operate/namespace.ts")).namespaceSetCommand(to),
-      },
-      {
-        name: "delete",
-        aliases: ["del", "rm"],
-        load: async (to) => (await import("./operate/namespace.ts")).namespaceDeleteCommand(to),
-      },
-    ],
+    commands: NAMESPACE,
   },
-  {
-    name: "token",
-    aliases: ["tokens"],
-    description: "Create, list and revoke access tokens",
-    commands: [
-      {
-        name: "create",
-        load: async (to) => (await import("./operate/token.ts")).tokenCreateCommand(to),
-      },
-      {
-        name: "list",
-        aliases: ["ls"],
-        load: async (to) => (await import("./operate/token.ts")).tokenListCommand(to),
-      },
-      {
-        name: "revoke",
-        aliases: ["delete", "del", "rm"],
-        load: async (to) => (await import("./operate/token.ts")).tokenRevokeCommand(to),
-      },
-    ],
+  "token|tokens": { description: "Create, list and revoke access tokens", commands: TOKEN },
+  import: async () => (await import("./import/import.ts")).importCommand,
+  export: async () => (await import("./bulk/export.ts")).exportCommand,
+  bench: async () => (await import("./bench/bench.ts")).benchCommand,
+  verify: async () => (await import("./backup/verify.ts")).verifyCommand,
+  backup: async () => (await import("./backup/backup.ts")).backupCommand,
+  restore: async () => (await import("./backup/restore.ts")).restoreCommand,
+  completions: async () => {
+    const { completionsCommand } = await import("./help/completions.ts");
+    return (platform) => completionsCommand(platform, () => loadAll(platform));
   },
-  { name: "import", load: async (to) => (await import("./import/import.ts")).importCommand(to) },
-  { name: "export", load: async (to) => (await import("./bulk/export.ts")).exportCommand(to) },
-  { name: "bench", load: async (to) => (await import("./bench/bench.ts")).benchCommand(to) },
-  { name: "verify", load: async (to) => (await import("./backup/verify.ts")).verifyCommand(to) },
-  { name: "backup", load: async (to) => (await import("./backup/backup.ts")).backupCommand(to) },
-  {
-    name: "restore",
-    load: async (to) => (await import("./backup/restore.ts")).restoreCommand(to),
-  },
-  {
-    name: "completions",
-    load: async (to) =>
-      (await import("./help/completions.ts")).completionsCommand(to, () => loadAll(to)),
-  },
-];
+};
 
 /** Words that are suggested as a command, but do not run it. */
 const OTHER_WORDS: Readonly<Record<string, string>> = {
@@ -186,39 +103,42 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
 const HELP_FLAGS: ReadonlySet<string> = new Set(["--help", "-h"]);
 
 export interface Call {
-  readonly entry: CommandEntry | GroupEntry;
   /** The command's name with aliases resolved, such as `["namespace", "list"]`. */
   readonly path: readonly string[];
   readonly rest: readonly string[];
+  load(platform: Platform): Promise<Command | Group>;
 }
 
-/** Returns a group only if none of its commands is named. @throws CliError (usage) for an unknown command. */
+/** Finds a group only if none of its commands is named. @throws CliError (usage) for an unknown command. */
 export function findCall(words: readonly string[]): Call {
   const [first = "", second] = words;
-  const entry = findEntry(CATALOG, [], first);
+  const [name, entry] = findEntry(CATALOG, [], first);
   if (!("commands" in entry) || second === undefined || HELP_FLAGS.has(second))
-    return { entry, path: [entry.name], rest: words.slice(1) };
-  const command = findEntry(entry.commands, [entry.name], second);
-  return { entry: command, path: [entry.name, command.name], rest: words.slice(2) };
+    return { path: [name], rest: words.slice(1), load: (to) => load(to, name, entry) };
+  const [inner, command] = findEntry(entry.commands, [name], second);
+  return { path: [name, inner], rest: words.slice(2), load: (to) => load(to, inner, command) };
 }
 
-function findEntry<Entry extends Named>(
-  entries: readonly Entry[],
+const nameOf = (key: string): string => key.split("|", 1)[0] ?? key;
+
+function findEntry<Entry>(
+  table: Table<Entry>,
   path: readonly string[],
   word: string,
-): Entry {
-  const entry = entries.find(({ name, aliases }) => name === word || aliases?.includes(word));
-  if (entry !== undefined) return entry;
+): readonly [name: string, Entry] {
+  for (const [key, entry] of Object.entries(table)) {
+    if (key.split("|").includes(word)) return [nameOf(key), entry];
+  }
   if (word.startsWith("-"))
     throw usageError(`Unknown flag ${word}: the command comes first, as in gyre get KEY --json`);
   const meant = Object.hasOwn(OTHER_WORDS, word) ? OTHER_WORDS[word] : undefined;
   const typed = (name: string): string => `\`${["gyre", ...path, name].join(" ")}\``;
-  const names = entries.flatMap(({ name, aliases = [] }) => [name, ...aliases]);
+  const names = Object.keys(table).flatMap((key) => key.split("|"));
   const hint =
     path.length === 0 && meant !== undefined
       ? `. Did you mean ${typed(meant)}?`
       : didYouMean(word, names, typed);
-  const choices = `, want ${entries.map(({ name }) => name).join(", ")}`;
+  const choices = `, want ${Object.keys(table).map(nameOf).join(", ")}`;
   throw usageError(
     `Unknown command ${JSON.stringify([...path, word].join(" "))}${hint || (path.length === 0 ? "" : choices)}`,
   );
@@ -226,15 +146,16 @@ function findEntry<Entry extends Named>(
 
 /** For help and completions. */
 export async function loadAll(platform: Platform): Promise<readonly (Command | Group)[]> {
-  return await Promise.all(
-    CATALOG.map((entry) =>
-      "commands" in entry ? loadGroup(entry, platform) : entry.load(platform),
-    ),
-  );
+  const entries = Object.entries(CATALOG);
+  return await Promise.all(entries.map(([key, entry]) => load(platform, nameOf(key), entry)));
 }
 
-export async function loadGroup(entry: GroupEntry, platform: Platform): Promise<Group> {
-  const { name, description } = entry;
-  const commands = await Promise.all(entry.commands.map((each) => each.load(platform)));
-  return { name, description, commands };
+async function load(
+  platform: Platform,
+  name: string,
+  entry: CommandEntry | GroupEntry,
+): Promise<Command | Group> {
+  if (!("commands" in entry)) return (await entry())(platform);
+  const makers = await Promise.all(Object.values(entry.commands).map((each) => each()));
+  return { name, description: entry.description, commands: makers.map((make) => make(platform)) };
 }

@@ -1,6 +1,6 @@
 /** The `gyre` program: finds and runs a command, and turns its errors into a message and an exit code. */
 import { hideTokens } from "../core/access/access-token.ts";
-import { findCall, loadAll, loadGroup } from "./catalog.ts";
+import { findCall, loadAll } from "./catalog.ts";
 import { commandHelp, groupHelp, overview } from "./help/help.ts";
 import { explainClientError, missesDefaultNode } from "./kit/client-errors.ts";
 import { ignoringClosedPipe, isClosedPipe } from "./kit/closed-pipe.ts";
@@ -32,15 +32,15 @@ export async function runCli(argv: readonly string[], system: Platform): Promise
       await platform.stdout.write(overview(await loadAll(platform)));
       return isHelp ? EXIT.done : EXIT.usage;
     }
-    const { entry, path, rest } = findCall(words);
+    const { path, rest, load } = findCall(words);
     program = ["gyre", ...path].join(" ");
     const wantsHelp = isHelp || asksForHelp(rest);
-    if ("commands" in entry) {
-      await platform.stdout.write(groupHelp(await loadGroup(entry, platform)));
+    isStreaming = STREAMING.has(path.join(" "));
+    const command = await load(isStreaming ? streaming : platform);
+    if ("commands" in command) {
+      await platform.stdout.write(groupHelp(command));
       return wantsHelp ? EXIT.done : EXIT.usage;
     }
-    isStreaming = STREAMING.has(path.join(" "));
-    const command = await entry.load(isStreaming ? streaming : platform);
     if (!wantsHelp) return await command.run(rest);
     await platform.stdout.write(commandHelp(command));
     return EXIT.done;

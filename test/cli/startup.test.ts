@@ -29,9 +29,7 @@ test("the program starts without the code of any command, and without the node's
     loaded.filter((path) => /^(?:node|config|config-options|data-tools)\.ts$/.test(path)),
   ).toEqual([]);
   const packages = loaded.filter((path) =>
-    /^import (?!type )[^;]*from "(?!\.)/m.test(
-      readFileSync(new URL(`../${path}`, ENTRY), "utf8"),
-    ),
+    /^import (?!type )[^;]*from "(?!\.)/m.test(readFileSync(new URL(`../${path}`, ENTRY), "utf8")),
   );
   expect(packages).toEqual([]);
 });

@@ -1,6 +1,7 @@
 /** `gyre bench`: a YCSB workload against a running cluster, in a namespace that exists only for the run. */
-import type { ParsedArgs } from "../kit/arguments.ts";
+
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
+import type { ParsedArgs } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONSISTENCY_ARG,

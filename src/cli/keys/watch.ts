@@ -1,8 +1,8 @@
-import type { ParsedArgs } from "../kit/arguments.ts";
 import type { WatchEvent } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { unlessAborted } from "../../client/signals.ts";
 import { WATCH_BEAT_SECONDS_DEFAULT, WATCH_BEAT_SECONDS_MAX } from "../../core/base/limits.ts";
+import type { ParsedArgs } from "../kit/arguments.ts";
 import { refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, namespaceOf, parseCount } from "../kit/connection.ts";

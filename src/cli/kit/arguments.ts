@@ -102,7 +102,8 @@ function findFlag(
   for (const [name, definition] of Object.entries(args)) {
     if (definition.type === "positional") continue;
     if (given === `--${name}`) return [name, definition];
-    if (definition.alias !== undefined && given === `-${definition.alias}`) return [name, definition];
+    if (definition.alias !== undefined && given === `-${definition.alias}`)
+      return [name, definition];
   }
   const shown = Object.keys(args).filter(
     (name) => args[name]?.type !== "positional" && !hiddenFlags.includes(name),

@@ -40,7 +40,6 @@ export function makeCommand<const Args extends ArgsDef>(
     args,
     hiddenFlags,
     examples,
-    run: async (rawArgs) =>
-      await definition.run(parseArguments(rawArgs, args, hiddenFlags)),
+    run: async (rawArgs) => await definition.run(parseArguments(rawArgs, args, hiddenFlags)),
   };
 }

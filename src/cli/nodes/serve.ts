@@ -1,9 +1,9 @@
-import type { ArgDef, ArgsDef } from "../kit/arguments.ts";
 import { type ConfigWarning, resolveServeConfig, type ServeConfig } from "../../config/config.ts";
 import type { ServeOption } from "../../config/config-option.ts";
 import { flagName, SERVE_OPTION_KEYS, SERVE_OPTIONS } from "../../config/config-options.ts";
 import { findPathSlip } from "../../config/config-slips.ts";
 import { sleep } from "../../env/worker.ts";
+import type { ArgDef, ArgsDef } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { checkSuspiciousPath, clusterDirectoryWarnings } from "../kit/paths.ts";
