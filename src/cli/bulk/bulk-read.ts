@@ -1,5 +1,8 @@
 /** Splits a byte stream into items. Buffers one item at most, because files may be larger than memory. */
-import { joined } from "../kit/value-parts.ts";
+
+import { concatBytes } from "../../core/base/bytes.ts";
+import { JsonNesting } from "../../core/base/json-nesting.ts";
+import { concatChunks } from "../kit/read-at-most.ts";
 import type { BulkFormat, RawItem } from "./bulk-item.ts";
 import { type BulkLayout, layoutOf } from "./bulk-layout.ts";
 import { BulkSyntaxError, readUtf8 } from "./bulk-source.ts";
@@ -11,9 +14,7 @@ const LF = 0x0a;
 const CR = 0x0d;
 const TAB = 0x09;
 const SPACE = 0x20;
-const QUOTE = 0x22;
 const COMMA = 0x2c;
-const BACKSLASH = 0x5c;
 const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
@@ -40,7 +41,7 @@ export async function* readItems(
       yield* splitter.push(chunk);
       continue;
     }
-    head = joined([head, chunk]);
+    head = concatBytes(head, chunk);
     if (begin(false)) yield* (splitter as unknown as Splitter).push(head);
   }
   if (splitter === undefined && begin(true)) yield* (splitter as unknown as Splitter).push(head);
@@ -62,7 +63,7 @@ export function isSpace(byte: number): boolean {
 }
 
 /** Buffers the current item across chunks. */
-export class Pending {
+class Pending {
   #parts: Uint8Array[] = [];
   bytes = 0;
 
@@ -79,27 +80,10 @@ export class Pending {
 
   take(): Uint8Array {
     const all =
-      this.#parts.length === 1 ? (this.#parts[0] ?? new Uint8Array(0)) : joined(this.#parts);
+      this.#parts.length === 1 ? (this.#parts[0] ?? new Uint8Array(0)) : concatChunks(this.#parts);
     this.#parts = [];
     this.bytes = 0;
     return all;
-  }
-}
-
-/** Follows the strings and brackets of JSON, byte by byte. */
-export class Nesting {
-  depth = 0;
-  isString = false;
-  #isEscaped = false;
-
-  take(byte: number): void {
-    if (this.isString) {
-      if (this.#isEscaped) this.#isEscaped = false;
-      else if (byte === BACKSLASH) this.#isEscaped = true;
-      else if (byte === QUOTE) this.isString = false;
-    } else if (byte === QUOTE) this.isString = true;
-    else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.depth += 1;
-    else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) this.depth -= 1;
   }
 }
 
@@ -138,51 +122,62 @@ function withoutComma(line: Uint8Array): Uint8Array {
   return line[last] === COMMA && last > 0 ? line.subarray(0, last) : line;
 }
 
-/**
- * Splits a JSON array, or a sequence of objects. Tracks only strings and braces and leaves the rest to JSON.parse.
- * Tolerates a trailing comma, and further arrays after the first, as in concatenated files.
- */
-class ObjectSplitter implements Splitter {
+/** Cuts items out of JSON. Tracks only strings and brackets, and leaves the rest to JSON.parse. */
+export abstract class JsonSplitter {
+  protected readonly nesting = new JsonNesting();
+  protected line = 1;
+  protected index = 0;
+  protected isInside = false;
+  /** Whether the byte that ends an item belongs to it. */
+  protected abstract readonly includesEnd: boolean;
   readonly #pending = new Pending();
-  readonly #isArray: boolean;
-  #line = 1;
   #itemLine = 1;
-  #index = 0;
-  #state: "outside" | "first" | "value" | "inside" | "behind";
-  #hasBegun = false;
-  readonly #nesting = new Nesting();
 
-  constructor(isArray: boolean) {
-    this.#isArray = isArray;
-    this.#state = isArray ? "outside" : "first";
-  }
+  /** Consumes a non-whitespace byte between items. True if it begins one. @throws BulkSyntaxError */
+  protected abstract begins(byte: number): boolean;
+  /** Sees each further byte of an item, before `nesting` does. @throws BulkSyntaxError */
+  protected abstract ends(byte: number): boolean;
 
   *push(chunk: Uint8Array): Generator<RawItem, void, void> {
     let start = 0;
     for (let i = 0; i < chunk.length; i++) {
       const byte = chunk[i] as number;
-      if (this.#state === "inside") {
-        this.#nesting.take(byte);
-        if (this.#nesting.depth === 0) {
-          this.#pending.add(chunk.subarray(start, i + 1), this.#itemLine);
-          const text = this.#pending.take();
-          yield { text, line: this.#itemLine, index: this.#index++, isLine: false };
-          this.#state = "behind";
-        }
-      } else if (!isSpace(byte)) {
+      if (!this.isInside) {
         start = i;
-        this.#between(byte);
+        this.#itemLine = this.line;
+        this.isInside = !isSpace(byte) && this.begins(byte);
+      } else if (this.ends(byte)) {
+        this.#pending.add(chunk.subarray(start, this.includesEnd ? i + 1 : i), this.#itemLine);
+        const text = this.#pending.take();
+        yield { text, line: this.#itemLine, index: this.index++, isLine: false };
+        this.isInside = false;
       }
-      if (byte === LF) this.#line += 1;
+      this.nesting.take(byte);
+      if (byte === LF) this.line += 1;
     }
-    if (this.#state === "inside") this.#pending.add(chunk.subarray(start), this.#itemLine);
+    if (this.isInside) this.#pending.add(chunk.subarray(start), this.#itemLine);
+  }
+}
+
+/**
+ * Splits a JSON array, or a sequence of objects. Tolerates a trailing comma, and further arrays after the first, as in
+ * concatenated files.
+ */
+class ObjectSplitter extends JsonSplitter implements Splitter {
+  protected readonly includesEnd = true;
+  readonly #isArray: boolean;
+  #state: "outside" | "first" | "value" | "behind";
+  #hasBegun = false;
+
+  constructor(isArray: boolean) {
+    super();
+    this.#isArray = isArray;
+    this.#state = isArray ? "outside" : "first";
   }
 
   // biome-ignore lint/correctness/useYield: the interface needs a generator; only LineSplitter yields here
   *end(): Generator<RawItem, void, void> {
-    const isWhole = this.#isArray
-      ? this.#state === "outside" && this.#hasBegun
-      : this.#state !== "inside";
+    const isWhole = this.#isArray ? this.#state === "outside" && this.#hasBegun : !this.isInside;
     if (isWhole) return;
     throw this.#unexpected(
       "the end of the file",
@@ -190,13 +185,15 @@ class ObjectSplitter implements Splitter {
     );
   }
 
-  /** Consumes a non-whitespace byte between objects. */
-  #between(byte: number): void {
+  protected ends(byte: number): boolean {
+    if (byte !== CLOSE_BRACE && byte !== CLOSE_BRACKET) return false;
+    return !this.nesting.isString && this.nesting.depth === (this.#isArray ? 2 : 1);
+  }
+
+  protected begins(byte: number): boolean {
     const state = this.#state;
     if (byte === OPEN_BRACE && (state !== "behind" || !this.#isArray) && state !== "outside") {
-      this.#state = "inside";
-      this.#nesting.take(byte);
-      this.#itemLine = this.#line;
+      this.#state = "behind";
     } else if (byte === OPEN_BRACKET && state === "outside") {
       this.#state = "first";
       this.#hasBegun = true;
@@ -207,6 +204,7 @@ class ObjectSplitter implements Splitter {
     } else {
       throw this.#unexpected(JSON.stringify(String.fromCharCode(byte)), this.#wanted());
     }
+    return byte === OPEN_BRACE;
   }
 
   #wanted(): string {
@@ -217,9 +215,9 @@ class ObjectSplitter implements Splitter {
   }
 
   #unexpected(what: string, want: string): BulkSyntaxError {
-    const behind = this.#index === 0 ? "" : `, after item ${this.#index}`;
+    const behind = this.index === 0 ? "" : `, after item ${this.index}`;
     return new BulkSyntaxError(
-      `Cannot read line ${this.#line}${behind}: ${what} is unexpected, ${want}`,
+      `Cannot read line ${this.line}${behind}: ${what} is unexpected, ${want}`,
     );
   }
 }

@@ -1,5 +1,5 @@
 /** Converts the input of an import to UTF-8. Handles gzip, and UTF-16 as PowerShell and Excel write it. */
-import { joined } from "../kit/value-parts.ts";
+import { concatBytes } from "../../core/base/bytes.ts";
 
 /** The file, or the rest of it, cannot be read. */
 export class BulkSyntaxError extends Error {
@@ -27,7 +27,7 @@ export async function* readUtf8(
   while (head.length < HEAD_BYTES) {
     const { done, value } = await iterator.next();
     if (done === true) break;
-    head = joined([head, value]);
+    head = concatBytes(head, value);
   }
   const whole = startingWith(head, iterator);
   for (const [name, mark, unpack] of PACKED) {

@@ -1,10 +1,9 @@
 /** Serializes items for an export, in either format of bulk-item.ts. */
 import type { ListedKey } from "../../client/types.ts";
 import { fromBase64 } from "../../client/wire.ts";
-import { base64Encode } from "../../core/base/bytes.ts";
+import { base64Encode, concatBytes } from "../../core/base/bytes.ts";
 import { PIECE_BYTES } from "../../core/base/limits.ts";
 import { textOrUndefined } from "../kit/output.ts";
-import { joined } from "../kit/value-parts.ts";
 import type { BulkFormat } from "./bulk-item.ts";
 
 export interface ExportedValue {
@@ -105,7 +104,7 @@ function* escaped(parts: readonly Uint8Array[]): Generator<string, void, void> {
 function* base64Of(parts: readonly Uint8Array[]): Generator<string, void, void> {
   let rest: Uint8Array = new Uint8Array(0);
   for (const piece of piecesOf(parts)) {
-    const bytes = rest.length === 0 ? piece : joined([rest, piece]);
+    const bytes = rest.length === 0 ? piece : concatBytes(rest, piece);
     const whole = bytes.length - (bytes.length % 3);
     yield base64Encode(bytes.subarray(0, whole));
     rest = bytes.subarray(whole);

@@ -1,5 +1,3 @@
-import { joined } from "./value-parts.ts";
-
 /** Reads a whole stream. Once it exceeds `bytesMax`, cancels it and returns null. */
 export async function readAtMost(
   stream: ReadableStream<Uint8Array>,
@@ -10,7 +8,7 @@ export async function readAtMost(
   const reader = stream.getReader();
   for (let bytes = 0; bytes <= bytesMax; ) {
     const { done, value } = await reader.read();
-    if (done) return joined(chunks);
+    if (done) return concatChunks(chunks);
     onBytes();
     bytes += value.length;
     chunks.push(value);
@@ -18,4 +16,15 @@ export async function readAtMost(
   // Not awaited: stdin would first finish its pending read.
   reader.cancel().catch(() => undefined);
   return null;
+}
+
+/** Not `concatBytes(...parts)`: a slow pipe can deliver more chunks than a call can take arguments. */
+export function concatChunks(parts: readonly Uint8Array[]): Uint8Array {
+  const all = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  let at = 0;
+  for (const part of parts) {
+    all.set(part, at);
+    at += part.length;
+  }
+  return all;
 }

@@ -1,9 +1,8 @@
 /** Splits CSV (RFC 4180) into rows, and finds its header and delimiter. */
 import { type CsvError, parse } from "csv-parse";
-import { byteString } from "../../core/base/bytes.ts";
+import { byteString, concatBytes } from "../../core/base/bytes.ts";
 import { ITEM_BYTES_MAX } from "../bulk/bulk-read.ts";
 import { BulkSyntaxError, readUtf8 } from "../bulk/bulk-source.ts";
-import { joined } from "../kit/value-parts.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 /** The header must be within this many bytes and lines. */
@@ -43,7 +42,7 @@ export async function* readRows(
   while (head.length < HEAD_BYTES) {
     const { done, value } = await chunks.next();
     if (done === true) break;
-    head = joined([head, value]);
+    head = concatBytes(head, value);
   }
   const header = findHeader(byteString(head.subarray(0, HEAD_BYTES)), search);
   if (header === null) return;

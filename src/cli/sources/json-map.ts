@@ -1,4 +1,5 @@
 /** Reads one JSON object of keys and values. Buffers one member at most, because files may be larger than memory. */
+import { JsonNesting } from "../../core/base/json-nesting.ts";
 import {
   checkItem,
   type ParsedItem,
@@ -6,7 +7,7 @@ import {
   readJson,
   strictText,
 } from "../bulk/bulk-item.ts";
-import { isSpace, Nesting, Pending } from "../bulk/bulk-read.ts";
+import { isSpace, JsonSplitter } from "../bulk/bulk-read.ts";
 import { BulkSyntaxError, readUtf8 } from "../bulk/bulk-source.ts";
 
 const LF = 0x0a;
@@ -35,50 +36,25 @@ export async function* readJsonMap(
 }
 
 /** Splits at the commas of the outer object. Tolerates a trailing comma. */
-class MemberSplitter {
-  readonly #pending = new Pending();
-  readonly #nesting = new Nesting();
+class MemberSplitter extends JsonSplitter {
+  protected readonly includesEnd = false;
   #state: keyof typeof WANTED = "before";
-  #line = 1;
-  #memberLine = 1;
-  #index = 0;
-
-  *push(chunk: Uint8Array): Generator<RawItem, void, void> {
-    let start = 0;
-    for (let i = 0; i < chunk.length; i++) {
-      const byte = chunk[i] as number;
-      if (this.#state !== "member") {
-        start = i;
-        if (!isSpace(byte)) this.#between(byte);
-      } else if (this.#endsMember(byte)) {
-        this.#pending.add(chunk.subarray(start, i), this.#memberLine);
-        yield {
-          text: this.#pending.take(),
-          line: this.#memberLine,
-          index: this.#index++,
-          isLine: false,
-        };
-        this.#state = byte === COMMA ? "between" : "after";
-      }
-      this.#nesting.take(byte);
-      if (byte === LF) this.#line += 1;
-    }
-    if (this.#state === "member") this.#pending.add(chunk.subarray(start), this.#memberLine);
-  }
 
   end(): void {
     if (this.#state !== "after") throw this.#unexpected("the end of the file");
   }
 
-  #endsMember(byte: number): boolean {
-    const { depth, isString } = this.#nesting;
+  protected ends(byte: number): boolean {
+    const { depth, isString } = this.nesting;
     // Reading on after a stray quote or bracket would mistake nested members for keys.
     if (isString && byte === LF) throw this.#unexpected("a line break in a string");
     if (depth < 1) throw this.#unexpected('"]"');
-    return depth === 1 && !isString && (byte === COMMA || byte === CLOSE_BRACE);
+    if (depth > 1 || isString || (byte !== COMMA && byte !== CLOSE_BRACE)) return false;
+    this.#state = byte === COMMA ? "between" : "after";
+    return true;
   }
 
-  #between(byte: number): void {
+  protected begins(byte: number): boolean {
     if (this.#state === "before" && byte === OPEN_BRACE) this.#state = "between";
     else if (this.#state === "between" && byte === CLOSE_BRACE) this.#state = "after";
     else if (this.#state === "between" && byte === QUOTE) this.#state = "member";
@@ -86,12 +62,12 @@ class MemberSplitter {
       throw this.#unexpected(
         byte < 0x80 ? JSON.stringify(String.fromCharCode(byte)) : "a non-ASCII character",
       );
-    this.#memberLine = this.#line;
+    return byte === QUOTE;
   }
 
   #unexpected(what: string): BulkSyntaxError {
     return new BulkSyntaxError(
-      `Cannot read line ${this.#line}: ${what} is unexpected, ${WANTED[this.#state]}`,
+      `Cannot read line ${this.line}: ${what} is unexpected, ${WANTED[this.#state]}`,
     );
   }
 }
@@ -106,7 +82,7 @@ function parseMember(raw: RawItem): ParsedItem {
 
 /** The text after the colon, without indentation. JSON.stringify would reorder members whose names are numbers. */
 function compactValue(member: Uint8Array): Uint8Array {
-  const nesting = new Nesting();
+  const nesting = new JsonNesting();
   let isValue = false;
   return member.filter((byte) => {
     nesting.take(byte);

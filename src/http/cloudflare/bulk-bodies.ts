@@ -1,5 +1,7 @@
 /** Parsers of the bodies of bulk requests. They need no request, and throw HttpProblem 4xx or Refusal. */
+
 import { base64Decode, utf8Decode, utf8Encode, utf8Length } from "../../core/base/bytes.ts";
+import { JsonNesting } from "../../core/base/json-nesting.ts";
 import {
   CLOUDFLARE_BULK_GET_KEYS_MAX,
   CLOUDFLARE_BULK_KEYS_MAX,
@@ -118,14 +120,12 @@ function decodeShort(text: string, isBase64: boolean): Uint8Array {
   return bytes;
 }
 
-const QUOTE = 0x22;
-const BACKSLASH = 0x5c;
-type KeysState = "start" | "first" | "next" | "key" | "escape" | "after" | "end";
+type KeysState = "start" | "first" | "next" | "after" | "end";
 /** Outside strings: the state that follows each allowed character. */
 const KEYS_GRAMMAR: Partial<Record<KeysState, Readonly<Record<string, KeysState>>>> = {
   start: { "[": "first" },
-  first: { '"': "key", "]": "end" },
-  next: { '"': "key" },
+  first: { '"': "after", "]": "end" },
+  next: { '"': "after" },
   after: { ",": "next", "]": "end" },
 };
 
@@ -133,20 +133,21 @@ const KEYS_GRAMMAR: Partial<Record<KeysState, Readonly<Record<string, KeysState>
 export class KeysParser {
   readonly #keys: string[] = [];
   readonly #key = new Scratch("A key");
+  readonly #nesting = new JsonNesting();
   #state: KeysState = "start";
 
   push(chunk: Uint8Array): void {
     let from = 0;
     for (let at = 0; at < chunk.length; at++) {
       const byte = chunk[at] as number;
-      if (this.#state === "escape") this.#state = "key";
-      else if (this.#state !== "key") {
+      const isInKey = this.#nesting.isString;
+      this.#nesting.take(byte);
+      if (!isInKey) {
         this.#step(String.fromCharCode(byte));
         from = at;
-      } else if (byte === BACKSLASH) this.#state = "escape";
-      else if (byte === QUOTE) this.#take(chunk.subarray(from, at + 1));
+      } else if (!this.#nesting.isString) this.#take(chunk.subarray(from, at + 1));
     }
-    if (this.#state === "key" || this.#state === "escape") this.#key.add(chunk.subarray(from));
+    if (this.#nesting.isString) this.#key.add(chunk.subarray(from));
   }
 
   end(): readonly string[] {
@@ -174,7 +175,6 @@ export class KeysParser {
       throw inItem(error, this.#keys.length);
     }
     this.#key.length = 0;
-    this.#state = "after";
   }
 }
 
