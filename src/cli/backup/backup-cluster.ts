@@ -1,4 +1,5 @@
 /** `gyre backup --cluster DIR`: writes all namespaces, keys and access tokens to this machine. */
+import type { Api } from "../../http/openapi/api.ts";
 import { getJson } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
@@ -157,8 +158,8 @@ async function readTokens(
   allowsGaps: boolean,
 ): Promise<Read<StoredTokens>> {
   if (catalog.tokens === 0) return { value: [], gaps: [] };
-  type Body = Pick<Catalog, "unreached"> & { readonly tokens: StoredTokens };
-  const read = async () => getJson<Body>(await session.admin(), `${BACKUP_PATH}/tokens`);
+  const read = async () =>
+    getJson<Api<"BackupTokens">>(await session.admin(), `${BACKUP_PATH}/tokens`);
   const { value, gaps } = await complete(
     session,
     allowsGaps,

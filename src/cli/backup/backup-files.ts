@@ -56,7 +56,7 @@ export type Manifest = z.infer<typeof MANIFEST>;
 export const TOKENS = z.object({
   tokens: z.array(z.object({ id: z.string(), revoked: z.boolean(), body: z.string() })),
 });
-export type StoredTokens = z.infer<typeof TOKENS>["tokens"];
+export type StoredTokens = Readonly<z.infer<typeof TOKENS>["tokens"]>;
 
 export function totalsOf(parts: readonly Totals[]): Totals {
   return parts.reduce(

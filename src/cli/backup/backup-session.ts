@@ -1,14 +1,15 @@
 /** What a cluster backup and a restore share: their flags, their connection, and their retries. */
+
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { assert } from "../../core/base/assert.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import { withRetries } from "../bulk/resume.ts";
 import { guardCluster, type TargetGuard } from "../bulk/target-guard.ts";
 import { type Backoff, createBackoff } from "../kit/backoff.ts";
 import { connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
-import type { Placement } from "../kit/placement.ts";
 import type { Platform } from "../kit/platform.ts";
 import { connectAsAdmin } from "../operate/admin-key.ts";
 import type { Namespace } from "./backup-files.ts";
@@ -34,14 +35,9 @@ export interface SessionFlags extends BulkFlags {
   readonly "cluster-secret-file"?: string | undefined;
 }
 
-/** `GET /v1/cluster/backup`. */
-export interface Catalog {
-  readonly clusterId: string;
-  readonly regions: readonly string[];
-  readonly policies: Readonly<Record<string, Placement>>;
+/** Its namespaces are typed as in the backup's manifest, where they are stored. */
+export interface Catalog extends Omit<Api<"BackupCatalog">, "namespaces"> {
   readonly namespaces: readonly Namespace[];
-  readonly tokens: number;
-  readonly unreached: readonly string[];
 }
 
 export interface Session {

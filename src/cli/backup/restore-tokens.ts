@@ -1,4 +1,5 @@
 /** Loads the access tokens of a backup, and lists them. */
+import type { Api } from "../../http/openapi/api.ts";
 import { getJson } from "../kit/connection.ts";
 import { isoTime, table, terminalName } from "../kit/output.ts";
 import type { StoredTokens } from "./backup-files.ts";
@@ -7,19 +8,11 @@ import { BACKUP_PATH, type Session } from "./backup-session.ts";
 /** Keeps a request below the limit for admin bodies, with the longest token. */
 const REQUEST_CHARACTERS = 32 * 1024;
 
-export interface ListedToken {
-  readonly id: string;
-  readonly name: string;
-  readonly expires: number | null;
-  readonly revoked: boolean;
-  readonly grants:
-    | readonly { readonly allow: readonly string[]; readonly namespace?: string }[]
-    | null;
-}
+export type ListedToken = Api<"Tokens">["tokens"][number];
 
 export async function listTokens(session: Session): Promise<readonly ListedToken[]> {
   const admin = await session.admin();
-  const list = () => getJson<{ readonly tokens: ListedToken[] }>(admin, "/v1/tokens");
+  const list = () => getJson<Api<"Tokens">>(admin, "/v1/tokens");
   return (await session.retryClosing(list)).tokens;
 }
 
@@ -28,7 +21,7 @@ export async function loadTokens(
   session: Session,
   tokens: StoredTokens,
 ): Promise<readonly ListedToken[]> {
-  let batch: StoredTokens = [];
+  let batch: StoredTokens[number][] = [];
   for (const [index, token] of tokens.entries()) {
     batch.push(token);
     const body = JSON.stringify({ tokens: batch });

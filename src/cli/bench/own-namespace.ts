@@ -1,4 +1,5 @@
 /** The namespace that a benchmark creates for itself, and deletes however the benchmark ends. */
+
 import type { GyreClient } from "../../client/client.ts";
 import { failedToConnect, GyreConnectionError, GyreError } from "../../client/errors.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
@@ -7,7 +8,7 @@ import { explainClientError } from "../kit/client-errors.ts";
 import { jsonOf } from "../kit/connection.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { NamespaceView } from "../operate/namespace-settings.ts";
+import type { NamespaceView } from "../kit/views.ts";
 
 const NAME_RANDOM_BYTES = 6;
 const DELETE_RETRY_MS = 15_000;

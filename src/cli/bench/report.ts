@@ -1,6 +1,8 @@
 /** The result of a benchmark: the document of `--json`, and the same as text. */
+
 import { counted, humanBytes, table, terminalName } from "../kit/output.ts";
-import { type NamespaceView, policyText } from "../operate/namespace-settings.ts";
+import type { NamespaceView } from "../kit/views.ts";
+import { policyText } from "../operate/namespace-settings.ts";
 import type { Bin } from "./histogram.ts";
 import type { Failure, Measured, Pace, Tally } from "./measure.ts";
 import { MIXES, type WorkloadName, type WorkloadOptions } from "./workloads.ts";

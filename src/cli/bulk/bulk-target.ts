@@ -1,9 +1,11 @@
 /** Identifies the store that a bulk command targets, so that it never resumes against a different one. */
+
 import type { GyreClient, HttpResponse } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/errors.ts";
 import { isTransient } from "../kit/backoff.ts";
 import { getJson, jsonOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
+import type { NamespaceView } from "../kit/views.ts";
 
 /**
  * Older nodes tell their cluster's id only to a token with the `metrics` right. Another cluster refuses the token
@@ -49,7 +51,7 @@ function get(client: GyreClient, target: string): Promise<HttpResponse> {
 /** Passes if the kind cannot be read now: the store refuses each put to a counter too. @throws CliError */
 export async function refuseCounters(client: GyreClient, namespace: string): Promise<void> {
   const target = `/v1/namespaces/${encodeURIComponent(namespace)}`;
-  const found = await getJson<{ readonly kind?: string }>(client, target).catch(() => null);
+  const found = await getJson<NamespaceView>(client, target).catch(() => null);
   if (found?.kind !== "counters") return;
   throw new CliError(
     `Cannot import into the namespace ${namespace}: it holds counters, which take only adds. Nothing was stored. ` +

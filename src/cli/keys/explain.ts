@@ -1,44 +1,15 @@
 import { keyTarget } from "../../client/wire.ts";
 import { TERM_STEPS } from "../../core/atomic/columns.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, getJson, JSON_ARG, namespaceOf } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
 import { humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 
-/** `GET /v1/cluster/explain/{ns}/{key}`. */
-interface ExplainView {
-  readonly partition: number;
-  readonly owners: readonly OwnerView[];
-  readonly fallbacks: readonly string[];
-  readonly hints: readonly { readonly at: string; readonly for: string }[];
-}
-
-interface OwnerView {
-  readonly id: string;
-  readonly region: string;
-  readonly state: string;
-  readonly siblings: readonly SiblingView[] | null;
-  readonly atomic?: AtomicView;
-  readonly counter?: { readonly sum: string | null };
-  readonly error?: string;
-}
-
-interface AtomicView {
-  readonly promise: number;
-  readonly ballot: number;
-  readonly revision: number;
-  readonly receipts: number | null;
-}
-
-interface SiblingView {
-  readonly dot: string;
-  readonly stamp: number;
-  readonly bytes: number;
-  readonly deleted: boolean;
-  /** Only for a counter. */
-  readonly amount?: string | null;
-}
+type ExplainView = Api<"Explanation">;
+type OwnerView = ExplainView["owners"][number];
+type SiblingView = NonNullable<OwnerView["siblings"]>[number];
 
 export function explainCommand(platform: Platform): Command {
   return makeCommand({

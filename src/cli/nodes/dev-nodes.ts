@@ -1,7 +1,9 @@
 /** Starts the processes of `gyre dev`, polls them until they are ready, and stops them together. */
+
 import { sleep } from "../../env/worker.ts";
 import { CliError } from "../kit/errors.ts";
 import type { ChildNode, Platform } from "../kit/platform.ts";
+import type { ClusterView } from "../kit/views.ts";
 import { type DevNode, type DevPlan, serveFlags } from "./dev-plan.ts";
 
 const POLL_INTERVAL_MS = 100;
@@ -54,7 +56,7 @@ export async function untilFormed(
     const cluster = await tryFetch(platform, `${started.node.url}/v1/cluster`);
     if (cluster?.status === 401) return await isReady(platform, started.node);
     if (cluster === undefined || !cluster.ok) return false;
-    const { layout } = (await cluster.json()) as { readonly layout: { readonly formed: boolean } };
+    const { layout } = (await cluster.json()) as ClusterView;
     return layout.formed;
   });
 }
@@ -87,9 +89,7 @@ export async function untilSeesAll(
     const cluster = await tryFetch(platform, `${started.node.url}/v1/cluster`);
     if (cluster?.status === 401) return await isReady(platform, started.node);
     if (cluster === undefined || !cluster.ok) return false;
-    const { nodes } = (await cluster.json()) as {
-      readonly nodes: readonly { readonly state: string }[];
-    };
+    const { nodes } = (await cluster.json()) as ClusterView;
     return nodes.filter((node) => node.state === "up").length >= expected;
   });
 }

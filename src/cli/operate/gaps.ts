@@ -1,14 +1,10 @@
 /** Shows the gaps of a restored cluster (docs/operations/backup.md). */
-import { type ShardList, shardListText } from "../../core/layout/shard-list.ts";
+
+import { shardListText } from "../../core/layout/shard-list.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { counted } from "../kit/output.ts";
 
-/** `restore` of `GET /v1/cluster`. */
-export interface RestoreView {
-  readonly state: string;
-  readonly waitsFor: readonly string[];
-  readonly gaps: ShardList;
-  readonly namespaces: readonly string[];
-}
+type RestoreView = Api<"Cluster">["restore"];
 
 /** For `gyre status`. Empty in normal operation. */
 export function restoreLines({ state, waitsFor, gaps, namespaces }: RestoreView): string[] {

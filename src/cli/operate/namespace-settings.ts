@@ -1,25 +1,11 @@
 /** Namespace settings as flags, as a PUT body and as a table. Flags are the API's names with dashes. */
+
 import { KIND_NAMES, type KindName } from "../../core/layout/namespace-kind.ts";
 import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/connection.ts";
 import { usageError } from "../kit/errors.ts";
 import { humanBytes, table } from "../kit/output.ts";
-import { type Placement, parsePlacement, placementText } from "../kit/placement.ts";
-
-/** As returned by `/v1/namespaces`. */
-export interface NamespaceView {
-  readonly name: string;
-  /** Older nodes omit it. */
-  readonly kind?: KindName;
-  readonly windowSeconds?: number;
-  readonly policy: string;
-  readonly placement: Placement | null;
-  readonly conflict: string;
-  readonly consistency: string;
-  readonly defaultTtlSeconds: number;
-  readonly valueBytesMax: number;
-  readonly maxAgeSeconds: number | null;
-  readonly strict: boolean;
-}
+import { parsePlacement, placementText } from "../kit/placement.ts";
+import type { NamespaceView } from "../kit/views.ts";
 
 export const POLICY_ARG = {
   policy: {

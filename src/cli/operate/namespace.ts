@@ -1,4 +1,5 @@
 /** `gyre namespace list | create | set | delete`, on top of `/v1/namespaces`. */
+
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
@@ -9,11 +10,11 @@ import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connecti
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
+import type { NamespaceView } from "../kit/views.ts";
 import {
   bodyOf,
   FIXED_ARGS,
   kindColumn,
-  type NamespaceView,
   SETTING_ARGS,
   settingsTable,
 } from "./namespace-settings.ts";

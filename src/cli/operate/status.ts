@@ -1,64 +1,18 @@
 import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/request.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS, urlsOf } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { type RestoreView, restoreLines } from "./gaps.ts";
-import { type NamespaceView, policyText } from "./namespace-settings.ts";
+import type { ClusterView, NamespaceView, NodeView } from "../kit/views.ts";
+import { restoreLines } from "./gaps.ts";
+import { policyText } from "./namespace-settings.ts";
 
-/** The displayed part of `GET /v1/cluster`. */
-interface ClusterView {
-  /** Null while the node has not joined yet. */
-  readonly clusterId: string | null;
-  readonly layout: { readonly version: number; readonly state: string; readonly formed?: boolean };
-  readonly nodes: readonly NodeView[];
-  /** Absent in the response of an older node. */
-  readonly antiEntropy?: AntiEntropyView;
-  readonly reaping?: ReapingView;
-  readonly restore?: RestoreView;
-}
-
-/** Covers only the responding node. */
-interface ReapingView {
-  readonly state: string;
-  readonly postponed: {
-    readonly by: string;
-    readonly sinceMs: number;
-    readonly reason: string;
-  } | null;
-  readonly restoredRows: number;
-  readonly quarantinedRows: number;
-}
-
-/** Covers only the responding node. */
-interface AntiEntropyView {
-  readonly trees: string;
-  readonly mismatches: number;
-  readonly rounds: number;
-  readonly rowsSent: number;
-  readonly rowsReceived: number;
-  readonly peers: readonly unknown[];
-}
-
-interface NodeView {
-  readonly id: string;
-  readonly region: string;
-  readonly zone: string;
-  readonly role: string;
-  readonly url: string;
-  readonly state: string;
-  readonly unreachable?: string;
-  readonly refused?: string;
-  readonly inLayout?: boolean;
-  readonly clockIsOff?: boolean;
-  readonly openAnyway?: boolean;
-  readonly incarnation: number;
-  readonly keys: number;
-  readonly bytes: number;
-  readonly hints?: { readonly count: number; readonly bytes: number };
-}
+/** These two cover only the responding node. */
+type ReapingView = Api<"Cluster">["reaping"];
+type AntiEntropyView = Api<"Cluster">["antiEntropy"];
 
 export function statusCommand(platform: Platform): Command {
   return makeCommand({
@@ -159,7 +113,7 @@ function troubleLines({ id, unreachable, refused }: NodeView): string[] {
   return reason === undefined ? [] : [`Node ${id.slice(0, 8)}: ${reason}`];
 }
 
-function changeNote(state: string, formed: boolean | undefined): string {
+function changeNote(state: string, formed: boolean): string {
   if (formed === false) return ", still forming: no data is accepted yet";
   return state === "changing" ? ": see `gyre cluster ring`" : "";
 }

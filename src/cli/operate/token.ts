@@ -1,4 +1,5 @@
 /** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
+import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { getJson, JSON_ARG, jsonOf } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
@@ -7,38 +8,9 @@ import { isoTime, printJson, table, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { ADMIN_ARGS, connectAsAdmin } from "./admin-key.ts";
 
-interface GrantView {
-  readonly allow: readonly string[];
-  readonly namespace?: string;
-  readonly prefix?: string;
-}
-
-interface NodeName {
-  readonly id: string;
-  readonly url: string;
-}
-
-interface NotEnforcing {
-  readonly away: readonly NodeName[];
-  readonly tooOld: readonly NodeName[];
-  readonly openAnyway: readonly NodeName[];
-}
-
-interface CreatedToken extends NotEnforcing {
-  readonly id: string;
-  readonly token: string;
-  readonly expires: number | null;
-  readonly isFirst: boolean;
-}
-
-interface TokenView {
-  readonly id: string;
-  readonly name: string;
-  readonly created: number;
-  readonly expires: number | null;
-  readonly revoked: boolean;
-  readonly grants: readonly GrantView[] | null;
-}
+type GrantView = Api<"CreatedToken">["grants"][number];
+type NotEnforcing = Pick<Api<"RevokedToken">, "away" | "tooOld" | "openAnyway">;
+type TokenView = Api<"Tokens">["tokens"][number];
 
 const KEY_RIGHTS = "read,list,write";
 const CLUSTER_RIGHTS: readonly string[] = ["metrics", "admin"];
@@ -91,7 +63,7 @@ export function tokenCreateCommand(platform: Platform): Command {
         repeatable: false,
         accept: [201],
       });
-      const created = jsonOf<CreatedToken>(response);
+      const created = jsonOf<Api<"CreatedToken">>(response);
       if (args.json === true) await printJson(platform, created);
       else await platform.stdout.write(`${created.token}\n`);
       await platform.stderr.write(
@@ -102,13 +74,13 @@ export function tokenCreateCommand(platform: Platform): Command {
   });
 }
 
-/** @throws CliError (usage) */
+/** Leaves unknown rights for the server to refuse. @throws CliError (usage) */
 function grantsOf(
   allow = KEY_RIGHTS,
   namespaces: string | undefined,
   prefix: string | undefined,
 ): readonly GrantView[] {
-  const rights = allow.split(",");
+  const rights = allow.split(",") as GrantView["allow"];
   if (rights.some((right) => CLUSTER_RIGHTS.includes(right))) {
     if (namespaces === undefined && prefix === undefined) return [{ allow: rights }];
     throw usageError(
@@ -130,7 +102,7 @@ function prefixNote(prefix: string | undefined): string {
   return `The prefix ${prefix} also matches ${prefix}0: to avoid that, end it with a separator, such as ${prefix}/\n`;
 }
 
-function createdNotes(created: CreatedToken): string[] {
+function createdNotes(created: Api<"CreatedToken">): string[] {
   return [
     ...(created.isFirst
       ? ["This is the first token of the cluster: from now on every request needs one\n"]
@@ -140,7 +112,7 @@ function createdNotes(created: CreatedToken): string[] {
 }
 
 function notEnforcingNotes({ away, tooOld, openAnyway }: NotEnforcing): string[] {
-  const note = (nodes: readonly NodeName[], what: string): string[] =>
+  const note = (nodes: NotEnforcing["away"], what: string): string[] =>
     nodes.length === 0 ? [] : [`${nodes.map(({ url, id }) => url || id).join(", ")}: ${what}\n`];
   return [
     ...note(away, "unreachable; it gets the change when it is back"),
@@ -157,7 +129,7 @@ export function tokenListCommand(platform: Platform): Command {
     examples: ["gyre token list"],
     run: async (args) => {
       const client = await connectAsAdmin(platform, args);
-      const view = await getJson<{ readonly tokens: readonly TokenView[] }>(client, "/v1/tokens");
+      const view = await getJson<Api<"Tokens">>(client, "/v1/tokens");
       if (args.json === true) await printJson(platform, view);
       else await platform.stdout.write(tokenTable(view.tokens, platform.clock.wallMs()));
       return EXIT.done;
@@ -220,7 +192,7 @@ export function tokenRevokeCommand(platform: Platform): Command {
         repeatable: true,
         accept: [200],
       });
-      const revoked = jsonOf<NotEnforcing>(response);
+      const revoked = jsonOf<Api<"RevokedToken">>(response);
       if (args.json === true) await printJson(platform, revoked);
       await platform.stderr.write(
         [`revoked gyre_${id}_...\n`, ...notEnforcingNotes(revoked)].join(""),

@@ -1,6 +1,8 @@
 /** `gyre cluster accept-gaps`. The operator's guide is docs/operations/backup.md. */
+
 import { errorOf } from "../../client/request.ts";
-import { type ShardList, shardListText } from "../../core/layout/shard-list.ts";
+import { shardListText } from "../../core/layout/shard-list.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
@@ -24,7 +26,7 @@ export function acceptGapsCommand(platform: Platform): Command {
         accept: [200, 503],
       });
       if (response.status === 503) throw errorOf(response);
-      const { accepted } = jsonOf<{ readonly accepted: ShardList }>(response);
+      const { accepted } = jsonOf<Api<"AcceptedGaps">>(response);
       if (args.json === true) await printJson(platform, { accepted });
       else if (accepted.count === 0) await platform.stderr.write("no gaps remain\n");
       else

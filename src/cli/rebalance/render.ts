@@ -1,7 +1,9 @@
 /** Renders rebalance plans and progress for people. */
+
 import { counted, humanBytes, table } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
-import type { ChangeView, MemberView, PlanView } from "./requests.ts";
+import type { ChangeView } from "../kit/views.ts";
+import type { MemberView, PlanView } from "./requests.ts";
 
 /** Only the largest moves are shown: in a big cluster every node sends something to every other. */
 const MOVES_SHOWN_MAX = 12;

@@ -1,11 +1,13 @@
 /** The steps shared by commands that change the ring: plan, show, confirm, apply and optionally wait. */
+
 import { GyreError } from "../../client/errors.ts";
 import { type ConnectionFlags, connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { printJson, shellWord } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
+import type { ChangeView } from "../kit/views.ts";
 import { planText } from "./render.ts";
-import { applyPlan, type ChangeView, makePlan, type Order, readChange } from "./requests.ts";
+import { applyPlan, makePlan, type Order, readChange } from "./requests.ts";
 import { waitForRing } from "./wait.ts";
 
 export const WAIT_ARG = {

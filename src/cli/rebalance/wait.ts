@@ -10,8 +10,9 @@ import { CliError, EXIT } from "../kit/errors.ts";
 import { counted, humanBytes } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
+import type { ChangeView } from "../kit/views.ts";
 import { durationText, isBlocked, shareDone, shortOf, sumOf, waitNote } from "./render.ts";
-import { type ChangeView, type MemberView, readChange } from "./requests.ts";
+import { type MemberView, readChange } from "./requests.ts";
 import { TimeLeft } from "./time-left.ts";
 
 const POLL_MS = 1_000;

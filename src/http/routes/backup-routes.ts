@@ -1,7 +1,9 @@
 /** `POST /v1/backups`: a consistent copy of this node's database, on this node's disk. */
+
 import type { Env } from "../../env/env.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { HttpProblem } from "../message/problem.ts";
+import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import type { HttpParts } from "./http-parts.ts";
 import type { Route } from "./route.ts";
@@ -22,7 +24,7 @@ export function backupRoute({ deps: { backup, env } }: HttpParts): Route {
     try {
       const { path, manifest } = await backup().catch((error: unknown) => failed(env, error));
       env.logger.info("backup-made", { path });
-      return jsonResponse(req, 201, { path, ...manifest });
+      return jsonResponse(req, 201, { path, ...manifest } satisfies Api<"Backup">);
     } finally {
       isRunning = false;
     }

@@ -1,4 +1,5 @@
 /** `/v1/cluster/backup`: the routes of cluster backups and restores (docs/internals/backup-format.md). */
+
 import type { StoredToken } from "../../cluster/access/client-access.ts";
 import { base64Decode, base64Encode, utf8Encode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
@@ -23,6 +24,7 @@ import {
 import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 import type { Segment } from "../message/segments.ts";
 import { storedTokensBody } from "../openapi/admin-bodies.ts";
+import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { HttpParts } from "./http-parts.ts";
@@ -72,7 +74,7 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
     })),
     tokens: deps.access.all().length,
     unreached,
-  });
+  } satisfies Api<"BackupCatalog">);
 }
 
 async function readRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> {
@@ -111,7 +113,8 @@ async function loadRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> 
   const body = new BodyStream(req, announced, BACKUP_LOAD_BODY_BYTES_MAX);
   try {
     const outcome = await deps.clusterBackup.load(restoreId, new ByteStream(() => body.next()));
-    if (outcome.status === "ok") return jsonResponse(req, 200, { entries: outcome.entries });
+    if (outcome.status === "ok")
+      return jsonResponse(req, 200, { entries: outcome.entries } satisfies Api<"LoadedEntries">);
     if (outcome.status !== "namespace-not-found") throw refusalOfFailure(outcome, "");
     throw new HttpProblem("namespace_not_found", "An entry has the id of no namespace");
   } catch (error) {
@@ -132,7 +135,7 @@ async function readTokens(
   const tokens = access
     .stored()
     .map(({ id, isRevoked, body }) => ({ id, revoked: isRevoked, body: base64Encode(body) }));
-  return jsonResponse(req, 200, { tokens, unreached });
+  return jsonResponse(req, 200, { tokens, unreached } satisfies Api<"BackupTokens">);
 }
 
 async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): Promise<Response> {
@@ -150,6 +153,6 @@ async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): P
     case "uncertain":
       throw unavailable("A majority of the voters has not stored the tokens yet: retry");
     case "stored":
-      return jsonResponse(req, 200, { tokens: rows.length });
+      return jsonResponse(req, 200, { tokens: rows.length } satisfies Api<"LoadedTokens">);
   }
 }

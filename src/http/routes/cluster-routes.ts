@@ -1,4 +1,5 @@
 /** `/v1/cluster`: the members, the ring, their traffic, and the replicas of one key. */
+
 import type { MemberStatus } from "../../cluster/members/membership.ts";
 import type { Permit } from "../../core/access/permit.ts";
 import type { NodeId } from "../../core/base/ids.ts";
@@ -7,6 +8,7 @@ import { notFormed } from "../../service/refusal.ts";
 import type { Access } from "../auth/auth.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { EXPLAIN_PREFIX } from "../message/paths.ts";
+import type { Api } from "../openapi/api.ts";
 import { parseKeyPath } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import type { HttpParts } from "./http-parts.ts";
@@ -57,10 +59,10 @@ export class ClusterRoutes {
       reaping: info.reaping,
       restore: info.restore,
       nodes: membership.members().map((member) => this.#nodeJson(member)),
-    });
+    } satisfies Api<"Cluster">);
   }
 
-  #nodeJson(member: MemberStatus): Record<string, unknown> {
+  #nodeJson(member: MemberStatus): Api<"Cluster">["nodes"][number] {
     const { membership } = this.#parts.deps;
     const isSelf = member.id === membership.self;
     return {
@@ -90,7 +92,7 @@ export class ClusterRoutes {
     if (document === undefined) throw notFormed();
     const nodes = document.members.map((member) => member.id);
     const indexes = new Map<NodeId, number>(nodes.map((id, index) => [id, index]));
-    const policies: Record<string, unknown> = {};
+    const policies: Record<string, Api<"Ring">["policies"][string]> = {};
     for (const [name, assignment] of Object.entries(document.assignments)) {
       policies[name] = {
         placement: document.policies[name] ?? null,
@@ -102,17 +104,19 @@ export class ClusterRoutes {
       partitions: document.partitions,
       nodes,
       policies,
-    });
+    } satisfies Api<"Ring">);
   }
 
   async #traffic(req: HttpRequest): Promise<Response> {
     parseQuery(req.query, []);
-    return jsonResponse(req, 200, { nodes: await this.#parts.deps.traffic() });
+    return jsonResponse(req, 200, {
+      nodes: await this.#parts.deps.traffic(),
+    } satisfies Api<"Traffic">);
   }
 
   async #explain(req: HttpRequest, permit: Permit): Promise<Response> {
     const input = parseKeyPath(req, EXPLAIN_PREFIX, ["key"]);
     const explanation = await this.#parts.deps.service.explain(permit, input);
-    return jsonResponse(req, 200, explanation);
+    return jsonResponse(req, 200, explanation satisfies Api<"Explanation">);
   }
 }

@@ -1,4 +1,5 @@
 /** `/v1/namespaces`. Kind and placement policy are fixed at creation; the other settings can change at any time. */
+
 import { contradiction, settingsInEffect } from "../../cluster/settings/kind-settings.ts";
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
@@ -24,6 +25,7 @@ import {
 import { NAMESPACES_PREFIX } from "../message/paths.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import { namespaceBody } from "../openapi/admin-bodies.ts";
+import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
@@ -78,7 +80,10 @@ export class NamespaceRoutes {
       .filter(({ name }) => maySeeSettings(permit, name))
       .map((entry) => namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }));
     const grants = permit.grants?.map(grantJson);
-    return jsonResponse(req, 200, { namespaces, ...(grants && { grants }) });
+    return jsonResponse(req, 200, {
+      namespaces,
+      ...(grants && { grants }),
+    } satisfies Api<"Namespaces">);
   }
 
   async #get(req: HttpRequest, permit: Permit): Promise<Response> {
@@ -216,10 +221,7 @@ function refuseNewPolicy(document: LayoutDocument, present: string, asked: Polic
   );
 }
 
-export function namespaceJson(
-  document: LayoutDocument,
-  view: NamespaceView,
-): Record<string, unknown> {
+export function namespaceJson(document: LayoutDocument, view: NamespaceView): Api<"Namespace"> {
   const { entry } = view;
   const settings = settingsInEffect(entry, view.settings);
   return {

@@ -1,4 +1,5 @@
 /** Rebalancing over HTTP: progress, plans and orders. All routes but the progress need the admin right. */
+
 import type {
   OrderOutcome,
   OrderRefusal,
@@ -9,6 +10,7 @@ import { notFormed } from "../../service/refusal.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
 import { applyBody, copyRateBody, forceBody, orderBody } from "../openapi/admin-bodies.ts";
+import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { HttpParts } from "./http-parts.ts";
@@ -53,7 +55,7 @@ export class RebalanceRoutes {
   }
 
   async #view(req: HttpRequest): Promise<Response> {
-    return jsonResponse(req, 200, await this.#rebalancer(req).view());
+    return jsonResponse(req, 200, (await this.#rebalancer(req).view()) satisfies Api<"Change">);
   }
 
   async #plan(req: HttpRequest): Promise<Response> {
@@ -65,7 +67,7 @@ export class RebalanceRoutes {
     if (outcome.status !== "planned") throw refused(outcome);
     const { plan } = outcome;
     const id = planIdText(order, plan.id, [...nodes, ...departed]);
-    return jsonResponse(req, 200, { ...plan, id });
+    return jsonResponse(req, 200, { ...plan, id } satisfies Api<"Plan">);
   }
 
   async #apply(req: HttpRequest): Promise<Response> {
@@ -94,7 +96,7 @@ export class RebalanceRoutes {
 
 function orderedResponse(req: HttpRequest, outcome: OrderOutcome): Response {
   if (outcome.status !== "ordered") throw refused(outcome);
-  return jsonResponse(req, 200, { layoutVersion: outcome.layoutVersion });
+  return jsonResponse(req, 200, { layoutVersion: outcome.layoutVersion } satisfies Api<"Ordered">);
 }
 
 function refused({ status, reason }: OrderRefusal): HttpProblem {

@@ -1,4 +1,5 @@
 /** `/v1/tokens`: access tokens. A token is shown only once, in the response that creates it. */
+
 import type { TokenView, Unreached } from "../../cluster/access/client-access.ts";
 import {
   isTokenId,
@@ -16,6 +17,7 @@ import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { TOKENS_PREFIX } from "../message/paths.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import { tokenBody } from "../openapi/admin-bodies.ts";
+import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
@@ -41,7 +43,9 @@ export class TokenRoutes {
 
   #list(req: HttpRequest): Response {
     parseQuery(req.query, []);
-    return jsonResponse(req, 200, { tokens: this.#parts.deps.access.all().map(tokenJson) });
+    return jsonResponse(req, 200, {
+      tokens: this.#parts.deps.access.all().map(tokenJson),
+    } satisfies Api<"Tokens">);
   }
 
   async #create(req: HttpRequest): Promise<Response> {
@@ -79,7 +83,7 @@ export class TokenRoutes {
       expires: expiresJson(expiresAtMs),
       isFirst,
       ...this.#unreachedJson(unreached),
-    });
+    } satisfies Api<"CreatedToken">);
   }
 
   async #revoke(req: HttpRequest): Promise<Response> {
@@ -93,7 +97,12 @@ export class TokenRoutes {
       throw new HttpProblem("not_found", `No reachable node has a token gyre_${id}_...`);
     }
     const unreached = this.#unreachedJson(outcome);
-    if (outcome.isCertain) return jsonResponse(req, 200, { id, revoked: true, ...unreached });
+    if (outcome.isCertain)
+      return jsonResponse(req, 200, {
+        id,
+        revoked: true,
+        ...unreached,
+      } satisfies Api<"RevokedToken">);
     throw new HttpProblem(
       "unavailable",
       `The token gyre_${id}_... is revoked on the reachable nodes, which will inform the others. A majority of the ` +
@@ -103,7 +112,7 @@ export class TokenRoutes {
   }
 
   /** The nodes on which the change is not in effect. The operator may have to stop them. */
-  #unreachedJson({ away, tooOld }: Unreached): Record<string, unknown> {
+  #unreachedJson({ away, tooOld }: Unreached): Omit<Api<"RevokedToken">, "id" | "revoked"> {
     const members = this.#parts.deps.membership.members();
     const named = (ids: readonly NodeId[]) =>
       ids.map((id) => ({ id, url: members.find((member) => member.id === id)?.url ?? "" }));

@@ -6,7 +6,7 @@ const NORMAL = {
   waitsFor: [],
   gaps: { count: 0, partitions: {} },
   namespaces: [],
-};
+} as const;
 
 test("status says nothing of a restore in normal operation", () => {
   expect(restoreLines(NORMAL)).toEqual([]);

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import type { RebalanceView } from "../../../src/cluster/rebalance/control.ts";
 import { acksText, relative } from "../../../src/dashboard/app/model/format.ts";
 import { formatJson, jsonError } from "../../../src/dashboard/app/model/json.ts";
 import { rebalanceTexts } from "../../../src/dashboard/app/model/rebalance-texts.ts";
 import { DELIMITERS, hashOf, parseRoute } from "../../../src/dashboard/app/model/route.ts";
+import type { Api } from "../../../src/http/openapi/api.ts";
 import { SETTLED } from "../../support/fake-ring.ts";
 
 test("times are relative", () => {
@@ -52,7 +52,7 @@ describe("JSON", () => {
 });
 
 describe("a rebalance", () => {
-  const changeTexts = (view: object) => rebalanceTexts(view as RebalanceView);
+  const changeTexts = (view: object) => rebalanceTexts(view as Api<"Change">);
   const [a, b] = SETTLED.members;
   const copying = {
     ...{ ...SETTLED, state: "copying", unitsAtFirst: 40, unitsLeft: 20, unitsInWave: 10 },

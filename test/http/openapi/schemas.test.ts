@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { Ajv2020 } from "ajv/dist/2020.js";
-import type { z } from "zod";
 import type { RebalancePlan, RebalanceView } from "../../../src/cluster/rebalance/control.ts";
 import type { NamespaceSettings } from "../../../src/cluster/settings/namespace-settings.ts";
-import { type apiSchemas, jsonSchemas } from "../../../src/http/openapi/schemas.ts";
+import type { Api } from "../../../src/http/openapi/api.ts";
+import { jsonSchemas } from "../../../src/http/openapi/schemas.ts";
 import type { AntiEntropyView } from "../../../src/replication/anti-entropy/anti-entropy-figures.ts";
 import type { ReapingView } from "../../../src/replication/reaping/reaping.ts";
 import type { RestoreView } from "../../../src/replication/recovery/gap-check.ts";
@@ -12,31 +12,27 @@ import type { Manifest } from "../../../src/storage/directory/manifest.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
 import { createHttpWorld } from "../../support/http-world.ts";
 
-type Schemas = ReturnType<typeof apiSchemas>;
-type Described<Name extends keyof Schemas> = z.output<Schemas[Name]>;
-
 type Leaf = string | number | boolean | null | undefined;
-type Frozen<T> = T extends Leaf ? T : { readonly [Key in keyof T]: Frozen<T[Key]> };
 /** The field names at every depth, without their types. */
 type Fields<T> = T extends Leaf ? 0 : { readonly [Key in keyof T]-?: Fields<NonNullable<T[Key]>> };
 /** True if every value of T fits the schema, and the schema knows all fields of T. */
-type Fits<T, Schema> = [T, Fields<Schema>] extends [Frozen<Schema>, Fields<T>] ? true : false;
+type Fits<T, Schema> = [T, Fields<Schema>] extends [Schema, Fields<T>] ? true : false;
 
 // Checked by the compiler: a type that drifts from its schema fails here.
-true satisfies Fits<RebalancePlan, Described<"Plan">>;
-true satisfies Fits<RebalanceView, Described<"Change">>;
-true satisfies Fits<Explanation, Described<"Explanation">>;
-true satisfies Fits<AntiEntropyView, Described<"Cluster">["antiEntropy"]>;
+true satisfies Fits<RebalancePlan, Api<"Plan">>;
+true satisfies Fits<RebalanceView, Api<"Change">>;
+true satisfies Fits<Explanation, Api<"Explanation">>;
+true satisfies Fits<AntiEntropyView, Api<"Cluster">["antiEntropy"]>;
 // The keys of `kept` are open in the schema.
-true satisfies Fits<Omit<ReapingView, "kept">, Omit<Described<"Cluster">["reaping"], "kept">>;
-true satisfies Fits<RestoreView, Described<"Cluster">["restore"]>;
-true satisfies Fits<Manifest, Omit<Described<"Backup">, "path">>;
+true satisfies Fits<Omit<ReapingView, "kept">, Omit<Api<"Cluster">["reaping"], "kept">>;
+true satisfies Fits<RestoreView, Api<"Cluster">["restore"]>;
+true satisfies Fits<Manifest, Omit<Api<"Backup">, "path">>;
 true satisfies Fits<
   NamespaceSettings,
-  Required<Omit<Described<"NamespaceSettings">, "policy" | "kind" | "windowSeconds">>
+  Required<Omit<Api<"NamespaceSettings">, "policy" | "kind" | "windowSeconds">>
 >;
-false satisfies Fits<RebalancePlan & { added: 1 }, Described<"Plan">>;
-false satisfies Fits<Omit<RebalancePlan, "bytes">, Described<"Plan">>;
+false satisfies Fits<RebalancePlan & { added: 1 }, Api<"Plan">>;
+false satisfies Fits<Omit<RebalancePlan, "bytes">, Api<"Plan">>;
 
 const schemas = jsonSchemas();
 const ajv = new Ajv2020({ allowUnionTypes: true, keywords: ["components"] });

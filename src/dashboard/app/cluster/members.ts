@@ -1,29 +1,11 @@
+import type { Api } from "../../../http/openapi/api.ts";
 import { getJson } from "../kit/api.ts";
 import { colourNodes } from "../kit/node-name.tsx";
 
-export interface Member {
-  readonly id: string;
-  readonly region: string;
-  readonly zone: string;
-  readonly role: string;
-  readonly url: string;
-  readonly state: "up" | "suspect" | "down";
-  readonly incarnation: number;
-  readonly keys: number;
-  readonly bytes: number;
-  readonly inLayout: boolean;
-  readonly clockIsOff: boolean;
-  readonly roundTripMs: number;
-  readonly hints: { readonly count: number; readonly bytes: number };
-}
+export type Member = Cluster["nodes"][number];
+export type Cluster = Api<"Cluster">;
 
-export interface Cluster {
-  readonly self: string;
-  readonly layout: { readonly version: number; readonly state: string };
-  /** Sorted by region, then by id. */
-  readonly nodes: readonly Member[];
-}
-
+/** Sorts the nodes by region, then by id. */
 export async function loadCluster(signal: AbortSignal): Promise<Cluster> {
   const cluster = await getJson<Cluster>("/v1/cluster", signal);
   colourNodes(cluster.nodes.map(({ id }) => id));

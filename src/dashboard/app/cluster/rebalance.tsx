@@ -1,5 +1,5 @@
 import { useRef } from "preact/hooks";
-import type { RebalanceView } from "../../../cluster/rebalance/control.ts";
+import type { Api } from "../../../http/openapi/api.ts";
 import { getJson } from "../kit/api.ts";
 import { useResource } from "../kit/resource.ts";
 import { POLL_MS } from "../model/limits.ts";
@@ -17,7 +17,7 @@ export function Rebalance({ cluster }: { readonly cluster: Cluster }) {
     if (state === settledAt.current) return undefined;
     const found = {
       ...BEFORE_STALLS,
-      ...(await getJson<RebalanceView>("/v1/cluster/change", signal)),
+      ...(await getJson<Api<"Change">>("/v1/cluster/change", signal)),
     };
     if (found.state !== "settled" || found.newcomers.length > 0) return found;
     settledAt.current = state;

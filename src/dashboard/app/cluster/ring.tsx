@@ -1,6 +1,8 @@
 /** The owners of each partition, and each node's share. */
+
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { PlacementPolicy } from "../../../core/layout/layout.ts";
+import type { Api } from "../../../http/openapi/api.ts";
 import { getJson } from "../kit/api.ts";
 import { colourOf, NodeName } from "../kit/node-name.tsx";
 import { Failure, Table } from "../kit/parts.tsx";
@@ -10,17 +12,10 @@ import type { Cluster } from "./members.ts";
 
 const CANVAS_PIXELS = 720;
 
-interface RingJson {
-  readonly version: number;
-  readonly nodes: readonly string[];
-  readonly policies: Readonly<
-    Record<string, { readonly placement: PlacementPolicy; readonly owners: readonly number[][] }>
-  >;
-}
-
 /** Node ids by partition, the first owner first. */
 type Owners = readonly (readonly string[])[];
 
+/** The schema allows a null placement, but a valid layout has one for every policy. */
 function placementText(placement: PlacementPolicy): string {
   if ("n" in placement) return `${placement.n} ${placement.n === 1 ? "copy" : "copies"} of each`;
   return `copies: ${Object.entries(placement.regions)
@@ -33,7 +28,7 @@ export function Ring({ cluster }: { readonly cluster: Cluster }) {
     value: ring,
     error,
     reload,
-  } = useResource((signal) => getJson<RingJson>("/v1/cluster/ring", signal));
+  } = useResource((signal) => getJson<Api<"Ring">>("/v1/cluster/ring", signal));
   useLayoutEffect(() => {
     if (ring !== undefined && ring.version !== cluster.layout.version) reload();
   }, [cluster]);
@@ -58,8 +53,9 @@ export function Ring({ cluster }: { readonly cluster: Cluster }) {
         <div class="stack">
           <div class="row">
             <p class="soft grow">
-              {number(owners.length)} partitions, {placementText(policy.placement)}; the outer ring
-              is the first owner
+              {number(owners.length)} partitions,{" "}
+              {placementText(policy.placement as PlacementPolicy)}; the outer ring is the first
+              owner
             </p>
             {names.length > 1 && (
               <select

@@ -1,6 +1,8 @@
 /** Lists the selected keys first, so that it deletes exactly the keys that the user has confirmed. */
+
 import { useMemo, useState } from "preact/hooks";
 import { LIST_LIMIT_MAX } from "../../../core/base/limits.ts";
+import type { Api } from "../../../http/openapi/api.ts";
 import { isTransient, isTransientStatus, messageOf, sendJson } from "../kit/api.ts";
 import { sleep } from "../kit/browser.ts";
 import { Dialog, type Fields } from "../kit/dialog.tsx";
@@ -39,14 +41,12 @@ async function keysOf({ scope, choices }: Props, signal: AbortSignal): Promise<s
   return keys;
 }
 
-interface BatchResponse {
-  readonly results: readonly { status: number; error?: { detail: string } }[];
-}
-
 async function deleteBatch(namespace: string, keys: readonly string[]): Promise<BatchOutcome> {
   const ops = keys.map((key) => ({ op: "delete", key }));
   try {
-    const { results } = await sendJson<BatchResponse>("POST", `/v1/batch/${namespace}`, { ops });
+    const { results } = await sendJson<Api<"BatchAnswer">>("POST", `/v1/batch/${namespace}`, {
+      ops,
+    });
     const failed = results.find(({ status }) => status !== 204);
     return {
       deleted: keys.filter((_, index) => results[index]?.status === 204),

@@ -1,4 +1,5 @@
 /** What each owner of a key holds, as `gyre explain` shows it. */
+import type { Api } from "../../../http/openapi/api.ts";
 import { getJson } from "../kit/api.ts";
 import { NodeName } from "../kit/node-name.tsx";
 import { Failure, Table } from "../kit/parts.tsx";
@@ -6,29 +7,8 @@ import { useResource } from "../kit/resource.ts";
 import { bytes, dateTime, shortId } from "../model/format.ts";
 import { SLOW_POLL_MS } from "../model/limits.ts";
 
-interface Held {
-  readonly stamp: number;
-  readonly deleted: boolean;
-  readonly bytes: number;
-  readonly amount?: number | null;
-}
-
-interface Owner {
-  readonly id: string;
-  readonly region: string;
-  readonly state: string;
-  readonly error?: string;
-  readonly siblings: readonly Held[] | null;
-  readonly atomic?: Readonly<
-    Record<"revision" | "ballot" | "promise" | "receipts", number | string | null>
-  >;
-}
-
-interface Explanation {
-  readonly partition: number;
-  readonly owners: readonly Owner[];
-  readonly fallbacks: readonly string[];
-}
+type Held = NonNullable<Owner["siblings"]>[number];
+type Owner = Api<"Explanation">["owners"][number];
 
 function heldText(held: Held): string {
   if (held.amount !== undefined) return String(held.amount ?? "expired");
@@ -47,7 +27,7 @@ function holdings({ siblings, error = "", atomic }: Owner): string {
 export function Owners({ namespace, name }: { readonly namespace: string; readonly name: string }) {
   const target = `/v1/cluster/explain/${namespace}?${new URLSearchParams({ key: name })}`;
   const { value, error } = useResource(
-    (signal) => getJson<Explanation>(target, signal),
+    (signal) => getJson<Api<"Explanation">>(target, signal),
     SLOW_POLL_MS,
   );
   if (value === undefined || error !== undefined) return <Failure error={error} />;

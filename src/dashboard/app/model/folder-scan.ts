@@ -1,19 +1,11 @@
 /** Lists the children of a folder. The API knows no delimiter, so the scan jumps over each subfolder with `start`. */
+
 import { compareBytes, utf8Encode } from "../../../core/base/bytes.ts";
+import type { Api } from "../../../http/openapi/api.ts";
 import { FOLDER_REQUESTS_MAX, FOLDER_ROWS } from "./limits.ts";
 
-export interface ListedKey {
-  readonly name: string;
-  readonly size: number;
-  readonly expiration?: number | undefined;
-}
-
-export interface KeyPage {
-  readonly keys: readonly ListedKey[];
-  /** Absent on the last page. */
-  readonly cursor?: string;
-}
-
+export type ListedKey = Api<"KeyPage">["keys"][number];
+export type KeyPage = Pick<Api<"KeyPage">, "keys" | "cursor">;
 export type ListQuery = Readonly<Record<"prefix" | "start" | "cursor" | "limit", string>>;
 
 export interface KeySource {

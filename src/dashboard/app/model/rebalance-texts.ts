@@ -1,4 +1,4 @@
-import type { RebalanceView } from "../../../cluster/rebalance/control.ts";
+import type { Api } from "../../../http/openapi/api.ts";
 import { bytes, duration, number, shortId } from "./format.ts";
 
 const ROLES = { joins: "joins", leaves: "leaves", lost: "is lost" } as const;
@@ -10,7 +10,7 @@ const WAITS: Readonly<Record<string, string>> = {
 };
 
 /** Who joins or leaves, and how far that has come. */
-export function rebalanceTexts(view: RebalanceView): [who: string, progress: string] {
+export function rebalanceTexts(view: Api<"Change">): [who: string, progress: string] {
   const who = view.members.flatMap(({ id, role }) =>
     role === "stays" ? [] : [`${shortId(id)} ${ROLES[role]}`],
   );

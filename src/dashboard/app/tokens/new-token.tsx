@@ -1,10 +1,11 @@
 import { useState } from "preact/hooks";
 import { ALL_NAMESPACES, CLUSTER_RIGHTS, KEY_RIGHTS } from "../../../core/access/permit.ts";
+import type { Api } from "../../../http/openapi/api.ts";
 import { sendJson } from "../kit/api.ts";
 import type { GrantJson, Namespace } from "../kit/catalog.ts";
 import { Dialog, type Fields, openDialog } from "../kit/dialog.tsx";
 import { CopyButton } from "../kit/parts.tsx";
-import { reachWarnings, type Unreached } from "./reach.tsx";
+import { reachWarnings } from "./reach.tsx";
 
 interface Props {
   readonly namespaces: readonly Namespace[];
@@ -32,11 +33,7 @@ export function NewToken({ namespaces, reload }: Props) {
     const expires =
       field("days") === "" ? null : Math.round(Date.now() / 1000 + Number(field("days")) * 86_400);
     const body = { name: field("name"), grants: grantsOf(field, rows), expires };
-    const created = await sendJson<Unreached & { token: string }>(
-      "POST",
-      "/v1/tokens",
-      body,
-    ).finally(reload);
+    const created = await sendJson<Api<"CreatedToken">>("POST", "/v1/tokens", body).finally(reload);
     openDialog(
       <Dialog title="The new token">
         <p>Copy it now. The cluster keeps only its hash, so it cannot be shown again.</p>

@@ -1,3 +1,4 @@
+import type { Api } from "../../../http/openapi/api.ts";
 import { shortId } from "../model/format.ts";
 
 const REASONS = [
@@ -7,9 +8,7 @@ const REASONS = [
 ] as const;
 
 /** The nodes on which a change of tokens is not in effect. */
-export type Unreached = Readonly<
-  Record<(typeof REASONS)[number][0], readonly { id: string; url: string }[]>
->;
+type Unreached = Pick<Api<"RevokedToken">, (typeof REASONS)[number][0]>;
 
 export function reachWarnings(unreached: Unreached) {
   return REASONS.filter(([field]) => unreached[field].length > 0).map(([field, text]) => (

@@ -1,3 +1,4 @@
+import type { Api } from "../../../http/openapi/api.ts";
 import { accessToken, getJson, sendJson, statusOf } from "../kit/api.ts";
 import type { GrantJson, Namespace } from "../kit/catalog.ts";
 import { Dialog, openDialog } from "../kit/dialog.tsx";
@@ -6,17 +7,9 @@ import { useResource } from "../kit/resource.ts";
 import { SLOW_POLL_MS } from "../model/limits.ts";
 import { Login } from "./login.tsx";
 import { NewToken } from "./new-token.tsx";
-import { reachWarnings, type Unreached } from "./reach.tsx";
+import { reachWarnings } from "./reach.tsx";
 
-interface Token {
-  readonly id: string;
-  readonly name: string;
-  readonly created: number;
-  readonly expires: number | null;
-  readonly revoked: boolean;
-  /** Null if this node's version cannot read them. */
-  readonly grants: readonly GrantJson[] | null;
-}
+type Token = Api<"Tokens">["tokens"][number];
 
 interface RowProps {
   readonly token: Token;
@@ -27,7 +20,7 @@ const isOwn = ({ id }: Token) => accessToken.value.startsWith(`gyre_${id}_`);
 
 export function TokensView({ namespaces }: { readonly namespaces: readonly Namespace[] }) {
   const { value, error, reload } = useResource(
-    (signal) => getJson<{ tokens: Token[] }>("/v1/tokens", signal),
+    (signal) => getJson<Api<"Tokens">>("/v1/tokens", signal),
     SLOW_POLL_MS,
   );
   if (statusOf(error) === 401 || statusOf(error) === 403) {
@@ -131,7 +124,7 @@ function GrantText({ allow, namespace, prefix }: GrantJson) {
 function Revoke({ token, reload }: RowProps) {
   const submit = async (): Promise<void> => {
     const warnings = reachWarnings(
-      await sendJson<Unreached>("DELETE", `/v1/tokens/${token.id}`).finally(reload),
+      await sendJson<Api<"RevokedToken">>("DELETE", `/v1/tokens/${token.id}`).finally(reload),
     );
     if (warnings.length > 0) openDialog(<Dialog title="The token is revoked">{warnings}</Dialog>);
   };

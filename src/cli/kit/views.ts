@@ -1,0 +1,22 @@
+/** The responses in which older nodes omit fields. For all others, use `Api`. */
+import type { Api } from "../../http/openapi/api.ts";
+
+type Optional<T, Key extends keyof T> = Omit<T, Key> & Partial<Pick<T, Key>>;
+
+export type NodeView = Optional<
+  Api<"Cluster">["nodes"][number],
+  "inLayout" | "clockIsOff" | "openAnyway" | "hints"
+>;
+
+export type ClusterView = Optional<
+  Omit<Api<"Cluster">, "nodes">,
+  "antiEntropy" | "reaping" | "restore"
+> & { readonly nodes: readonly NodeView[] };
+
+export type NamespaceView = Optional<Api<"Namespace">, "kind">;
+
+/** Nodes up to version 0.2.0 send none of these four. */
+export type ChangeView = Optional<
+  Api<"Change">,
+  "progress" | "rowsToHandOff" | "stalledMs" | "stalls"
+>;
