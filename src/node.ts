@@ -1,7 +1,7 @@
 /** The composition root: builds one node from its configuration, its environment and its opened data directory. */
 
 import { Cluster } from "./cluster/cluster.ts";
-import type { ClockWatch } from "./cluster/members/clock-watch.ts";
+import type { ClockMonitor } from "./cluster/members/clock-monitor.ts";
 import { Keyring } from "./cluster/peers/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
@@ -89,7 +89,7 @@ export interface GyreNode {
   /** The operator's interface to rebalancing. */
   readonly rebalancer: RebalanceControl;
   /** Takes every sample of a peer's clock. */
-  readonly clocks: Pick<ClockWatch, "observe">;
+  readonly clocks: Pick<ClockMonitor, "observe">;
   /** This node's response to a peer that reads the key. */
   ownResponse(key: Key): ReadResponse | Promise<ReadResponse>;
   readonly fetch: HttpApp["fetch"];

@@ -99,7 +99,7 @@ class Connection {
   readonly #socket: Socket;
   readonly #listener: Connections;
   readonly #isSecure: boolean;
-  readonly #tlsGeneration: number | undefined;
+  readonly #tlsReloads: number | undefined;
   /** Unconsumed bytes: of the head until it is complete, then of the body. */
   #chunks: Buffer[] = [];
   #bytes = 0;
@@ -120,7 +120,7 @@ class Connection {
     this.#socket = socket;
     this.#listener = listener;
     this.#isSecure = isSecure;
-    this.#tlsGeneration = listener.options.tls?.generation;
+    this.#tlsReloads = listener.options.tls?.reloads;
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     // A peer that disconnects is not our error, but without a listener it would crash the process.
     socket.on("error", () => this.destroy());
@@ -258,7 +258,7 @@ class Connection {
 
   #finish(response: PeerResponse, keepsConnection: boolean): void {
     this.#sinceMs = performance.now();
-    const isCurrent = this.#tlsGeneration === this.#listener.options.tls?.generation;
+    const isCurrent = this.#tlsReloads === this.#listener.options.tls?.reloads;
     const keeps = keepsConnection && !this.#closing && isCurrent;
     this.#send(response, keeps ? "" : "connection: close\r\n");
     if (keeps) return;

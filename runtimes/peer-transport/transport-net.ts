@@ -188,7 +188,7 @@ class Connection {
   readonly #connectTimer: ReturnType<typeof setTimeout>;
   /** Set if TLS is configured but this connection is plain. */
   readonly #unusedTls: PeerTls | null;
-  readonly #tlsGeneration: number | undefined;
+  readonly #tlsReloads: number | undefined;
   /** Undefined for a plain connection. */
   readonly #tlsFailure: (() => string | null) | undefined;
   #connected = false;
@@ -206,10 +206,10 @@ class Connection {
     const { url, host, port } = pool.address;
     const tls = pool.speaksTls ? pool.tls : null;
     this.#unusedTls = tls === null ? pool.tls : null;
-    this.#tlsGeneration = pool.tls?.generation;
+    this.#tlsReloads = pool.tls?.reloads;
     const secure = tls?.connect(host, port);
     this.#socket = secure ?? connect({ host, port, noDelay: true });
-    this.#tlsFailure = secure && tls?.failures.watch(url, secure);
+    this.#tlsFailure = secure && tls?.failures.observe(url, secure);
     this.#connectTimer = setTimeout(
       () => this.close("connecting took too long"),
       CONNECT_TIMEOUT_MS,
@@ -332,7 +332,7 @@ class Connection {
     this.#pending = null;
     clearTimeout(pending.timer);
     this.lastUsedMs = performance.now();
-    const isCurrent = this.#tlsGeneration === this.#pool.tls?.generation;
+    const isCurrent = this.#tlsReloads === this.#pool.tls?.reloads;
     if (head.keepsConnection && !upgrades && isCurrent) this.#pool.release(this);
     else this.close();
     if (upgrades) this.#pool.speaksTls = true;

@@ -19,7 +19,7 @@ import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
-import { expectFilesForStart, longConnectionsMax, watchOpenFiles } from "../system/open-files.ts";
+import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -102,7 +102,7 @@ export async function runNode(
     });
     // From here on the node closes the data itself.
     opened[1] = { stop: () => node.stop(), abandon };
-    opened.push({ stop: watchOpenFiles((error) => logLackOfFiles(logger, config, error)) });
+    opened.push({ stop: monitorOpenFiles((error) => logLackOfFiles(logger, config, error)) });
     const fetch = world.wrap?.(node.fetch) ?? node.fetch;
     const clientFetch = world.wrapListener?.(node.fetch) ?? node.fetch;
     const served = { node, fetch, clientFetch, logger, tls };

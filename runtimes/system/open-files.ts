@@ -81,7 +81,7 @@ export function expectFilesForStart(): void {
  * Calls `report` while no file descriptor is left, until the returned function is called. It has to poll, because all
  * three runtimes drop or ignore a connection that they cannot accept without raising an error.
  */
-export function watchOpenFiles(report: (error: OpenFilesError) => void): () => void {
+export function monitorOpenFiles(report: (error: OpenFilesError) => void): () => void {
   const seldom = oncePerMinute(report);
   const probe = setInterval(() => {
     const error = lackOfFiles();

@@ -29,7 +29,7 @@ export class HandshakeFailures {
    * Follows an outgoing connection. Call the result if the peer or the network ends it: it records the failure, and
    * returns the cause if that is TLS.
    */
-  watch(url: string, socket: TLSSocket): () => string | null {
+  observe(url: string, socket: TLSSocket): () => string | null {
     let stage: Stage = "connecting";
     socket.once("connect", () => {
       stage = "handshake";

@@ -24,8 +24,8 @@ type TlsEnv = Pick<Env, "clock" | "logger">;
 export class PeerTls implements PeerTlsStatus {
   readonly allowsPlain: boolean;
   readonly failures: HandshakeFailures;
-  /** Counts reloads. A connection of an earlier generation is closed after its next request. */
-  generation = 0;
+  /** A connection from before the latest reload is closed after its next request. */
+  reloads = 0;
   readonly #config: PeerTlsConfig;
   readonly #env: TlsEnv;
   readonly #timer: ReturnType<typeof setInterval>;
@@ -124,7 +124,7 @@ export class PeerTls implements PeerTlsStatus {
       const { cert, key, ca } = this.#credentials.pems;
       if (pems.cert !== cert || pems.key !== key || pems.ca !== ca) {
         this.#credentials = await checkCredentials(this.#config, pems, this.#env.clock.wallMs());
-        this.generation++;
+        this.reloads++;
         this.#logInUse();
       }
       this.#refused = null;

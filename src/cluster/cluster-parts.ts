@@ -19,12 +19,12 @@ import { layoutMember } from "./layout/join-terms.ts";
 import { Joining } from "./layout/joining.ts";
 import { type AdoptedLayout, BELONGS, LayoutStore } from "./layout/layout-store.ts";
 import { Newcomers } from "./layout/newcomers.ts";
-import { Proposer } from "./layout/proposer.ts";
+import { LayoutProposer } from "./layout/proposer.ts";
 import { Recovery } from "./layout/recovery.ts";
 import { Serial } from "./layout/serial.ts";
 import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
-import { ClockWatch } from "./members/clock-watch.ts";
+import { ClockMonitor } from "./members/clock-monitor.ts";
 import { FirstContact } from "./members/first-contact.ts";
 import { Gossip } from "./members/gossip.ts";
 import { ProcessIdentity } from "./members/identity.ts";
@@ -53,11 +53,11 @@ export class ClusterParts {
   readonly members: MemberList;
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
-  readonly clocks: ClockWatch;
+  readonly clocks: ClockMonitor;
   readonly time: TimeSource;
   readonly gossip: Gossip;
   readonly acceptor: Acceptor;
-  readonly proposer: Proposer;
+  readonly proposer: LayoutProposer;
   readonly finisher: VersionFinisher;
   readonly freezer: Freezer;
   readonly recovery: Recovery;
@@ -99,7 +99,7 @@ export class ClusterParts {
     const acceptor = new Acceptor(options, layouts);
     this.acceptor = acceptor;
     const announce = this.#announce;
-    this.proposer = new Proposer({ env, channel, self, layouts, acceptor, announce });
+    this.proposer = new LayoutProposer({ env, channel, self, layouts, acceptor, announce });
     this.finisher = new VersionFinisher(this.#consensus());
     this.freezer = new Freezer({ ...this.#consensus(), hasRows });
     const newcomers = new Newcomers({ self, members, holdsData: () => this.holdsData() });
@@ -120,7 +120,7 @@ export class ClusterParts {
     // Finding the cluster and staying in touch with it.
     this.recovery = new Recovery({ ...this.#consensus(), mayBeAlone: () => this.joining.isDone });
     this.joining = this.#makeJoining(newcomers);
-    this.clocks = new ClockWatch(env, () => this.#layoutMembers().every(({ id }) => id === self));
+    this.clocks = new ClockMonitor(env, () => this.#layoutMembers().every(({ id }) => id === self));
     this.gossip = this.#makeGossip();
     this.time = this.#makeTime();
     loadAddressBook(env, meta, members);
@@ -160,7 +160,7 @@ export class ClusterParts {
       clock: env.clock,
       isRestored: () => actorIsNew || this.layouts.reuniting,
       isSuperseded: () => this.identity.superseded,
-      onTwin: (twin, teller) => this.identity.foundTwin(twin, teller),
+      onTwin: (twin, reporter) => this.identity.foundTwin(twin, reporter),
       onFormer: (former) => this.#foundFormer(former),
       onAccepted: () => this.rejections.accepted(),
       onWrongCluster: (url) =>

@@ -13,7 +13,7 @@ import { ClusterParts } from "./cluster-parts.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
-import type { ClockWatch } from "./members/clock-watch.ts";
+import type { ClockMonitor } from "./members/clock-monitor.ts";
 import type {
   CreateNamespaceOutcome,
   DeleteNamespaceOutcome,
@@ -21,7 +21,7 @@ import type {
   MemberStatus,
   Membership,
 } from "./members/membership.ts";
-import { PauseWatch } from "./members/pause-watch.ts";
+import { PauseDetector } from "./members/pause-detector.ts";
 import { guessedRoundTripMs } from "./members/round-trips.ts";
 import type { TimeSource } from "./members/time-source.ts";
 import type { MessageHandlers, WireFields } from "./peers/peer-channel.ts";
@@ -46,8 +46,8 @@ export class Cluster implements Membership {
   readonly #refresh = new SharedRun(() => this.#fetchFromSome());
   /** Keyed by the node that holds the layout. Removed once a caller has been served. */
   readonly #fetches = new Map<NodeId, SharedRun>();
-  readonly #pauses: PauseWatch;
-  #watching: RunningWorker | undefined;
+  readonly #pauses: PauseDetector;
+  #pauseWorker: RunningWorker | undefined;
 
   /**
    * `worker` copies and hands off shards during a rebalance.
@@ -58,7 +58,7 @@ export class Cluster implements Membership {
     this.#options = options;
     this.#parts = new ClusterParts(options, worker);
     this.#tasks = new BackgroundTasks(this.#parts);
-    this.#pauses = new PauseWatch(options.env.clock, (all) => catchUp(this.#parts, all));
+    this.#pauses = new PauseDetector(options.env.clock, (all) => catchUp(this.#parts, all));
     this.handlers = makeClusterHandlers(this.#parts);
     this.settings = this.#parts.settings;
     this.rebalancer = this.#parts.rebalancer.orders;
@@ -153,7 +153,7 @@ export class Cluster implements Membership {
   }
 
   /** This node's wall clock against the median of its peers'. */
-  get clocks(): ClockWatch {
+  get clocks(): ClockMonitor {
     return this.#parts.clocks;
   }
 
@@ -259,7 +259,7 @@ export class Cluster implements Membership {
     this.#parts.endIfRemoved();
     this.#tasks.start();
     const { clock, logger } = this.#options.env;
-    this.#watching = startWorker(clock, logger, this.#pauses, 0);
+    this.#pauseWorker = startWorker(clock, logger, this.#pauses, 0);
   }
 
   /** Notifies all reachable peers of the coming shutdown, and waits for their responses. False if there are none. */
@@ -277,7 +277,7 @@ export class Cluster implements Membership {
   async stop(): Promise<void> {
     const { identity, members, gossip, clusterId, proposer } = this.#parts;
     proposer.stop();
-    await Promise.all([this.#tasks.stop(), this.#watching?.stop()]);
+    await Promise.all([this.#tasks.stop(), this.#pauseWorker?.stop()]);
     if (clusterId === undefined || identity.superseded) return;
     if (!this.#parts.leaving) {
       this.#parts.leaving = true;

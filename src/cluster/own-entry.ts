@@ -1,7 +1,7 @@
 import { parseRegionId, parseZoneId } from "../core/base/ids.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import type { LayoutStore } from "./layout/layout-store.ts";
-import type { ClockWatch } from "./members/clock-watch.ts";
+import type { ClockMonitor } from "./members/clock-monitor.ts";
 import type { ProcessIdentity } from "./members/identity.ts";
 import type { MemberEntry } from "./members/member-entry.ts";
 
@@ -9,7 +9,7 @@ interface OwnState {
   readonly options: ClusterOptions;
   readonly identity: ProcessIdentity;
   readonly layouts: LayoutStore;
-  readonly clocks: ClockWatch;
+  readonly clocks: ClockMonitor;
   readonly leaving: boolean;
 }
 

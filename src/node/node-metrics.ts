@@ -1,6 +1,6 @@
 /** The figures of one node, as `/metrics` shows them. */
 
-import type { ClockWatch } from "../cluster/members/clock-watch.ts";
+import type { ClockMonitor } from "../cluster/members/clock-monitor.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import type { RebalanceWork, RebalanceWorker } from "../cluster/rebalance/work.ts";
 import {
@@ -21,7 +21,7 @@ export function nodeMetrics(parts: {
   readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild">;
   readonly store: Store;
   readonly client: PeerClient;
-  readonly clocks: ClockWatch;
+  readonly clocks: ClockMonitor;
   readonly rebalance: Pick<RebalanceWorker, "work">;
 }): MetricSource {
   return () => [
@@ -79,7 +79,7 @@ function rebuildMetrics(rebuild: RebuildState): Metric[] {
   ];
 }
 
-function clockMetrics(clocks: ClockWatch): Metric[] {
+function clockMetrics(clocks: ClockMonitor): Metric[] {
   return [
     gauge(
       "clock_offset_milliseconds",

@@ -6,9 +6,9 @@ import {
   WATCH_BEAT_SECONDS_DEFAULT,
   WATCH_BEAT_SECONDS_MAX,
 } from "../core/base/limits.ts";
-import { boundsOf, type Subject } from "../replication/watch/audience.ts";
 import type { WatchEnd, WatchHandle, WatchRequest } from "../replication/watch/events.ts";
 import { decodeId, type WatchId } from "../replication/watch/position.ts";
+import { boundsOf, type Subject } from "../replication/watch/subscriptions.ts";
 import type { ServiceParts } from "./deps.ts";
 import { visibleEvent } from "./hidden-totals.ts";
 import type { WatchInput } from "./inputs.ts";

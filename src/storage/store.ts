@@ -267,13 +267,13 @@ export class Store implements RecordStore {
     return found.state === "record" ? digestToBytes(this.#changes.digestOf(key, found)) : null;
   }
 
-  watchRows: RecordStore["watchRows"] = (watcher) => this.#changes.watch(watcher);
+  observeRows: RecordStore["observeRows"] = (observer) => this.#changes.observe(observer);
 
   listenToWrites: RecordStore["listenToWrites"] = (listener) => {
     this.#changes.listener = listener;
   };
 
-  watchSideRows: RecordStore["watchSideRows"] = (watcher) => this.#sideRows.watch(watcher);
+  observeSideRows: RecordStore["observeSideRows"] = (observer) => this.#sideRows.observe(observer);
 
   get isRestoring(): boolean {
     return this.#restored.isRestoring;

@@ -9,7 +9,7 @@ import type { CommitBatch } from "./rows/commit-batch.ts";
 import type { Replaced } from "./rows/row-reader.ts";
 import type { StoreOptions } from "./store-options.ts";
 import { StoredValues } from "./values/stored-values.ts";
-import { Sweeper } from "./values/sweeper.ts";
+import { ValueSweeper } from "./values/value-sweeper.ts";
 
 /** Keys rarely share a position. */
 const ROWS_AT_ONE_POSITION = 16;
@@ -28,7 +28,7 @@ interface KeeperParts {
 
 export class ValueKeeper {
   readonly values: StoredValues;
-  readonly sweeper: Sweeper;
+  readonly sweeper: ValueSweeper;
   readonly #disk: Disk;
   readonly #batch: CommitBatch;
 
@@ -56,7 +56,7 @@ export class ValueKeeper {
       },
     };
     const isUnswept = disk.uncleanStop === true || disk.getMeta(UNSWEPT_META) !== undefined;
-    this.sweeper = new Sweeper(options, rows, (name) => this.values.isHeld(name), isUnswept);
+    this.sweeper = new ValueSweeper(options, rows, (name) => this.values.isHeld(name), isUnswept);
   }
 
   /** One of the node's own rows is replaced or deleted. */

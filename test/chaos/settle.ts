@@ -140,8 +140,8 @@ function textsOf(status: number, body: string): string[] {
 
 async function eachOf<T>(items: readonly T[], act: (item: T) => Promise<void>): Promise<void> {
   const entries = items.values();
-  const lane = async (): Promise<void> => {
+  const task = async (): Promise<void> => {
     for (const item of entries) await act(item);
   };
-  await Promise.all(Array.from({ length: CONCURRENT }, lane));
+  await Promise.all(Array.from({ length: CONCURRENT }, task));
 }

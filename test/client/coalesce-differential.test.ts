@@ -15,7 +15,7 @@ import {
   type Call,
   Caller,
   KEYS,
-  laneOf,
+  keyIdOf,
   type Pick,
   randomTick,
   seededPick,
@@ -69,7 +69,7 @@ function* ticksOf(pick: Pick): Generator<Tick> {
     // One request for each key: where a later one goes would depend on the order in which the others fail.
     const tick = plain(25);
     const single = tick.calls.filter(({ isUpdate }) => !isUpdate);
-    const calls = [...new Map(single.map((call) => [laneOf(call), call])).values()];
+    const calls = [...new Map(single.map((call) => [keyIdOf(call), call])).values()];
     const choices = ["times out", "aborts", "has aborted", "waits", "waits", "waits"] as const;
     yield { ...tick, calls, outage, impatience: calls.map(() => pick(choices)) };
   }

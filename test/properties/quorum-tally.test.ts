@@ -7,7 +7,7 @@ import {
   type Requirement,
   requirementOf,
 } from "../../src/core/layout/consistency.ts";
-import { Tally, WriteTally } from "../../src/core/layout/quorum.ts";
+import { QuorumTally, WriteTally } from "../../src/core/layout/quorum.ts";
 
 const nodeOf = (i: number): NodeId => parseNodeId(i.toString(16).padStart(32, "0"));
 
@@ -83,7 +83,7 @@ test("the tally agrees with a count over the whole history after every event", (
   const reached = { pending: 0, won: 0, lost: 0 };
   fc.assert(
     fc.property(arbitraryRequirement, fc.array(event, { maxLength: 24 }), (requirement, drawn) => {
-      const tally = new Tally(requirement);
+      const tally = new QuorumTally(requirement);
       const events: Event[] = [];
       const asked = new Set(requirement.owners);
       for (const step of drawn) {

@@ -69,7 +69,7 @@ function drawReaders(drawn: SimOptions, random: SeededRandom): WatchOptions {
       queueBytes: random.pick([600, 600, 1_500, WATCH_LIMITS.queueBytes]),
       ranges: random.pick([namespaces, WATCH_LIMITS.ranges]),
       pageRows: random.pick([1, 2, WATCH_LIMITS.pageRows]),
-      toldKeys: random.pick([2, WATCH_LIMITS.toldKeys]),
+      deliveredKeys: random.pick([2, WATCH_LIMITS.deliveredKeys]),
     },
   };
 }

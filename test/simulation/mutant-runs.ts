@@ -143,7 +143,7 @@ export async function runMutants(
   onVerdict: (verdict: MutantVerdict) => void,
 ): Promise<void> {
   let next = 0;
-  const lane = async (): Promise<void> => {
+  const task = async (): Promise<void> => {
     const tree = new TreeCopy();
     try {
       for (let at = next++; at < mutations.length; at = next++) {
@@ -153,7 +153,7 @@ export async function runMutants(
       tree.remove();
     }
   };
-  await Promise.all(Array.from({ length: jobs }, lane));
+  await Promise.all(Array.from({ length: jobs }, task));
 }
 
 const CANARY_SEEDS = 40;

@@ -27,21 +27,21 @@ const BUGS: readonly Mutation[] = [
     replace: "let context = [];",
   },
   {
-    name: "a delete replaces the shares and writes no mirrors",
+    name: "a delete replaces the shares and writes no reversals",
     schedule: "add-after-missed-delete",
     file: COUNTER,
-    find: "return mergeRecords(whole, { context: mirrors.map(({ dot }) => dot), siblings: mirrors });",
+    find: "return mergeRecords(whole, { context: reversals.map(({ dot }) => dot), siblings: reversals });",
     replace: "return { ...whole, siblings: [] };",
     also: [
       {
         file: "src/replication/counters/counter-requests.ts",
-        find: "record.siblings.filter(isMirror)",
+        find: "record.siblings.filter(isReversal)",
         replace: "[...seen.siblings]",
       },
     ],
   },
   {
-    name: "a delete mirrors what one owner holds",
+    name: "a delete reverses what one owner holds",
     schedule: "delete-after-missed-add",
     file: "src/replication/counters/counter-requests.ts",
     find: "const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;",

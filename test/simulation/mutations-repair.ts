@@ -144,7 +144,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "reaping does not wait for the quiet period",
-    file: "src/replication/reaping/quiet-watch.ts",
+    file: "src/replication/reaping/quiet-tracker.ts",
     find: "return sequence <= this.#rows.quietUpTo(this.#clock.monotonicMs());",
     replace: "return sequence >= 0;",
   },

@@ -69,7 +69,7 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   {
     name: "ring: heartbeats keep an unreachable new owner in its round",
     schedule: "deaf-newcomer",
-    file: "src/cluster/rebalance/watch.ts",
+    file: "src/cluster/rebalance/monitor.ts",
     find: "return this.#isAlive(node) && this.#parts.reachability.problem(node) === null;",
     replace: "return this.#isAlive(node);",
   },

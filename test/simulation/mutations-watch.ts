@@ -11,7 +11,7 @@ const PROGRESS = "src/replication/watch/progress.ts";
 const ROUND = "src/replication/watch/confirm-round.ts";
 const ROWS = "src/replication/watch/changes-rows.ts";
 const SERVICE = "src/replication/watch-service.ts";
-const TELLER = "src/replication/watch/teller.ts";
+const DISPATCHER = "src/replication/watch/dispatcher.ts";
 const WATCHER = "src/replication/watch/watcher.ts";
 
 const BUGS: readonly Mutation[] = [
@@ -54,8 +54,8 @@ const BUGS: readonly Mutation[] = [
     name: "the position is that of the last page",
     schedule: "watch-between-pages",
     file: PASS,
-    find: "pages.set(leg.source, page);",
-    replace: "pages.set(leg.source, page); leg.to = { ...leg.to, sequence: page.sequence };",
+    find: "pages.set(scan.source, page);",
+    replace: "pages.set(scan.source, page); scan.to = { ...scan.to, sequence: page.sequence };",
   },
   {
     name: "a read may be older than the named head",
@@ -88,7 +88,7 @@ const BUGS: readonly Mutation[] = [
   {
     name: "polled rows are used after a later read of their key",
     schedule: "watch-late-polls",
-    file: TELLER,
+    file: DISPATCHER,
     find: "this.polledRows.noteResult(key);",
     replace: "",
   },
@@ -96,7 +96,7 @@ const BUGS: readonly Mutation[] = [
     name: "polled rows are used after a newcomer has arrived",
     schedule: "watch-polls-before-newcomer",
     file: POLLED,
-    find: "if (this.#audience.arrivals > arrivals) return false;",
+    find: "if (this.#subscriptions.arrivals > arrivals) return false;",
     replace: "",
   },
   {
@@ -117,42 +117,42 @@ const BUGS: readonly Mutation[] = [
   {
     name: "reads of one key overlap",
     schedule: "watch-slow-read",
-    file: TELLER,
+    file: DISPATCHER,
     find: "this.#queues.set(key.id, queue);",
     replace: "",
   },
   {
     name: "a key that was told once is skipped",
     schedule: "watch-second-range",
-    file: TELLER,
-    find: " && request.heads.every((head) => isCovered(told, head))",
+    file: DISPATCHER,
+    find: " && request.heads.every((head) => isCovered(last, head))",
     replace: "",
   },
   {
     name: "a widened range keeps its end",
     schedule: "watch-second-range",
-    file: "src/replication/watch/audience.ts",
+    file: "src/replication/watch/subscriptions.ts",
     find: "wider.push({ ...range, end: (ranges[at] as KeyRange).end });",
     replace: "wider.push(range);",
   },
   {
     name: "a newcomer gets the result of an earlier read",
     schedule: "watch-newcomer",
-    file: TELLER,
+    file: DISPATCHER,
     find: "listener.arrival > arrivals",
     replace: "false",
   },
   {
     name: "a newcomer that misses a result is not behind",
     schedule: "watch-during-write-back",
-    file: TELLER,
+    file: DISPATCHER,
     find: "> arrivals) listener.fallBehind();",
     replace: "> arrivals) continue;",
   },
   {
     name: "a watcher with a full queue is not behind",
     schedule: "watch-slow-reader",
-    file: TELLER,
+    file: DISPATCHER,
     find: "this.#overflow(listener);",
     replace: "continue;",
   },
@@ -160,7 +160,7 @@ const BUGS: readonly Mutation[] = [
     name: "a follower passes a failed read",
     schedule: "watch-failed-read",
     file: FOLLOWER,
-    find: "of this.#audience.of(named.key))",
+    find: "of this.#subscriptions.of(named.key))",
     replace: "of [])",
   },
   {
@@ -180,7 +180,7 @@ const BUGS: readonly Mutation[] = [
   {
     name: "ranges that are widened again keep their version",
     schedule: "watch-widened-again",
-    file: "src/replication/watch/audience.ts",
+    file: "src/replication/watch/subscriptions.ts",
     find: "if (ranges.length > max) this.version++;",
     replace: "",
   },
@@ -195,7 +195,7 @@ const BUGS: readonly Mutation[] = [
     name: "a rebuilding source counts for a mark",
     schedule: "watch-rebuilding",
     file: PASS,
-    find: "if (page.isRebuilding) leg.heard = null;",
+    find: "if (page.isRebuilding) scan.heard = null;",
     replace: "",
   },
   {
@@ -209,8 +209,8 @@ const BUGS: readonly Mutation[] = [
     name: "a mark overtakes the queue",
     schedule: "watch-slow-reader",
     file: "src/replication/watch/outbox.ts",
-    find: "this.#parcels.push(parcel)",
-    replace: 'this.#parcels[parcel.event.kind === "sync" ? "unshift" : "push"](parcel)',
+    find: "this.#queue.push(shared)",
+    replace: 'this.#queue[shared.event.kind === "sync" ? "unshift" : "push"](shared)',
   },
   {
     name: "an id lacks the next expiry",

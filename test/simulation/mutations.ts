@@ -92,9 +92,9 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: "one response is enough for a read",
     file: "src/replication/get/read-round.ts",
-    find: "this.#tally = new Tally(requirement);",
+    find: "this.#tally = new QuorumTally(requirement);",
     replace:
-      "this.#tally = new Tally({ ...requirement, needed: 1, groups: requirement.groups.map((group) => ({ ...group, needed: 1 })) });",
+      "this.#tally = new QuorumTally({ ...requirement, needed: 1, groups: requirement.groups.map((group) => ({ ...group, needed: 1 })) });",
   },
   {
     name: "a read that failed at an owner counts",

@@ -25,7 +25,7 @@ export async function runSeeds(
 ): Promise<void> {
   let done = 0;
   let next = 0;
-  const lane = async (): Promise<void> => {
+  const task = async (): Promise<void> => {
     const child = startChild(MAIN, profile);
     try {
       for (let at = next++; at < seeds.length; at = next++) {
@@ -37,7 +37,7 @@ export async function runSeeds(
       child.end();
     }
   };
-  await Promise.all(Array.from({ length: Math.min(jobs, seeds.length) }, lane));
+  await Promise.all(Array.from({ length: Math.min(jobs, seeds.length) }, task));
 }
 
 /** Plays each schedule once, and prints a line for each. Returns how many failed; all of a child that crashes do. */

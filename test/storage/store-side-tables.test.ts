@@ -2,11 +2,10 @@
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import { bytesToHex, utf8Decode, utf8Encode } from "../../src/core/base/bytes.ts";
-import type { Key } from "../../src/core/base/key.ts";
-import { positionOf, RING_POSITIONS } from "../../src/core/base/key.ts";
+import { type Key, positionOf, RING_POSITIONS } from "../../src/core/base/key.ts";
 import { bytesOfValue } from "../../src/core/records/large-value.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
-import type { RowWatcher, SideRowFound } from "../../src/storage/contract/record-store.ts";
+import type { RowObserver, SideRowFound } from "../../src/storage/contract/record-store.ts";
 import { digestToBytes, type RowDigest } from "../../src/storage/contract/row-digest.ts";
 import { SimDisk } from "../simulation/sim-disk.ts";
 import { createTestHasher } from "../support/hasher.ts";
@@ -238,7 +237,7 @@ function reopened(): ReturnType<SimDisk["open"]> {
 
 describe("watchers", () => {
   /** Digests by key, as a watcher that starts with an empty store would hold them. */
-  class Model implements RowWatcher {
+  class Model implements RowObserver {
     readonly digests = new Map<string, string>();
     readonly lostKeys: string[] = [];
 
@@ -263,7 +262,7 @@ describe("watchers", () => {
 
   test("are notified of writes, overwrites and removals, with row digests", () => {
     const model = new Model();
-    bench.store.watchRows(model);
+    bench.store.observeRows(model);
     bench.write("k", "one");
     bench.write("l", "two");
     const one = digest("k");
@@ -287,7 +286,7 @@ describe("watchers", () => {
     restart();
     const model = new Model();
     model.digests.set("k", one);
-    bench.store.watchRows(model);
+    bench.store.observeRows(model);
     // Without a read before it.
     bench.write("k", "two");
     expect(model.digests.get("k")).toBe(digest("k") as string);
@@ -295,7 +294,7 @@ describe("watchers", () => {
 
   test("get the changes of a rolled-back batch in reverse", () => {
     const model = new Model();
-    bench.store.watchRows(model);
+    bench.store.observeRows(model);
     bench.write("k", "one");
     bench.clock.endTurn();
     const before = new Map(model.digests);
@@ -315,7 +314,7 @@ describe("watchers", () => {
     disk.forget(1, utf8Encode("k"));
     restart();
     const model = new Model();
-    bench.store.watchRows(model);
+    bench.store.observeRows(model);
     expect(bench.values("k")).toBe("unknown");
     disk.fullCommits = 1;
     bench.write("k", "two");

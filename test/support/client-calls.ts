@@ -128,12 +128,12 @@ export function randomTick(
   const calls: Call[] = [];
   for (let i = 0; i < count; i++) {
     const call = randomCall(pick, pick(namespaces), pick(keys));
-    if (!calls.some((each) => each.isUpdate && laneOf(each) === laneOf(call))) calls.push(call);
+    if (!calls.some((each) => each.isUpdate && keyIdOf(each) === keyIdOf(call))) calls.push(call);
   }
   return calls;
 }
 
-export function laneOf({ namespace, key }: Call): string {
+export function keyIdOf({ namespace, key }: Call): string {
   return `${namespace}/${key}`;
 }
 
@@ -158,18 +158,18 @@ export class Caller {
   ): Promise<readonly string[]> {
     const last = new Map<string, Promise<unknown>>();
     const outcomes = calls.map((call, index) => {
-      const seen = this.#seen.get(laneOf(call)) ?? {};
+      const seen = this.#seen.get(keyIdOf(call)) ?? {};
       const run = () =>
         call.run(client, this.#prefix + call.key, seen, optionsOf(index)).catch((error) => error);
-      const outcome = (awaits ? last.get(laneOf(call))?.then(run) : undefined) ?? run();
-      last.set(laneOf(call), outcome);
+      const outcome = (awaits ? last.get(keyIdOf(call))?.then(run) : undefined) ?? run();
+      last.set(keyIdOf(call), outcome);
       return outcome;
     });
     return (await Promise.all(outcomes)).map((outcome, index) => {
       const call = calls[index] as Call;
       const { context, etag } = (outcome ?? {}) as Seen;
-      const oldContext = this.#seen.get(laneOf(call))?.oldContext ?? context ?? "";
-      if (context) this.#seen.set(laneOf(call), { context, oldContext, ...(etag && { etag }) });
+      const oldContext = this.#seen.get(keyIdOf(call))?.oldContext ?? context ?? "";
+      if (context) this.#seen.set(keyIdOf(call), { context, oldContext, ...(etag && { etag }) });
       return `${call.text} -> ${this.#show(outcome)}`;
     });
   }

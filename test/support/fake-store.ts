@@ -18,7 +18,7 @@ import type {
   PositionScanResponse,
   RecordStore,
   RowName,
-  RowWatcher,
+  RowObserver,
   ScanRequest,
   SideRowFound,
   StoredRecord,
@@ -68,8 +68,8 @@ export class FakeStore implements RecordStore {
   readonly values = new MemoryValues(hasher);
   readonly #clock: VirtualClock;
   readonly #side = new FakeSideTables();
-  readonly #watchers: RowWatcher[] = [];
-  readonly #sideRowWatchers: ((name: RowName) => void)[] = [];
+  readonly #watchers: RowObserver[] = [];
+  readonly #sideRowObservers: ((name: RowName) => void)[] = [];
   readonly #meta = new Map<string, Uint8Array>();
 
   constructor(clock: VirtualClock, number: number) {
@@ -281,7 +281,7 @@ export class FakeStore implements RecordStore {
     note: Uint8Array,
   ): number {
     const sequence = ++this.#sequence;
-    for (const watcher of this.#sideRowWatchers) watcher(key);
+    for (const watcher of this.#sideRowObservers) watcher(key);
     this.#side.set(sideTable, key, record, minted, note, sequence);
     this.#clock.endOfTurn(() => {
       if (this.autoCommit) this.commit();
@@ -305,7 +305,7 @@ export class FakeStore implements RecordStore {
     this.commit();
     const dropped = this.#side.drop(rows);
     const gone = rows.filter((_, i) => dropped[i] === true);
-    for (const watcher of this.#sideRowWatchers) for (const { key } of gone) watcher(key);
+    for (const watcher of this.#sideRowObservers) for (const { key } of gone) watcher(key);
     return dropped;
   }
 
@@ -329,11 +329,11 @@ export class FakeStore implements RecordStore {
     ignore();
   }
 
-  watchSideRows(watcher: (name: RowName) => void): void {
-    this.#sideRowWatchers.push(watcher);
+  observeSideRows(watcher: (name: RowName) => void): void {
+    this.#sideRowObservers.push(watcher);
   }
 
-  watchRows(watcher: RowWatcher): void {
+  observeRows(watcher: RowObserver): void {
     this.#watchers.push(watcher);
   }
 

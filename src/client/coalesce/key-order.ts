@@ -1,6 +1,6 @@
 /** Orders the calls of one tick for each key. Only reads that follow one another run concurrently. */
 
-interface Lane {
+interface Pending {
   /** Settles when the last write, and all that came before it, has ended. */
   write: Promise<unknown> | undefined;
   /** The reads since then. */
@@ -8,7 +8,7 @@ interface Lane {
 }
 
 export class KeyOrder {
-  readonly #lanes = new Map<string, Lane>();
+  readonly #pending = new Map<string, Pending>();
 
   /**
    * Calls `start` at once, which must wait for `turn`. That is undefined if nothing is ahead, and never rejects.
@@ -20,9 +20,9 @@ export class KeyOrder {
     start: (turn: Promise<unknown> | undefined) => Promise<T>,
     inFlight: () => Promise<void> | undefined,
   ): Promise<T> {
-    const lanes = keys.map((key) => this.#laneOf(key));
+    const all = keys.map((key) => this.#pendingOf(key));
     const ahead: Promise<unknown>[] = [];
-    for (const { write, reads } of lanes) {
+    for (const { write, reads } of all) {
       if (write !== undefined) ahead.push(write);
       if (!isRead) for (const read of reads) ahead.push(read);
     }
@@ -30,16 +30,16 @@ export class KeyOrder {
     const result = start(turn);
     // A write that gives up must not let the next call overtake its own request, or the calls ahead of it.
     const ended = isRead ? result : result.catch(() => Promise.all([turn, inFlight()]));
-    for (const lane of lanes) {
-      if (isRead) lane.reads.push(ended);
-      else Object.assign(lane, { write: ended, reads: [] });
+    for (const pending of all) {
+      if (isRead) pending.reads.push(ended);
+      else Object.assign(pending, { write: ended, reads: [] });
     }
     return result;
   }
 
-  #laneOf(key: string): Lane {
-    const lane = this.#lanes.get(key) ?? { write: undefined, reads: [] };
-    this.#lanes.set(key, lane);
-    return lane;
+  #pendingOf(key: string): Pending {
+    const pending = this.#pending.get(key) ?? { write: undefined, reads: [] };
+    this.#pending.set(key, pending);
+    return pending;
   }
 }

@@ -5,7 +5,7 @@ import type { Reachability } from "../members/reachability.ts";
 import type { PeerChannel } from "../peers/peer-channel.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { LayoutStore } from "./layout-store.ts";
-import type { Proposer } from "./proposer.ts";
+import type { LayoutProposer } from "./proposer.ts";
 import type { Serial } from "./serial.ts";
 
 /** The dependencies of the parts that decide or adopt layouts. Each part picks the ones it needs. */
@@ -17,7 +17,7 @@ export interface ConsensusParts {
   readonly members: MemberList;
   readonly reachability: Reachability;
   readonly acceptor: Acceptor;
-  readonly proposer: Proposer;
+  readonly proposer: LayoutProposer;
   readonly decisions: Serial;
   /** Adopts a peer's layout with the settings of its new namespaces. @throws as LayoutStore.adoptEncoded */
   readonly adoptLayout: (node: NodeId, encoded: Uint8Array) => Promise<void>;

@@ -51,7 +51,7 @@ type Attempt =
   /** `nothing`: nothing was proposed, and nothing can have been decided. */
   | { readonly status: "overtaken" | "no-majority" | "nothing" };
 
-export class Proposer {
+export class LayoutProposer {
   readonly #parts: ProposerParts;
   #stopped = false;
   /** The highest round that this node has seen. The next attempt begins above it. */

@@ -23,7 +23,7 @@ export interface FirstContactParts {
   readonly isRestored: () => boolean;
   readonly isSuperseded: () => boolean;
   /** A peer reaches another process with this node's id. */
-  readonly onTwin: (twin: Liveliness, teller: NodeId) => void;
+  readonly onTwin: (twin: Liveliness, reporter: NodeId) => void;
   /** A peer remembers a process with this id, earlier or later, that it cannot reach. */
   readonly onFormer: (former: Liveliness) => void;
   /** A peer in this node's cluster has responded. */

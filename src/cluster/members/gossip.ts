@@ -1,10 +1,14 @@
 /** Push-pull exchange of the member list, the layout version, and digests of the settings and access tokens. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
-import type { PeerChannel, WireFields, WireValue } from "../peers/peer-channel.ts";
-import { messageKind } from "../peers/peer-channel.ts";
+import {
+  messageKind,
+  type PeerChannel,
+  type WireFields,
+  type WireValue,
+} from "../peers/peer-channel.ts";
 import { asFields, readArray, readBytes, readInt } from "../peers/wire-read.ts";
-import type { ClockWatch } from "./clock-watch.ts";
+import type { ClockMonitor } from "./clock-monitor.ts";
 import {
   ACCESS_DIGEST_BYTES,
   DEAD_CALL_ONE_IN,
@@ -47,7 +51,7 @@ export interface GossipParts {
   readonly members: MemberList;
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
-  readonly clocks: ClockWatch;
+  readonly clocks: ClockMonitor;
   readonly self: NodeId;
   readonly intervalMs: number;
   /** This node's entry; `bump` increments its counter first. */

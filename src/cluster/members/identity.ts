@@ -66,11 +66,11 @@ export class ProcessIdentity {
     });
   }
 
-  /** `teller` reached another process with this id before this one announced itself. The other process wins. */
-  foundTwin(twin: Liveliness, teller: NodeId): void {
+  /** `reporter` reached another process with this id before this one announced itself. The other process wins. */
+  foundTwin(twin: Liveliness, reporter: NodeId): void {
     if (this.#superseded) return;
     this.#giveWay(twin, "node-id-in-use", {
-      teller,
+      teller: reporter,
       advice: `this node is already running elsewhere, so this process will not serve. ${ADVICE}`,
     });
   }

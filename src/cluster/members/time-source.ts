@@ -1,7 +1,7 @@
 /** The time of atomic keys. A wrong one would end a lock or a receipt for good, so it needs a peer's clock too. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { AgreedTime } from "../../core/records/clock.ts";
-import type { ClockWatch } from "./clock-watch.ts";
+import type { ClockMonitor } from "./clock-monitor.ts";
 import { GOSSIP_FANOUT } from "./cluster-limits.ts";
 
 export interface TimeSource {
@@ -13,7 +13,7 @@ export interface TimeSource {
 
 export interface TimeSourceParts {
   readonly self: NodeId;
-  readonly clocks: Pick<ClockWatch, "agreed" | "isSampled">;
+  readonly clocks: Pick<ClockMonitor, "agreed" | "isSampled">;
   /** The members of the current layout. */
   readonly members: () => readonly { readonly id: NodeId }[];
   /** A gossip exchange, which yields a sample. Rejects if the peer does not respond. */

@@ -13,7 +13,7 @@ import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
 import type { Timer } from "../../env/clock.ts";
 import type { PeerResponse } from "../../env/transport.ts";
 import { AloneLane, type AloneLaneOptions } from "./alone-lane.ts";
-import { DeadlineWatch } from "./deadline-watch.ts";
+import { DeadlineTimer } from "./deadline-timer.ts";
 import { LatencyRing } from "./latency-ring.ts";
 import type { LoadShedder } from "./load-shedder.ts";
 import { PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
@@ -69,7 +69,7 @@ export class PeerLane {
   readonly #batches = new Roster<Batch>();
   readonly #shedder: LoadShedder;
   readonly #alone: AloneLane;
-  readonly #deadlines: DeadlineWatch;
+  readonly #deadlines: DeadlineTimer;
   #queue: PendingMessage[] = [];
   #queuedBytes = 0;
   #flushing = false;
@@ -82,7 +82,7 @@ export class PeerLane {
     this.#options = options;
     this.#shedder = options.shedder;
     this.#alone = new AloneLane(options);
-    this.#deadlines = new DeadlineWatch(options.env.clock, (nowMs) => this.#onDeadline(nowMs));
+    this.#deadlines = new DeadlineTimer(options.env.clock, (nowMs) => this.#onDeadline(nowMs));
   }
 
   get queued(): number {
@@ -134,7 +134,7 @@ export class PeerLane {
         settled: false,
       });
       this.#queuedBytes += bytes;
-      this.#deadlines.watch(deadlineMs, nowMs);
+      this.#deadlines.arm(deadlineMs, nowMs);
       if (!this.#flushing) this.#schedule(nowMs, gather);
     });
   }

@@ -21,14 +21,14 @@ import {
 import type { MemberEntry } from "../members/member-entry.ts";
 import { LogLimiter } from "../peers/log-limiter.ts";
 import { roundShards } from "./forecast.ts";
+import type { RebalanceMonitor } from "./monitor.ts";
 import type { RebalanceReports } from "./report.ts";
 import type { RebalanceTracker } from "./tracker.ts";
-import type { RebalanceWatch } from "./watch.ts";
 import { obstacle, type RebalanceWorker } from "./work.ts";
 
 export interface RebalanceDriverParts
   extends Uses<"env" | "self" | "layouts" | "members" | "proposer" | "decisions" | "takeSettings"> {
-  readonly watch: RebalanceWatch;
+  readonly monitor: RebalanceMonitor;
   readonly tracker: RebalanceTracker;
   readonly worker: RebalanceWorker;
   readonly own: () => MemberEntry;
@@ -54,14 +54,14 @@ export class RebalanceDriver {
 
   /** Polls the members and takes the step that is due. Returns the delay until the next poll, in ms. */
   async step(): Promise<number> {
-    const { layouts, watch, tracker } = this.#parts;
+    const { layouts, monitor, tracker } = this.#parts;
     const current = layouts.current();
     if (current === undefined || current.document.change === null) return REBALANCE_TICK_MS;
     const position = this.#rank(current);
     if (position < 0) return REBALANCE_TICK_MS;
-    const reports = await watch.poll(current.document.members.map(({ id }) => id));
+    const reports = await monitor.poll(current.document.members.map(({ id }) => id));
     if (layouts.current() !== current) return MEMBERSHIP_TICK_MS;
-    const due = this.next(current, watch.facts(current.document, reports));
+    const due = this.next(current, monitor.facts(current.document, reports));
     const { entryOf } = this.#roundInput();
     tracker.track({ document: current.document, reports, step: due, entryOf });
     if (due.status !== "next") {

@@ -23,15 +23,15 @@ import { ALL_DONE, invalid, type RebalanceDecisions, unavailable } from "./decis
 import type { RebalanceDriver } from "./driver.ts";
 import { hasLayout, reunionObstacle } from "./forced-reunion.ts";
 import { crowded, planOf } from "./forecast.ts";
+import type { RebalanceMonitor, RebalanceMonitorParts } from "./monitor.ts";
 import { targetLayoutOf } from "./order-target.ts";
 import { REBALANCE_ACTS, RING } from "./proposal.ts";
 import { viewRebalance } from "./view.ts";
-import type { RebalanceWatch, RebalanceWatchParts } from "./watch.ts";
 
-export interface RebalanceOrdersParts extends RebalanceWatchParts {
+export interface RebalanceOrdersParts extends RebalanceMonitorParts {
   readonly admission: Admission;
   readonly decided: RebalanceDecisions;
-  readonly watch: RebalanceWatch;
+  readonly monitor: RebalanceMonitor;
   readonly driver: RebalanceDriver;
   readonly own: () => MemberEntry;
   /** As in ProposerParts. */
@@ -48,12 +48,12 @@ export class RebalanceOrders implements RebalanceControl {
 
   /** @throws Error while this node has no usable layout. */
   async view(): Promise<RebalanceView> {
-    const { layouts, watch, driver, admission, worker, tracker } = this.#parts;
+    const { layouts, monitor, driver, admission, worker, tracker } = this.#parts;
     const current = layouts.current();
     if (current === undefined) throw new Error(NO_LAYOUT);
     const { document } = current;
-    const reports = await watch.poll(document.members.map(({ id }) => id));
-    const step = driver.next(current, watch.facts(document, reports));
+    const reports = await monitor.poll(document.members.map(({ id }) => id));
+    const step = driver.next(current, monitor.facts(document, reports));
     const poll = { document, reports, step, entryOf: (node: NodeId) => this.#entryOf(node) };
     return viewRebalance({
       ...poll,
@@ -72,7 +72,7 @@ export class RebalanceOrders implements RebalanceControl {
   }
 
   async plan(order: RebalanceOrder): Promise<PlanOutcome> {
-    const { env, layouts, decided, watch, worker } = this.#parts;
+    const { env, layouts, decided, monitor, worker } = this.#parts;
     const { roundShardsMax = REBALANCE_ROUND_SHARDS_MAX } = this.#parts;
     const current = layouts.current();
     if (current === undefined) return unavailable(NO_LAYOUT);
@@ -85,7 +85,7 @@ export class RebalanceOrders implements RebalanceControl {
       return (await decided.confirmed(current, refusal, deadlineMs)) ?? this.plan(order);
     }
     if (next.status !== "next") return next;
-    const reports = await watch.poll(next.document.members.map(({ id }) => id));
+    const reports = await monitor.poll(next.document.members.map(({ id }) => id));
     const freeBytesOf = (node: NodeId): number => reports.get(node)?.freeBytes ?? 0;
     const plan = planOf({
       id: decided.planId(next.document),
@@ -120,16 +120,16 @@ export class RebalanceOrders implements RebalanceControl {
   }
 
   async force(lost: readonly NodeId[]): Promise<OrderOutcome> {
-    const { env, layouts, watch, announce, decided } = this.#parts;
+    const { env, layouts, monitor, announce, decided } = this.#parts;
     const current = layouts.current();
     if (current === undefined) {
       return unavailable(`${NO_LAYOUT}: force it at a node that has one, and its data`);
     }
     const { document, hash } = current;
-    const alive = await watch.alive(lost);
+    const alive = await monitor.alive(lost);
     if (alive.size > 0)
       return invalid(`These nodes are up, and not lost: ${[...alive].join(", ")}`);
-    const reports = await watch.poll(document.members.map(({ id }) => id));
+    const reports = await monitor.poll(document.members.map(({ id }) => id));
     const obstacle = layouts.reuniting ? reunionObstacle(current.active, reports, lost) : null;
     if (obstacle !== null) return obstacle;
     const old = decided.tooOldFor(document, lost);
@@ -181,10 +181,10 @@ export class RebalanceOrders implements RebalanceControl {
     order: RebalanceOrder,
     document: LayoutDocument,
   ): Promise<ReturnType<typeof targetLayoutOf>> {
-    const { admission, watch } = this.#parts;
+    const { admission, monitor } = this.#parts;
     const admits = order.takeIn || order.replace.length > 0;
     const [alive, newcomers] = await Promise.all([
-      watch.reachable(document.members.map(({ id }) => id)),
+      monitor.reachable(document.members.map(({ id }) => id)),
       admits ? admission.joiners(document) : [],
     ]);
     return targetLayoutOf(order, {

@@ -8,15 +8,15 @@ import { readInt } from "../peers/wire-read.ts";
 import { RebalanceDecisions, type RebalanceDecisionsParts } from "./decisions.ts";
 import { RebalanceDriver, type RebalanceDriverParts } from "./driver.ts";
 import { LayoutNotice } from "./layout-notice.ts";
+import { RebalanceMonitor, type RebalanceMonitorParts } from "./monitor.ts";
 import { RebalanceOrders } from "./orders.ts";
 import { REBALANCE_ACTS } from "./proposal.ts";
 import { RebalanceTracker } from "./tracker.ts";
-import { RebalanceWatch, type RebalanceWatchParts } from "./watch.ts";
 
 export interface RebalanceParts
   extends Omit<RebalanceDecisionsParts, "notice">,
     Pick<RebalanceDriverParts, "takeSettings">,
-    Omit<RebalanceWatchParts, "awayMs" | "tracker"> {
+    Omit<RebalanceMonitorParts, "awayMs" | "tracker"> {
   readonly config: ClusterConfig;
   readonly admission: Admission;
   readonly own: () => MemberEntry;
@@ -28,22 +28,22 @@ export class Rebalancer {
   readonly orders: RebalanceOrders;
   readonly notice: LayoutNotice;
   readonly #decisions: RebalanceDecisions;
-  readonly #watch: RebalanceWatch;
+  readonly #monitor: RebalanceMonitor;
 
   constructor(parts: RebalanceParts) {
     const { rebalanceAwayMs: awayMs, roundShardsMax } = parts.config;
     const tracker = new RebalanceTracker(parts.env);
-    const watch = new RebalanceWatch({ ...parts, awayMs, tracker });
-    const driver = new RebalanceDriver({ ...parts, watch, tracker, roundShardsMax });
+    const monitor = new RebalanceMonitor({ ...parts, awayMs, tracker });
+    const driver = new RebalanceDriver({ ...parts, monitor, tracker, roundShardsMax });
     this.notice = new LayoutNotice(parts);
     const decided = new RebalanceDecisions({ ...parts, notice: this.notice });
-    this.#watch = watch;
+    this.#monitor = monitor;
     this.#decisions = decided;
     this.driver = driver;
     this.orders = new RebalanceOrders({
       ...parts,
       awayMs,
-      watch,
+      monitor,
       tracker,
       driver,
       decided,
@@ -55,11 +55,11 @@ export class Rebalancer {
   respond(fields: WireFields, context: MessageContext): WireFields | Promise<WireFields> {
     switch (readInt(fields, 0, "ring.act", 0, REBALANCE_ACTS.notice)) {
       case REBALANCE_ACTS.report:
-        return this.#watch.respond();
+        return this.#monitor.respond();
       case REBALANCE_ACTS.notice:
         return this.notice.respond(fields);
       case REBALANCE_ACTS.copyRate:
-        return this.#watch.setCopyRate(fields);
+        return this.#monitor.setCopyRate(fields);
       default:
         return this.#decisions.respond(fields, context);
     }

@@ -324,7 +324,7 @@ export const ANTI_ENTROPY_BYTES_PER_SECOND = 256 * MIB;
 export const ANTI_ENTROPY_ROWS_PER_SECOND = 20_000;
 /** Anti-entropy requests that a node serves concurrently; one round sends four. More: refused as overloaded. */
 export const ANTI_ENTROPY_RESPONSES_MAX = 16;
-/** Rows of a leaf's slice that a node reads for one comparison. The rest is left to the next round. */
+/** Rows of a leaf's range that a node reads for one comparison. The rest is left to the next round. */
 export const ANTI_ENTROPY_RANGE_ROWS_MAX = 65_536;
 /** The longest list that is compared row by row. Longer ones are first split into sixteen. */
 export const ANTI_ENTROPY_LIST_ROWS_MAX = 64;
@@ -363,7 +363,7 @@ export const SHARD_ROWS_SCANNED_MAX = 8192;
 /** Shard requests that a node serves concurrently. More: refused as overloaded, and retried. */
 export const SHARD_RESPONSES_MAX = 32;
 /** Batches of shards in flight per source, to hide round trips and keep both nodes working. */
-export const SHARD_LANES = 4;
+export const SHARD_COPIES_AT_ONCE = 4;
 /** Orphaned rows that are checked with their owners at once. */
 export const ORPHANED_ROWS_AT_ONCE = 1024;
 /** Rows read for a Merkle tree before yielding to the event loop: a few ms of work. */

@@ -34,8 +34,8 @@ interface Heartbeats {
 export class FailureDetector {
   readonly #members = new Map<NodeId, Heartbeats>();
 
-  /** Starts watching a member as if it had just sent a heartbeat. Does nothing if it is already watched. */
-  watch(node: NodeId, nowMs: number): void {
+  /** Starts monitoring a member as if it had just sent a heartbeat. Does nothing if it is already monitored. */
+  monitor(node: NodeId, nowMs: number): void {
     if (this.#members.has(node)) return;
     this.#members.set(node, {
       lastRiseMs: nowMs,
@@ -49,7 +49,7 @@ export class FailureDetector {
   rise(node: NodeId, nowMs: number): void {
     const beats = this.#members.get(node);
     if (beats === undefined) {
-      this.watch(node, nowMs);
+      this.monitor(node, nowMs);
       return;
     }
     // A longer gap is an outage. Without the cap, one outage would inflate the mean for the next 32 intervals.
@@ -60,14 +60,14 @@ export class FailureDetector {
     beats.limitMs = limitOf(beats);
   }
 
-  /** Always false for a member that is not watched. `health` is this node's OwnHealth, 0 to 7. */
+  /** Always false for a member that is not monitored. `health` is this node's OwnHealth, 0 to 7. */
   overdue(node: NodeId, nowMs: number, health: number): boolean {
     const beats = this.#members.get(node);
     if (beats === undefined) return false;
     return nowMs - beats.lastRiseMs > beats.limitMs * (1 + health);
   }
 
-  /** When this node last saw the member's counter rise; undefined if it is not watched. */
+  /** When this node last saw the member's counter rise; undefined if it is not monitored. */
   lastRiseMs(node: NodeId): number | undefined {
     return this.#members.get(node)?.lastRiseMs;
   }

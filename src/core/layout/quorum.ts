@@ -26,7 +26,7 @@ export interface Responder {
  * The caller defines an ack. For a put it is a durable write. For a get it is a record, or an owner's `absent`. An
  * `unknown` response is a failure, and so is a fallback that has nothing.
  */
-export class Tally {
+export class QuorumTally {
   readonly #requirement: Requirement;
   readonly #responders: Responder[] = [];
   /** By group: acks so far, and pending responses. */
@@ -175,13 +175,13 @@ export class Tally {
 
 /**
  * Counts a put's acks separately for each owner set (there are two during a rebalance). The put is won when every set
- * has its quorum. An owner in several sets counts in each, and so does its fallback. Methods are as in Tally.
+ * has its quorum. An owner in several sets counts in each, and so does its fallback. Methods are as in QuorumTally.
  */
 export class WriteTally {
-  readonly #sets: readonly Tally[];
+  readonly #sets: readonly QuorumTally[];
 
   constructor(requirements: readonly Requirement[]) {
-    this.#sets = requirements.map((requirement) => new Tally(requirement));
+    this.#sets = requirements.map((requirement) => new QuorumTally(requirement));
   }
 
   addFallback(node: NodeId, owner: NodeId): void {

@@ -1,6 +1,6 @@
 /**
  * A counter as an ordinary record (docs/internals/counters.md). Each coordinator keeps one sibling, its *share*: the
- * running total of its adds in the current window. A delete writes a *mirror* of each share, with the negative total.
+ * running total of its adds in the current window. A delete writes a *reversal* of each share, with the negative total.
  * The number is the sibling's metadata and its value is empty, so the head of a record is enough to read a counter.
  */
 import { byteString, utf8Encode } from "../base/bytes.ts";
@@ -10,8 +10,8 @@ import { compareDots, withDot } from "./context.ts";
 import { isLive, mergeRecords, newestStamp } from "./record.ts";
 import type { CausalRecord, Context, Dot, Sibling } from "./version.ts";
 
-/** The content type of a mirror. A share has none. */
-const MIRROR = "mirror";
+/** The content type of a reversal. A share has none. */
+const REVERSAL = "mirror";
 const SUM_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 export const NO_VALUE: Uint8Array = new Uint8Array(0);
 
@@ -22,12 +22,12 @@ export interface CounterSum {
   readonly expiresAtMs: number;
 }
 
-export function isMirror(sibling: Sibling): boolean {
-  return sibling.contentType === MIRROR;
+export function isReversal(sibling: Sibling): boolean {
+  return sibling.contentType === REVERSAL;
 }
 
-/** The same position in the column that belongs to the mirrors of this one. */
-function mirrorDot({ actor, epoch, counter }: Dot): Dot {
+/** The same position in the column that belongs to the reversals of this one. */
+function reversalDot({ actor, epoch, counter }: Dot): Dot {
   const flipped = String.fromCharCode(actor.charCodeAt(0) ^ 0xff) + actor.slice(1);
   return { actor: flipped as ActorId, epoch, counter };
 }
@@ -37,17 +37,17 @@ function siblingIn({ siblings }: CausalRecord, { actor, epoch }: Dot): Sibling |
 }
 
 function liveShares({ siblings }: CausalRecord, nowMs: number): readonly Sibling[] {
-  return siblings.filter((sibling) => !isMirror(sibling) && isLive(sibling, nowMs));
+  return siblings.filter((sibling) => !isReversal(sibling) && isLive(sibling, nowMs));
 }
 
-/** The sum of the live shares and their mirrors. Null if the key is absent: every share has expired or is mirrored. */
+/** The sum of the live shares and their reversals. Null if the key is absent: every share is expired or reversed. */
 export function sumOf(record: CausalRecord, nowMs: number): CounterSum | null {
   let total = 0n;
   let expiresAtMs = Number.POSITIVE_INFINITY;
   for (const share of liveShares(record, nowMs)) {
-    const mirror = siblingIn(record, mirrorDot(share.dot));
-    if (mirror?.dot.counter === share.dot.counter) continue;
-    total += BigInt(share.metadata) + BigInt(mirror?.metadata ?? 0);
+    const reversal = siblingIn(record, reversalDot(share.dot));
+    if (reversal?.dot.counter === share.dot.counter) continue;
+    total += BigInt(share.metadata) + BigInt(reversal?.metadata ?? 0);
     expiresAtMs = Math.min(expiresAtMs, share.expiresAtMs);
   }
   return expiresAtMs === Number.POSITIVE_INFINITY ? null : { total, expiresAtMs };
@@ -122,8 +122,8 @@ export function nextShare(
   if (dot.counter > 1) {
     const previous = { actor: dot.actor, epoch: dot.epoch, counter: dot.counter - 1 };
     context = withDot(context, previous);
-    // A mirror of an earlier total may still arrive. It must not be subtracted from a share that began again.
-    if (continued === undefined) context = withDot(context, mirrorDot(previous));
+    // A reversal of an earlier total may still arrive. It must not be subtracted from a share that began again.
+    if (continued === undefined) context = withDot(context, reversalDot(previous));
   }
   return {
     metadata: String(BigInt(continued?.metadata ?? 0) + BigInt(by)),
@@ -146,22 +146,22 @@ export function withEmptyValues({ context, siblings }: CausalRecord): CausalReco
 
 /**
  * The record after a delete that has seen it, with all values. Replacing the shares would not do: the next add of a
- * concurrent coordinator carries its whole total. Any two deletes make the same mirror of the same share.
+ * concurrent coordinator carries its whole total. Any two deletes make the same reversal of the same share.
  */
-export function withMirrors(
+export function withReversals(
   seen: CausalRecord,
   nowMs: number,
   isDeleted: (share: Sibling) => boolean = () => true,
 ): CausalRecord {
   const whole = withEmptyValues(seen);
-  const mirrors = liveShares(whole, nowMs)
+  const reversals = liveShares(whole, nowMs)
     .filter(isDeleted)
     .map((share) => ({
       ...share,
-      dot: mirrorDot(share.dot),
-      contentType: MIRROR,
+      dot: reversalDot(share.dot),
+      contentType: REVERSAL,
       metadata: String(-BigInt(share.metadata)),
     }))
     .sort((a, b) => compareDots(a.dot, b.dot));
-  return mergeRecords(whole, { context: mirrors.map(({ dot }) => dot), siblings: mirrors });
+  return mergeRecords(whole, { context: reversals.map(({ dot }) => dot), siblings: reversals });
 }

@@ -49,7 +49,7 @@ const WHOLE_GROUP_LEAVES = 4;
 /** The differing leaves of one shard: a bit mask per group. */
 type ShardLeaves = Map<number, number>;
 
-export class Round {
+export class AntiEntropyRound {
   readonly #parts: RoundParts;
   readonly #peer: NodeId;
   readonly #layout: ActiveLayout;
@@ -295,7 +295,7 @@ export class Round {
     return rows.length < limit && scanned.rows < scanned.max;
   }
 
-  /** After one request fails, no other is sent, so all lanes of the round end with the same error. */
+  /** After one request fails, no other is sent, so all tasks of the round end with the same error. */
   readonly #ask: Ask = async (kind, fields, fetchedBytes = 0) => {
     if (kind === TREE_PUSH && this.#noSpace !== null) throw this.#noSpace;
     try {
@@ -313,11 +313,11 @@ export class Round {
   };
 
   async #send(kind: MessageKind, fields: WireFields, fetchedBytes: number): Promise<WireFields> {
-    const { r, figures, bytesPace, rowsPace, isStopping } = this.#parts;
+    const { r, figures, bytesThrottle, rowsThrottle, isStopping } = this.#parts;
     // A push has already waited, before reading its rows, so that they are fresh when sent.
     if (kind !== TREE_PUSH) {
-      await bytesPace.wait();
-      await rowsPace.wait();
+      await bytesThrottle.wait();
+      await rowsThrottle.wait();
     }
     if (this.#failure !== null) throw this.#failure.error;
     if (isStopping()) throw new RoundAborted("the node is stopping");
@@ -326,7 +326,7 @@ export class Round {
     }
     const sent = estimateWireBytes(fields) + fetchedBytes;
     figures.bytesSent += sent;
-    bytesPace.used(sent);
+    bytesThrottle.used(sent);
     // The size of the requested records is unknown, so allow the longest timeout.
     const getsRecords = kind === TREE_PULL || kind === READ;
     const response = await r.channel.send(this.#peer, kind, fields, {
@@ -335,7 +335,7 @@ export class Round {
     });
     const received = estimateWireBytes(response);
     figures.bytesReceived += received;
-    bytesPace.used(received);
+    bytesThrottle.used(received);
     return response;
   }
 }

@@ -17,8 +17,8 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
-import { Pace } from "../replica/pace.ts";
 import { shardsOf } from "../replica/shard-set.ts";
+import { Throttle } from "../replica/throttle.ts";
 import { pullShards } from "../transfer/shard-copy.ts";
 import type { LayoutCheck, Shard } from "../transfer/transfer-parts.ts";
 import {
@@ -27,7 +27,7 @@ import {
   antiEntropyView,
   newAntiEntropyFigures,
 } from "./anti-entropy-figures.ts";
-import { Round } from "./anti-entropy-round.ts";
+import { AntiEntropyRound } from "./anti-entropy-round.ts";
 import { Busy } from "./busy.ts";
 import { EXCHANGE_MESSAGES } from "./exchange-messages.ts";
 import { type ExchangeKind, ExchangeResponder } from "./exchange-responder.ts";
@@ -68,8 +68,8 @@ export class AntiEntropy {
       trees,
       keyId,
       figures: this.figures,
-      bytesPace: new Pace(clock, options.bytesPerSecond ?? ANTI_ENTROPY_BYTES_PER_SECOND),
-      rowsPace: new Pace(clock, ANTI_ENTROPY_ROWS_PER_SECOND, () => r.threadShare.isIdle),
+      bytesThrottle: new Throttle(clock, options.bytesPerSecond ?? ANTI_ENTROPY_BYTES_PER_SECOND),
+      rowsThrottle: new Throttle(clock, ANTI_ENTROPY_ROWS_PER_SECOND, () => r.threadShare.isIdle),
       busy: new Busy(clock),
       isStopping: () => this.#stopping,
     };
@@ -126,7 +126,7 @@ export class AntiEntropy {
   async roundWith(peer: NodeId, layout: ActiveLayout): Promise<number | "busy" | "failed"> {
     const { r, trees } = this.#options;
     if (trees.shape === null) return "failed";
-    const round = new Round(this.#parts, peer, layout, trees.shape);
+    const round = new AntiEntropyRound(this.#parts, peer, layout, trees.shape);
     try {
       await round.run();
     } catch (error) {

@@ -24,7 +24,7 @@ import {
 } from "./tree-ranges.ts";
 
 const RANGES_PER_MESSAGE = 16;
-/** Concurrent lanes, each with one comparison and its exchange in flight. Hides round trips and commits. */
+/** Concurrent tasks, each with one comparison and its exchange in flight. Hides round trips and commits. */
 const MESSAGES_AT_ONCE = 4;
 
 export interface RangeRepair {
@@ -43,7 +43,7 @@ export async function repairRanges(
   const left = [...ranges].reverse();
   let rows = 0;
   let hasFailed = false;
-  const lane = async (): Promise<void> => {
+  const task = async (): Promise<void> => {
     while (left.length > 0) {
       const chunk = left.splice(-RANGES_PER_MESSAGE).reverse();
       try {
@@ -51,14 +51,14 @@ export async function repairRanges(
         rows += done.rows;
         left.push(...done.left);
       } catch (error) {
-        // The other lanes stop after their current message.
+        // The other tasks stop after their current message.
         hasFailed = true;
         throw error;
       }
       if (hasFailed) return;
     }
   };
-  await allEnded(Array.from({ length: MESSAGES_AT_ONCE }, lane));
+  await allEnded(Array.from({ length: MESSAGES_AT_ONCE }, task));
   return rows;
 }
 
@@ -66,12 +66,12 @@ async function repairSome(
   { parts, peer, policy, isFull }: RangeRepair,
   chunk: readonly PositionRange[],
 ): Promise<{ readonly rows: number; readonly left: readonly PositionRange[] }> {
-  const { r, trees, rowsPace } = parts;
+  const { r, trees, rowsThrottle } = parts;
   const items: RowsItem[] = [];
   const rowsOf: RangeRow[][] = [];
   for (const range of chunk) {
     const rows = await rowsOfRange(r, trees, policy, range);
-    rowsPace.used(rows.length);
+    rowsThrottle.used(rows.length);
     rowsOf.push(rows);
     const isPart = range.bits >= (trees.shape?.leafPositionBits ?? 0);
     const listMax = isPart ? ANTI_ENTROPY_LIST_ROWS_MAX : ANTI_ENTROPY_WHOLE_ROWS_MAX;

@@ -16,7 +16,7 @@ export function treeWorker(env: DeadlineEnv, trees: Trees): Worker {
   let isLogged = false;
   return {
     name: "trees",
-    wakeBy: (wake) => trees.watchWork(wake),
+    wakeBy: (wake) => trees.observeWork(wake),
     step: () => {
       const startMs = env.clock.monotonicMs();
       try {

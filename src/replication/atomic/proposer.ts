@@ -39,7 +39,7 @@ interface Footing {
   readonly ballot: number;
 }
 
-export class Proposer {
+export class KeyProposer {
   /** It has lost a round and waits, so it has no claim to new jobs. */
   isResting = false;
   readonly #host: ProposerHost;

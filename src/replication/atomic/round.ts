@@ -60,7 +60,7 @@ export type RoundResult = WonRound | LostRound;
 
 /** This node's own vote is cast before this returns. */
 export function runRound(r: RoundDeps, question: Question): Promise<RoundResult> {
-  return new Promise((resolve, reject) => new Round(r, question, resolve, reject).start());
+  return new Promise((resolve, reject) => new VoteRound(r, question, resolve, reject).start());
 }
 
 /** Whether a message to the node is likely to get a response. It is only an opinion, and never affects safety. */
@@ -72,7 +72,7 @@ export function seemsUp(r: Needs<"isSilent" | "membership">, node: NodeId): bool
 const SPARE_AFTER_FACTOR = 2;
 const NONE: readonly NodeId[] = [];
 
-class Round implements Waiting {
+class VoteRound implements Waiting {
   position = NO_POSITION;
   dueMs: number;
   readonly #r: RoundDeps;

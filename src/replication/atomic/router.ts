@@ -8,7 +8,7 @@ import { nearestFirst, type Route } from "../routing/route.ts";
 import { setbackMs } from "./backoff.ts";
 import type { Job } from "./job.ts";
 import { HOPS_MAX, Passing } from "./passing.ts";
-import { Proposer, type ProposerHost } from "./proposer.ts";
+import { KeyProposer, type ProposerHost } from "./proposer.ts";
 import { type RoundDeps, seemsUp } from "./round.ts";
 import { Terms } from "./terms.ts";
 import { ownRow } from "./vote.ts";
@@ -20,7 +20,7 @@ export class Router implements ProposerHost {
   readonly bulk: AtomicDeps;
   readonly terms: Terms;
   /** By key id. */
-  readonly #proposers = new Map<string, Proposer>();
+  readonly #proposers = new Map<string, KeyProposer>();
   readonly #passing: Passing;
 
   constructor(single: AtomicDeps, bulk: AtomicDeps) {
@@ -88,10 +88,10 @@ export class Router implements ProposerHost {
     return this.terms.isHeld(key, row) || this.terms.isCold(key, row);
   }
 
-  #proposerOf(key: Key): Proposer {
+  #proposerOf(key: Key): KeyProposer {
     let proposer = this.#proposers.get(key.id);
     if (proposer === undefined) {
-      proposer = new Proposer(this, key);
+      proposer = new KeyProposer(this, key);
       this.#proposers.set(key.id, proposer);
     }
     return proposer;

@@ -6,7 +6,7 @@ import type { ActorId } from "../../core/base/ids.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { BackupEntry } from "../../core/records/backup-entry.ts";
 import { covers } from "../../core/records/context.ts";
-import { shareOf, withEmptyValues, withMirrors } from "../../core/records/counter.ts";
+import { shareOf, withEmptyValues, withReversals } from "../../core/records/counter.ts";
 import { mergeRecords } from "../../core/records/record.ts";
 import type { CausalRecord, LargeValue } from "../../core/records/version.ts";
 
@@ -25,7 +25,7 @@ export interface CounterToLoad {
 }
 
 /**
- * The total becomes a share of its own, beside those of clients' adds. The share of another restore is mirrored, and a
+ * The total becomes a share of its own, beside those of clients' adds. The share of another restore is reversed, and a
  * repeated load finds its own and adds nothing. @throws FormatError if the entry is no such counter.
  */
 export function loadedCounter(
@@ -51,7 +51,7 @@ export function loadedCounter(
   // A total of an ended window says nothing about the present one.
   const before =
     expiresAtMs > nowMs
-      ? withMirrors(present, nowMs, (one) => one.dot.epoch === RESTORE_EPOCH)
+      ? withReversals(present, nowMs, (one) => one.dot.epoch === RESTORE_EPOCH)
       : withEmptyValues(present);
   return mergeRecords(before, { context: [dot], siblings: [share] });
 }

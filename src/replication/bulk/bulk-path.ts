@@ -53,7 +53,7 @@ export function bulkPath(single: Replication, singles: SingleRequests): RequestP
 function bulkChannel(channel: PeerChannel, lagging: LaggingPeers): PeerChannel {
   return {
     send: (node, kind, fields, { timeoutMs, lane, group }) => {
-      lagging.watch(node);
+      lagging.track(node);
       return channel.send(node, kind, fields, { timeoutMs, lane, group, isBulk: true });
     },
     sendTo: (...message) => channel.sendTo(...message),

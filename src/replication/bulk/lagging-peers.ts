@@ -27,7 +27,7 @@ export class LaggingPeers {
   }
 
   /** Asks the peer, unless it was asked a moment ago. Call it for each message. */
-  watch(node: NodeId): void {
+  track(node: NodeId): void {
     const nowMs = this.#r.env.clock.monotonicMs();
     const known = this.#peers.get(node);
     if (known !== undefined && nowMs < known.nextMs) return;
@@ -44,7 +44,7 @@ export class LaggingPeers {
     const overdueMs = this.#peers.get(node)?.overdueMs ?? null;
     if (overdueMs === null || this.#r.env.clock.monotonicMs() < overdueMs) return false;
     // It may get no other message that would show its return.
-    this.watch(node);
+    this.track(node);
     return true;
   }
 }

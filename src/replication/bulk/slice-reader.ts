@@ -5,7 +5,7 @@
  */
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
-import { type AckCounts, Tally } from "../../core/layout/quorum.ts";
+import { type AckCounts, QuorumTally } from "../../core/layout/quorum.ts";
 import { resolve } from "../../core/records/conflict.ts";
 import { equalRecords } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -64,7 +64,7 @@ export class SliceReader {
     const plan = planOf(r, request);
     if ("status" in plan) return plan;
     const asked = nearestQuorum(r, plan);
-    const tally = new Tally(plan.requirement);
+    const tally = new QuorumTally(plan.requirement);
     for (const node of asked) if (this.#takesSlices(node)) tally.ack(node);
     const isPlain = tally.outcome() === "won" && request.session?.minimum == null;
     if (!isPlain) return this.#reader.get(request);

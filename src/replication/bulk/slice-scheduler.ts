@@ -112,7 +112,7 @@ export class SliceScheduler {
     const freeBytes = (gear.slices - 1) * gear.sliceBytes + distanceMs * BYTES_PER_MS;
     if (this.#queue.length === 0 || this.#windowBytes > freeBytes) return;
     if (this.#heldBytes + gear.sliceBytes > SLICE_WINDOW_BYTES_MAX) return;
-    this.#watch(this.#startSlice(gear), distanceMs);
+    this.#armTimer(this.#startSlice(gear), distanceMs);
     this.#schedule();
   };
 
@@ -154,7 +154,7 @@ export class SliceScheduler {
   }
 
   /** A put with a condition takes up to three round trips: to its coordinator, to read, and to write. */
-  #watch(slice: Slice, distanceMs: number): void {
+  #armTimer(slice: Slice, distanceMs: number): void {
     slice.timer = this.#clock.after(SLICE_WAIT_MS + 3 * distanceMs, () => {
       this.#leaveWindow(slice);
       slice.timer = this.#clock.after(SLICE_STUCK_MS, () => this.#release(slice, slice.heldBytes));

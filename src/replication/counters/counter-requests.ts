@@ -2,7 +2,7 @@
 import { assert } from "../../core/base/assert.ts";
 import { actorIdFromBytes } from "../../core/base/ids.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
-import { isMirror, NO_VALUE, shownCounter, withMirrors } from "../../core/records/counter.ts";
+import { isReversal, NO_VALUE, shownCounter, withReversals } from "../../core/records/counter.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { EMPTY_RECORD, newestStamp } from "../../core/records/record.ts";
 import type { RequestPath } from "../bulk/bulk-path.ts";
@@ -72,7 +72,7 @@ async function getCounter({ r, reader }: RequestPath, request: GetRequest): Prom
   return { ...found, chosen, liveSiblings: chosen.length, deletedSiblings: 0 };
 }
 
-/** Mirrors the shares that a read finds. Adds that it misses survive. */
+/** Reverses the shares that a read finds. Adds that it misses survive. */
 export async function deleteCounter(
   { r, reader }: RequestPath,
   request: PutRequest,
@@ -85,12 +85,12 @@ export async function deleteCounter(
   // A fallback's hint, like the row of a rebuilding owner, may lack most of the shares.
   if (found.acks.primary === 0) return noOwner(found.acks);
   const seen = found.record ?? EMPTY_RECORD;
-  const record = withMirrors(seen, counterTimeMs(r.clock, seen, request.session));
-  const [newest] = record.siblings.filter(isMirror).sort((a, b) => b.stamp - a.stamp);
+  const record = withReversals(seen, counterTimeMs(r.clock, seen, request.session));
+  const [newest] = record.siblings.filter(isReversal).sort((a, b) => b.stamp - a.stamp);
   const done = { status: "ok", context: null, liveSiblings: 0, etag: "" } as const;
   if (newest === undefined) return { ...done, ...NOTHING_WRITTEN, acks: found.acks };
   r.counters.counterDeletes++;
-  // Mirrors that the read has found are sent again too: an earlier delete may have missed its quorum.
+  // Reversals that the read has found are sent again too: an earlier delete may have missed its quorum.
   const written = await writeRecord(r, request, record, deadlineMs);
   if (written.status !== "ok") return written;
   return { ...done, dot: newest.dot, stamp: newestStamp(record), acks: written.acks };

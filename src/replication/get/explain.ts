@@ -8,7 +8,7 @@ import { FALLBACK_READS_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
-import { isMirror, sumOf } from "../../core/records/counter.ts";
+import { isReversal, sumOf } from "../../core/records/counter.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { isLive } from "../../core/records/record.ts";
 import type { CausalRecord, Dot } from "../../core/records/version.ts";
@@ -141,7 +141,7 @@ function describeCounter(
       dot: dotText(sibling.dot),
       stamp: sibling.stamp,
       bytes: 0,
-      deleted: isMirror(sibling),
+      deleted: isReversal(sibling),
       amount: isLive(sibling, nowMs) ? sibling.metadata : null,
     })),
     context: record.context.map(dotText).join(" "),

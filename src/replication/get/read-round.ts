@@ -9,7 +9,7 @@ import type { Key } from "../../core/base/key.ts";
 import { DIGEST_INLINE_BYTES, FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
 import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts";
-import { Tally } from "../../core/layout/quorum.ts";
+import { QuorumTally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RowJudge } from "../replica/context.ts";
@@ -21,7 +21,7 @@ import { mergeResponses } from "./merge-responses.ts";
 import { ReadFallbacks } from "./read-fallbacks.ts";
 import { remoteRead } from "./remote-read.ts";
 import type { SpareBudget } from "./spare-budget.ts";
-import { SpareWatch } from "./spare-watch.ts";
+import { SpareTimer } from "./spare-timer.ts";
 
 type Deps = LocalRead &
   RowJudge &
@@ -31,7 +31,7 @@ type Deps = LocalRead &
 export interface ReadRoundResult {
   /** `behind`: a quorum has responded, but without all that the session has seen. */
   readonly outcome: "won" | "lost" | "behind" | "stale-layout";
-  readonly tally: Tally;
+  readonly tally: QuorumTally;
   /** Late responses are added until `settled` resolves. */
   readonly responses: ReadonlyMap<NodeId, ReadResponse>;
   /** Every node that was asked has responded or failed. */
@@ -53,7 +53,7 @@ export class ReadRound implements Waiting {
   readonly #requirement: Requirement;
   readonly #sloppy: boolean;
   readonly #session: SessionDemand | null;
-  readonly #tally: Tally;
+  readonly #tally: QuorumTally;
   /** The owners that were not asked yet, nearest first. */
   readonly #unasked: NodeId[];
   readonly #responses = new Map<NodeId, ReadResponse>();
@@ -66,7 +66,7 @@ export class ReadRound implements Waiting {
   #stale = false;
   /** Null until the first fallback is asked: most reads ask none. */
   #fallbacks: ReadFallbacks | null = null;
-  readonly #spare: SpareWatch;
+  readonly #spare: SpareTimer;
   /** Resolves on the response of the peer that was asked for the values. Null when they are read locally. */
   #values: Promise<void> | null = null;
   #overtaken: ReadRoundResult["overtaken"] = null;
@@ -88,8 +88,8 @@ export class ReadRound implements Waiting {
     this.#requirement = requirement;
     this.#sloppy = sloppy;
     this.#session = session;
-    this.#tally = new Tally(requirement);
-    this.#spare = new SpareWatch(r);
+    this.#tally = new QuorumTally(requirement);
+    this.#spare = new SpareTimer(r);
     this.#unasked = nearestFirst(r, route.layout, route.owners.reads);
     this.#deadlineMs = deadlineMs;
     this.#hedgeAtMs = deadlineMs;

@@ -66,7 +66,7 @@ export function handoffWorker(r: Deps, isStopping: () => boolean = () => false):
     name: "handoff",
     step: () => handoff.step(),
     wakeBy: (wake) => {
-      r.store.watchSideRows(() => {
+      r.store.observeSideRows(() => {
         if (handoff.isResting) wake();
       });
     },

@@ -6,7 +6,7 @@ import { isReapable, isSettled, mayReturn, type ReapResponse } from "../../core/
 import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { Needs, RowJudge } from "../replica/context.ts";
 import { routeOf } from "../routing/route.ts";
-import type { QuietWatch } from "./quiet-watch.ts";
+import type { QuietTracker } from "./quiet-tracker.ts";
 import type { ReapItem } from "./reap-messages.ts";
 import type { Retention } from "./retention.ts";
 
@@ -14,7 +14,7 @@ type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "repl
 
 export interface Judge {
   readonly r: Deps;
-  readonly quiet: QuietWatch;
+  readonly quiet: QuietTracker;
   readonly retention: Retention;
   readonly graceMs: number;
 }

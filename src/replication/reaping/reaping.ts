@@ -8,7 +8,7 @@ import type { Needs, RowJudge, SyncHorizons } from "../replica/context.ts";
 import { GoneNamespaces } from "./gone-namespaces.ts";
 import { syncHorizons } from "./horizon-exchange.ts";
 import { Horizons } from "./horizons.ts";
-import { QuietWatch } from "./quiet-watch.ts";
+import { QuietTracker } from "./quiet-tracker.ts";
 import type { Reaping } from "./reap-acts.ts";
 import { reapHandlers } from "./reap-service.ts";
 import { Reaper, type ReaperStatus } from "./reaper.ts";
@@ -41,7 +41,7 @@ export function createReaping(
   graceMs: number,
   contextEntriesMax = CONTEXT_ENTRIES_COMPACT,
 ): ReapingParts {
-  const quiet = new QuietWatch(r.store, r.env.hasher, clock, r.lifeMs);
+  const quiet = new QuietTracker(r.store, r.env.hasher, clock, r.lifeMs);
   const horizons = new Horizons(r.store.meta);
   const retention = new Retention(r, graceMs);
   const reaping: Reaping = { r, quiet, retention, graceMs, horizons, contextEntriesMax };

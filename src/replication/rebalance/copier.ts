@@ -17,7 +17,7 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { allEnded } from "../transfer/all-ended.ts";
-import { copyShards, inLanes, keepsLastCopy } from "../transfer/shard-copy.ts";
+import { copyShards, inParallelBatches, keepsLastCopy } from "../transfer/shard-copy.ts";
 import type { Shard, TransferParts } from "../transfer/transfer-parts.ts";
 
 type Deps = Needs<"env" | "may" | "membership" | "newShards" | "rebuild" | "region" | "self">;
@@ -200,7 +200,7 @@ export class Copier implements Worker {
       shard.done = done;
       progress.obstacles = [];
     };
-    await inLanes(shards, async (batch) => {
+    await inParallelBatches(shards, async (batch) => {
       const layout = this.#layoutIn(progress.round);
       if (layout === null) return false;
       const copied = await copyShards(this.#parts, layout, batch, source, onProgress);

@@ -27,7 +27,7 @@ const RECHECK_MS = 10_000;
 const RETRY_MS = 2_000;
 const FULL_PAUSE_MS = 10_000;
 /** Batches in flight: one is read or dropped while the owners check the other. */
-const LANES = 2;
+const HANDOVERS_AT_ONCE = 2;
 
 interface OrphanedRow extends RowHead {
   readonly sequence: number;
@@ -97,7 +97,9 @@ export class OrphanedRows implements Worker {
     this.#kept = 0;
     try {
       const left = [...this.#shards].reverse();
-      await allEnded(Array.from({ length: LANES }, () => this.#handOverAll(layout, left)));
+      await allEnded(
+        Array.from({ length: HANDOVERS_AT_ONCE }, () => this.#handOverAll(layout, left)),
+      );
       if (this.#isOver(layout)) return 1;
       this.#failures.delete(null);
     } catch (error) {
@@ -143,7 +145,7 @@ export class OrphanedRows implements Worker {
 
   /** Adds the shard's rows to the batch and hands it over whenever it is full. */
   async #handOver(layout: ActiveLayout, shard: Shard, batch: Batch): Promise<void> {
-    const { r, trees, rowsPace } = this.#parts;
+    const { r, trees, rowsThrottle } = this.#parts;
     const range = trees.shape?.partitionRange(shard.partition);
     const sets = layout.owners(shard.policy, shard.partition).writes;
     let after: PositionCursor | null = null;
@@ -152,7 +154,7 @@ export class OrphanedRows implements Worker {
         committed(r, () => r.store.scanPositions({ ...range, after, limit })),
       );
       if (this.#isOver(layout)) return;
-      const rowsMax = Math.max(HELD_ROWS_MAX, rowsPace.burst(ORPHANED_ROWS_AT_ONCE));
+      const rowsMax = Math.max(HELD_ROWS_MAX, rowsThrottle.burst(ORPHANED_ROWS_AT_ONCE));
       for (const row of slice.rows) {
         const key = keyOf(r, row.namespace, row.keyBytes);
         if (key === null || layout.namespaceById(key.namespace)?.policy !== shard.policy) continue;
@@ -195,10 +197,10 @@ export class OrphanedRows implements Worker {
   }
 
   async #handOverSome(layout: ActiveLayout, rows: readonly OrphanedRow[]): Promise<void> {
-    const { r, rowsPace } = this.#parts;
+    const { r, rowsThrottle } = this.#parts;
     if (rows.length === 0) return;
-    await rowsPace.wait();
-    rowsPace.used(rows.length);
+    await rowsThrottle.wait();
+    rowsThrottle.used(rows.length);
     const byOwner = new Map<NodeId, OrphanedRow[]>();
     for (const row of rows) {
       for (const owner of new Set(row.sets.flat())) {

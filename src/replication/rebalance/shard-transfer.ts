@@ -23,7 +23,7 @@ import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { hintUsage } from "../replica/hint-rows.ts";
-import { Pace } from "../replica/pace.ts";
+import { Throttle } from "../replica/throttle.ts";
 import { HELD_ROWS, handleHeldRows, MANY_HELD_ROWS } from "../transfer/held-rows.ts";
 import { decodeShardsRequest, encodeShardPages, SHARD_ROWS } from "../transfer/shard-rows.ts";
 import { shardPages } from "../transfer/shard-source.ts";
@@ -59,9 +59,9 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
     keyId,
     isStopping,
     figures: { rowsSent: 0, rowsReceived: 0, bytesSent: 0, bytesReceived: 0 },
-    bytesPace: new Pace(r.env.clock, rate),
+    bytesThrottle: new Throttle(r.env.clock, rate),
     // Even a tiny row has a fixed cost.
-    rowsPace: new Pace(r.env.clock, rate / COPY_ROW_BYTES),
+    rowsThrottle: new Throttle(r.env.clock, rate / COPY_ROW_BYTES),
   };
   const copier = new Copier(parts, syncHorizons);
   const orphanedRows = new OrphanedRows(parts);
@@ -81,8 +81,8 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
   };
   const setCopyRate = (bytesPerSecond: number): void => {
     rate = bytesPerSecond;
-    parts.bytesPace.setRate(bytesPerSecond);
-    parts.rowsPace.setRate(bytesPerSecond / COPY_ROW_BYTES);
+    parts.bytesThrottle.setRate(bytesPerSecond);
+    parts.rowsThrottle.setRate(bytesPerSecond / COPY_ROW_BYTES);
     // An operator who asks for more than the default accepts slower requests.
     r.threadShare.setUrgency(bytesPerSecond / COPY_BYTES_PER_SECOND);
   };
@@ -116,13 +116,13 @@ function rowsHeld({ store }: Needs<"store">): number {
 
 /** The workers do nothing while this node may not use its rows, so their last `failures` are outdated then. */
 function obstaclesOf(
-  { r, bytesPace, rowsPace }: TransferParts,
+  { r, bytesThrottle, rowsThrottle }: TransferParts,
   failures: readonly Obstacle[],
 ): readonly Obstacle[] {
   if (r.rebuild.any) return [obstacle("rebuilding")];
   if (!r.may.showRows) return [obstacle("copy-check")];
   if (failures.length > 0) return failures;
-  return bytesPace.isThrottled || rowsPace.isThrottled ? [obstacle("rate-limit")] : [];
+  return bytesThrottle.isThrottled || rowsThrottle.isThrottled ? [obstacle("rate-limit")] : [];
 }
 
 /** The reasons why a leaving node is not empty yet, apart from its orphaned rows. */

@@ -176,7 +176,7 @@ export interface OwnerView {
         readonly stamp: number;
         readonly bytes: number;
         readonly deleted: boolean;
-        /** Of a counter: the total of a share, or of a mirror if `deleted`. Null once its window has ended. */
+        /** Of a counter: the total of a share, or of a reversal if `deleted`. Null once its window has ended. */
         readonly amount?: string | null;
       }[]
     | null;

@@ -31,19 +31,19 @@ export class Sweeper {
   /** Call it again when the due time moves earlier. */
   add(waiting: Waiting): void {
     this.#waiting.add(waiting);
-    this.#watch(waiting.dueMs);
+    this.#arm(waiting.dueMs);
   }
 
   /** As `add`, but only for an entry that is in the list. */
   hasten(waiting: Waiting): void {
-    if (this.#waiting.has(waiting)) this.#watch(waiting.dueMs);
+    if (this.#waiting.has(waiting)) this.#arm(waiting.dueMs);
   }
 
   delete(waiting: Waiting): void {
     this.#waiting.delete(waiting);
   }
 
-  #watch(dueMs: number): void {
+  #arm(dueMs: number): void {
     if (dueMs >= this.#dueMs) return;
     this.#timer?.cancel();
     const nowMs = this.#clock.monotonicMs();
@@ -61,6 +61,6 @@ export class Sweeper {
     let nextMs = Number.POSITIVE_INFINITY;
     for (const { dueMs } of this.#waiting.items) nextMs = Math.min(nextMs, dueMs);
     this.#dueMs = Number.POSITIVE_INFINITY;
-    if (this.#waiting.size > 0) this.#watch(Math.max(nextMs, nowMs + SWEEP_MIN_MS));
+    if (this.#waiting.size > 0) this.#arm(Math.max(nextMs, nowMs + SWEEP_MIN_MS));
   }
 }

@@ -9,7 +9,7 @@ import {
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Counters } from "./counters.ts";
-import { Pace } from "./pace.ts";
+import { Throttle } from "./throttle.ts";
 
 /** The most that one slice is charged. On an overloaded machine the work must slow down, yet finish. */
 const SLICE_MS_MAX = 10;
@@ -30,7 +30,7 @@ const PROBE_MS = 100;
  */
 export class ThreadShare {
   /** Large values are transferred outside of slices, so a rate limit protects clients instead. */
-  readonly largeValues: Pace;
+  readonly largeValues: Throttle;
   readonly #clock: Clock;
   readonly #counters: Counters;
   #queue: Promise<unknown> = Promise.resolve();
@@ -46,7 +46,7 @@ export class ThreadShare {
   constructor(clock: Clock, counters: Counters) {
     this.#clock = clock;
     this.#counters = counters;
-    this.largeValues = new Pace(clock, BUSY_VALUE_BYTES_PER_SECOND, () => this.isIdle);
+    this.largeValues = new Throttle(clock, BUSY_VALUE_BYTES_PER_SECOND, () => this.isIdle);
   }
 
   /** True if this node has lately served no client, as a coordinator or as a replica. */

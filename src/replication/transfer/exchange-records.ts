@@ -26,7 +26,7 @@ import {
 } from "./record-messages.ts";
 import type { TransferParts } from "./transfer-parts.ts";
 
-/** Messages in flight per lane of a round, to hide the round trip between regions. */
+/** Messages in flight per task of a round, to hide the round trip between regions. */
 export const MESSAGES_AT_ONCE = 2;
 
 /** The other side of an exchange, with the header that every request to it carries. */
@@ -55,7 +55,7 @@ export async function exchangeRecords(
   const settled = new Set<string>();
   // Under the same layout the peer lists only keys that this node owns, but input from a peer is checked anyway.
   const wanted = pull.filter((key) => stillOwns(parts.r, key));
-  const rowsAtOnce = parts.rowsPace.burst(ANTI_ENTROPY_ROWS_PER_MESSAGE);
+  const rowsAtOnce = parts.rowsThrottle.burst(ANTI_ENTROPY_ROWS_PER_MESSAGE);
   let rows = await inBatches(chunksOf(wanted, rowsAtOnce), (keys) =>
     pullSome(parts, peer, keys, settled),
   );
@@ -88,7 +88,7 @@ async function pullSome(
   keys: readonly Key[],
   settled: Set<string>,
 ): Promise<number> {
-  const { r, figures, rowsPace } = parts;
+  const { r, figures, rowsThrottle } = parts;
   let pulled = 0;
   let left = keys;
   const merge = (key: Key, theirs: CausalRecord): number => {
@@ -103,7 +103,7 @@ async function pullSome(
   while (left.length > 0) {
     const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
     const records = await pullFirst(r, peer, left);
-    rowsPace.used(records.length);
+    rowsThrottle.used(records.length);
     const found = records.flatMap((record, i): Incoming[] =>
       record === null ? [] : [{ key: left[i] as Key, record, diesMs }],
     );
@@ -123,20 +123,20 @@ async function pullSome(
 
 /** If the record's large values do not arrive, it is left to the next round and blocks no other record. */
 async function pullLarge(
-  { r, figures, bytesPace }: TransferParts,
+  { r, figures, bytesThrottle }: TransferParts,
   incoming: Incoming,
   merge: (key: Key, theirs: CausalRecord) => number,
 ): Promise<void> {
   const { key, record } = incoming;
   const bytes = largeBytesOf(record);
-  await bytesPace.wait();
+  await bytesThrottle.wait();
   await r.threadShare.largeValues.wait();
   r.threadShare.largeValues.used(bytes);
   try {
     await withOwnValues(r, incoming, (own) =>
       stillOwns(r, key) ? r.store.whenDurable(merge(key, own)) : undefined,
     );
-    bytesPace.used(bytes);
+    bytesThrottle.used(bytes);
     figures.bytesReceived += bytes;
   } catch (error) {
     if (!(error instanceof PeerError)) throw error;
@@ -166,7 +166,7 @@ async function pullFirst(
 }
 
 async function pushSome(
-  { r, figures, bytesPace, rowsPace }: TransferParts,
+  { r, figures, bytesThrottle, rowsThrottle }: TransferParts,
   peer: Peer,
   keys: readonly Key[],
 ): Promise<number> {
@@ -174,8 +174,8 @@ async function pushSome(
   let at = 0;
   while (at < keys.length) {
     // Throttle before reading the rows: during a long wait, a record held in memory may be reaped everywhere else.
-    await bytesPace.wait();
-    await rowsPace.wait();
+    await bytesThrottle.wait();
+    await rowsThrottle.wait();
     await r.threadShare.largeValues.wait();
     const records: PushedRecord[] = [];
     let bytes = 0;
@@ -205,7 +205,7 @@ async function pushSome(
       if (hasNoSpace(error)) break;
       throw error;
     }
-    rowsPace.used(records.length);
+    rowsThrottle.used(records.length);
     pushed += records.length;
   }
   figures.rowsSent += pushed;

@@ -7,7 +7,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
 import {
   ANTI_ENTROPY_MESSAGE_BYTES,
-  SHARD_LANES,
+  SHARD_COPIES_AT_ONCE,
   SHARD_ROWS_PER_MESSAGE,
   SHARDS_PER_MESSAGE,
 } from "../../core/base/limits.ts";
@@ -65,16 +65,16 @@ interface Copied<U extends Shard> {
 }
 
 /** Passes the shards to `copy` in batches, several at once. No further batch begins once `copy` has returned false. */
-export async function inLanes<U>(
+export async function inParallelBatches<U>(
   shards: readonly U[],
   copy: (batch: readonly U[]) => Promise<boolean>,
 ): Promise<void> {
   const left = [...shards];
-  const size = Math.min(SHARDS_PER_MESSAGE, Math.ceil(left.length / SHARD_LANES));
-  const lane = async (): Promise<void> => {
+  const size = Math.min(SHARDS_PER_MESSAGE, Math.ceil(left.length / SHARD_COPIES_AT_ONCE));
+  const task = async (): Promise<void> => {
     while (left.length > 0) if (!(await copy(left.splice(0, size)))) left.length = 0;
   };
-  await allEnded(Array.from({ length: SHARD_LANES }, lane));
+  await allEnded(Array.from({ length: SHARD_COPIES_AT_ONCE }, task));
 }
 
 /**
@@ -93,7 +93,7 @@ export async function pullShards(
   );
   let rows = 0;
   let isCutShort = false;
-  await inLanes(held, async (batch) => {
+  await inParallelBatches(held, async (batch) => {
     const copied = await copyShards(parts, layout, batch, source);
     rows += copied.rows;
     isCutShort ||= copied.isSilent;
@@ -180,19 +180,21 @@ function isComplete(
 
 /** Every request of a copy first waits for the rate limits. */
 function peerOf(parts: TransferParts, layout: ActiveLayout, node: NodeId): Peer {
-  const { r, keyId, figures, bytesPace, rowsPace } = parts;
+  const { r, keyId, figures, bytesThrottle, rowsThrottle } = parts;
   const ask: Ask = async (kind, fields, fetchedBytes = 0) => {
     // `askPages` has already waited, so that the wait does not count against the lifetime of the records.
     if (kind !== SHARD_ROWS) {
-      await bytesPace.wait();
-      await rowsPace.wait();
+      await bytesThrottle.wait();
+      await rowsThrottle.wait();
     }
-    // The other lanes may be pulling as much over the same link.
-    const timeoutMs = timeoutForBytes(ANTI_ENTROPY_MESSAGE_BYTES + SHARD_LANES * fetchedBytes);
+    // The other tasks may be pulling as much over the same link.
+    const timeoutMs = timeoutForBytes(
+      ANTI_ENTROPY_MESSAGE_BYTES + SHARD_COPIES_AT_ONCE * fetchedBytes,
+    );
     const response = await r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
     const bytes = estimateWireBytes(response);
     figures.bytesReceived += bytes;
-    bytesPace.used(bytes);
+    bytesThrottle.used(bytes);
     return response;
   };
   return { node, ask, head: { layoutVersion: layout.version, keyId } };
@@ -200,13 +202,13 @@ function peerOf(parts: TransferParts, layout: ActiveLayout, node: NodeId): Peer 
 
 /** The bodies in the pages may be merged until `diesMs`. */
 async function askPages(
-  { r, trees, keyId, bytesPace, rowsPace }: TransferParts,
+  { r, trees, keyId, bytesThrottle, rowsThrottle }: TransferParts,
   layout: ActiveLayout,
   { ask, head }: Peer,
   asked: readonly Asked<Shard>[],
 ): Promise<{ readonly pages: readonly ShardPage[]; readonly diesMs: number }> {
-  await bytesPace.wait();
-  await rowsPace.wait();
+  await bytesThrottle.wait();
+  await rowsThrottle.wait();
   const shards = await committed(r, () =>
     asked.map(({ shard, after }): ShardRequest => {
       const { policy, partition } = shard;
@@ -219,12 +221,12 @@ async function askPages(
     layoutVersion: head.layoutVersion,
     keyId,
     shards,
-    bodiesMax: rowsPace.burst(SHARD_ROWS_PER_MESSAGE),
-    bytesMax: bytesPace.burst(ANTI_ENTROPY_MESSAGE_BYTES),
+    bodiesMax: rowsThrottle.burst(SHARD_ROWS_PER_MESSAGE),
+    bytesMax: bytesThrottle.burst(ANTI_ENTROPY_MESSAGE_BYTES),
   });
   const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
   const pages = decodeShardPages(await ask(SHARD_ROWS, request), asked.length);
-  for (const { rows } of pages) rowsPace.used(rows.filter(({ body }) => body !== null).length);
+  for (const { rows } of pages) rowsThrottle.used(rows.filter(({ body }) => body !== null).length);
   return { pages, diesMs };
 }
 

@@ -26,7 +26,7 @@ export async function takeRows(
   diesMs: number,
   onProgress: (share: number) => void,
 ): Promise<Taken> {
-  const { r, figures, rowsPace } = parts;
+  const { r, figures, rowsThrottle } = parts;
   const lacking = new Map<ShardRow, Key>();
   let changed = 0;
   await r.threadShare.inSlices(rows, async (slice, before) => {
@@ -38,7 +38,7 @@ export async function takeRows(
   const keys = [...lacking.values()];
   const sized = expecting(peer, lacking.keys());
   for (let at = 0; at < keys.length; ) {
-    const step = rowsPace.burst(ANTI_ENTROPY_ROWS_PER_MESSAGE) * MESSAGES_AT_ONCE;
+    const step = rowsThrottle.burst(ANTI_ENTROPY_ROWS_PER_MESSAGE) * MESSAGES_AT_ONCE;
     onProgress(1 - (keys.length - at) / rows.length);
     changed += await exchangeRecords(parts, sized, keys.slice(at, at + step), []);
     at += step;

@@ -2,7 +2,7 @@ import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
-import type { Pace } from "../replica/pace.ts";
+import type { Throttle } from "../replica/throttle.ts";
 
 /** What has crossed the network. Bytes are estimates. */
 export interface TransferFigures {
@@ -20,8 +20,8 @@ export interface TransferParts {
   /** Identifies the secret that keys the row digests. Nodes with different secrets cannot compare trees. */
   readonly keyId: string;
   readonly figures: TransferFigures;
-  readonly bytesPace: Pace;
-  readonly rowsPace: Pace;
+  readonly bytesThrottle: Throttle;
+  readonly rowsThrottle: Throttle;
   readonly isStopping: () => boolean;
 }
 

@@ -1,8 +1,9 @@
 /** One watcher's own pass, at the pace of its reader (rule 11 of docs/internals/watch.md). */
+
+import type { Dispatcher, Listener } from "./dispatcher.ts";
 import type { HubParts } from "./hub-parts.ts";
 import type { Outbox } from "./outbox.ts";
 import type { NamedKey, Pass } from "./pass.ts";
-import type { Listener, Teller } from "./teller.ts";
 
 /** The most keys that are read together. A queue may exceed its limit by one such batch. */
 const BATCH_KEYS = 64;
@@ -11,7 +12,7 @@ const PAGE_WORK_MAX_MS = 200;
 
 export interface CatchUp {
   readonly hub: HubParts;
-  readonly teller: Teller;
+  readonly dispatcher: Dispatcher;
   readonly listener: Listener;
   readonly outbox: Outbox;
   readonly pass: Pass;
@@ -25,16 +26,16 @@ export async function catchUp(run: CatchUp): Promise<number> {
   let busyMs = 0;
   const page = async (): Promise<void> => {
     if (run.isVoid()) return;
-    const [startMs, legs] = [hub.clock.monotonicMs(), pass.legs.length];
+    const [startMs, scans] = [hub.clock.monotonicMs(), pass.scans.length];
     const keys = await pass.nextPage();
     const tookMs = hub.clock.monotonicMs() - startMs;
-    if (pass.legs.length === legs) busyMs += Math.min(tookMs, PAGE_WORK_MAX_MS);
+    if (pass.scans.length === scans) busyMs += Math.min(tookMs, PAGE_WORK_MAX_MS);
     await tellPage(run, keys);
   };
   while (!pass.isDone && !run.isVoid()) {
     await outbox.untilSpace();
     await hub.inTurn(
-      pass.legs.map(({ source }) => source),
+      pass.scans.map(({ source }) => source),
       page,
     );
   }
@@ -42,13 +43,13 @@ export async function catchUp(run: CatchUp): Promise<number> {
 }
 
 async function tellPage(run: CatchUp, keys: NamedKey[]): Promise<void> {
-  const { teller, listener, outbox, pass } = run;
-  while (keys.length > 0 && pass.legs.length > 0 && !run.isVoid()) {
+  const { dispatcher, listener, outbox, pass } = run;
+  while (keys.length > 0 && pass.scans.length > 0 && !run.isVoid()) {
     const batch = keys.splice(0, batchLength(run, keys));
     await Promise.all(
       batch.map(async (named) => {
         // Rule 10: the watcher keeps its position at the sources that named the key.
-        if (!(await teller.tell(named, listener))) pass.drop(named.sources);
+        if (!(await dispatcher.dispatch(named, listener))) pass.drop(named.sources);
       }),
     );
     // A slow reader must hold neither a page nor a turn.

@@ -41,7 +41,7 @@ export interface SourcePosition {
 }
 
 /** Wall times in whole ms, both inclusive. */
-export interface ExpiryWindow {
+export interface ExpiryInterval {
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -55,7 +55,7 @@ export interface ChangesQuestion {
   /** The `last` of the previous page; null for the first page. */
   readonly afterKey: RowName | null;
   /** Also asks for the rows that expire in this time, and for `nextExpiryMs`. That always takes a scan. */
-  readonly window: ExpiryWindow | null;
+  readonly interval: ExpiryInterval | null;
   /** How long the source waits for a change if it has none. At most CHANGES_WAIT_MAX_MS. */
   readonly waitMs: number;
   /** Rows per page, at most CHANGES_PAGE_ROWS_MAX. */
@@ -82,7 +82,7 @@ export interface ChangesPage extends SourcePosition {
   readonly rows: readonly ChangedRow[];
   /** Null if no page follows. Otherwise the page covers all keys up to this one, and may still have no rows. */
   readonly last: RowName | null;
-  /** The first expiry after the window among the keys that the page covers. Infinity for none, or without a window. */
+  /** The first expiry after the interval among the keys that the page covers. Infinity for none or no interval. */
   readonly nextExpiryMs: number;
 }
 
@@ -97,13 +97,13 @@ const BOUND_BYTES_MAX = 1024;
 const SMALL_VALUES = { bodyBytesMax: DIGEST_INLINE_BYTES, known: null, sibling: null } as const;
 
 export function encodeChanges(question: ChangesQuestion): WireFields {
-  const { after, afterKey, window } = question;
+  const { after, afterKey, interval } = question;
   return [
     question.layoutVersion,
     question.ranges.flatMap(({ namespace, start, end }) => [namespace, start, end]),
     after === null || after === "now" ? after : encodePosition(after),
     encodeName(afterKey),
-    window === null ? null : [wholeMs(window.fromMs), wholeMs(window.toMs)],
+    interval === null ? null : [wholeMs(interval.fromMs), wholeMs(interval.toMs)],
     Math.floor(question.waitMs),
     question.limit,
   ];
@@ -112,15 +112,15 @@ export function encodeChanges(question: ChangesQuestion): WireFields {
 /** @throws PeerError refused `bad_message` */
 export function decodeChanges(fields: WireFields): ChangesQuestion {
   const after = fields[2];
-  const window = fields[4] === null ? null : readArray(fields, 4, "window", 2);
+  const interval = fields[4] === null ? null : readArray(fields, 4, "interval", 2);
   return {
     layoutVersion: readInt(fields, 0, "layoutVersion", 1, MAX),
     ranges: readRanges(readArray(fields, 1, "ranges", 3 * CHANGES_RANGES_MAX)),
     after: after === null || after === "now" ? after : readPosition(fields, 2),
     afterKey: readName(fields, 3),
-    window: window && {
-      fromMs: readInt(window, 0, "fromMs", 0, MAX),
-      toMs: readInt(window, 1, "toMs", 0, MAX),
+    interval: interval && {
+      fromMs: readInt(interval, 0, "fromMs", 0, MAX),
+      toMs: readInt(interval, 1, "toMs", 0, MAX),
     },
     waitMs: readInt(fields, 5, "waitMs", 0, CHANGES_WAIT_MAX_MS),
     limit: readInt(fields, 6, "limit", 1, CHANGES_PAGE_ROWS_MAX),

@@ -16,7 +16,7 @@ import { castVote, type Voter } from "../atomic/vote.ts";
 import type { Needs } from "../replica/context.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
-import type { ChangedRow, ChangesQuestion, ExpiryWindow } from "./changes-message.ts";
+import type { ChangedRow, ChangesQuestion, ExpiryInterval } from "./changes-message.ts";
 import { endOf, nameOf, type SortKey, type Span } from "./changes-spans.ts";
 
 export type Deps = Voter & Needs<"env" | "membership" | "self">;
@@ -94,12 +94,15 @@ export class PageRows {
     const limit = Math.min(SCAN_SLICE_ROWS, this.#question.limit);
     // The size of a span is unknown until it is scanned, so a short one is counted as a sixteenth of a slice.
     this.#work += 1 / 16;
-    const { window } = this.#question;
-    if (window !== null) {
+    const { interval } = this.#question;
+    if (interval !== null) {
       // An expiry is inside the head, where SQL cannot filter by it.
       const { rows } = store.scan({ ...range, limit: SCAN_SLICE_ROWS });
       const last = this.#lastOf(rows, SCAN_SLICE_ROWS);
-      return { rows: rows.filter((row) => this.#isDue(row, window) || isAbove(row, after)), last };
+      return {
+        rows: rows.filter((row) => this.#isDue(row, interval) || isAbove(row, after)),
+        last,
+      };
     }
     const [bound] = store.scan({ ...range, skip: CHANGES_SCAN_SLICE_ROWS - 1, limit: 1 }).rows;
     const sliceEnd = bound === undefined ? end : keyAfter(bound.keyBytes);
@@ -116,8 +119,8 @@ export class PageRows {
     return rows[limit - 1]?.keyBytes ?? null;
   }
 
-  /** Whether the row expires in the window. Notes its later expiries. */
-  #isDue(row: ScannedRow, { fromMs, toMs }: ExpiryWindow): boolean {
+  /** Whether the row expires in the interval. Notes its later expiries. */
+  #isDue(row: ScannedRow, { fromMs, toMs }: ExpiryInterval): boolean {
     const expiries = row.state === "record" ? expiriesOf(row.record) : [];
     this.nextExpiryMs = Math.min(this.nextExpiryMs, ...expiries.filter((atMs) => atMs > toMs));
     return expiries.some((atMs) => atMs >= fromMs && atMs <= toMs);

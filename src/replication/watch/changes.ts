@@ -78,7 +78,7 @@ export class ChangeSource {
     const hasNothing = (): boolean =>
       after >= store.lastSequence() ||
       (ring.reaches(after) && ring.keysAfter(after, spans, 1).length === 0);
-    if (question.waitMs > 0 && question.window === null && hasNothing()) {
+    if (question.waitMs > 0 && question.interval === null && hasNothing()) {
       await this.#wait(spans, question.waitMs);
       // The write that ended the wait shares its commit with others, which belong in the same page.
       await committed(this.#r, () => this.#refuseIfClosed());
@@ -86,7 +86,7 @@ export class ChangeSource {
     const page = await committed(this.#r, () => {
       this.#refuseIfClosed();
       const found = new PageRows(this.#r, question);
-      const isRead = question.window === null && ring.reaches(after);
+      const isRead = question.interval === null && ring.reaches(after);
       if (isRead) found.read(ring.keysAfter(after, spans, question.limit + 1));
       const waitedMs = Math.floor(this.#awakeClock.monotonicMs() - arrivedMs);
       return {

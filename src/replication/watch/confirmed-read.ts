@@ -9,7 +9,7 @@ import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import { type ConflictPolicy, newestOf, resolve } from "../../core/records/conflict.ts";
 import {
   etagOfCounter,
-  isMirror,
+  isReversal,
   shownCounter,
   withEmptyValues,
 } from "../../core/records/counter.ts";
@@ -181,7 +181,7 @@ export class ConfirmedReader {
     const hasExpired = newest !== undefined && !newest.deleted && !isLive(newest, nowMs);
     return {
       shown: etag === null || newest === undefined ? null : shownOf(newest, etag, live, request),
-      isExpired: etag === null && hasExpired && !(isCounter && record.siblings.some(isMirror)),
+      isExpired: etag === null && hasExpired && !(isCounter && record.siblings.some(isReversal)),
       revision: null,
       nextExpiryMs: Math.min(...expiries),
       ...(isCounter && new Set(expiries).size > 1 && { spansWindows: true }),

@@ -1,8 +1,8 @@
 /** What the hub is asked, and what it tells a reader. */
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
-import type { Subject } from "./audience.ts";
 import type { KeyState } from "./key-state.ts";
 import type { WatchId } from "./position.ts";
+import type { Subject } from "./subscriptions.ts";
 
 export interface WatchRequest {
   readonly namespace: NamespaceEntry;

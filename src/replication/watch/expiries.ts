@@ -1,5 +1,5 @@
 /** When a watcher must next ask for expired rows, which no write announces (rule 14 of docs/internals/watch.md). */
-import type { ExpiryWindow } from "./changes-message.ts";
+import type { ExpiryInterval } from "./changes-message.ts";
 import type { KeyState } from "./key-state.ts";
 
 const NONE = Number.POSITIVE_INFINITY;
@@ -11,7 +11,7 @@ export class Expiries {
   readonly #tellsAll: boolean;
   /** The last expiry that the reader needs. */
   #lastMs: number;
-  /** The first expiry among the states told since the running window began. */
+  /** The first expiry among the states delivered since the running interval began. */
   #loweredMs = NONE;
 
   constructor(tellsAll: boolean, dueMs: number) {
@@ -31,13 +31,13 @@ export class Expiries {
     return true;
   }
 
-  beginWindow(nowMs: number): ExpiryWindow {
+  beginInterval(nowMs: number): ExpiryInterval {
     this.#loweredMs = NONE;
     return { fromMs: this.dueMs, toMs: nowMs };
   }
 
-  /** A majority of every shard has listed the window, and knows of no expiry between it and `nextMs`. */
-  endWindow(nextMs: number): void {
+  /** A majority of every shard has listed the interval, and knows of no expiry between it and `nextMs`. */
+  endInterval(nextMs: number): void {
     this.dueMs = Math.min(this.#loweredMs, nextMs > this.#lastMs ? NONE : nextMs);
   }
 }

@@ -1,14 +1,14 @@
 /** The hub's long poll at one source, for the ranges of all watchers (rule 8 of docs/internals/watch.md). */
 import type { NodeId } from "../../core/base/ids.ts";
 import { sleep } from "../../env/worker.ts";
-import type { Audience, Group } from "./audience.ts";
 import type { SourcePosition } from "./changes-message.ts";
 import { type Heard, NEVER } from "./coverage.ts";
+import type { Dispatcher } from "./dispatcher.ts";
 import type { HubParts } from "./hub-parts.ts";
-import { continues, legOf, type NamedKey, Pass } from "./pass.ts";
+import { continues, type NamedKey, Pass, sourceScan } from "./pass.ts";
 import type { PollStart } from "./polled-rows.ts";
 import { nodeTagOf } from "./position.ts";
-import type { Teller } from "./teller.ts";
+import type { Group, Subscriptions } from "./subscriptions.ts";
 
 const POLL_MS = 1_000;
 /** While watchers of new ranges keep arriving. Abandoning a long poll for each of them would flood the source. */
@@ -31,8 +31,8 @@ export class Follower {
   position: SourcePosition | null = null;
   heard: Heard | null = null;
   readonly #hub: HubParts;
-  readonly #audience: Pick<Audience<Dependant>, "all" | "of" | "ranges" | "version">;
-  readonly #teller: Teller;
+  readonly #subscriptions: Pick<Subscriptions<Dependant>, "all" | "of" | "ranges" | "version">;
+  readonly #dispatcher: Dispatcher;
   /** Those to nudge once the polls include newer ranges. */
   readonly #waiting = new Set<Dependant>();
   /** Of the ranges in the running round. */
@@ -41,10 +41,15 @@ export class Follower {
   #abandonPoll: (() => void) | null = null;
   #isStopped = false;
 
-  constructor(hub: HubParts, audience: Audience<Dependant>, teller: Teller, source: NodeId) {
+  constructor(
+    hub: HubParts,
+    subscriptions: Subscriptions<Dependant>,
+    dispatcher: Dispatcher,
+    source: NodeId,
+  ) {
     this.#hub = hub;
-    this.#audience = audience;
-    this.#teller = teller;
+    this.#subscriptions = subscriptions;
+    this.#dispatcher = dispatcher;
     this.source = source;
     this.nodeTag = nodeTagOf(source);
     // It starts once the hub has taken in the watcher that it is made for.
@@ -75,7 +80,7 @@ export class Follower {
       if (state !== this.state) {
         this.state = state;
         this.#waiting.clear();
-        for (const dependant of this.#audience.all()) dependant.nudge();
+        for (const dependant of this.#subscriptions.all()) dependant.nudge();
       }
       if (state === "silent") await sleep(this.#hub.clock, RETRY_MS);
     }
@@ -84,34 +89,34 @@ export class Follower {
   /** False if the source is silent. */
   async #round(): Promise<boolean> {
     // This adopts a new layout, which may end every watcher, and this follower with them.
-    const start = this.#teller.polledRows.start();
+    const start = this.#dispatcher.polledRows.start();
     if (this.#isStopped) return false;
-    const leg = legOf(this.source, this.position ?? "now");
-    const pass = new Pass(this.#hub, this.#audience.ranges(), [leg], null);
+    const scan = sourceScan(this.source, this.position ?? "now");
+    const pass = new Pass(this.#hub, this.#subscriptions.ranges(), [scan], null);
     let keys = await this.#poll(pass);
     if (keys === null) return true;
-    if (leg.to === null || this.#isStopped) return false;
-    if (this.position !== null && !continues(this.position, leg.to)) {
-      this.#startOver(leg.to);
+    if (scan.to === null || this.#isStopped) return false;
+    if (this.position !== null && !continues(this.position, scan.to)) {
+      this.#startOver(scan.to);
       return true;
     }
     for (;;) {
-      if (keys.length > 0) await Promise.all(keys.map((named) => this.#tell(named, start)));
+      if (keys.length > 0) await Promise.all(keys.map((named) => this.#deliver(named, start)));
       if (pass.isDone || this.#isStopped) break;
       keys = await pass.nextPage();
     }
-    if (pass.legs.length === 0) return false;
-    this.position = leg.to;
-    this.heard = leg.heard ?? this.heard;
+    if (pass.scans.length === 0) return false;
+    this.position = scan.to;
+    this.heard = scan.heard ?? this.heard;
     return true;
   }
 
   /** The first page of a round; null if the poll was abandoned for newer ranges. */
   #poll(pass: Pass): Promise<NamedKey[] | null> {
     const nowMs = this.#hub.clock.monotonicMs();
-    const isNew = this.#version !== this.#audience.version;
+    const isNew = this.#version !== this.#subscriptions.version;
     if (isNew) this.#newRangesAtMs = nowMs;
-    this.#version = this.#audience.version;
+    this.#version = this.#subscriptions.version;
     const isCalm = nowMs - this.#newRangesAtMs >= POLL_MS;
     const waitMs = Math.min(isCalm ? POLL_MS : SHORT_POLL_MS, this.#hub.idLifeMs / 4);
     const isResponding = this.state === "responding";
@@ -125,19 +130,19 @@ export class Follower {
     });
   }
 
-  async #tell(named: NamedKey, start: PollStart): Promise<void> {
+  async #deliver(named: NamedKey, start: PollStart): Promise<void> {
     const polled =
       named.held === undefined ? null : { source: this.source, row: named.held, start };
-    if (await this.#teller.tell(named, null, polled)) return;
+    if (await this.#dispatcher.dispatch(named, null, polled)) return;
     // Rule 10: this round passes the key, so its watchers must not move on with it.
-    for (const dependant of this.#audience.of(named.key)) dependant.fallBehindAt(this);
+    for (const dependant of this.#subscriptions.of(named.key)) dependant.fallBehindAt(this);
   }
 
   /** The source has another database, or an older one. Each watcher must judge its own position there. */
   #startOver(position: SourcePosition): void {
-    for (const dependant of this.#audience.all()) dependant.fallBehindAt(this);
+    for (const dependant of this.#subscriptions.all()) dependant.fallBehindAt(this);
     this.position = position;
     this.heard = null;
-    this.#teller.forget();
+    this.#dispatcher.forget();
   }
 }

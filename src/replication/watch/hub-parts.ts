@@ -22,7 +22,7 @@ export const WATCH_LIMITS = {
   ranges: CHANGES_RANGES_MAX,
   pageRows: 256,
   /** Keys whose last event the hub remembers, because each of their owners will name them. */
-  toldKeys: 4096,
+  deliveredKeys: 4096,
 };
 export type WatchLimits = Readonly<typeof WATCH_LIMITS>;
 

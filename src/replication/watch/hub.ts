@@ -3,13 +3,13 @@ import { assert } from "../../core/base/assert.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { countMetrics, gauge, type Metric, zeros } from "../../core/base/metrics.ts";
 import { Semaphore } from "../../core/base/semaphore.ts";
-import { Audience } from "./audience.ts";
+import { Dispatcher } from "./dispatcher.ts";
 import type { WatchEnd, Watches, WatchHandle, WatchRequest } from "./events.ts";
 import { Follower } from "./follower.ts";
 import { type HubDeps, type HubParts, WATCH_COUNTS } from "./hub-parts.ts";
 import { Outboxes } from "./outbox.ts";
 import { Owners } from "./owners.ts";
-import { Teller } from "./teller.ts";
+import { Subscriptions } from "./subscriptions.ts";
 import { Watcher, type WatcherParts } from "./watcher.ts";
 
 /** Pages of watchers' own passes that run at once. Between regions a page mostly waits, so more may. */
@@ -34,11 +34,11 @@ export class Hub implements Watches {
         (sources.some((source) => deps.r.distanceMs(source) > FAR_MS) ? far : near).take(page),
       report: (error) => this.#report(error),
     };
-    const audience = new Audience<Watcher>(deps.limits.ranges);
+    const subscriptions = new Subscriptions<Watcher>(deps.limits.ranges);
     this.#parts = {
       ...hub,
-      audience,
-      teller: new Teller(hub, audience),
+      subscriptions,
+      dispatcher: new Dispatcher(hub, subscriptions),
       outboxes: new Outboxes(deps.clock, deps.limits),
       followersOf: ({ sources }) => sources.map((source) => this.#followerOf(source)),
       onClosed: () => this.#leave(),
@@ -49,11 +49,11 @@ export class Hub implements Watches {
     request: WatchRequest,
     onEnd: (why: WatchEnd | null) => void,
   ): WatchHandle | WatchEnd | "full" {
-    const { audience, limits } = this.#parts;
+    const { subscriptions, limits } = this.#parts;
     if (this.#isStopping) return "stopping";
     const { id } = request.namespace;
     if (this.#ownersNow().layout.namespaceById(id) === undefined) return "namespace-deleted";
-    if (this.#watchers >= limits.watchers || !audience.hasSpaceFor(id)) return "full";
+    if (this.#watchers >= limits.watchers || !subscriptions.hasSpaceFor(id)) return "full";
     this.#watchers++;
     return new Watcher(this.#parts, request, onEnd);
   }
@@ -61,7 +61,7 @@ export class Hub implements Watches {
   /** Ends every watch, and refuses new ones. */
   stop(): void {
     this.#isStopping = true;
-    for (const watcher of this.#parts.audience.all()) watcher.end("stopping");
+    for (const watcher of this.#parts.subscriptions.all()) watcher.end("stopping");
   }
 
   collect(): readonly Metric[] {
@@ -85,15 +85,15 @@ export class Hub implements Watches {
       follower.stop();
       this.#followers.delete(source);
     }
-    for (const watcher of this.#parts.audience.all()) watcher.adopt(owners);
+    for (const watcher of this.#parts.subscriptions.all()) watcher.adopt(owners);
     return owners;
   }
 
   /** REQUIRES: there is a watcher. */
   #followerOf(source: NodeId): Follower {
-    const { audience, teller } = this.#parts;
+    const { subscriptions, dispatcher } = this.#parts;
     const follower =
-      this.#followers.get(source) ?? new Follower(this.#parts, audience, teller, source);
+      this.#followers.get(source) ?? new Follower(this.#parts, subscriptions, dispatcher, source);
     this.#followers.set(source, follower);
     return follower;
   }
@@ -102,7 +102,7 @@ export class Hub implements Watches {
     if (--this.#watchers > 0) return;
     for (const follower of this.#followers.values()) follower.stop();
     this.#followers.clear();
-    this.#parts.teller.forget();
+    this.#parts.dispatcher.forget();
   }
 
   #report(error: unknown): void {

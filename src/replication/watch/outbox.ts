@@ -10,13 +10,13 @@ const TAKE_BYTES = 16 * 1024;
 const ENTRY_BYTES = 16;
 
 /** An event, which any number of queues may share. The budget counts it once. */
-export interface Parcel {
+export interface SharedEvent {
   readonly event: WatchEvent;
   readonly bytes: number;
   holders: number;
 }
 
-export function parcelOf(event: WatchEvent, variableBytes = 0): Parcel {
+export function sharedEvent(event: WatchEvent, variableBytes = 0): SharedEvent {
   return { event, bytes: 256 + variableBytes, holders: 0 };
 }
 
@@ -77,7 +77,7 @@ export class Outboxes {
 export class Outbox {
   readonly #all: Outboxes;
   readonly onEvicted: () => void;
-  #parcels: Parcel[] = [];
+  #queue: SharedEvent[] = [];
   #onReady: (() => void) | null = null;
   #onSpace: (() => void) | null = null;
   #isClosed = false;
@@ -96,11 +96,11 @@ export class Outbox {
     return this.bytes <= this.#all.limits.queueBytes / 2;
   }
 
-  push(parcel: Parcel): void {
+  push(shared: SharedEvent): void {
     if (this.#isClosed) return;
-    this.bytes += parcel.bytes;
-    this.#all.bytes += ENTRY_BYTES + (parcel.holders++ === 0 ? parcel.bytes : 0);
-    if (this.#parcels.push(parcel) === 1 && this.#onReady !== null) this.#all.wakeSoon(this);
+    this.bytes += shared.bytes;
+    this.#all.bytes += ENTRY_BYTES + (shared.holders++ === 0 ? shared.bytes : 0);
+    if (this.#queue.push(shared) === 1 && this.#onReady !== null) this.#all.wakeSoon(this);
     // Not at once: the caller may be in the middle of opening a watch, or of a step for many watchers.
     if (this.#all.bytes > this.#all.limits.queuesBytes) this.#all.evictSoon();
   }
@@ -108,7 +108,7 @@ export class Outbox {
   /** Calls `onReady` once, when there is something to take. */
   whenReady(onReady: () => void): void {
     this.#onReady = onReady;
-    if (this.#parcels.length > 0) this.#all.wakeSoon(this);
+    if (this.#queue.length > 0) this.#all.wakeSoon(this);
   }
 
   wake(): void {
@@ -120,14 +120,14 @@ export class Outbox {
   take(bytesMax = TAKE_BYTES): WatchEvent[] {
     const events: WatchEvent[] = [];
     let taken = 0;
-    for (const parcel of this.#parcels) {
-      if (taken > 0 && taken + parcel.bytes > bytesMax) break;
-      taken += parcel.bytes;
-      this.#all.bytes -= ENTRY_BYTES + (--parcel.holders === 0 ? parcel.bytes : 0);
-      events.push(parcel.event);
+    for (const shared of this.#queue) {
+      if (taken > 0 && taken + shared.bytes > bytesMax) break;
+      taken += shared.bytes;
+      this.#all.bytes -= ENTRY_BYTES + (--shared.holders === 0 ? shared.bytes : 0);
+      events.push(shared.event);
     }
     this.bytes -= taken;
-    this.#parcels.splice(0, events.length);
+    this.#queue.splice(0, events.length);
     if (this.hasSpace) {
       this.#onSpace?.();
       this.#onSpace = null;

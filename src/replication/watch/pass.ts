@@ -8,7 +8,7 @@ import {
   type ChangesPage,
   type ChangesQuestion,
   compareNames,
-  type ExpiryWindow,
+  type ExpiryInterval,
   type KeyRange,
   type SourcePosition,
 } from "./changes-message.ts";
@@ -16,7 +16,7 @@ import type { Heard } from "./coverage.ts";
 import type { HubParts } from "./hub-parts.ts";
 
 /** One source's part in a pass. */
-export interface Leg {
+export interface SourceScan {
   readonly source: NodeId;
   after: ChangesQuestion["after"];
   /** These two hold once the pass is done. `heard` is null for a source that is rebuilding. */
@@ -25,7 +25,7 @@ export interface Leg {
   nextExpiryMs: number;
 }
 
-export function legOf(source: NodeId, after: Leg["after"]): Leg {
+export function sourceScan(source: NodeId, after: SourceScan["after"]): SourceScan {
   return { source, after, to: null, heard: null, nextExpiryMs: Number.POSITIVE_INFINITY };
 }
 
@@ -40,8 +40,8 @@ export interface NamedKey {
 
 export class Pass {
   /** Those that have not failed. */
-  legs: readonly Leg[];
-  readonly window: ExpiryWindow | null;
+  scans: readonly SourceScan[];
+  readonly interval: ExpiryInterval | null;
   readonly #hub: HubParts;
   readonly #ranges: readonly KeyRange[];
   #afterKey: RowName | null = null;
@@ -50,17 +50,17 @@ export class Pass {
   constructor(
     hub: HubParts,
     ranges: readonly KeyRange[],
-    legs: readonly Leg[],
-    window: ExpiryWindow | null,
+    scans: readonly SourceScan[],
+    interval: ExpiryInterval | null,
   ) {
     this.#hub = hub;
     this.#ranges = ranges;
-    this.legs = legs;
-    this.window = window;
+    this.scans = scans;
+    this.interval = interval;
   }
 
   get isDone(): boolean {
-    return !this.#hasMore || this.legs.length === 0;
+    return !this.#hasMore || this.scans.length === 0;
   }
 
   /** The next changed keys, in order. There may be none although the pass is not done. */
@@ -72,27 +72,27 @@ export class Pass {
       layoutVersion: layout.version,
       ranges: this.#ranges,
       afterKey: this.#afterKey,
-      window: this.window,
+      interval: this.interval,
       waitMs,
       limit: limits.pageRows,
     };
     const responses = await Promise.all(
-      this.legs.map(({ source, after }) => sources.changes(source, { ...question, after })),
+      this.scans.map(({ source, after }) => sources.changes(source, { ...question, after })),
     );
     const pages = new Map<NodeId, ChangesPage>();
-    this.legs = this.legs.filter((leg, at) => {
+    this.scans = this.scans.filter((scan, at) => {
       const page = responses[at] ?? null;
-      if (page === null || (leg.to !== null && !continues(leg.to, page))) return false;
+      if (page === null || (scan.to !== null && !continues(scan.to, page))) return false;
       // Rule 4: a key before this page may have changed since the first one.
-      if (leg.to === null) {
-        leg.to = { database: page.database, sequence: page.sequence };
-        leg.heard = { atMs: Math.min(sentMs + page.waitedMs, clock.monotonicMs()), step };
+      if (scan.to === null) {
+        scan.to = { database: page.database, sequence: page.sequence };
+        scan.heard = { atMs: Math.min(sentMs + page.waitedMs, clock.monotonicMs()), step };
       }
-      if (leg.after === "now") leg.after = leg.to;
+      if (scan.after === "now") scan.after = scan.to;
       // Rule 12: a source that may lack rows proves nothing about what is absent.
-      if (page.isRebuilding) leg.heard = null;
-      leg.nextExpiryMs = Math.min(leg.nextExpiryMs, page.nextExpiryMs);
-      pages.set(leg.source, page);
+      if (page.isRebuilding) scan.heard = null;
+      scan.nextExpiryMs = Math.min(scan.nextExpiryMs, page.nextExpiryMs);
+      pages.set(scan.source, page);
       return true;
     });
     const ends = [...pages.values()].flatMap(({ last }) => last ?? []);
@@ -108,7 +108,7 @@ export class Pass {
   }
 
   drop(sources: readonly NodeId[]): void {
-    this.legs = this.legs.filter(({ source }) => !sources.includes(source));
+    this.scans = this.scans.filter(({ source }) => !sources.includes(source));
   }
 }
 
@@ -118,7 +118,7 @@ export function continues(position: SourcePosition, later: SourcePosition): bool
 }
 
 /** The source's database has not reached the position: it was set back, or the id was never issued. */
-export function isFromTheFuture({ after, to }: Leg): boolean {
+export function isFromTheFuture({ after, to }: SourceScan): boolean {
   if (after === null || after === "now" || to === null) return false;
   return after.database === to.database && after.sequence > to.sequence;
 }

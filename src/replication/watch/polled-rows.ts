@@ -27,20 +27,20 @@ export interface PolledRow {
 
 export class PolledRows {
   readonly #hub: Pick<HubParts, "owners">;
-  readonly #audience: { readonly arrivals: number };
+  readonly #subscriptions: { readonly arrivals: number };
   /** By the hash of a key: the number of its last result. */
   readonly #lastResult = new Map<number, number>();
   #results = 0;
 
-  constructor(hub: Pick<HubParts, "owners">, audience: { readonly arrivals: number }) {
+  constructor(hub: Pick<HubParts, "owners">, subscriptions: { readonly arrivals: number }) {
     this.#hub = hub;
-    this.#audience = audience;
+    this.#subscriptions = subscriptions;
   }
 
   /** Call before a poll is sent. */
   start(): PollStart {
     const { layout } = this.#hub.owners();
-    return { layout, arrivals: this.#audience.arrivals, results: this.#results };
+    return { layout, arrivals: this.#subscriptions.arrivals, results: this.#results };
   }
 
   /** Call before a state of the key is queued for any watcher. */
@@ -67,7 +67,7 @@ export class PolledRows {
   #isCurrent(key: Key, { layout, arrivals, results }: PollStart): boolean {
     // A watcher may have a newer state: from another read at this node, or from the node that it came from.
     if ((this.#lastResult.get(key.hash.lo % SLOTS) ?? 0) > results) return false;
-    if (this.#audience.arrivals > arrivals) return false;
+    if (this.#subscriptions.arrivals > arrivals) return false;
     // A row counts among the owners of its own layout, and lists their generations in that order.
     return this.#hub.owners().layout === layout;
   }

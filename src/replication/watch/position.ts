@@ -16,7 +16,7 @@ import { WATCH_ID_POSITIONS_MAX } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
-import type { Subject } from "./audience.ts";
+import type { Subject } from "./subscriptions.ts";
 
 const VERSION = 1;
 const SCOPE_BYTES = 8;

@@ -3,7 +3,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { SourcePosition } from "./changes-message.ts";
 import type { Coverage, Heard } from "./coverage.ts";
 import type { Follower } from "./follower.ts";
-import type { Leg } from "./pass.ts";
+import type { SourceScan } from "./pass.ts";
 import { databaseTagOf, type Position } from "./position.ts";
 
 interface Standing {
@@ -35,7 +35,7 @@ export class Progress {
   }
 
   /** Where a pass at this source begins. REQUIRES: the source responds. */
-  beginPass(follower: Follower, isServed: boolean): Leg["after"] {
+  beginPass(follower: Follower, isServed: boolean): SourceScan["after"] {
     const standing = this.#catchUpWith(this.#standingAt(follower));
     standing.isJoining = isServed;
     const { database } = follower.position as SourcePosition;
@@ -49,8 +49,8 @@ export class Progress {
     return position === undefined && this.#isFromNow ? "now" : null;
   }
 
-  /** All keys of the leg are queued. False if the follower does not know the source's database yet. */
-  endPass(follower: Follower, { to, heard }: Leg): boolean {
+  /** All keys of the scan are queued. False if the follower does not know the source's database yet. */
+  endPass(follower: Follower, { to, heard }: SourceScan): boolean {
     if (to === null || to.database !== follower.position?.database) return false;
     const standing = this.#standingAt(follower);
     this.#advance(standing, to, heard);

@@ -6,20 +6,20 @@ import {
   WATCH_STALL_MS,
 } from "../../core/base/limits.ts";
 import type { Timer } from "../../env/clock.ts";
-import type { Audience, Group } from "./audience.ts";
 import { catchUp } from "./catch-up.ts";
 import { type Coverage, NEVER } from "./coverage.ts";
+import type { Dispatcher, Listener } from "./dispatcher.ts";
 import type { WatchEnd, WatchEvent, WatchHandle, WatchRequest } from "./events.ts";
 import { Expiries } from "./expiries.ts";
 import type { Dependant, Follower } from "./follower.ts";
 import type { HubParts } from "./hub-parts.ts";
 import type { KeyState } from "./key-state.ts";
-import { type Outbox, type Outboxes, type Parcel, parcelOf } from "./outbox.ts";
+import { type Outbox, type Outboxes, type SharedEvent, sharedEvent } from "./outbox.ts";
 import type { Owners } from "./owners.ts";
-import { isFromTheFuture, type Leg, legOf, Pass } from "./pass.ts";
+import { isFromTheFuture, Pass, type SourceScan, sourceScan } from "./pass.ts";
 import { encodeId, scopeOf, type WatchId } from "./position.ts";
 import { Progress } from "./progress.ts";
-import type { Listener, Teller } from "./teller.ts";
+import type { Group, Subscriptions } from "./subscriptions.ts";
 
 /** How long the first pass waits for the polls at all sources. One that it leaves out may later list all its keys. */
 const FIRST_PASS_PATIENCE_MS = 1_000;
@@ -30,8 +30,8 @@ const REST_FACTOR = 10;
 const NONE = Number.POSITIVE_INFINITY;
 
 export interface WatcherParts extends HubParts {
-  readonly audience: Audience<Watcher>;
-  readonly teller: Teller;
+  readonly subscriptions: Subscriptions<Watcher>;
+  readonly dispatcher: Dispatcher;
   readonly outboxes: Outboxes;
   followersOf(coverage: Coverage): Follower[];
   onClosed(): void;
@@ -79,12 +79,12 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#beatAtMs = hub.clock.monotonicMs();
     this.#readAtMs = this.#beatAtMs;
     this.#outbox = hub.outboxes.open(() => this.end("too-slow"));
-    this.#group = hub.audience.add(request.namespace.id, request.subject, this);
-    this.arrival = hub.audience.arrivals;
+    this.#group = hub.subscriptions.add(request.namespace.id, request.subject, this);
+    this.arrival = hub.subscriptions.arrivals;
     const id = request.resumeFrom;
     this.#begin(id);
     if (id !== null && (id.scope !== this.#scope || this.#isTooOld())) this.#reset();
-    else if (id === null && request.withState) this.#outbox.push(parcelOf({ kind: "reset" }));
+    else if (id === null && request.withState) this.#outbox.push(sharedEvent({ kind: "reset" }));
   }
 
   get isFull(): boolean {
@@ -106,7 +106,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#beatTimer?.cancel();
     this.#passTimer?.cancel();
     this.#outbox.close();
-    this.#hub.audience.remove(this.request.namespace.id, this.request.subject, this);
+    this.#hub.subscriptions.remove(this.request.namespace.id, this.request.subject, this);
     this.#hub.onClosed();
   }
 
@@ -135,11 +135,11 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.nudge();
   }
 
-  tell(parcel: Parcel | null, state: KeyState): void {
+  deliver(shared: SharedEvent | null, state: KeyState): void {
     if (this.#expiries.note(state)) this.nudge();
-    if (parcel === null) return;
+    if (shared === null) return;
     this.#hub.counts.events++;
-    this.#outbox.push(parcel);
+    this.#outbox.push(shared);
   }
 
   fallBehind(): void {
@@ -184,7 +184,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   #reset(): void {
     this.#hub.counts.resets++;
     this.#begin(null);
-    this.#outbox.push(parcelOf({ kind: "reset" }));
+    this.#outbox.push(sharedEvent({ kind: "reset" }));
   }
 
   /** Rule 15: tombstones that the reader has not seen may have been reaped. The age of a future id is unknown. */
@@ -244,47 +244,47 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const hub = this.#hub;
     const progress = this.#progress;
     const isDue = this.#untilExpiryPassMs() <= 0;
-    const window = isDue ? this.#expiries.beginWindow(hub.r.clock.nowForExpiryMs()) : null;
+    const interval = isDue ? this.#expiries.beginInterval(hub.r.clock.nowForExpiryMs()) : null;
     const asksAll = isDue || this.#firstPassAtMs !== null;
     this.#firstPassAtMs = null;
     const followers = hub
       .followersOf(this.#coverage)
       .filter((one) => one.state === "responding" && (asksAll || this.#mayJoin(one)));
-    const legs = followers.map((one) =>
-      legOf(one.source, progress.beginPass(one, one.serves(this.#group))),
+    const scans = followers.map((one) =>
+      sourceScan(one.source, progress.beginPass(one, one.serves(this.#group))),
     );
     if (progress.hasLostHistory(this.#coverage)) return this.#reset();
     hub.counts.passes++;
-    const pass = new Pass(hub, [this.#group.range], legs, window);
+    const pass = new Pass(hub, [this.#group.range], scans, interval);
     const isVoid = (): boolean => this.#isClosed || this.#progress !== progress;
-    const { teller } = hub;
+    const { dispatcher } = hub;
     const busyMs = await catchUp({
       hub,
-      teller,
+      dispatcher,
       listener: this,
       outbox: this.#outbox,
       pass,
       isVoid,
     });
     if (isVoid()) return;
-    if (legs.some(isFromTheFuture)) return this.#reset();
-    const ended = legs.filter(
-      (leg, at) => pass.legs.includes(leg) && progress.endPass(followers[at] as Follower, leg),
+    if (scans.some(isFromTheFuture)) return this.#reset();
+    const ended = scans.filter(
+      (scan, at) => pass.scans.includes(scan) && progress.endPass(followers[at] as Follower, scan),
     );
     const nowMs = hub.clock.monotonicMs();
-    const hasFailed = ended.length < legs.length;
-    const isScanned = window === null || this.#passExpiries(ended);
+    const hasFailed = ended.length < scans.length;
+    const isScanned = interval === null || this.#passExpiries(ended);
     this.#retryAtMs = hasFailed ? nowMs + this.#pauseMs : NEVER;
     if (isDue) this.#restUntilMs = nowMs + REST_FACTOR * busyMs + (isScanned ? 1 : this.#pauseMs);
     const doubledMs = Math.min(2 * this.#pauseMs, PASS_RETRY_MS.max);
     this.#pauseMs = hasFailed || !isScanned ? doubledMs : PASS_RETRY_MS.first;
   }
 
-  /** Rule 14: the window is done once a majority of every shard has listed it. */
-  #passExpiries(ended: readonly Leg[]): boolean {
-    const heard = new Map(ended.map((leg) => [leg.source, leg.heard]));
+  /** Rule 14: the interval is done once a majority of every shard has listed it. */
+  #passExpiries(ended: readonly SourceScan[]): boolean {
+    const heard = new Map(ended.map((scan) => [scan.source, scan.heard]));
     if (this.#coverage.heardUntilMs((source) => heard.get(source)) === NEVER) return false;
-    this.#expiries.endWindow(Math.min(...ended.map(({ nextExpiryMs }) => nextExpiryMs)));
+    this.#expiries.endInterval(Math.min(...ended.map(({ nextExpiryMs }) => nextExpiryMs)));
     return true;
   }
 
@@ -318,7 +318,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       this.end("no-majority");
     } else if (nowMs - this.#beatAtMs >= this.#beatMs + 2 * MARK_RETRY_MS) {
       this.#beatAtMs = nowMs;
-      if (this.#outbox.bytes === 0) this.#outbox.push(parcelOf({ kind: "idle" }));
+      if (this.#outbox.bytes === 0) this.#outbox.push(sharedEvent({ kind: "idle" }));
     }
   }
 
@@ -339,6 +339,6 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       positions: this.#progress.mark(this.#hub.followersOf(this.#coverage)),
     });
     const atMs = Math.floor(untilMs - this.request.startedMs);
-    this.#outbox.push(parcelOf({ kind: "sync", id, atMs }, id.length));
+    this.#outbox.push(sharedEvent({ kind: "sync", id, atMs }, id.length));
   }
 }

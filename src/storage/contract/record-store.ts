@@ -104,7 +104,7 @@ export interface SideRowVersion {
 }
 
 /** Notified of each row change before it is durable. After a rollback, the changes are reported again in reverse. */
-export interface RowWatcher {
+export interface RowObserver {
   /** Null for no row. */
   changed(key: Key, before: RowDigest | null, after: RowDigest | null): void;
   /** The row was replaced or deleted, and its previous content was unreadable. */
@@ -215,11 +215,11 @@ export interface RecordStore {
   lastSequence(): number;
   /** A 16-byte keyed digest of (namespace, key, head). Null if there is no readable record. */
   digestOf(key: Key): Uint8Array | null;
-  watchRows(watcher: RowWatcher): void;
+  observeRows(observer: RowObserver): void;
   /** Sets or removes the one listener. Every row gets its sequence in `write`, so it misses none. */
   listenToWrites(listener: WriteListener | null): void;
-  /** `watcher` is called for each side row that is written or dropped, before the change is durable. */
-  watchSideRows(watcher: (name: RowName) => void): void;
+  /** `observer` is called for each side row that is written or dropped, before the change is durable. */
+  observeSideRows(observer: (name: RowName) => void): void;
   /** True while rows of a restored backup still have to be moved to the side table `restored`. */
   readonly isRestoring: boolean;
   /** Moves at most `limit` of those rows, in the open batch. @throws DiskFullError */

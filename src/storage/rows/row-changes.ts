@@ -1,6 +1,6 @@
 import type { Key } from "../../core/base/key.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
-import type { RowWatcher, WriteListener } from "../contract/record-store.ts";
+import type { RowObserver, WriteListener } from "../contract/record-store.ts";
 import type { RowDigest, RowDigester } from "../contract/row-digest.ts";
 import type { FoundRecord, Replaced, ReplacedRow } from "./row-reader.ts";
 
@@ -10,24 +10,24 @@ interface Change {
   readonly after: RowDigest | null;
 }
 
-/** Notifies watchers of each row change. On a rollback, it reports the batch's changes again in reverse. */
+/** Notifies observers of each row change. On a rollback, it reports the batch's changes again in reverse. */
 export class RowChanges {
   listener: WriteListener | null = null;
   readonly #digester: RowDigester;
-  readonly #watchers: RowWatcher[] = [];
+  readonly #observers: RowObserver[] = [];
   readonly #open: Change[] = [];
 
   constructor(digester: RowDigester) {
     this.#digester = digester;
   }
 
-  watch(watcher: RowWatcher): void {
-    this.#watchers.push(watcher);
+  observe(observer: RowObserver): void {
+    this.#observers.push(observer);
   }
 
-  /** Returns the new row's digest, or null if there are no watchers. `isDurable`: the row was committed alone. */
+  /** Returns the new row's digest, or null if there are no observers. `isDurable`: the row was committed alone. */
   wrote(key: Key, old: Replaced, head: Uint8Array, isDurable: boolean): RowDigest | null {
-    if (this.#watchers.length === 0) return null;
+    if (this.#observers.length === 0) return null;
     const after = this.#digester.digest(key.namespace, key.bytes, head);
     const before = this.#before(key, old);
     if (!isDurable) this.#open.push({ key, before, after });
@@ -37,7 +37,7 @@ export class RowChanges {
 
   /** REQUIRES: the removal is durable. */
   removed(key: Key, old: Replaced): void {
-    if (this.#watchers.length > 0) this.#notify(key, this.#before(key, old), null);
+    if (this.#observers.length > 0) this.#notify(key, this.#before(key, old), null);
   }
 
   /** Computed on first use. */
@@ -68,9 +68,9 @@ export class RowChanges {
   }
 
   #notify(key: Key, before: Change["before"], after: RowDigest | null): void {
-    for (const watcher of this.#watchers) {
-      if (before === "unknown") watcher.lost(key);
-      else watcher.changed(key, before, after);
+    for (const observer of this.#observers) {
+      if (before === "unknown") observer.lost(key);
+      else observer.changed(key, before, after);
     }
   }
 }

@@ -36,7 +36,7 @@ export class SideRows {
   readonly #batch: CommitBatch;
   readonly #pages: BrokenPages;
   readonly #values: SideRowValues;
-  readonly #watchers: ((name: RowName) => void)[] = [];
+  readonly #observers: ((name: RowName) => void)[] = [];
 
   constructor(
     parts: { readonly disk: Disk; readonly hasher: Hasher; readonly logger: Logger },
@@ -54,12 +54,12 @@ export class SideRows {
     this.#values = values;
   }
 
-  watch(watcher: (name: RowName) => void): void {
-    this.#watchers.push(watcher);
+  observe(observer: (name: RowName) => void): void {
+    this.#observers.push(observer);
   }
 
   #notify(name: RowName): void {
-    for (const watcher of this.#watchers) watcher(name);
+    for (const observer of this.#observers) observer(name);
   }
 
   set(

@@ -15,7 +15,7 @@ const NO_SUM = 2 ** 30;
 const SPARSE_SHARE = 1 / 4;
 
 /**
- * The Merkle tree of one shard. Each leaf covers a slice of the partition, and is the sum mod 2^128 of its row digests.
+ * The Merkle tree of one shard. Each leaf covers a range of the partition, and is the sum mod 2^128 of its row digests.
  * The root is the sum of the leaves. Adding and removing a row is exact, and its cost does not depend on the rows.
  * Unlike XORs, sums of keyed hashes cannot be made to collide by linear algebra (Bellare and Micciancio 1997).
  *

@@ -1,5 +1,5 @@
 import type { Key } from "../../core/base/key.ts";
-import type { PlacedRow, RecordStore, RowWatcher } from "../contract/record-store.ts";
+import type { PlacedRow, RecordStore, RowObserver } from "../contract/record-store.ts";
 import type { RowDigest, RowDigester } from "../contract/row-digest.ts";
 import { LOW_BYTES, ShardTree, ZERO_DIGEST } from "./shard-tree.ts";
 import { RangeScan, TableScan, type TreeScan } from "./tree-scan.ts";
@@ -18,7 +18,7 @@ export interface TreeWorld {
 }
 
 export interface TreesOptions {
-  readonly store: Pick<RecordStore, "scanHeads" | "scanPositions" | "watchRows">;
+  readonly store: Pick<RecordStore, "scanHeads" | "scanPositions" | "observeRows">;
   readonly digester: RowDigester;
   /** Null until there is a layout: until then there are no rows either. */
   readonly world: () => TreeWorld | null;
@@ -60,7 +60,7 @@ interface Build {
  * The in-memory Merkle trees of all shards in which this node has rows. They include uncommitted rows, so a caller must
  * wait for the commit before sending a sum. After each start a background scan builds them while writes go on.
  */
-export class Trees implements RowWatcher {
+export class Trees implements RowObserver {
   /** Shards whose tree differed from one rebuilt from their rows. Anything but 0 is a bug or memory corruption. */
   mismatches = 0;
   rowsScanned = 0;
@@ -83,11 +83,11 @@ export class Trees implements RowWatcher {
 
   constructor(options: TreesOptions) {
     this.#options = options;
-    options.store.watchRows(this);
+    options.store.observeRows(this);
   }
 
   /** `listener` is called whenever a tree needs rebuilding. A new layout is only detected by `step`. */
-  watchWork(listener: () => void): void {
+  observeWork(listener: () => void): void {
     this.#onWork = listener;
   }
 

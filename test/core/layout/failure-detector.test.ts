@@ -57,7 +57,7 @@ describe("a member is overdue", () => {
 
   test("after the longest limit while no gap is known, and when gaps are wild", () => {
     const detector = new FailureDetector();
-    detector.watch(a, 0);
+    detector.monitor(a, 0);
     expect(limitAfter(detector, 0)).toBe(OVERDUE_MAX_MS);
     const wild = new FailureDetector();
     const last = beat(
@@ -100,7 +100,7 @@ describe("the rhythm", () => {
   test("is not restarted by watching again", () => {
     const detector = new FailureDetector();
     const last = beat(detector, steady(500));
-    detector.watch(a, last + 5_000);
+    detector.monitor(a, last + 5_000);
     expect(detector.lastRiseMs(a)).toBe(last);
   });
 });

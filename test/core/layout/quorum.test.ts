@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { AssertionError } from "../../../src/core/base/assert.ts";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
-import { Tally } from "../../../src/core/layout/quorum.ts";
+import { QuorumTally } from "../../../src/core/layout/quorum.ts";
 
 const node = (i: number): NodeId => parseNodeId(i.toString(16).padStart(32, "0"));
 const owners = [node(1), node(2), node(3)];
@@ -9,7 +9,7 @@ const twoOfThree = { owners, groups: [{ owners, needed: 2 }], needed: 2 };
 
 describe("Tally", () => {
   test("is won by the second ack of two needed, and a repeated ack is not a second one", () => {
-    const tally = new Tally(twoOfThree);
+    const tally = new QuorumTally(twoOfThree);
     tally.ack(node(1));
     tally.ack(node(1));
     expect(tally.outcome()).toBe("pending");
@@ -20,7 +20,7 @@ describe("Tally", () => {
   });
 
   test("is lost when those left cannot make it, and won again by a late ack", () => {
-    const tally = new Tally(twoOfThree);
+    const tally = new QuorumTally(twoOfThree);
     tally.fail(node(1));
     tally.fail(node(2));
     expect(tally.outcome()).toBe("lost");
@@ -31,7 +31,7 @@ describe("Tally", () => {
   });
 
   test("a fallback and its late owner are two nodes and count twice", () => {
-    const tally = new Tally(twoOfThree);
+    const tally = new QuorumTally(twoOfThree);
     tally.addFallback(node(9), node(1));
     tally.ack(node(9));
     tally.ack(node(1));
@@ -40,14 +40,14 @@ describe("Tally", () => {
   });
 
   test("a fallback added before its owner fails keeps the outcome open", () => {
-    const tally = new Tally({ owners, groups: [{ owners, needed: 3 }], needed: 3 });
+    const tally = new QuorumTally({ owners, groups: [{ owners, needed: 3 }], needed: 3 });
     tally.addFallback(node(9), node(1));
     tally.fail(node(1));
     expect(tally.outcome()).toBe("pending");
   });
 
   test("a failure after an ack changes nothing", () => {
-    const tally = new Tally(twoOfThree);
+    const tally = new QuorumTally(twoOfThree);
     tally.ack(node(1));
     tally.fail(node(1));
     tally.ack(node(2));
@@ -55,7 +55,7 @@ describe("Tally", () => {
   });
 
   test("a withdrawn ack no longer counts, and withdrawing a missing ack changes nothing", () => {
-    const tally = new Tally(twoOfThree);
+    const tally = new QuorumTally(twoOfThree);
     tally.addFallback(node(9), node(3));
     tally.ack(node(1));
     tally.ack(node(9));
@@ -71,7 +71,7 @@ describe("Tally", () => {
   test("two majorities need both; a fallback counts in the group of its owner", () => {
     const far = [node(4)];
     const near = [node(1), node(2)];
-    const tally = new Tally({
+    const tally = new QuorumTally({
       owners: [...near, ...far],
       groups: [
         { owners: near, needed: 1 },
@@ -91,7 +91,11 @@ describe("Tally", () => {
   });
 
   test("an owner in no group appears in the counts but does not affect the outcome", () => {
-    const tally = new Tally({ owners, groups: [{ owners: [node(1)], needed: 1 }], needed: 1 });
+    const tally = new QuorumTally({
+      owners,
+      groups: [{ owners: [node(1)], needed: 1 }],
+      needed: 1,
+    });
     expect(tally.needs(node(2))).toBe(false);
     tally.ack(node(2));
     expect(tally.outcome()).toBe("pending");
@@ -101,7 +105,11 @@ describe("Tally", () => {
   });
 
   test("the total may exceed the groups' sum: every owner then counts towards it, but not towards another group", () => {
-    const tally = new Tally({ owners, groups: [{ owners: [node(1)], needed: 1 }], needed: 2 });
+    const tally = new QuorumTally({
+      owners,
+      groups: [{ owners: [node(1)], needed: 1 }],
+      needed: 2,
+    });
     tally.ack(node(1));
     expect(tally.outcome()).toBe("pending");
     expect(tally.missing()).toBe(1);
@@ -115,7 +123,7 @@ describe("Tally", () => {
   });
 
   test("a response from a node that was never asked is a bug", () => {
-    const tally = new Tally(twoOfThree);
+    const tally = new QuorumTally(twoOfThree);
     expect(() => tally.ack(node(8))).toThrow(AssertionError);
     expect(() => tally.fail(node(8))).toThrow(AssertionError);
     expect(() => tally.addFallback(node(9), node(8))).toThrow(AssertionError);

@@ -6,7 +6,7 @@ import {
   shareOf,
   shownCounter,
   sumOf,
-  withMirrors,
+  withReversals,
 } from "../../../src/core/records/counter.ts";
 import { counterTimeMs } from "../../../src/core/records/counter-time.ts";
 import { EMPTY_RECORD, mergeRecords, putSibling } from "../../../src/core/records/record.ts";
@@ -28,19 +28,19 @@ function added(row: CausalRecord, node: number, counter: number, by: number, now
 
 test("two deletes at different times write the same bytes", () => {
   const row = added(added(EMPTY_RECORD, 1, 1, 5, 0), 200, 1, 7, 0);
-  expect(encodeHead(withMirrors(row, 1))).toEqual(encodeHead(withMirrors(row, 999)));
-  expect(sumOf(withMirrors(row, 1), 1)).toBeNull();
+  expect(encodeHead(withReversals(row, 1))).toEqual(encodeHead(withReversals(row, 999)));
+  expect(sumOf(withReversals(row, 1), 1)).toBeNull();
 });
 
-test("a late mirror is not subtracted from a share that began again, by any clock", () => {
+test("a late reversal is not subtracted from a share that began again, by any clock", () => {
   const first = added(EMPTY_RECORD, 1, 1, 50, 0);
-  const row = mergeRecords(added(first, 1, 2, 1, WINDOW_MS), withMirrors(first, 0));
+  const row = mergeRecords(added(first, 1, 2, 1, WINDOW_MS), withReversals(first, 0));
   expect(sumOf(row, WINDOW_MS - 1)?.total).toBe(1n);
 });
 
-test("a mirror whose share another node has replaced counts nothing", () => {
+test("a reversal whose share another node has replaced counts nothing", () => {
   const first = added(EMPTY_RECORD, 1, 1, 50, 0);
-  const row = mergeRecords(added(first, 2, 1, 1, WINDOW_MS), withMirrors(first, 0));
+  const row = mergeRecords(added(first, 2, 1, 1, WINDOW_MS), withReversals(first, 0));
   expect(sumOf(row, WINDOW_MS - 1)?.total).toBe(1n);
 });
 

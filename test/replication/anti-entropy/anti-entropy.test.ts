@@ -226,7 +226,7 @@ describe("a round of anti-entropy", () => {
     expect(await round(cluster, 0, 1)).toBe(300);
     expect(reads).toBeLessThan(200);
     expect([one.store.rows.size, full.store.rows.size]).toEqual([6_600, 6_300]);
-    // At most one push per lane reaches the full disk.
+    // At most one push per task reaches the full disk.
     expect(kindsSent(cluster, 0).filter((kind) => kind === "treePush").length).toBeLessThan(9);
   });
 
@@ -528,7 +528,12 @@ test("a push reads its rows after throttling, so it cannot send a reaped record"
     return Promise.resolve();
   };
   const pace = { wait, used: () => undefined, burst: (most: number) => most };
-  const parts = { r, bytesPace: pace, rowsPace: pace, figures: { rowsSent: 0, rowsReceived: 0 } };
+  const parts = {
+    r,
+    bytesThrottle: pace,
+    rowsThrottle: pace,
+    figures: { rowsSent: 0, rowsReceived: 0 },
+  };
   const sent: string[] = [];
   const ask = ({ name }: { name: string }): Promise<never[]> => {
     sent.push(name);

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
 import { Busy } from "../../../src/replication/anti-entropy/busy.ts";
-import { Pace } from "../../../src/replication/replica/pace.ts";
+import { Throttle } from "../../../src/replication/replica/throttle.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 
 const [a, b, c] = ["a", "b", "c"].map((digit) => parseNodeId(digit.repeat(32))) as [
@@ -54,7 +54,7 @@ describe("one exchange at a time", () => {
 
 describe("pace", () => {
   test("the next caller waits until earlier usage is paid off", async () => {
-    const pace = new Pace(clock, 1000);
+    const pace = new Throttle(clock, 1000);
     const startMs = clock.monotonicMs();
     await pace.wait();
     expect(clock.monotonicMs()).toBe(startMs);

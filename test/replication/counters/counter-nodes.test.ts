@@ -40,7 +40,7 @@ test("a session sees its own add and delete in another region at once", async ()
   expect([await inSession(2, "DELETE"), await inSession(1, "GET")]).toEqual([204, 404]);
 });
 
-test("explain shows the sum, the shares and the mirrors of each replica", async () => {
+test("explain shows the sum, the shares and the reversals of each replica", async () => {
   await call(1, "POST", "/v1/kv/hits/shown?add=5&consistency=all");
   await call(1, "DELETE", "/v1/kv/hits/shown?consistency=all");
   await call(1, "POST", "/v1/kv/hits/shown?add=2&consistency=all");

@@ -16,7 +16,7 @@ async function start() {
   return { k, a, b, c };
 }
 
-test("a deleted counter keeps its mirrors until its window has ended, and is then reaped", async () => {
+test("a deleted counter keeps its reversals until its window has ended, and is then reaped", async () => {
   const { k, a, b } = await start();
   await k.add(a, 5);
   await k.delete(b);

@@ -136,7 +136,7 @@ describe("windows", () => {
     expect(a.replication.counters.counterShares).toBe(1);
   });
 
-  test("an add replaces the shares and mirrors of ended windows", async () => {
+  test("an add replaces the shares and reversals of ended windows", async () => {
     const { k, a, b, c } = await start();
     for (const node of [a, b, c]) await k.add(node, 5);
     await k.delete(a);
@@ -146,7 +146,7 @@ describe("windows", () => {
   });
 });
 
-describe("a delete writes mirrors", () => {
+describe("a delete writes reversals", () => {
   test("adds that it has not seen survive, without the total before them", async () => {
     const { k, a, b, apart } = await start();
     await k.add(a, 5);

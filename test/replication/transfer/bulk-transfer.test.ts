@@ -78,7 +78,7 @@ function intercept(
 
 /** Calls `act` for every row that the node writes. */
 function onWrite(node: FakeNode, act: () => void): void {
-  node.store.watchRows({ changed: act, lost: () => undefined });
+  node.store.observeRows({ changed: act, lost: () => undefined });
 }
 
 describe("a new owner", () => {
@@ -142,7 +142,7 @@ describe("a new owner", () => {
       const copied = copy();
       const counted = sleep(c.clock, 10_000).then(() => c.node(3).store.rows.size);
       expect(await copied).toBe(true);
-      // Each lane of each source begins with one message.
+      // Each task of each source begins with one message.
       expect(await counted).toBeLessThanOrEqual(10 * perSecond + 12);
       expect(await counted).toBeGreaterThanOrEqual(8 * perSecond);
     },

@@ -6,11 +6,9 @@ import {
   CHANGES_RING_IDLE_MS,
   CHANGES_SCAN_SLICE_ROWS,
 } from "../../../src/core/base/limits.ts";
-import type {
-  ChangesPage,
-  ChangesQuestion,
-} from "../../../src/replication/watch/changes-message.ts";
 import {
+  type ChangesPage,
+  type ChangesQuestion,
   decodeChanges,
   decodeChangesPage,
   encodeChangesPage,
@@ -199,7 +197,7 @@ test("a node listens to its writes only while it is asked", async () => {
   expect(keysOf(await s.page(0, { after }))).toEqual(["b"]);
 });
 
-test("a window adds the rows that expire in it, and tells the next expiry", async () => {
+test("an interval adds the rows that expire in it, and tells the next expiry", async () => {
   const { c, s } = start();
   const nowMs = Math.floor(c.clock.wallMs());
   for (const [at, key] of [..."abcde"].entries()) {
@@ -207,7 +205,7 @@ test("a window adds the rows that expire in it, and tells the next expiry", asyn
   }
   const after = await s.page(0, { after: "now" });
   await c.put(0, "f", "v");
-  const page = await s.page(0, { after, window: { fromMs: nowMs + 2_000, toMs: nowMs + 3_000 } });
+  const page = await s.page(0, { after, interval: { fromMs: nowMs + 2_000, toMs: nowMs + 3_000 } });
   expect([keysOf(page), page.nextExpiryMs]).toEqual([["b", "c", "f"], nowMs + 4_000]);
 });
 

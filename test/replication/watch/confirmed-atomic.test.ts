@@ -38,7 +38,7 @@ describe("an atomic key", () => {
     const empty = await s.page(first, { after: "now" });
     await c.put(first, KEY, "refused", REFUSED);
     expect(keysOf(await s.page(first, { after: empty }))).toEqual([]);
-    expect(keysOf(await s.page(first, { window: { fromMs: 0, toMs: 1e15 } }))).toEqual([]);
+    expect(keysOf(await s.page(first, { interval: { fromMs: 0, toMs: 1e15 } }))).toEqual([]);
     await c.put(first, KEY, "v");
     await c.pass(2_000);
     const after = await s.page(first, { after: empty });

@@ -1,6 +1,6 @@
 /** Checks each committed record of a counter, and notes which adds it holds and which of them a delete had seen. */
 import { CLOCK_SKEW_TOLERATED_MS } from "../../../src/core/base/limits.ts";
-import { isMirror } from "../../../src/core/records/counter.ts";
+import { isReversal } from "../../../src/core/records/counter.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { DiskRow } from "../../../src/env/disk.ts";
 import type { ClockBook } from "../clocks/clock-book.ts";
@@ -25,10 +25,10 @@ export function judgeShares(report: Report, ops: readonly CounterOp[], commit: C
   for (const sibling of record.siblings) {
     const { dot, expiresAtMs, metadata } = sibling;
     const isOwn = dot.actor === minted?.actor && dot.epoch === minted.epoch;
-    const held = addsIn((isMirror(sibling) ? -1 : 1) * Number(metadata), addsOf(ops));
+    const held = addsIn((isReversal(sibling) ? -1 : 1) * Number(metadata), addsOf(ops));
     if (held === null) wrong(`a sibling of ${metadata} is no sum of distinct adds`);
     for (const add of held ?? []) {
-      if (isMirror(sibling)) {
+      if (isReversal(sibling)) {
         add.deletedMs = Math.min(add.deletedMs, wallMs);
         if (!ops.some(({ kind }) => kind === "delete")) wrong(`nobody has deleted op ${add.id}`);
       }

@@ -20,7 +20,7 @@ export const WATCH_POLL_SCHEDULES = [
     // A and B agree on a write. Their rows arrive when the hub has told the next one, and has forgotten that.
     name: "watch-late-polls",
     owners: OWNERS,
-    world: watchWorld({ limits: { toldKeys: 1 } }),
+    world: watchWorld({ limits: { deliveredKeys: 1 } }),
     play: withReaders(async (stage, watch) => {
       await watch.open();
       const polls = await holdPolls(stage, A, B);

@@ -1,5 +1,5 @@
 /** Sends single HTTP requests to nodes, and hands over the responses in an order that is the same on every runtime. */
-import { CATCH_UP_MAX_MS } from "../../../src/cluster/members/pause-watch.ts";
+import { CATCH_UP_MAX_MS } from "../../../src/cluster/members/pause-detector.ts";
 import { urlOf } from "../client-call.ts";
 import type { KeyState } from "../key-state.ts";
 import type { SimProcess } from "../sim-process.ts";

@@ -2,12 +2,12 @@
 import type { Key } from "../../core/base/key.ts";
 import { Semaphore } from "../../core/base/semaphore.ts";
 import { RecentMap } from "../atomic/recent-map.ts";
-import type { Audience } from "./audience.ts";
 import type { HubParts } from "./hub-parts.ts";
 import { isCovered, isSameState, type KeyState } from "./key-state.ts";
-import { type Parcel, parcelOf } from "./outbox.ts";
+import { type SharedEvent, sharedEvent } from "./outbox.ts";
 import type { NamedKey } from "./pass.ts";
 import { type PolledRow, PolledRows } from "./polled-rows.ts";
+import type { Subscriptions } from "./subscriptions.ts";
 
 /** Enough to hide the round trips between regions, and few enough to leave the peer lanes to requests. */
 const READS_AT_ONCE = 128;
@@ -15,12 +15,12 @@ const READS_AT_ONCE = 128;
 const GATHER_MS = 5;
 
 export interface Listener {
-  /** The audience's `arrivals` once it had arrived. */
+  /** The subscriptions' `arrivals` once it had arrived. */
   readonly arrival: number;
   readonly withValues: boolean;
   readonly isFull: boolean;
-  /** Without a parcel, only the next expiry is news. */
-  tell(parcel: Parcel | null, state: KeyState): void;
+  /** Without an event, only the next expiry is news. */
+  deliver(shared: SharedEvent | null, state: KeyState): void;
   /** It has missed a state. */
   fallBehind(): void;
 }
@@ -30,7 +30,7 @@ interface ReadRequest {
   /** Null for all who watch the key. */
   readonly listener: Listener | null;
   readonly polled: PolledRow | null;
-  readonly done: (isTold: boolean) => void;
+  readonly done: (isDelivered: boolean) => void;
 }
 
 /** What waits for the next read of a key. */
@@ -39,25 +39,25 @@ interface Queue {
   onRequest: (() => void) | null;
 }
 
-export class Teller {
+export class Dispatcher {
   readonly polledRows: PolledRows;
   readonly #hub: HubParts;
-  readonly #audience: Pick<Audience<Listener>, "arrivals" | "of">;
+  readonly #subscriptions: Pick<Subscriptions<Listener>, "arrivals" | "of">;
   readonly #reads = new Semaphore(READS_AT_ONCE);
   /** By the keys that are being read. */
   readonly #queues = new Map<string, Queue>();
   /** With the `step` of the owners under which each read began. */
-  #told: RecentMap<{ readonly state: KeyState; readonly step: number }>;
+  #delivered: RecentMap<{ readonly state: KeyState; readonly step: number }>;
 
-  constructor(hub: HubParts, audience: Pick<Audience<Listener>, "arrivals" | "of">) {
+  constructor(hub: HubParts, subscriptions: Pick<Subscriptions<Listener>, "arrivals" | "of">) {
     this.#hub = hub;
-    this.#audience = audience;
-    this.polledRows = new PolledRows(hub, audience);
-    this.#told = new RecentMap(hub.limits.toldKeys);
+    this.#subscriptions = subscriptions;
+    this.polledRows = new PolledRows(hub, subscriptions);
+    this.#delivered = new RecentMap(hub.limits.deliveredKeys);
   }
 
   /** Resolves when the key's state is queued, for one listener or for all (null). False if the read has failed. */
-  tell(
+  dispatch(
     { key, heads }: NamedKey,
     listener: Listener | null,
     polled: PolledRow | null = null,
@@ -75,7 +75,7 @@ export class Teller {
   }
 
   forget(): void {
-    this.#told = new RecentMap(this.#hub.limits.toldKeys);
+    this.#delivered = new RecentMap(this.#hub.limits.deliveredKeys);
   }
 
   async #serve(key: Key, queue: Queue): Promise<void> {
@@ -88,11 +88,11 @@ export class Teller {
     this.#queues.delete(key.id);
   }
 
-  /** Rule 8: ends the requests for what was told. A watcher that has arrived since gets that from its own pass. */
+  /** Rule 8: ends the requests for what was delivered. A watcher that has arrived since gets that from its own pass. */
   #hasNews(key: Key, queue: Queue): boolean {
-    const told = this.#lastTold(key, this.#hub.owners().step);
+    const last = this.#lastDelivered(key, this.#hub.owners().step);
     for (const request of queue.requests.splice(0)) {
-      const isOld = told !== undefined && request.heads.every((head) => isCovered(told, head));
+      const isOld = last !== undefined && request.heads.every((head) => isCovered(last, head));
       if (request.listener === null && isOld) request.done(true);
       else queue.requests.push(request);
     }
@@ -100,9 +100,9 @@ export class Teller {
   }
 
   /** A state may be lost with its owners. It is news again if a hint or a backup brings it to the next ones. */
-  #lastTold(key: Key, step: number): KeyState | undefined {
-    const told = this.#told.get(key.id);
-    return told?.step === step ? told.state : undefined;
+  #lastDelivered(key: Key, step: number): KeyState | undefined {
+    const last = this.#delivered.get(key.id);
+    return last?.step === step ? last.state : undefined;
   }
 
   #expectsRows(key: Key, { requests }: Queue): boolean {
@@ -125,13 +125,13 @@ export class Teller {
   }
 
   async #fulfil(key: Key, requests: readonly ReadRequest[]): Promise<void> {
-    let isTold = false;
+    let isDelivered = false;
     try {
-      isTold = await this.#read(key, requests);
+      isDelivered = await this.#read(key, requests);
     } catch (error) {
       this.#hub.report(error);
     }
-    for (const { done } of requests) done(isTold);
+    for (const { done } of requests) done(isDelivered);
   }
 
   async #read(key: Key, requests: readonly ReadRequest[]): Promise<boolean> {
@@ -140,10 +140,10 @@ export class Teller {
     const namespace = layout.namespaceById(key.namespace);
     const askers = new Set(requests.flatMap(({ listener }) => listener ?? []));
     const isForAll = requests.some(({ listener }) => listener === null);
-    const listeners = isForAll ? this.#audience.of(key) : [...askers];
+    const listeners = isForAll ? this.#subscriptions.of(key) : [...askers];
     // Widened ranges also name keys that nobody watches.
     if (listeners.length === 0 || namespace === undefined) return true;
-    const { arrivals } = this.#audience;
+    const { arrivals } = this.#subscriptions;
     counts.reads++;
     const state = await sources.confirm({
       key,
@@ -160,19 +160,19 @@ export class Teller {
       return false;
     }
     this.polledRows.noteResult(key);
-    const parcelFor = parcelsOf(key, state);
-    for (const asker of askers) asker.tell(parcelFor(asker), state);
+    const eventFor = sharedEventsOf(key, state);
+    for (const asker of askers) asker.deliver(eventFor(asker), state);
     if (!isForAll) return true;
-    const told = this.#lastTold(key, step);
-    const isRepeat = told !== undefined && isSameState(told, state);
-    this.#told.set(key.id, { state: withoutValue(state), step });
-    for (const listener of this.#audience.of(key)) {
+    const last = this.#lastDelivered(key, step);
+    const isRepeat = last !== undefined && isSameState(last, state);
+    this.#delivered.set(key.id, { state: withoutValue(state), step });
+    for (const listener of this.#subscriptions.of(key)) {
       if (askers.has(listener)) continue;
       // Rule 9: a newcomer may have seen a newer state at another node while this read ran.
       if (listener.arrival > arrivals) listener.fallBehind();
-      else if (isRepeat) listener.tell(null, state);
+      else if (isRepeat) listener.deliver(null, state);
       else if (listener.isFull) this.#overflow(listener);
-      else listener.tell(parcelFor(listener), state);
+      else listener.deliver(eventFor(listener), state);
     }
     return true;
   }
@@ -188,15 +188,15 @@ function rowsOf(requests: readonly ReadRequest[]): (PolledRow | null)[] {
   return requests.map(({ polled }) => polled);
 }
 
-/** All listeners share one of two parcels: with the value, and without. */
-function parcelsOf(key: Key, state: KeyState): (listener: Listener) => Parcel {
-  const parcel = ({ shown, isExpired, revision }: KeyState): Parcel => {
+/** All listeners share one of two events: with the value, and without. */
+function sharedEventsOf(key: Key, state: KeyState): (listener: Listener) => SharedEvent {
+  const eventOf = ({ shown, isExpired, revision }: KeyState): SharedEvent => {
     // A value is held as bytes and in base64.
     const bytes = key.bytes.length + (shown?.metadata.length ?? 0) + (shown?.value?.length ?? 0);
-    return parcelOf({ kind: "key", key: key.text, shown, isExpired, revision }, 2 * bytes);
+    return sharedEvent({ kind: "key", key: key.text, shown, isExpired, revision }, 2 * bytes);
   };
-  const whole = parcel(state);
-  const bare = state.shown?.value ? parcel(withoutValue(state)) : whole;
+  const whole = eventOf(state);
+  const bare = state.shown?.value ? eventOf(withoutValue(state)) : whole;
   return ({ withValues }) => (withValues ? whole : bare);
 }
 

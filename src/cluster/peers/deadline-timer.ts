@@ -4,7 +4,7 @@ import type { Clock, Timer } from "../../env/clock.ts";
  * One timer for many deadlines, which only ever moves earlier. When it fires, the owner checks all deadlines and
  * returns the next. Messages that finish in time, nearly all of them, thus cost no timer.
  */
-export class DeadlineWatch {
+export class DeadlineTimer {
   readonly #clock: Clock;
   readonly #onDue: (nowMs: number) => number;
   #timer: Timer | null = null;
@@ -16,7 +16,7 @@ export class DeadlineWatch {
     this.#onDue = onDue;
   }
 
-  watch(deadlineMs: number, nowMs: number): void {
+  arm(deadlineMs: number, nowMs: number): void {
     if (deadlineMs >= this.#dueMs) return;
     this.#timer?.cancel();
     this.#dueMs = deadlineMs;
@@ -31,6 +31,6 @@ export class DeadlineWatch {
     const nowMs = this.#clock.monotonicMs();
     this.#dueMs = Number.POSITIVE_INFINITY;
     const nextMs = this.#onDue(nowMs);
-    if (nextMs < Number.POSITIVE_INFINITY) this.watch(nextMs, nowMs);
+    if (nextMs < Number.POSITIVE_INFINITY) this.arm(nextMs, nowMs);
   }
 }

@@ -6,7 +6,7 @@ import { QuietRows, TouchedKeys } from "../../core/records/quiet.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { RecordStore, RowName } from "../../storage/contract/record-store.ts";
 
-export class QuietWatch {
+export class QuietTracker {
   readonly #clock: MachineClock;
   readonly #store: RecordStore;
   readonly #hasher: Hasher;
@@ -29,14 +29,14 @@ export class QuietWatch {
     this.#touched = new TouchedKeys(quietMs, TOUCHED_SLOTS, clock.monotonicMs());
     const touch = (name: RowName): void =>
       this.#touched.touch(this.#hashOf(name), clock.monotonicMs());
-    store.watchRows({
+    store.observeRows({
       changed: (key, _before, after) => {
         // An existing row's sequence shows when it changed, so only deletions need recording.
         if (after === null && this.#reaped?.has(key.id) !== true) touch(key);
       },
       lost: touch,
     });
-    store.watchSideRows(touch);
+    store.observeSideRows(touch);
     this.sample();
   }
 

@@ -20,7 +20,7 @@ export interface Group<Member> {
   readonly sinceVersion: number;
 }
 
-export class Audience<Member> {
+export class Subscriptions<Member> {
   /** Both by namespace and text, in the form of `Key.id`. */
   readonly #keys = new Map<string, Group<Member>>();
   readonly #prefixes = new Map<string, Group<Member>>();

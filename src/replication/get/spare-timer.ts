@@ -1,5 +1,5 @@
 import type { NodeId } from "../../core/base/ids.ts";
-import type { Tally } from "../../core/layout/quorum.ts";
+import type { QuorumTally } from "../../core/layout/quorum.ts";
 import type { Timer } from "../../env/clock.ts";
 import type { Needs } from "../replica/context.ts";
 import { fallbackHealth } from "../routing/fallbacks.ts";
@@ -7,7 +7,7 @@ import { fallbackHealth } from "../routing/fallbacks.ts";
 type Deps = Needs<"env" | "isSilent" | "membership" | "usualMs">;
 
 /** Tells a read to ask a spare owner when a peer is slower than usual, as during garbage collection or a slow fsync. */
-export class SpareWatch {
+export class SpareTimer {
   readonly #r: Deps;
   /** The usual latency of the slowest peer that was asked. 0 while none was. */
   #usualMs = 0;
@@ -24,7 +24,7 @@ export class SpareWatch {
   /**
    * Calls `help` at most once, and not before the spare's round-trip time. `unasked`: nearest first, shrinks meanwhile.
    */
-  begin(unasked: readonly NodeId[], tally: Tally, help: (spare: NodeId) => void): void {
+  begin(unasked: readonly NodeId[], tally: QuorumTally, help: (spare: NodeId) => void): void {
     const spare = this.#usualMs === 0 ? undefined : this.#choose(unasked, tally);
     if (spare === undefined) return;
     const afterMs = Math.max(this.#usualMs, this.#r.membership.roundTripMs(spare));
@@ -38,7 +38,7 @@ export class SpareWatch {
   }
 
   /** Only a healthy owner: asking any other would also ask its fallback, although the owners are merely slow. */
-  #choose(unasked: readonly NodeId[], tally: Tally): NodeId | undefined {
+  #choose(unasked: readonly NodeId[], tally: QuorumTally): NodeId | undefined {
     return unasked.find((node) => tally.needs(node) && fallbackHealth(this.#r, node) === "up");
   }
 }

@@ -21,7 +21,7 @@ import {
 import type { RebalanceTracker } from "./tracker.ts";
 import type { RebalanceWorker } from "./work.ts";
 
-export interface RebalanceWatchParts
+export interface RebalanceMonitorParts
   extends Uses<"env" | "channel" | "self" | "layouts" | "members" | "reachability"> {
   readonly worker: RebalanceWorker;
   readonly tracker: RebalanceTracker;
@@ -31,12 +31,12 @@ export interface RebalanceWatchParts
   readonly freeBytes: () => number;
 }
 
-export class RebalanceWatch {
-  readonly #parts: RebalanceWatchParts;
+export class RebalanceMonitor {
+  readonly #parts: RebalanceMonitorParts;
   /** The monotonic time since which each silent member has been silent. */
   readonly #silentSinceMs = new Map<NodeId, number>();
 
-  constructor(parts: RebalanceWatchParts) {
+  constructor(parts: RebalanceMonitorParts) {
     this.#parts = parts;
   }
 

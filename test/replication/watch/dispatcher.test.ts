@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { zeros } from "../../../src/core/base/metrics.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { HeldRow } from "../../../src/replication/watch/confirm-message.ts";
+import { Dispatcher, type Listener } from "../../../src/replication/watch/dispatcher.ts";
 import {
   type HubParts,
   WATCH_COUNTS,
@@ -10,12 +11,11 @@ import {
 import { Owners } from "../../../src/replication/watch/owners.ts";
 import type { PolledRow } from "../../../src/replication/watch/polled-rows.ts";
 import type { WatchSources } from "../../../src/replication/watch/sources.ts";
-import { type Listener, Teller } from "../../../src/replication/watch/teller.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 import { Sources } from "../../support/watch-sources.ts";
 
-/** Nodes 0, 1 and 2 own every key. The teller runs at node 4, for one watcher. */
+/** Nodes 0, 1 and 2 own every key. The dispatcher runs at node 4, for one watcher. */
 function start() {
   const c = new ReplicationCluster(["eu", "eu", "eu", "eu", "eu"], 3);
   const [s, ring] = [new Sources(c), new RebalancingRing(c)];
@@ -42,10 +42,10 @@ function start() {
     arrival: 1,
     withValues: true,
     isFull: false,
-    tell: (parcel, { shown }) => parcel && events.push(shown === null ? "delete" : "put"),
+    deliver: (shared, { shown }) => shared && events.push(shown === null ? "delete" : "put"),
     fallBehind: () => events.push("behind"),
   };
-  const teller = new Teller(hub, { arrivals: 1, of: () => [watcher] });
+  const dispatcher = new Dispatcher(hub, { arrivals: 1, of: () => [watcher] });
   const move = (next: readonly number[]): void => {
     ring.give(next);
     owners = new Owners(ring.layout, owners);
@@ -56,7 +56,7 @@ function start() {
   };
   /** Puts the key, and returns the rows that the polls at nodes 0 and 1 bring. */
   const polledPut = async (): Promise<PolledRow[]> => {
-    const start = teller.polledRows.start();
+    const start = dispatcher.polledRows.start();
     const polls = [0, 1].map(async (of) => {
       const page = await s.ask(4, of, { after: "now", waitMs: 1_000 });
       return { source: c.node(of).id, row: page?.rows[0]?.held as HeldRow, start };
@@ -65,20 +65,20 @@ function start() {
     await c.put(0, "k", "v");
     return c.settle(Promise.all(polls));
   };
-  const tell = (rows: readonly (PolledRow | null)[], asker: Listener | null = null) => {
+  const deliver = (rows: readonly (PolledRow | null)[], asker: Listener | null = null) => {
     const heads = asker === null ? [s.head(0, "k")] : [];
     const named = { key: c.key("k"), heads, sources: [], held: undefined };
-    return c.settle(Promise.all(rows.map((row) => teller.tell(named, asker, row))));
+    return c.settle(Promise.all(rows.map((row) => dispatcher.dispatch(named, asker, row))));
   };
-  return { c, s, events, watcher, move, force, polledPut, tell };
+  return { c, s, events, watcher, move, force, polledPut, deliver };
 }
 
 describe("with the owners out of reach, the polled rows of a majority", () => {
   test("confirm a change", async () => {
-    const { s, events, polledPut, tell } = start();
+    const { s, events, polledPut, deliver } = start();
     const rows = await polledPut();
     s.cut(4);
-    expect([await tell(rows), events]).toEqual([[true, true], ["put"]]);
+    expect([await deliver(rows), events]).toEqual([[true, true], ["put"]]);
   });
 
   for (const [when, next] of [
@@ -87,44 +87,44 @@ describe("with the owners out of reach, the polled rows of a majority", () => {
     ["after a move to as many owners", [3, 0, 1]],
   ] as const) {
     test(`confirm nothing if one is from a replaced database, ${when}`, async () => {
-      const { c, s, events, move, polledPut, tell } = start();
+      const { c, s, events, move, polledPut, deliver } = start();
       const { actor, generation } = c.node(0).replication.actors.own;
       c.node(1).replication.actors.learn(c.node(0).id, { actor, generation: generation + 1 });
       const rows = await polledPut();
       if (next !== null) move(next);
       s.cut(4);
-      expect([await tell(rows), events]).toEqual([[false, false], []]);
+      expect([await deliver(rows), events]).toEqual([[false, false], []]);
     });
   }
 
   test("confirm nothing without a generation for each owner", async () => {
-    const { s, events, polledPut, tell } = start();
+    const { s, events, polledPut, deliver } = start();
     const rows = (await polledPut()).map((one) => ({
       ...one,
       row: { ...one.row, generations: one.row.generations.slice(1) },
     }));
     s.cut(4);
-    expect([await tell(rows), events]).toEqual([[false, false], []]);
+    expect([await deliver(rows), events]).toEqual([[false, false], []]);
   });
 });
 
-// The hub skipped it as already told, although its watchers had since read the key as absent.
-test("a write that was lost with its owners is told again when a copy of it returns", async () => {
-  const { c, events, watcher, move, polledPut, tell } = start();
+// The hub skipped it as already delivered, although its watchers had since read the key as absent.
+test("a write that was lost with its owners is delivered again when a copy of it returns", async () => {
+  const { c, events, watcher, move, polledPut, deliver } = start();
   const rows = await polledPut();
-  await tell(rows);
+  await deliver(rows);
   move([3]);
-  await tell([null], watcher);
+  await deliver([null], watcher);
   c.node(3).store.write(c.key("k"), rows[0]?.row.record as CausalRecord, null);
-  await tell([null]);
-  await tell([null]);
+  await deliver([null]);
+  await deliver([null]);
   expect(events).toEqual(["put", "delete", "put"]);
 });
 
-test("a read that a forced layout overtakes tells nothing", async () => {
-  const { c, events, force, tell } = start();
+test("a read that a forced layout overtakes delivers nothing", async () => {
+  const { c, events, force, deliver } = start();
   await c.put(0, "k", "v");
   c.clock.after(0, force);
-  expect([await tell([null]), events]).toEqual([[false], []]);
-  expect([await tell([null]), events]).toEqual([[true], ["put"]]);
+  expect([await deliver([null]), events]).toEqual([[false], []]);
+  expect([await deliver([null]), events]).toEqual([[true], ["put"]]);
 });

@@ -6,7 +6,7 @@ import { sleep } from "../../env/worker.ts";
 const WAIT_STEP_MS = 5_000;
 
 /** Rate limiter for a background worker. The worker reports its usage afterwards and waits before it does more. */
-export class Pace {
+export class Throttle {
   readonly #clock: Clock;
   readonly #isLifted: () => boolean;
   #perSecond: number;

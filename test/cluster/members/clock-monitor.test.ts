@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ClockWatch } from "../../../src/cluster/members/clock-watch.ts";
+import { ClockMonitor } from "../../../src/cluster/members/clock-monitor.ts";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
 
 const [A, B, C, D] = ["a", "b", "c", "d"].map((digit) => parseNodeId(digit.repeat(32))) as [
@@ -16,11 +16,11 @@ class Watched {
   monotonicMs = 500;
   isAlone = false;
   readonly said: string[] = [];
-  readonly watch: ClockWatch;
+  readonly watch: ClockMonitor;
 
   constructor() {
     const say = (event: string): void => void this.said.push(event);
-    this.watch = new ClockWatch(
+    this.watch = new ClockMonitor(
       {
         clock: {
           wallMs: () => this.wallMs,

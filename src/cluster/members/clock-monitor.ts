@@ -33,7 +33,7 @@ interface Sample {
   readonly ownAtZeroMs: number;
 }
 
-export class ClockWatch implements ClockGuard {
+export class ClockMonitor implements ClockGuard {
   /** Stamps that were too far ahead to be followed. */
   futureStamps = 0;
   #futureStampLoggedMs = Number.NEGATIVE_INFINITY;

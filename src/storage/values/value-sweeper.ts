@@ -35,7 +35,7 @@ interface Suspect {
  * the process can die at any time. Instead, any operation that may have dropped the last reference submits the file for
  * a check. After an unclean stop, all files are checked.
  */
-export class Sweeper implements Worker {
+export class ValueSweeper implements Worker {
   readonly name = "sweep-values";
   readonly #files: ValueFiles;
   readonly #hasher: Hasher;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { PauseWatch } from "../../../src/cluster/members/pause-watch.ts";
+import { PauseDetector } from "../../../src/cluster/members/pause-detector.ts";
 import type { MachineClock } from "../../../src/env/clock.ts";
 
 /** A watch in a process that paused for this long between two steps. Its peers have not responded yet. */
@@ -11,7 +11,9 @@ async function after(pauseMs: number): Promise<{ asks: boolean; isBehind: boolea
     after: () => ({ cancel: () => undefined }),
   } as unknown as MachineClock;
   const answered = Promise.withResolvers<void>();
-  const watch = new PauseWatch(clock, () => (nowMs === 0 ? Promise.resolve() : answered.promise));
+  const watch = new PauseDetector(clock, () =>
+    nowMs === 0 ? Promise.resolve() : answered.promise,
+  );
   const restMs = await watch.step();
   await watch.catchingUp();
   expect(watch.isBehind).toBe(false);

@@ -21,7 +21,7 @@ const LONG_PAUSE_MS = 1_000;
  * served. A namespace may have been deleted and recreated, and writes under its old id would be lost. The time before
  * startup counts as a pause.
  */
-export class PauseWatch implements Worker {
+export class PauseDetector implements Worker {
   readonly name = "pauses";
   readonly #clock: Clock;
   readonly #refresh: (all: boolean) => Promise<void>;
