@@ -1,10 +1,10 @@
 /** Writes the directory of a cluster backup, and the state that lets an unfinished one resume. */
 import { z } from "zod";
 import { concatBytes } from "../../core/base/bytes.ts";
-import { beginsAsWritten, readState } from "../bulk/resume.ts";
+import { beginsAsWritten, readState, SummedWriter } from "../bulk/resume.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import { isoTime } from "../kit/output.ts";
-import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
+import type { Platform, Sha256 } from "../kit/platform.ts";
 import {
   BACKUP_VERSION,
   BACKUP_VERSION_WITH_KINDS,
@@ -51,8 +51,7 @@ export class BackupOutput {
   readonly state: State;
   readonly #platform: Platform;
   readonly #directory: string;
-  readonly #writer: FileWriter;
-  readonly #sum: Sha256;
+  readonly #writer: SummedWriter;
 
   /**
    * Begins a backup. An unfinished one of the same cluster is continued with `resumes`, and otherwise replaced: its
@@ -89,30 +88,21 @@ export class BackupOutput {
     // The state comes first, because records without one cannot be resumed.
     await writeJson(platform, `${directory}/${STATE_FILE}`, state);
     const writer = await platform.files.openWrite(records, state.bytes, SECRET);
-    return new BackupOutput(platform, directory, state, { writer, sum });
+    return new BackupOutput(platform, directory, state, new SummedWriter(writer, state.bytes, sum));
   }
 
-  constructor(
-    platform: Platform,
-    directory: string,
-    state: State,
-    records: { writer: FileWriter; sum: Sha256 },
-  ) {
+  constructor(platform: Platform, directory: string, state: State, writer: SummedWriter) {
     this.state = state;
     this.#platform = platform;
     this.#directory = directory;
-    this.#writer = records.writer;
-    this.#sum = records.sum;
+    this.#writer = writer;
   }
 
   /** Leaves out the namespaces that were created after the start. */
   async add(page: Page, gaps: readonly string[]): Promise<void> {
     const { state } = this;
     const entries = page.entries.filter(({ namespace }) => state.totals[namespace] !== undefined);
-    const bytes = concatBytes(...entries.map((entry) => entry.bytes));
-    await this.#writer.write(bytes);
-    this.#sum.update(bytes);
-    state.bytes += bytes.length;
+    await this.#writer.write(concatBytes(...entries.map((entry) => entry.bytes)));
     for (const { namespace, valueBytes } of entries) {
       const { keys = 0, bytes: before = 0 } = state.totals[namespace] ?? {};
       state.totals[namespace] = { keys: keys + 1, bytes: before + valueBytes };
@@ -129,7 +119,7 @@ export class BackupOutput {
 
   async checkpoint(): Promise<void> {
     await this.#writer.sync();
-    this.state.sum = this.#sum.hex();
+    Object.assign(this.state, this.#writer.written());
     await writeJson(this.#platform, `${this.#directory}/${STATE_FILE}`, this.state);
   }
 

@@ -2,11 +2,11 @@
 import { z } from "zod";
 import { CliError, usageError } from "../kit/errors.ts";
 import { counted, isoTime } from "../kit/output.ts";
-import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
+import type { Platform, Sha256 } from "../kit/platform.ts";
 import type { BulkFormat } from "./bulk-item.ts";
 import { type BulkTarget, differenceOf } from "./bulk-target.ts";
 import type { ExportPosition } from "./export-run.ts";
-import { beginsAsWritten, readState } from "./resume.ts";
+import { beginsAsWritten, readState, SummedWriter } from "./resume.ts";
 
 /** After a longer pause, the next run is likely a scheduled one that expects current data. */
 const PAUSE_MAX_MS = 3_600_000;
@@ -48,10 +48,9 @@ interface ExportIdentity {
 export interface ExportOutput {
   /** The position at which the output was opened. */
   readonly start: ExportPosition;
-  readonly sum: Sha256;
   readonly resumeHint: string;
-  /** Total length, including resumed output. */
-  bytes(): number;
+  /** Includes resumed output. */
+  readonly written: SummedWriter["written"];
   write(text: string): Promise<void>;
   /** Records that everything up to `position` is written, so that a later export can resume there. */
   remember(position: ExportPosition): Promise<void>;
@@ -61,10 +60,10 @@ export interface ExportOutput {
 }
 
 export function openStdout(platform: Platform): ExportOutput {
-  return createOutput({ lastKey: undefined, items: 0, leftOut: 0 }, 0, platform.sha256(), {
-    write: platform.stdout.write,
-    close: () => Promise.resolve(),
-  });
+  const nothing = (): Promise<void> => Promise.resolve();
+  const stdout = { write: platform.stdout.write, sync: nothing, close: nothing };
+  const start = { lastKey: undefined, items: 0, leftOut: 0 };
+  return createOutput(start, new SummedWriter(stdout, 0, platform.sha256()));
 }
 
 /**
@@ -92,25 +91,21 @@ export async function openOutput(
   const identity = { ...target, ...options };
   if (found !== undefined) refuseOther(statePath, found, identity);
   const { state, sum } = await takeOver(platform, file, found, resumesAnyAge);
-  const writer = await platform.files.openWrite(file, state?.bytes ?? 0);
+  const bytes = state?.bytes ?? 0;
+  const writer = new SummedWriter(await platform.files.openWrite(file, bytes), bytes, sum);
   const start = { lastKey: state?.lastKey, items: state?.items ?? 0, leftOut: state?.leftOut ?? 0 };
-  const output = createOutput(start, state?.bytes ?? 0, sum, writer);
   return {
-    ...output,
+    ...createOutput(start, writer),
     resumeHint: "; run the same command to resume",
     remember: async ({ lastKey, items, leftOut }) => {
       const position = { lastKey, items, ...(leftOut === 0 ? {} : { leftOut }) };
-      const written = {
-        bytes: output.bytes(),
-        sum: sum.hex(),
-        savedAtMs: Math.floor(platform.clock.wallMs()),
-      };
       const next: State = {
         gyre: "export state",
         version: 3,
         ...identity,
         ...position,
-        ...written,
+        ...writer.written(),
+        savedAtMs: Math.floor(platform.clock.wallMs()),
       };
       await platform.files.writeText(statePath, `${JSON.stringify(next)}\n`);
     },
@@ -146,25 +141,14 @@ async function takeOver(
   return { state: found, sum };
 }
 
-function createOutput(
-  start: ExportPosition,
-  startBytes: number,
-  sum: Sha256,
-  writer: Omit<FileWriter, "sync">,
-): ExportOutput {
-  let bytes = startBytes;
+function createOutput(start: ExportPosition, writer: SummedWriter): ExportOutput {
   const encoder = new TextEncoder();
   return {
     start,
-    sum,
     resumeHint: "",
-    bytes: () => bytes,
+    written: () => writer.written(),
     write: async (text) => {
-      if (text === "") return;
-      const encoded = encoder.encode(text);
-      await writer.write(encoded);
-      sum.update(encoded);
-      bytes += encoded.length;
+      if (text !== "") await writer.write(encoder.encode(text));
     },
     remember: () => Promise.resolve(),
     close: () => writer.close(),

@@ -83,7 +83,7 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
     format === "wrangler" ? new WranglerFormat(() => platform.clock.wallMs()) : NDJSON;
   let end: Awaited<ReturnType<typeof runExport>>;
   try {
-    if (output.bytes() === 0) {
+    if (output.written().bytes === 0) {
       // Save the state before the first byte: a non-empty file without state cannot be resumed.
       await output.remember(output.start);
       await output.write(opening(format));
@@ -112,16 +112,17 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
   await progress.end(`${end.items} keys`);
   if (!end.complete) throw new CliError(`Stopped after ${end.items} keys${output.resumeHint}`);
   await output.finish();
+  const { bytes, sum } = output.written();
   const seconds = (platform.clock.monotonicMs() - startedMs) / 1000;
   await summarize({ ...platform, stdout: ignoringClosedPipe(platform.stdout) }, flags, {
     format,
     items: end.items,
     leftOut: end.leftOut,
-    bytes: output.bytes(),
-    sha256: output.sum.hex(),
+    bytes,
+    sha256: sum,
     seconds,
   });
-  const warning = itemFormat.warning(output.bytes());
+  const warning = itemFormat.warning(bytes);
   if (warning !== null) await platform.stderr.write(`${warning}\n`);
   return end.leftOut === 0 ? EXIT.done : EXIT.failed;
 }

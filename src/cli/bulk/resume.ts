@@ -2,7 +2,7 @@
 import type { z } from "zod";
 import type { Backoff } from "../kit/backoff.ts";
 import { CliError } from "../kit/errors.ts";
-import type { Platform, Sha256 } from "../kit/platform.ts";
+import type { FileWriter, Platform, Sha256 } from "../kit/platform.ts";
 import { ValueChangedError } from "../kit/value-parts.ts";
 import { isRetryable } from "./bulk-target.ts";
 
@@ -35,6 +35,38 @@ export async function readState<T>(
     return schema.parse(JSON.parse(text));
   } catch (error) {
     throw new CliError(`Cannot parse ${path}; ${advice}`, { cause: error });
+  }
+}
+
+/** Appends to a file, and keeps the length and the checksum that its state file records. */
+export class SummedWriter {
+  readonly #writer: FileWriter;
+  readonly #sum: Sha256;
+  #bytes: number;
+
+  /** `sum` covers the `bytes` that the file already holds. */
+  constructor(writer: FileWriter, bytes: number, sum: Sha256) {
+    this.#writer = writer;
+    this.#bytes = bytes;
+    this.#sum = sum;
+  }
+
+  async write(bytes: Uint8Array): Promise<void> {
+    await this.#writer.write(bytes);
+    this.#sum.update(bytes);
+    this.#bytes += bytes.length;
+  }
+
+  written(): { readonly bytes: number; readonly sum: string } {
+    return { bytes: this.#bytes, sum: this.#sum.hex() };
+  }
+
+  sync(): Promise<void> {
+    return this.#writer.sync();
+  }
+
+  close(): Promise<void> {
+    return this.#writer.close();
   }
 }
 
