@@ -6,10 +6,13 @@ import { type ParsedArgs, refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, namespaceOf, parseCount } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
+import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { jsonLine, textLine } from "./watch-lines.ts";
 import { WatchNotes } from "./watch-notes.ts";
-import { damagedFile, isRefusedPosition, readPosition } from "./watch-resume.ts";
+
+/** The id of a `sync`, as `--resume` keeps it: base64url that fits a header. Only a node can check the rest. */
+const ID_FORM = /^[\w-]{1,10000}$/;
 
 const ARGS = {
   key: { type: "positional", required: false, description: "The key (default: all keys)" },
@@ -136,4 +139,23 @@ function explain(error: unknown, { resume }: Args): unknown {
     !error.code.startsWith("http_") &&
     new URL(error.endpoint).pathname === "/";
   return isOldNode ? new CliError(error.message, { cause: error }) : error;
+}
+
+/** Undefined if there is no file yet. @throws CliError (usage), because starting over would hide missed changes. */
+async function readPosition(platform: Platform, path: string): Promise<string | undefined> {
+  await checkPath(platform, "--resume", path);
+  const id = (await platform.files.readText(path))?.trim();
+  if (id === undefined || ID_FORM.test(id)) return id;
+  throw damagedFile(path);
+}
+
+function isRefusedPosition(error: unknown): boolean {
+  return error instanceof GyreError && error.status === 400 && error.message.includes("event id");
+}
+
+function damagedFile(path: string, cause?: unknown): CliError {
+  return usageError(
+    `Cannot resume from ${path}: it is damaged, or \`gyre watch\` did not write it. To start over, delete it or name a new file`,
+    cause,
+  );
 }

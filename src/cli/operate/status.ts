@@ -1,5 +1,6 @@
 import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/request.ts";
+import { shardListText } from "../../core/layout/shard-list.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS, urlsOf } from "../kit/connection.ts";
@@ -7,9 +8,9 @@ import { CliError, EXIT } from "../kit/errors.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { ClusterView, NamespaceView, NodeView } from "../kit/views.ts";
-import { restoreLines } from "./gaps.ts";
 import { policyText } from "./namespace-settings.ts";
 
+type RestoreView = Api<"Cluster">["restore"];
 /** These two cover only the responding node. */
 type ReapingView = Api<"Cluster">["reaping"];
 type AntiEntropyView = Api<"Cluster">["antiEntropy"];
@@ -170,4 +171,24 @@ function policyNote(namespace: NamespaceView): string {
 function compare(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
+}
+
+/** The gaps of a restored cluster (docs/operations/backup.md). Empty in normal operation. */
+export function restoreLines({ state, waitsFor, gaps, namespaces }: RestoreView): string[] {
+  const lines: string[] = [];
+  if (state === "checking") {
+    const nodes = waitsFor.map((id) => id.slice(0, 8)).join(", ");
+    lines.push(
+      `Restore: comparing the nodes' backups${nodes === "" ? "" : `, waiting for ${nodes}`}. ` +
+        "Give up a member that has no backup with `gyre cluster force NODE`",
+    );
+  }
+  if (gaps.count > 0) {
+    lines.push(
+      `Restore INCOMPLETE: no backup holds ${counted(gaps.count, "shard")} (policy/partitions): ${shardListText(gaps)}`,
+      `  Reads of their keys fail, in the namespaces: ${namespaces.join(", ")}`,
+      "  Restore from other backups, or continue without that data: `gyre cluster accept-gaps`",
+    );
+  }
+  return lines;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { restoreLines } from "../../../src/cli/operate/gaps.ts";
+import { restoreLines } from "../../../src/cli/operate/status.ts";
 
 const NORMAL = {
   state: "complete",
