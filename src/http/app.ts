@@ -3,13 +3,16 @@
  * cost more than the rest of a get. Cloudflare's protocols have their own routing and errors. Hono routes all other
  * requests, also by raw path.
  */
+
 import { Hono } from "hono";
 import { TrieRouter } from "hono/router/trie-router";
 import { bytesToHex } from "../core/base/bytes.ts";
 import { UPLOADS_BYTES_MAX } from "../core/base/limits.ts";
 import type { Logger } from "../env/logger.ts";
 import type { Worker } from "../env/worker.ts";
-import type { Operation } from "../service/metrics.ts";
+import type { OperationLabel } from "../service/metrics.ts";
+import { adminOperation } from "../service/operation.ts";
+import type { Service } from "../service/service.ts";
 import { Auth } from "./auth/auth.ts";
 import { parseCorsOrigin } from "./auth/cors-origins.ts";
 import { maskedLogger } from "./auth/masked-logger.ts";
@@ -41,15 +44,15 @@ import { acceptGapsRoute } from "./routes/accept-gaps-route.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
 import { batchRoute } from "./routes/batch-routes.ts";
 import { clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
-import { ClusterRoutes } from "./routes/cluster-routes.ts";
-import type { HttpParts } from "./routes/http-parts.ts";
+import { ClusterRoutes, explainRoute } from "./routes/cluster-routes.ts";
+import type { HttpParts, KeyParts } from "./routes/http-parts.ts";
 import { KvRoutes } from "./routes/kv-routes.ts";
 import { listRoute } from "./routes/list-routes.ts";
 import { NamespaceRoutes } from "./routes/namespace-routes.ts";
 import { OpsRoutes } from "./routes/ops-routes.ts";
 import { quarantineRoute } from "./routes/quarantine-route.ts";
 import { RebalanceRoutes } from "./routes/rebalance-routes.ts";
-import type { Route } from "./routes/route.ts";
+import type { KeyRoute, OpenRoute, Route } from "./routes/route.ts";
 import { TokenRoutes } from "./routes/token-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
 
@@ -78,18 +81,8 @@ export function createApp(given: HttpDeps): HttpApp {
   const openRequest = createRequestOpener(deps, backlog);
   const routes = [
     ...kv.routes(),
-    listRoute(parts),
-    watchRoute(parts),
-    batchRoute(parts),
-    ...new NamespaceRoutes(parts).routes(),
-    ...new ClusterRoutes(parts).routes(),
-    ...new RebalanceRoutes(parts).routes(),
-    ...new OpsRoutes(parts).routes(),
-    backupRoute(parts),
-    ...clusterBackupRoutes(parts),
-    quarantineRoute(parts),
-    acceptGapsRoute(parts),
-    ...new TokenRoutes(parts).routes(),
+    ...otherKeyRoutes(parts),
+    ...nodeRoutes(parts).map((route) => entered(route, deps.service)),
   ];
   const hono = createRouter(routes, auth, parts.deps.config.peerUrl);
 
@@ -111,15 +104,53 @@ export function createApp(given: HttpDeps): HttpApp {
   return { fetch, routes: [...routes, ...cloudflareRoutes(parts)], worker: backlog };
 }
 
+function otherKeyRoutes(parts: KeyParts): readonly KeyRoute[] {
+  return [listRoute(parts), watchRoute(parts), batchRoute(parts), explainRoute(parts)];
+}
+
+/** Administration, and the routes that need no token. */
+function nodeRoutes(parts: HttpParts): readonly Route[] {
+  return [
+    ...new NamespaceRoutes(parts).routes(),
+    ...new ClusterRoutes(parts).routes(),
+    ...new RebalanceRoutes(parts).routes(),
+    ...new OpsRoutes(parts).routes(),
+    backupRoute(parts),
+    ...clusterBackupRoutes(parts),
+    quarantineRoute(parts),
+    acceptGapsRoute(parts),
+    ...new TokenRoutes(parts).routes(),
+  ];
+}
+
+/** A route whose handler reaches the service's entry by itself, or has no need to. */
+type ServedRoute = OpenRoute | KeyRoute;
+
+/** Makes each request of an administrative route one operation of the service. */
+function entered(route: Route, service: Service): ServedRoute {
+  if (route.access === "none") return route;
+  const action = `${route.method} ${route.path}`;
+  const namespaceAt = route.path.indexOf("{ns}");
+  const handler: KeyRoute["handler"] = (req, permit) => {
+    const namespace = namespaceAt === -1 ? null : (req.path.slice(namespaceAt).split("/")[0] ?? "");
+    const operation = adminOperation(permit, action, namespace);
+    return service.compound(operation, (steps) => route.handler(req, permit, steps));
+  };
+  return { ...route, handler };
+}
+
 /** Requests that match no route count too, under the operation that they were meant for. */
-function routedOperation(path: string): Operation {
+function routedOperation(path: string): OperationLabel {
   if (path.startsWith(KEYS_PREFIX)) return "list";
   if (path.startsWith(WATCH_PREFIX)) return "watch";
   return path.startsWith(BATCH_PREFIX) ? "batch" : "other";
 }
 
 /** Authenticates and authorizes a request before its handler runs. */
-function guarded(route: Route, auth: Auth): (req: HttpRequest) => Response | Promise<Response> {
+function guarded(
+  route: ServedRoute,
+  auth: Auth,
+): (req: HttpRequest) => Response | Promise<Response> {
   if (route.access === "none") return route.handler;
   const { access, handler } = route;
   return (req) => {
@@ -129,7 +160,7 @@ function guarded(route: Route, auth: Auth): (req: HttpRequest) => Response | Pro
   };
 }
 
-function createRouter(routes: readonly Route[], auth: Auth, peerUrl = ""): Hono<Bindings> {
+function createRouter(routes: readonly ServedRoute[], auth: Auth, peerUrl = ""): Hono<Bindings> {
   // Hono's default router would compile its regular expressions on the first request after every start.
   const hono = new Hono<Bindings>({
     router: new TrieRouter(),

@@ -7,9 +7,10 @@ import type { Session } from "../core/records/session.ts";
 import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
 import type { ServiceParts } from "./deps.ts";
+import type { Running } from "./entry.ts";
 import type {
   Arrival,
-  BatchOperation,
+  BatchItemInput,
   ChangeFields,
   NamespaceInput,
   Options,
@@ -17,6 +18,7 @@ import type {
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
 import { refuseIfLate } from "./late-writes.ts";
+import type { KeyOperation } from "./operation.ts";
 import {
   type Changed,
   changeOutcome,
@@ -26,7 +28,6 @@ import {
   writeOutcome,
 } from "./outcomes.ts";
 import { Pace } from "./pace.ts";
-import { allowKey, demandNamespace } from "./permissions.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
   findNamespace,
@@ -54,7 +55,7 @@ export interface BatchSource<Result> extends Arrival {
   /** Each operation that starts in time gets a whole timeout, for a caller that waits longer than one batch. */
   readonly mayEndLate?: true;
   /** Receives all operations, and reports the size of the request. The interface limits both. */
-  receive(): Promise<{ readonly operations: readonly BatchOperation[]; readonly bytes: number }>;
+  receive(): Promise<{ readonly operations: readonly BatchItemInput[]; readonly bytes: number }>;
   /** How many bytes of the response a value of this length takes. */
   valueCost(bytes: number): number;
   /** Called as each operation ends, so that values can be opened in time and records are not kept in memory. */
@@ -76,6 +77,7 @@ const READ_BYTES_GUESS = 2048;
 const RESULT_OVERHEAD_BYTES = 512;
 
 interface Batch<Result> {
+  readonly parent: Running;
   readonly permit: Permit;
   readonly source: BatchSource<Result>;
   readonly view: NamespaceView;
@@ -87,13 +89,13 @@ interface Batch<Result> {
   readonly deadlineMs: number;
 }
 
-/** @throws Refusal when the batch as a whole is refused. */
+/** Each item passes the entry as a part of `parent`. @throws Refusal when the batch as a whole is refused. */
 export async function runBatch<Result>(
   parts: ServiceParts,
+  parent: Running,
   permit: Permit,
   input: BatchInput<Result>,
 ): Promise<BatchDone<Result>> {
-  demandNamespace(permit, input.namespace, ["read", "write"]);
   const session = sessionOf(parts, input);
   const source = input.open();
   const view = await findNamespace(parts, input.namespace);
@@ -104,13 +106,14 @@ export async function runBatch<Result>(
   const timeoutMs =
     bytes > LARGE_VALUE_BYTES ? timeoutForBytesMs(requestTimeoutMs, bytes) : requestTimeoutMs;
   const deadlineMs = env.clock.monotonicMs() + timeoutMs;
-  const run = new BatchRun(parts, { permit, source, view, reads, writes, session, deadlineMs });
+  const batch = { parent, permit, source, view, reads, writes, session, deadlineMs };
+  const run = new BatchRun(parts, batch);
   if (view.entry.kind === undefined) refuseDuplicates(operations);
   return await run.run(operations);
 }
 
 /** In a plain namespace all operations run concurrently, so two on one key would have no defined order. */
-function refuseDuplicates(operations: readonly BatchOperation[]): void {
+function refuseDuplicates(operations: readonly BatchItemInput[]): void {
   const seen = new Map<string | null, number>();
   operations.forEach(({ key }, index) => {
     const earlier = seen.get(key);
@@ -143,13 +146,13 @@ class BatchRun<Result> {
     this.#session = batch.session;
   }
 
-  async run(operations: readonly BatchOperation[]): Promise<BatchDone<Result>> {
+  async run(operations: readonly BatchItemInput[]): Promise<BatchDone<Result>> {
     const results = new Array<Result>(operations.length);
     const startNow = async (index: number): Promise<void> => {
-      results[index] = await this.#execute(operations[index] as BatchOperation);
+      results[index] = await this.#execute(operations[index] as BatchItemInput);
     };
     const startInOrder = (index: number): Promise<void> => {
-      const { key } = operations[index] as BatchOperation;
+      const { key } = operations[index] as BatchItemInput;
       const ended = this.#lastOfKey.get(key)?.then(() => startNow(index)) ?? startNow(index);
       this.#lastOfKey.set(key, ended);
       return ended;
@@ -162,7 +165,7 @@ class BatchRun<Result> {
       await this.#parts.store.inSlices({
         count: operations.length,
         timeoutMs: START_SHARE * Math.max(0, deadlineMs - this.#parts.env.clock.monotonicMs()),
-        bytesOf: (index) => this.#bytesOf(operations[index] as BatchOperation),
+        bytesOf: (index) => this.#bytesOf(operations[index] as BatchItemInput),
         start,
         skip: (index) => {
           skipped ??= source.render(notStarted());
@@ -181,43 +184,49 @@ class BatchRun<Result> {
   }
 
   /** An operation without a value is taken to return as much as the gets of this batch have so far. */
-  #bytesOf({ valueBytes = 0 }: BatchOperation): number {
+  #bytesOf({ valueBytes = 0 }: BatchItemInput): number {
     if (valueBytes > 0) return valueBytes;
     return this.#reads === 0 ? READ_BYTES_GUESS : Math.ceil(this.#responseBytes / this.#reads);
   }
 
-  async #execute(operation: BatchOperation): Promise<Result> {
-    const { permit, view, session, source } = this.#batch;
-    let intake: ValueIntake | null = null;
+  async #execute(item: BatchItemInput): Promise<Result> {
+    const { parent, permit, view, source } = this.#batch;
     try {
-      const { kind, key } = operation;
+      const { kind, key } = item;
       if (key === null) throw invalid('Cannot read "key": want a string');
-      const allowed = allowKey(permit, kind === "get" ? "read" : "write", view.entry.name, key);
-      if (this.#unsettledKeys.has(key)) throw notAfterUnsettled();
-      // An operation on a counter must see the earlier ones on its key.
-      const seen = view.entry.kind === undefined ? session : this.#session;
-      const target = keyTarget(this.#parts, view, allowed, seen);
-      if (kind === "get") return await this.#get(target);
-      if (kind !== "put" && kind !== "delete") {
-        return await this.#change(target, operation as ChangeFields);
-      }
-      checkWrite(view, kind, operation);
-      if (kind === "delete") return await this.#write(target, operation, null);
-      const needsDigest =
-        (operation.idempotencyKey ?? null) !== null || hasWriteId(view, operation);
-      intake = new ValueIntake(this.#parts, target.key, valueBytesMaxOf(view), needsDigest);
-      const { value = [] } = operation;
-      const received =
-        value instanceof Uint8Array ? intake.whole(value) : await this.#receive(intake, value);
-      return await this.#write(target, operation, received);
+      const operation = { kind, permit, namespace: view.entry.name, key };
+      const done = this.#parts.entry.run(operation, parent, (running) =>
+        this.#start(running, item),
+      );
+      return done instanceof Refusal ? source.render(done) : await done;
     } catch (error) {
       const refusal = refusalOf(error);
       if (refusal !== null) return source.render(refusal);
       this.#parts.env.logger.error("batch-item-failed", { error: hideTokens(String(error)) });
       return source.render(new Refusal("internal", "The node hit a bug and logged it"));
-    } finally {
-      intake?.close();
     }
+  }
+
+  /** @throws Refusal */
+  #start(running: Running<KeyOperation>, item: BatchItemInput): Promise<Result> {
+    const { view, session } = this.#batch;
+    const { kind, key } = running.operation;
+    if (this.#unsettledKeys.has(key)) throw notAfterUnsettled();
+    // An operation on a counter must see the earlier ones on its key.
+    const seen = view.entry.kind === undefined ? session : this.#session;
+    const target = keyTarget(this.#parts, view, running, seen);
+    if (kind === "get") return this.#get(target);
+    if (kind !== "put" && kind !== "delete") return this.#change(target, item as ChangeFields);
+    checkWrite(view, kind, item);
+    if (kind === "delete") return this.#write(target, item, null);
+    const needsDigest = (item.idempotencyKey ?? null) !== null || hasWriteId(view, item);
+    const intake = running.hold(
+      new ValueIntake(this.#parts, target.key, valueBytesMaxOf(view), needsDigest),
+    );
+    const { value = [] } = item;
+    const received =
+      value instanceof Uint8Array ? intake.whole(value) : this.#receive(intake, value);
+    return this.#write(target, item, received);
   }
 
   async #get(target: KeyTarget): Promise<Result> {
@@ -250,12 +259,13 @@ class BatchRun<Result> {
     return await intake.end();
   }
 
-  /** `received` is null for a delete. */
+  /** `value` is null for a delete. */
   async #write(
     target: KeyTarget,
     fields: ValueFields,
-    received: ReceivedValue | null,
+    value: ReceivedValue | Promise<ReceivedValue> | null,
   ): Promise<Result> {
+    const received = value instanceof Promise ? await value : value;
     const parts = this.#parts;
     const head = keyRequest(target, this.#batch.writes, this.#timeLeftMs(), this.#isBulk);
     const context = contextOf(parts, target, fields);

@@ -1,10 +1,12 @@
 /** Everything of the node that the service may use. */
+
 import type { Membership } from "../cluster/members/membership.ts";
 import type { NamespaceSettingsStore } from "../cluster/settings/namespace-settings.ts";
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
 import type { Watches } from "../replication/watch/events.ts";
+import type { Entry } from "./entry.ts";
 import type { ResentAdds } from "./resent-adds.ts";
 import type { Sealer, TokenKeys } from "./sealer.ts";
 import type { StaleCache } from "./stale-cache.ts";
@@ -31,6 +33,7 @@ export interface ServiceDeps {
 }
 
 export interface ServiceParts extends ServiceDeps {
+  readonly entry: Entry;
   readonly sealer: Sealer;
   readonly staleCache: Pick<StaleCache, "get" | "evict">;
   readonly resentAdds: Pick<ResentAdds, "change">;

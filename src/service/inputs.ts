@@ -65,6 +65,11 @@ export interface DeleteInput extends KeyInput, WriteFields {}
 export interface PutInput extends KeyInput, ValueFields {
   /** The value's length, if it is known in advance. */
   readonly announcedBytes?: number;
+  /**
+   * For a request whose fields may follow its value: receives all of it, before any field of the write is read.
+   * `bytesMax` is the namespace's limit for a value.
+   */
+  buffer?(bytesMax: number): Promise<void>;
   /** Feeds the value into the intake. */
   receive(intake: ValueIntake): ReceivedValue | Promise<ReceivedValue>;
 }
@@ -97,6 +102,11 @@ export interface ListInput extends NamespaceInput {
   readonly consistency?: ConsistencyLevel | null;
   readonly conflict?: ConflictPolicy | null;
   readonly cursor?: string | null;
+  /**
+   * A page is short where many keys were deleted. This says whether to keep filling one that has `keys` keys so far,
+   * and would continue at `cursor`.
+   */
+  wantsMore?(keys: number, cursor: string): boolean;
 }
 
 export interface WatchInput {
@@ -116,7 +126,7 @@ export interface WatchInput {
   readonly startedMs: number;
 }
 
-export interface BatchOperation extends ValueFields, Omit<ChangeFields, "kind"> {
+export interface BatchItemInput extends ValueFields, Omit<ChangeFields, "kind"> {
   readonly kind: "get" | "put" | "delete" | ChangeFields["kind"];
   /** Null if the client gave none. Must not throw. */
   readonly key: string | null;

@@ -1,14 +1,15 @@
 /** Lists one page of keys in byte order. */
-import { mayList, type Permit } from "../core/access/permit.ts";
+import type { Permit } from "../core/access/permit.ts";
 import { compareBytes, utf8Encode } from "../core/base/bytes.ts";
 import { successorOfPrefix } from "../core/base/key-range.ts";
 import { isKeyTooLong } from "../core/base/key-rules.ts";
 import { KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../core/base/limits.ts";
 import type { ListedKey } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./deps.ts";
+import type { Running } from "./entry.ts";
 import { visibleKey } from "./hidden-totals.ts";
 import type { ListInput } from "./inputs.ts";
-import { forbidden } from "./permissions.ts";
+import type { ListOperation } from "./operation.ts";
 import { invalid, refusalOfFailure } from "./refusal.ts";
 import type { CursorRange } from "./sealer.ts";
 import { checkAtomicConsistency, checkCount, findNamespace, sessionOf } from "./targets.ts";
@@ -25,17 +26,17 @@ type Bounds = Pick<CursorRange, "start" | "end">;
 const FIRST = new Uint8Array(0);
 
 /** @throws Refusal */
+export function listOperation(permit: Permit, input: ListInput): ListOperation {
+  return { kind: "list", permit, namespace: input.namespace, key: null, ...boundsOf(input) };
+}
+
+/** @throws Refusal */
 export async function listPage(
   parts: ServiceParts,
-  permit: Permit,
+  { operation }: Running<ListOperation>,
   input: ListInput,
 ): Promise<Page> {
-  const { namespace } = input;
-  const { start, end } = boundsOf(input);
-  if (!mayList(permit, namespace, start, end)) {
-    const where = `for the whole range in the namespace "${namespace.slice(0, 63)}" (use the token's prefix)`;
-    throw forbidden(permit, "list", where);
-  }
+  const { permit, namespace, start, end } = operation;
   const session = sessionOf(parts, input);
   const { entry, settings } = await findNamespace(parts, namespace);
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
@@ -46,26 +47,32 @@ export async function listPage(
   const conflict = input.conflict ?? settings.conflict;
   // An empty cursor means the first page, so that client loops need no special case.
   const cursor = input.cursor ?? "";
-  const lastKey = cursor === "" ? FIRST : parts.sealer.readCursor(range, cursor);
-  const rest = rangeAfter(range, lastKey);
-  if (rest.end !== null && compareBytes(rest.start, rest.end) >= 0) {
-    return { kind: "page", keys: [], cursor: null };
+  let lastKey = cursor === "" ? FIRST : parts.sealer.readCursor(range, cursor);
+  const keys: ListedKey[] = [];
+  for (;;) {
+    const rest = rangeAfter(range, lastKey);
+    if (rest.end !== null && compareBytes(rest.start, rest.end) >= 0) break;
+    const outcome = await parts.store.list({
+      namespace: entry,
+      start: rest.start,
+      end: rest.end,
+      reverse: range.reverse,
+      limit: limit - keys.length,
+      level,
+      conflict,
+      timeoutMs: parts.requestTimeoutMs,
+      session,
+    });
+    if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);
+    for (const key of outcome.keys) keys.push(visibleKey(permit, entry, key));
+    if (outcome.complete) break;
+    lastKey = outcome.lastKey ?? lastKey;
+    const next = parts.sealer.ofCursor(range, lastKey);
+    if (keys.length >= limit || input.wantsMore?.(keys.length, next) !== true) {
+      return { kind: "page", keys, cursor: next };
+    }
   }
-  const outcome = await parts.store.list({
-    namespace: entry,
-    start: rest.start,
-    end: rest.end,
-    reverse: range.reverse,
-    limit,
-    level,
-    conflict,
-    timeoutMs: parts.requestTimeoutMs,
-    session,
-  });
-  if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);
-  const next = outcome.complete ? null : parts.sealer.ofCursor(range, outcome.lastKey ?? lastKey);
-  const keys = outcome.keys.map((key) => visibleKey(permit, entry, key));
-  return { kind: "page", keys, cursor: next };
+  return { kind: "page", keys, cursor: null };
 }
 
 function boundsOf(input: ListInput): Bounds {

@@ -15,7 +15,7 @@ const OPERATIONS = [
   "batch",
   "other",
 ] as const;
-export type Operation = (typeof OPERATIONS)[number];
+export type OperationLabel = (typeof OPERATIONS)[number];
 
 /** From half a millisecond (a cache hit) to the default timeout. */
 const BOUNDS_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5];
@@ -35,7 +35,7 @@ export class OperationMetrics {
    * An interface calls this once per response, so that requests which it refuses itself count too. The hundreds digit
    * of `status` becomes the label: 2 for success, 4 for a client error, 5 for a server error.
    */
-  count(operation: Operation, status: number, startedMs: number): void {
+  count(operation: OperationLabel, status: number, startedMs: number): void {
     const index = OPERATIONS.indexOf(operation);
     const cell = index * CLASSES + Math.floor(status / 100);
     this.#requests[cell] = (this.#requests[cell] ?? 0) + 1;

@@ -1,24 +1,76 @@
 /** Authorization. It comes before the namespace lookup, so a refusal does not reveal which namespaces exist. */
-import { type KeyRight, mayEnter, mayUseKey, type Permit } from "../core/access/permit.ts";
+
+import { type KeyRight, mayEnter, mayList, mayUseKey, type Permit } from "../core/access/permit.ts";
+import { utf8Encode } from "../core/base/bytes.ts";
+import { successorOfPrefix } from "../core/base/key-range.ts";
 import { checkKeyText, isKeyTooLong } from "../core/base/key-rules.ts";
 import { KEY_BYTES_MAX } from "../core/base/limits.ts";
+import type { ListOperation, Operation, WatchOperation } from "./operation.ts";
 import { invalid, Refusal } from "./refusal.ts";
 
-declare const brand: unique symbol;
+/** @throws Refusal unless the caller may run the operation. */
+export function authorize(operation: Operation): void {
+  switch (operation.kind) {
+    case "get":
+    case "explain":
+      allowKey(operation.permit, "read", operation.namespace, operation.key);
+      return;
+    // Add and take need `read` too. `changeRequest` checks that, once the namespace is known to have them.
+    case "put":
+    case "delete":
+    case "add":
+    case "touch":
+    case "take":
+    case "change":
+      allowKey(operation.permit, "write", operation.namespace, operation.key);
+      return;
+    case "list":
+      authorizeList(operation);
+      return;
+    case "watch":
+      authorizeWatch(operation);
+      return;
+    case "batch":
+      demandNamespace(operation.permit, operation.namespace, operation.rights);
+      return;
+    // The interface has checked the right that the route declares. Some routes need a token even on an open node,
+    // which a permit does not show.
+    case "admin":
+      return;
+    default:
+      operation satisfies never;
+  }
+}
 
-/** Only `allowKey` makes one, and the service reaches keys only through it. */
-export type AllowedKey = string & { readonly [brand]: true };
+function authorizeList({ permit, namespace, start, end }: ListOperation): void {
+  if (mayList(permit, namespace, start, end)) return;
+  throw forbidden(permit, "list", forWhole("range", namespace));
+}
+
+function authorizeWatch({ permit, namespace, key, prefix, withValues }: WatchOperation): void {
+  if (key !== null) {
+    allowKey(permit, "read", namespace, key);
+    return;
+  }
+  const start = utf8Encode(prefix);
+  if (!mayList(permit, namespace, start, successorOfPrefix(start))) {
+    throw forbidden(permit, "list", forWhole("prefix", namespace));
+  }
+  // A grant that covers the prefix as a key covers every key that begins with it.
+  if (withValues && !mayUseKey(permit, "read", namespace, prefix)) {
+    throw forbidden(permit, "read", forWhole("prefix", namespace));
+  }
+}
+
+function forWhole(what: "range" | "prefix", namespace: string): string {
+  return `for the whole ${what} in the namespace "${namespace.slice(0, 63)}" (use the token's prefix)`;
+}
 
 /** Validates the key and checks the right to it. @throws Refusal */
-export function allowKey(
-  permit: Permit,
-  right: KeyRight,
-  namespace: string,
-  key: string,
-): AllowedKey {
+export function allowKey(permit: Permit, right: KeyRight, namespace: string, key: string): void {
   const fault = checkKeyText(key);
   if (fault !== null) throw isKeyTooLong(key) ? keyTooLong() : invalid(fault);
-  if (mayUseKey(permit, right, namespace, key)) return key as AllowedKey;
+  if (mayUseKey(permit, right, namespace, key)) return;
   throw forbidden(permit, right, `for this key of the namespace "${namespace.slice(0, 63)}"`);
 }
 

@@ -69,6 +69,13 @@ export function refusalOf(error: unknown): Refusal | null {
   return new Refusal("disk_full", message);
 }
 
+/** As `refusalOf`, but rethrows a bug. */
+export function refused(error: unknown): Refusal {
+  const refusal = refusalOf(error);
+  if (refusal === null) throw error;
+  return refusal;
+}
+
 export function invalid(message: string): Refusal {
   return new Refusal("bad_request", message);
 }

@@ -1,7 +1,8 @@
 /**
  * The operations behind every client interface. Permissions, limits and defaults are applied here; an interface only
- * parses requests and renders outcomes (docs/decisions/0046-service-layer.md).
+ * parses requests and renders outcomes (docs/decisions/0046-service-layer.md). Each operation begins at the entry.
  */
+
 import type { Permit } from "../core/access/permit.ts";
 import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import { bytesOfValue, largeValueOf } from "../core/records/large-value.ts";
@@ -16,6 +17,7 @@ import { type BatchDone, type BatchInput, runBatch } from "./batch.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
 import { contextAfter } from "./contexts.ts";
 import type { ServiceDeps, ServiceParts } from "./deps.ts";
+import { Entry, type Running } from "./entry.ts";
 import type {
   ChangeInput,
   DeleteInput,
@@ -26,8 +28,14 @@ import type {
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
 import { refuseIfLate } from "./late-writes.ts";
-import { listPage, type Page } from "./list.ts";
+import { listOperation, listPage, type Page } from "./list.ts";
 import { OperationMetrics } from "./metrics.ts";
+import {
+  type AdminOperation,
+  type BatchOperation,
+  batchOperation,
+  type KeyOperation,
+} from "./operation.ts";
 import {
   type Changed,
   type ChangedOutcome,
@@ -39,7 +47,7 @@ import {
   type Written,
   writeOutcome,
 } from "./outcomes.ts";
-import { neededFor, notFormed, type Refusal, refusalOf } from "./refusal.ts";
+import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
 import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
@@ -53,11 +61,19 @@ import {
   termsOf,
 } from "./targets.ts";
 import { ValueIntake } from "./value-intake.ts";
-import { prepareWatch, type Watch } from "./watch.ts";
+import { prepareWatch, type Watch, watchOperation } from "./watch.ts";
 import { contextOf, PutDraft, timeoutForBytesMs, tombstone } from "./writes.ts";
 
 /** A stored value: bytes in memory, or a reader for a large one. */
 export type ValueSource = Uint8Array | ValueReader;
+
+/** What a compound operation may do until it ends. Each key that it reads or writes passes the entry as its part. */
+export interface Steps extends Pick<Service, "get" | "put" | "delete"> {
+  /** Runs items. They pass the entry, but make no batch operation of their own. */
+  readonly batch: Service["batch"];
+  /** Checks no permit. @throws Refusal */
+  findNamespace(name: string): Promise<NamespaceView>;
+}
 
 /** Operations return refusals. They throw only for a bug, or an error of the interface's own input. */
 export class Service {
@@ -71,7 +87,8 @@ export class Service {
   constructor(deps: ServiceDeps) {
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
     const staleCache = new StaleCache(deps);
-    this.#parts = { ...deps, sealer, staleCache, resentAdds: new ResentAdds(deps.store) };
+    const resentAdds = new ResentAdds(deps.store);
+    this.#parts = { ...deps, entry: new Entry(), sealer, staleCache, resentAdds };
     this.sealer = sealer;
     this.staleCache = staleCache;
     this.metrics = new OperationMetrics(deps.env.clock);
@@ -79,14 +96,21 @@ export class Service {
 
   /** Returns a promise only if it must wait, because a promise costs as much as the rest of a local get. */
   get(permit: Permit, input: KeyInput): ReadOutcome | Promise<ReadOutcome> {
-    try {
-      const located = locateKey(this.#parts, permit, "read", input);
-      this.#parts.store.noteSingleRequest();
+    return this.#get(permit, input, null);
+  }
+
+  #get(
+    permit: Permit,
+    input: KeyInput,
+    parent: Running | null,
+  ): ReadOutcome | Promise<ReadOutcome> {
+    const parts = this.#parts;
+    return parts.entry.run(keyOperation("get", permit, input), parent, (running) => {
+      const located = locateKey(parts, running, input);
+      parts.store.noteSingleRequest();
       if (!(located instanceof Promise)) return this.#read(located, input);
       return located.then((target) => this.#read(target, input)).catch(refused);
-    } catch (error) {
-      return refused(error);
-    }
+    });
   }
 
   #read(target: KeyTarget, input: KeyInput): ReadOutcome | Promise<ReadOutcome> {
@@ -119,19 +143,47 @@ export class Service {
 
   /** Everything that can be refused without the value is refused before `input.receive` is called. */
   put(permit: Permit, input: PutInput): Promise<WriteOutcome> {
-    return this.#write(permit, input, input);
+    return this.#put(permit, input, null);
+  }
+
+  #put(permit: Permit, input: PutInput, parent: Running | null): Promise<WriteOutcome> {
+    const outcome = this.#parts.entry.run(keyOperation("put", permit, input), parent, (running) =>
+      input.buffer === undefined
+        ? this.#write(running, input, input)
+        : this.#putBuffered(running, input),
+    );
+    return Promise.resolve(outcome);
+  }
+
+  async #putBuffered(running: Running<KeyOperation>, input: PutInput): Promise<WriteOutcome> {
+    try {
+      await input.buffer?.(valueBytesMaxOf(await findNamespace(this.#parts, input.namespace)));
+    } catch (error) {
+      return refused(error);
+    }
+    return await this.#write(running, input, input);
   }
 
   delete(permit: Permit, input: DeleteInput): Promise<WriteOutcome> {
-    return this.#write(permit, input, null);
+    return this.#delete(permit, input, null);
+  }
+
+  #delete(permit: Permit, input: DeleteInput, parent: Running | null): Promise<WriteOutcome> {
+    const operation = keyOperation("delete", permit, input);
+    return Promise.resolve(
+      this.#parts.entry.run(operation, parent, (running) => this.#write(running, input, null)),
+    );
   }
 
   /** `put` is null for a delete. This is one async function, because each further one would cost microtasks. */
-  async #write(permit: Permit, input: DeleteInput, put: PutInput | null): Promise<WriteOutcome> {
+  async #write(
+    running: Running<KeyOperation>,
+    input: DeleteInput,
+    put: PutInput | null,
+  ): Promise<WriteOutcome> {
     const parts = this.#parts;
-    let intake: ValueIntake | null = null;
     try {
-      const located = locateKey(parts, permit, "write", input);
+      const located = locateKey(parts, running, input);
       parts.store.noteSingleRequest();
       const target = located instanceof Promise ? await located : located;
       const terms = termsOf(input.options, target, "w");
@@ -148,8 +200,8 @@ export class Service {
         const isLarge = (put.announcedBytes ?? 0) > LARGE_VALUE_BYTES;
         if (isLarge && parts.membership.refusesWrites()) throw notFormed();
         const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
-        intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
-        content = draft.complete(await put.receive(intake));
+        const intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
+        content = draft.complete(await put.receive(running.hold(intake)));
         const { value } = content;
         if (!(value instanceof Uint8Array))
           timeoutMs = timeoutForBytesMs(timeoutMs, value.valueBytes);
@@ -162,16 +214,23 @@ export class Service {
       return writeOutcome(parts, target, target.session, request, await parts.store.put(request));
     } catch (error) {
       return refused(error);
-    } finally {
-      intake?.close();
     }
   }
 
   /** An add, a touch or a take. Add and take need the right to read as well. */
-  async change(permit: Permit, input: ChangeInput): Promise<ChangedOutcome> {
+  change(permit: Permit, input: ChangeInput): Promise<ChangedOutcome> {
+    const kind = input.named === undefined ? input.kind : (input.named ?? "change");
+    const operation = keyOperation(kind, permit, input);
+    return Promise.resolve(
+      this.#parts.entry.run(operation, null, (running) => this.#change(running, input)),
+    );
+  }
+
+  async #change(running: Running<KeyOperation>, input: ChangeInput): Promise<ChangedOutcome> {
     const parts = this.#parts;
+    const { permit } = running.operation;
     try {
-      const located = locateKey(parts, permit, "write", input);
+      const located = locateKey(parts, running, input);
       parts.store.noteSingleRequest();
       const target = located instanceof Promise ? await located : located;
       demandChanges(target);
@@ -192,18 +251,66 @@ export class Service {
     return contextAfter(this.#parts.sealer, outcome);
   }
 
-  list(permit: Permit, input: ListInput): Promise<Page | Refusal> {
-    return listPage(this.#parts, permit, input).catch(refused);
+  async list(permit: Permit, input: ListInput): Promise<Page | Refusal> {
+    const parts = this.#parts;
+    try {
+      const operation = listOperation(permit, input);
+      return await parts.entry.run(operation, null, (running) => listPage(parts, running, input));
+    } catch (error) {
+      return refused(error);
+    }
   }
 
-  watch(permit: Permit, input: WatchInput): Promise<Watch | Refusal> {
-    return prepareWatch(this.#parts, permit, input).catch(refused);
+  async watch(permit: Permit, input: WatchInput): Promise<Watch | Refusal> {
+    const parts = this.#parts;
+    try {
+      const operation = watchOperation(permit, input);
+      return await parts.entry.run(operation, null, (running) =>
+        prepareWatch(parts, running, input),
+      );
+    } catch (error) {
+      return refused(error);
+    }
   }
 
-  batch<Result>(permit: Permit, input: BatchInput<Result>): Promise<BatchDone<Result> | Refusal> {
-    return runBatch(this.#parts, permit, input).catch((error) =>
-      neededFor(refused(error), "batch"),
+  async batch<Result>(
+    permit: Permit,
+    input: BatchInput<Result>,
+  ): Promise<BatchDone<Result> | Refusal> {
+    const parts = this.#parts;
+    const operation = batchOperation(permit, input.namespace, ["read", "write"]);
+    try {
+      return await parts.entry.run(operation, null, (running) =>
+        runBatch(parts, running, permit, input),
+      );
+    } catch (error) {
+      return refusedBatch(error);
+    }
+  }
+
+  /**
+   * Runs an operation whose steps an interface chooses: administration, or the batch of another protocol. It ends with
+   * `work`. @throws Refusal, and whatever `work` throws.
+   */
+  compound<Result>(
+    operation: AdminOperation | BatchOperation,
+    work: (steps: Steps) => Result,
+  ): Result {
+    const result = this.#parts.entry.run(operation, null, (running) =>
+      work(this.#stepsOf(running)),
     );
+    if (result instanceof Refusal) throw result;
+    return result;
+  }
+
+  #stepsOf(parent: Running): Steps {
+    return {
+      get: (permit, input) => this.#get(permit, input, parent),
+      put: (permit, input) => this.#put(permit, input, parent),
+      delete: (permit, input) => this.#delete(permit, input, parent),
+      batch: (permit, input) => runBatch(this.#parts, parent, permit, input).catch(refusedBatch),
+      findNamespace: (name) => findNamespace(this.#parts, name),
+    };
   }
 
   /** REQUIRES: the read returned the sibling in this turn of the event loop. The caller must close a reader. */
@@ -214,19 +321,26 @@ export class Service {
   }
 
   /** What each owner holds of a key, for operators. @throws Refusal */
-  async explain(permit: Permit, { namespace, key }: KeyInput): Promise<Explanation> {
-    const target = await locateKey(this.#parts, permit, "read", { namespace, key });
-    return await this.#parts.store.explain(target.key, this.#parts.requestTimeoutMs);
-  }
-
-  /** For administration: checks no permit. @throws Refusal */
-  findNamespace(name: string): Promise<NamespaceView> {
-    return findNamespace(this.#parts, name);
+  async explain(permit: Permit, input: KeyInput): Promise<Explanation> {
+    const parts = this.#parts;
+    const explain = async (running: Running<KeyOperation>): Promise<Explanation> => {
+      const target = await locateKey(parts, running, { namespace: input.namespace });
+      return await parts.store.explain(target.key, parts.requestTimeoutMs);
+    };
+    const explained = parts.entry.run(keyOperation("explain", permit, input), null, explain);
+    if (explained instanceof Refusal) throw explained;
+    return await explained;
   }
 }
 
-function refused(error: unknown): Refusal {
-  const refusal = refusalOf(error);
-  if (refusal === null) throw error;
-  return refusal;
+function keyOperation(
+  kind: KeyOperation["kind"],
+  permit: Permit,
+  { namespace, key }: KeyInput,
+): KeyOperation {
+  return { kind, permit, namespace, key };
+}
+
+function refusedBatch(error: unknown): Refusal {
+  return neededFor(refused(error), "batch");
 }

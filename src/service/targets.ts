@@ -1,6 +1,5 @@
 /** Resolves what a request names: its session, namespace, key and consistency. */
 import type { NamespaceSettings } from "../cluster/settings/namespace-settings.ts";
-import type { KeyRight, Permit } from "../core/access/permit.ts";
 import { type Key, makeKey } from "../core/base/key.ts";
 import { parseNamespaceName } from "../core/base/key-rules.ts";
 import { COPIES_MAX, STALE_SECONDS_MAX } from "../core/base/limits.ts";
@@ -9,8 +8,9 @@ import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { demandOf, NEW_SESSION, type Session } from "../core/records/session.ts";
 import type { GetRequest } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./deps.ts";
-import type { KeyInput, NamespaceInput, Options } from "./inputs.ts";
-import { type AllowedKey, allowKey } from "./permissions.ts";
+import type { Running } from "./entry.ts";
+import type { NamespaceInput, Options } from "./inputs.ts";
+import type { KeyOperation } from "./operation.ts";
 import { invalid, namespaceNotFound, notFormed, notReady } from "./refusal.ts";
 
 /** A namespace as this node currently knows it. */
@@ -32,29 +32,27 @@ export function sessionOf({ sealer }: ServiceParts, input: NamespaceInput): Sess
   return text === "new" ? NEW_SESSION : sealer.readSession(text);
 }
 
-/** Authorizes and resolves a single key. Returns a promise only for an unknown namespace. @throws Refusal */
+/** Resolves a single key. Returns a promise only for an unknown namespace. @throws Refusal */
 export function locateKey(
   parts: ServiceParts,
-  permit: Permit,
-  right: KeyRight,
-  input: KeyInput,
+  running: Running<KeyOperation>,
+  input: NamespaceInput,
 ): KeyTarget | Promise<KeyTarget> {
-  const { namespace } = input;
-  const key = allowKey(permit, right, namespace, input.key);
+  const { namespace } = running.operation;
   const session = sessionOf(parts, input);
   const known = knownNamespace(parts, namespace);
-  if (known !== null) return keyTarget(parts, known, key, session);
-  return findNamespace(parts, namespace).then((view) => keyTarget(parts, view, key, session));
+  if (known !== null) return keyTarget(parts, known, running, session);
+  return findNamespace(parts, namespace).then((view) => keyTarget(parts, view, running, session));
 }
 
-/** REQUIRES: the key was allowed in this namespace. */
+/** REQUIRES: the view is of the operation's namespace. */
 export function keyTarget(
   { env }: ServiceParts,
   { entry, settings }: NamespaceView,
-  key: AllowedKey,
+  { operation }: Running<KeyOperation>,
   session: Session | null,
 ): KeyTarget {
-  return { key: makeKey(env.hasher, entry.id, key), entry, settings, session };
+  return { key: makeKey(env.hasher, entry.id, operation.key), entry, settings, session };
 }
 
 /** Asks peers before it refuses an unknown name, which another node may have just created. @throws Refusal */

@@ -82,7 +82,7 @@ export class ValueIntake {
     return { value, bodyDigest: this.#sha256 === null ? "" : halfOf(this.#sha256.end()) };
   }
 
-  /** Releases the file of a large value, complete or not. The service calls it when the put has ended. */
+  /** Releases the file of a large value, complete or not. The entry calls it when the put has ended. */
   close(): void {
     this.#writer?.abandon();
     this.#release?.();

@@ -1,5 +1,5 @@
-/** Opens a watch: checks its rights and options, and translates its end. */
-import { mayList, mayUseKey, type Permit } from "../core/access/permit.ts";
+/** Opens a watch: checks its options, and translates its end. */
+import type { Permit } from "../core/access/permit.ts";
 import { isKeyTooLong } from "../core/base/key-rules.ts";
 import {
   KEY_BYTES_MAX,
@@ -8,11 +8,12 @@ import {
 } from "../core/base/limits.ts";
 import type { WatchEnd, WatchHandle, WatchRequest } from "../replication/watch/events.ts";
 import { decodeId, type WatchId } from "../replication/watch/position.ts";
-import { boundsOf, type Subject } from "../replication/watch/subscriptions.ts";
 import type { ServiceParts } from "./deps.ts";
+import type { Running } from "./entry.ts";
 import { visibleEvent } from "./hidden-totals.ts";
 import type { WatchInput } from "./inputs.ts";
-import { allowKey, forbidden } from "./permissions.ts";
+import type { WatchOperation } from "./operation.ts";
+import { authorize } from "./permissions.ts";
 import { invalid, namespaceNotFound, notFormed, notReady, overloaded, Refusal } from "./refusal.ts";
 import { checkCount, findNamespace } from "./targets.ts";
 
@@ -26,15 +27,27 @@ export interface Watch {
 }
 
 /** @throws Refusal */
+export function watchOperation(permit: Permit, input: WatchInput): WatchOperation {
+  const { namespace, key = null, prefix = null } = input;
+  if (key !== null && prefix !== null) {
+    throw invalid("key= and prefix= are both given: want one of them");
+  }
+  if (isKeyTooLong(prefix ?? "")) {
+    throw invalid(`Cannot take prefix=: it is longer than a key, ${KEY_BYTES_MAX} bytes`);
+  }
+  const withValues = input.values ?? false;
+  return { kind: "watch", permit, namespace, key, prefix: prefix ?? "", withValues };
+}
+
+/** @throws Refusal */
 export async function prepareWatch(
   parts: ServiceParts,
-  permit: Permit,
+  { operation }: Running<WatchOperation>,
   input: WatchInput,
 ): Promise<Watch> {
-  const { namespace, startedMs } = input;
-  const subject = subjectOf(input);
-  const withValues = input.values ?? false;
-  demandRights(permit, namespace, subject, withValues);
+  const { permit, namespace, key, prefix, withValues } = operation;
+  const { startedMs } = input;
+  const subject = { text: key ?? prefix, isPrefix: key === null };
   const beatSeconds = input.beatSeconds ?? WATCH_BEAT_SECONDS_DEFAULT;
   checkCount("beat", beatSeconds, WATCH_BEAT_SECONDS_MAX);
   const options = {
@@ -50,7 +63,7 @@ export async function prepareWatch(
   return {
     kind: "watch",
     authorize: (current) => {
-      if (current !== allowed) demandRights(current, namespace, subject, withValues);
+      if (current !== allowed) authorize({ ...operation, permit: current });
       allowed = current;
     },
     open: (onEnd) => {
@@ -79,34 +92,6 @@ function open(
   throw overloaded(
     "This node has reached its limit of watchers, or of watched namespaces: use another node",
   );
-}
-
-function subjectOf({ key = null, prefix = null }: WatchInput): Subject {
-  if (key !== null) {
-    if (prefix !== null) throw invalid("key= and prefix= are both given: want one of them");
-    return { text: key, isPrefix: false };
-  }
-  if (!isKeyTooLong(prefix ?? "")) return { text: prefix ?? "", isPrefix: true };
-  throw invalid(`Cannot take prefix=: it is longer than a key, ${KEY_BYTES_MAX} bytes`);
-}
-
-function demandRights(
-  permit: Permit,
-  namespace: string,
-  subject: Subject,
-  withValues: boolean,
-): void {
-  if (!subject.isPrefix) {
-    allowKey(permit, "read", namespace, subject.text);
-    return;
-  }
-  const where = `for the whole prefix in the namespace "${namespace.slice(0, 63)}" (use the token's prefix)`;
-  const { start, end } = boundsOf(subject);
-  if (!mayList(permit, namespace, start, end)) throw forbidden(permit, "list", where);
-  // A grant that covers the prefix as a key covers every key that begins with it.
-  if (withValues && !mayUseKey(permit, "read", namespace, subject.text)) {
-    throw forbidden(permit, "read", where);
-  }
 }
 
 /** An empty id is none, as after a reset. */

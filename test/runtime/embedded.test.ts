@@ -12,6 +12,7 @@ import { createNode, type EmbeddedNode, type NodeOptions } from "../../runtimes/
 import { freePorts } from "../e2e/ports.ts";
 import { startChild } from "../support/child.ts";
 import { CHROMIUM, openPage } from "../support/chromium.ts";
+import { passagesDuring } from "../support/passages.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 // A browser and other processes have to start.
@@ -50,6 +51,38 @@ test("a mounted handler wants an access token unless the node is open, and the n
   expect((await node.fetch(new Request(url))).status).toBe(401);
   const context = { isHost: true };
   expect((await node.fetch(new Request(url), context)).status).toBe(401);
+});
+
+test("each operation of the client, the handler and the listener passes the service's entry once", async () => {
+  const [port] = await freePorts(1);
+  const node = await started({ listen: `127.0.0.1:${port}` });
+  const url = `http://127.0.0.1:${port}`;
+  const large = new Uint8Array(1_000_000);
+  const ways = {
+    handler: (path: string, init: RequestInit) => node.fetch(new Request(url + path, init)),
+    // On Node, the fast path takes the get and the small put, and hands the large put to node:http.
+    listener: (path: string, init: RequestInit) => fetch(url + path, init),
+  };
+  const passages = await passagesDuring(async () => {
+    for (const [key, send] of Object.entries(ways)) {
+      for (const body of ["small", null, large, null]) {
+        const response = await send(`/v1/kv/default/${key}`, {
+          method: body === null ? "GET" : "PUT",
+          body,
+        });
+        const text = await response.text();
+        expect(response.ok ? "" : text).toBe("");
+      }
+    }
+    for (const value of ["small", large]) {
+      await node.client().put("client", value);
+      await node.client().get("client");
+    }
+  });
+  const wanted = ["handler", "listener", "client"].flatMap((key) =>
+    ["put", "get", "put", "get"].map((kind) => ({ text: `${kind} default ${key}`, ends: 1 })),
+  );
+  expect(passages.map(({ text, ends }) => ({ text, ends }))).toEqual(wanted);
 });
 
 test("an embedded node has atomic keys and counters", async () => {

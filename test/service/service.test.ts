@@ -4,7 +4,7 @@ import { utf8Encode } from "../../src/core/base/bytes.ts";
 import { BATCH_BYTES_MAX, LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { BatchSource } from "../../src/service/batch.ts";
-import type { BatchOperation, ListInput, PutInput } from "../../src/service/inputs.ts";
+import type { BatchItemInput, ListInput, PutInput } from "../../src/service/inputs.ts";
 import { Refusal } from "../../src/service/refusal.ts";
 import { createHttpWorld, type HttpWorld, START_MS, settingsWith } from "../support/http-world.ts";
 
@@ -25,7 +25,7 @@ const put = (fields: Partial<PutInput> = {}, permit = EVERYTHING) =>
 
 /** The kind or the refusal code of each result, or the code of the whole batch. */
 async function batch(
-  operations: BatchOperation[],
+  operations: BatchItemInput[],
   permit = EVERYTHING,
   source: Partial<BatchSource<string>> = {},
 ) {
@@ -58,7 +58,7 @@ describe("a permit", () => {
   });
 
   test("is checked for each key of a batch", async () => {
-    const operations: BatchOperation[] = [
+    const operations: BatchItemInput[] = [
       { kind: "get", key: "a/1" },
       { kind: "get", key: "b/1" },
       { kind: "delete", key: "a/2" },
@@ -89,7 +89,7 @@ describe("a single put and a put in a batch", () => {
     expect(batched).toEqual(single);
   });
 
-  const broken: [string, Partial<PutInput & BatchOperation>, string][] = [
+  const broken: [string, Partial<PutInput & BatchItemInput>, string][] = [
     ["an empty key", { key: "" }, "bad_request"],
     ["a long key", { key: "k".repeat(513) }, "key_too_long"],
     ["a forged context", { context: "x" }, "invalid_context"],
@@ -204,7 +204,7 @@ test("a list continues from its cursor, which is valid for its own range only", 
 });
 
 describe("a batch", () => {
-  const gets = (...keys: string[]) => keys.map((key): BatchOperation => ({ kind: "get", key }));
+  const gets = (...keys: string[]) => keys.map((key): BatchItemInput => ({ kind: "get", key }));
 
   test("with a key twice is refused as a whole", async () => {
     expect(await batch(gets("a", "b", "a"))).toBe("bad_request");

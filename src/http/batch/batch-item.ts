@@ -1,6 +1,6 @@
 /** One decoded operation of a batch as an input of the service. Getters throw a Refusal for a malformed field. */
 import type { EntityTags } from "../../replication/replica/requests.ts";
-import type { BatchOperation, Expiry } from "../../service/inputs.ts";
+import type { BatchItemInput, Expiry } from "../../service/inputs.ts";
 import { invalid } from "../../service/refusal.ts";
 import type { WriteId } from "../../service/resent-adds.ts";
 import { parseIfMatch, parseIfNoneMatch } from "../request/entity-tags.ts";
@@ -32,7 +32,7 @@ const PUT_FIELDS = [
   "expires",
 ];
 const TOUCH_FIELDS = [...DELETE_FIELDS, "ttl", "expires"];
-const FIELDS: Readonly<Record<BatchOperation["kind"], readonly string[]>> = {
+const FIELDS: Readonly<Record<BatchItemInput["kind"], readonly string[]>> = {
   get: GET_FIELDS,
   put: PUT_FIELDS,
   delete: DELETE_FIELDS,
@@ -41,7 +41,7 @@ const FIELDS: Readonly<Record<BatchOperation["kind"], readonly string[]>> = {
   take: DELETE_FIELDS,
 };
 
-function isKind(op: unknown): op is BatchOperation["kind"] {
+function isKind(op: unknown): op is BatchItemInput["kind"] {
   return typeof op === "string" && Object.hasOwn(FIELDS, op);
 }
 
@@ -51,7 +51,7 @@ export interface BatchWriteIds {
   readonly counts: Map<string | null, number>;
 }
 
-export class HttpBatchOperation implements BatchOperation {
+export class HttpBatchOperation implements BatchItemInput {
   readonly #form: BatchForm;
   readonly #item: BatchItem;
   readonly #longValue: CutOperation["longValue"];
@@ -77,7 +77,7 @@ export class HttpBatchOperation implements BatchOperation {
   }
 
   /** Also refuses fields that this kind of operation does not have. */
-  get kind(): BatchOperation["kind"] {
+  get kind(): BatchItemInput["kind"] {
     const op = this.#item["op"];
     if (!isKind(op)) throw invalid('Cannot read "op": want get, put, delete, add, touch or take');
     const unknown = Object.keys(this.#item).find((name) => !FIELDS[op].includes(name));

@@ -32,10 +32,10 @@ const BULK_GET: Methods = {
 };
 
 export function bindingResource({ method, path }: HttpRequest, namespace: string): Resource {
-  if (path === "/") return { methods: LIST, namespace, rawKey: undefined };
+  if (path === "/") return { path, methods: LIST, namespace, rawKey: undefined };
   const isBulk = method === "POST" && path === "/bulk/get";
-  if (isBulk) return { methods: BULK_GET, namespace, rawKey: undefined };
-  return { methods: KEY, namespace, rawKey: path.slice(1) };
+  if (isBulk) return { path, methods: BULK_GET, namespace, rawKey: undefined };
+  return { path: "/{key}", methods: KEY, namespace, rawKey: path.slice(1) };
 }
 
 /** workerd turns every 404 into `null`, so a wrong namespace would look like an empty one. */

@@ -6,8 +6,9 @@ import {
 } from "../../core/base/limits.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
+import { batchOperation } from "../../service/operation.ts";
 import { Pace } from "../../service/pace.ts";
-import { demandNamespace } from "../../service/permissions.ts";
+import type { Steps } from "../../service/service.ts";
 import { readBody } from "../body/body.ts";
 import { plainHeaders, segmentsResponse } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
@@ -15,7 +16,8 @@ import { closeSegments, type Segment, totalBytes, type ValueSegment } from "../m
 import { type BulkGet, parseBulkGet } from "./bulk-bodies.ts";
 import type { Call } from "./call.ts";
 import { embeddedValue } from "./embedded-value.ts";
-import { readKey } from "./keys.ts";
+import { accepted } from "./errors.ts";
+import { keyInput } from "./keys.ts";
 import { expirationOf } from "./rules.ts";
 
 /** How a protocol wraps the object of values. */
@@ -28,14 +30,18 @@ interface Frame {
 type Found = Map<string, ValueSegment & { readonly sibling: Sibling }>;
 
 /** Fails as a whole if one key cannot be read: null would claim that it has no value. @throws HttpProblem, Refusal */
-export async function bulkGetResponse(call: Call, frame: Frame): Promise<Response> {
-  const { req, permit, namespace } = call;
-  demandNamespace(permit, namespace, ["read"]);
+export function bulkGetResponse(call: Call, frame: Frame): Promise<Response> {
+  const operation = batchOperation(call.permit, call.namespace, ["read"]);
+  return call.deps.service.compound(operation, (steps) => readAll(call, steps, frame));
+}
+
+async function readAll(call: Call, steps: Steps, frame: Frame): Promise<Response> {
+  const { req } = call;
   const asked = parseBulkGet(await readBody(req, CLOUDFLARE_BULK_GET_BODY_BYTES_MAX));
   const found: Found = new Map();
   let segments: readonly Segment[];
   try {
-    await openValues(call, asked, found);
+    await openValues(call, steps, asked, found);
     segments = await render(asked, found, frame, new Pace(req.env.clock));
   } catch (error) {
     closeSegments([...found.values()]);
@@ -48,11 +54,12 @@ export async function bulkGetResponse(call: Call, frame: Frame): Promise<Respons
 }
 
 /** Uses single gets, because a batch cannot be served from the stale cache. */
-async function openValues(call: Call, asked: BulkGet, found: Found): Promise<void> {
+async function openValues(call: Call, steps: Steps, asked: BulkGet, found: Found): Promise<void> {
   const { service } = call.deps;
-  await service.findNamespace(call.namespace);
+  await steps.findNamespace(call.namespace);
   const reads = asked.keys.map(async (key) => {
-    const read = await readKey({ ...call, key }, asked.staleSeconds);
+    const input = keyInput({ ...call, key }, asked.staleSeconds);
+    const read = accepted(await steps.get(call.permit, input));
     const [sibling] = read.found.chosen;
     if (sibling === undefined) return;
     const source = service.openValue(read, sibling);

@@ -5,11 +5,13 @@ import {
   CLOUDFLARE_BULK_BYTES_MAX,
   CLOUDFLARE_BULK_STEP_BYTES,
 } from "../../core/base/limits.ts";
-import type { BatchOperation } from "../../service/inputs.ts";
+import type { BatchItemInput } from "../../service/inputs.ts";
 import { checkWrite, valueBytesMaxOf } from "../../service/kinds.ts";
+import { batchOperation } from "../../service/operation.ts";
 import { Pace } from "../../service/pace.ts";
-import { allowKey, demandNamespace } from "../../service/permissions.ts";
+import { allowKey } from "../../service/permissions.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";
+import type { Steps } from "../../service/service.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import { feedBody } from "../body/feed-body.ts";
 import { mayPredatePause } from "../message/http-request.ts";
@@ -18,7 +20,7 @@ import type { Call } from "./call.ts";
 import { CallOptions } from "./keys.ts";
 import { checkSize } from "./rules.ts";
 
-type Write = BatchOperation & { readonly key: string };
+type Write = BatchItemInput & { readonly key: string };
 
 export interface BulkOutcome {
   /** Items of the body, duplicates included. */
@@ -30,17 +32,25 @@ export interface BulkOutcome {
 }
 
 /** @throws HttpProblem or Refusal, and then nothing was written. */
-export async function bulkWrite(call: Call, kind: "put" | "delete"): Promise<BulkOutcome> {
-  const { deps, req, permit, namespace } = call;
-  demandNamespace(permit, namespace, ["write"]);
-  const view = await deps.service.findNamespace(namespace);
+export function bulkWrite(call: Call, kind: "put" | "delete"): Promise<BulkOutcome> {
+  const operation = batchOperation(call.permit, call.namespace, ["write"]);
+  return call.deps.service.compound(operation, (steps) => receiveAndWrite(call, steps, kind));
+}
+
+async function receiveAndWrite(
+  call: Call,
+  steps: Steps,
+  kind: "put" | "delete",
+): Promise<BulkOutcome> {
+  const { deps, req, namespace } = call;
+  const view = await steps.findNamespace(namespace);
   checkWrite(view, kind, {});
   const parser = kind === "put" ? new PairsParser(deps.env.clock.wallMs()) : new KeysParser();
   await feedBody(req, parser, CLOUDFLARE_BULK_BYTES_MAX);
   const items = parser
     .end()
     .map((item): Write => (typeof item === "string" ? { kind, key: item } : { kind, ...item }));
-  const { left, cause } = await writeAll(call, await checkedWrites(call, view, items));
+  const { left, cause } = await writeAll(call, steps, await checkedWrites(call, view, items));
   const failed = new Set(left.map(({ key }) => key));
   const successes = items.filter(({ key }) => !failed.has(key)).length;
   return { successes, failedKeys: [...failed], cause };
@@ -73,13 +83,13 @@ async function checkedWrites(
 }
 
 /** A busy node completes only part of a batch. The rest is sent again for as long as each batch makes progress. */
-async function writeAll(call: Call, writes: readonly Write[]) {
+async function writeAll(call: Call, steps: Steps, writes: readonly Write[]) {
   const { signal } = call.req.raw;
   let left = writes;
   while (left.length > 0) {
     // A client that gave up may have written newer values since.
     if (signal.aborted) return { left, cause: invalid("The client has disconnected") };
-    const results = await writeSome(call, left);
+    const results = await writeSome(call, steps, left);
     left = left.filter((_, index) => results[index] !== null);
     const refusals = results.filter((result) => result !== null);
     const cause =
@@ -93,6 +103,7 @@ async function writeAll(call: Call, writes: readonly Write[]) {
 /** Runs the first writes as one batch. Returns null for each that succeeded. */
 async function writeSome(
   call: Call,
+  steps: Steps,
   writes: readonly Write[],
 ): Promise<readonly (Refusal | null)[]> {
   const operations: Write[] = [];
@@ -101,7 +112,7 @@ async function writeSome(
     bytes += write.valueBytes ?? 0;
     if (operations.push(write) === BATCH_OPS_MAX || bytes >= CLOUDFLARE_BULK_STEP_BYTES) break;
   }
-  const done = await call.deps.service.batch(call.permit, {
+  const done = await steps.batch(call.permit, {
     namespace: call.namespace,
     open: () => ({
       writes: new CallOptions(call),

@@ -1,13 +1,14 @@
 import type { Permit } from "../../core/access/permit.ts";
-import type { Operation } from "../../service/metrics.ts";
+import type { OperationLabel } from "../../service/metrics.ts";
+import type { Steps } from "../../service/service.ts";
 import type { Access } from "../auth/auth.ts";
-import type { HttpDeps } from "../message/deps.ts";
+import type { HttpDeps, KeyDeps } from "../message/deps.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import type { Query } from "../request/target.ts";
 
 /** An authenticated request in either protocol. */
 export interface Call {
-  readonly deps: HttpDeps;
+  readonly deps: KeyDeps;
   readonly req: HttpRequest;
   readonly permit: Permit;
   readonly query: Query;
@@ -16,21 +17,34 @@ export interface Call {
   readonly key: string;
 }
 
-export interface Endpoint {
+/** A request that runs as one administrative operation of the service. */
+export interface AdminCall extends Call {
+  readonly deps: HttpDeps;
+  readonly steps: Steps;
+}
+
+interface EndpointOf<Label, Given> {
   /** The label in metrics. */
-  readonly operation: Operation;
+  readonly operation: Label;
   /** Defaults to any valid token. The service checks the rights on keys. */
   readonly access?: Access;
   /** The query options that it takes. */
   readonly options?: readonly string[];
   /** @throws HttpProblem, Refusal */
-  readonly run: (call: Call) => Promise<Response>;
+  readonly run: (call: Given) => Promise<Response>;
 }
+
+/** An endpoint for keys calls one operation of the service. */
+export type Endpoint =
+  | EndpointOf<Exclude<OperationLabel, "other">, Call>
+  | EndpointOf<"other", AdminCall>;
 
 export type Methods = Partial<Readonly<Record<"GET" | "PUT" | "POST" | "DELETE", Endpoint>>>;
 
 /** What a request's path and headers address. Both names are as sent, and not yet checked. */
 export interface Resource {
+  /** With placeholders, as in OpenAPI. */
+  readonly path: string;
   readonly methods: Methods;
   readonly namespace: string | undefined;
   readonly rawKey: string | undefined;

@@ -1,7 +1,9 @@
-/** The entry to both of Cloudflare's KV protocols (docs/decisions/0066-cloudflare-protocols.md). */
+/** Routes both of Cloudflare's KV protocols (docs/decisions/0066-cloudflare-protocols.md). */
+
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import { CLOUDFLARE_DRAIN_BYTES_MAX } from "../../core/base/limits.ts";
-import type { Operation } from "../../service/metrics.ts";
+import type { OperationLabel } from "../../service/metrics.ts";
+import { adminOperation } from "../../service/operation.ts";
 import { releaseBody } from "../body/body.ts";
 import { drainBody } from "../body/body-stream.ts";
 import type { HeaderReader } from "../message/header-reader.ts";
@@ -12,7 +14,7 @@ import { parseQuery } from "../request/target.ts";
 import type { HttpParts } from "../routes/http-parts.ts";
 import type { Route } from "../routes/route.ts";
 import { bindingError, bindingResource } from "./binding.ts";
-import type { Endpoint, Methods } from "./call.ts";
+import type { Call, Endpoint, Methods } from "./call.ts";
 import { CodedProblem, errorResponse } from "./errors.ts";
 import { REST_PATHS, restResource } from "./rest.ts";
 import { keyOfPath } from "./rules.ts";
@@ -42,20 +44,27 @@ export async function serveCloudflare(
 ): Promise<Response> {
   const bound = given.headers.get(BINDING_HEADER);
   const req = { ...given, headers: withApiKey(given.headers), keepsUnreadBody: bound !== null };
-  let operation: Operation = "other";
+  let operation: OperationLabel = "other";
   let response: Response;
   try {
     const resource = bound === null ? restResource(req) : bindingResource(req, bound);
     const endpoint = endpointOf(resource.methods, req.method);
     operation = endpoint.operation;
-    response = await endpoint.run({
+    const call: Call = {
       deps,
       req,
       permit: await auth.enter(req, endpoint.access ?? "any-token"),
       query: parseQuery(req.query, endpoint.options ?? []),
       namespace: resource.namespace === undefined ? "" : checkedId(resource.namespace),
       key: resource.rawKey === undefined ? "" : keyOfPath(resource.rawKey),
-    });
+    };
+    if (endpoint.operation === "other") {
+      const action = `${req.method === "HEAD" ? "GET" : req.method} ${resource.path}`;
+      const admin = adminOperation(call.permit, action, resource.namespace ?? null);
+      response = await deps.service.compound(admin, (steps) =>
+        endpoint.run({ ...call, deps, steps }),
+      );
+    } else response = await endpoint.run(call);
     releaseBody(req);
   } catch (error) {
     releaseBody(req);

@@ -9,12 +9,9 @@ import {
 } from "../../core/base/limits.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
 import type { Sibling } from "../../core/records/version.ts";
-import type { ListedKey } from "../../replication/replica/requests.ts";
-import type { Expiry, KeyInput, Options } from "../../service/inputs.ts";
-import { valueBytesMaxOf } from "../../service/kinds.ts";
+import type { Expiry, KeyInput, Options, PutInput } from "../../service/inputs.ts";
 import type { Page } from "../../service/list.ts";
 import type { Read } from "../../service/outcomes.ts";
-import { allowKey } from "../../service/permissions.ts";
 import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import { announcedBytes } from "../body/body-stream.ts";
 import { feedBody } from "../body/feed-body.ts";
@@ -55,7 +52,7 @@ export class CallOptions implements Options {
   }
 }
 
-function keyInput(call: Call, staleSeconds: number | null = null): KeyInput {
+export function keyInput(call: Call, staleSeconds: number | null = null): KeyInput {
   const { namespace, key, req } = call;
   const options = new CallOptions(call, staleSeconds);
   return { namespace, key, options, mayPredatePause: () => mayPredatePause(req) };
@@ -107,17 +104,25 @@ export async function putBody(call: Call, metadata: string | null): Promise<void
 
 /** The metadata may follow the value, so the form is buffered. Only a caller that may write gets that far. */
 export async function putForm(call: Call, boundary: string): Promise<void> {
-  const { deps, req, permit, namespace, key } = call;
-  const expiry = expiryAsked(call);
-  allowKey(permit, "write", namespace, key);
-  const bytesMax = valueBytesMaxOf(await deps.service.findNamespace(namespace));
-  const parser = new MultipartParser(boundary);
-  await feedBody(req, parser, bytesMax + CLOUDFLARE_FORM_EXTRA_BYTES);
-  const form = parser.end();
-  checkSize("Value", form.valueBytes, bytesMax);
-  const receive = (intake: ValueIntake) => receiveForm(intake, form);
-  const fields = { metadata: form.metadata, expiry, announcedBytes: form.valueBytes, receive };
-  accepted(await deps.service.put(permit, { ...keyInput(call), ...fields }));
+  let form: ValueForm;
+  const input: PutInput = {
+    ...keyInput(call),
+    expiry: expiryAsked(call),
+    buffer: async (bytesMax) => {
+      const parser = new MultipartParser(boundary);
+      await feedBody(call.req, parser, bytesMax + CLOUDFLARE_FORM_EXTRA_BYTES);
+      form = parser.end();
+      checkSize("Value", form.valueBytes, bytesMax);
+    },
+    get metadata() {
+      return form.metadata;
+    },
+    get announcedBytes() {
+      return form.valueBytes;
+    },
+    receive: (intake) => receiveForm(intake, form),
+  };
+  accepted(await call.deps.service.put(call.permit, input));
 }
 
 async function receiveForm(intake: ValueIntake, form: ValueForm): Promise<ReceivedValue> {
@@ -131,36 +136,27 @@ export async function deleteKey(call: Call): Promise<void> {
   accepted(await call.deps.service.delete(call.permit, keyInput(call)));
 }
 
-/**
- * A page that is empty only at the end of the listing, because Cloudflare's SDK stops at an empty page. The service's
- * pages are short or empty where many keys were deleted.
- */
+/** A page that is empty only at the end of the listing, because Cloudflare's SDK stops at an empty page. */
 export async function listKeys(call: Call, limit: number): Promise<Page> {
   const { deps, req, permit, namespace, query } = call;
   const prefix = query.get("prefix") ?? "";
   checkKeyLength(prefix);
-  const keys: ListedKey[] = [];
-  let cursor = query.get("cursor") ?? null;
-  for (;;) {
-    const outcome = await deps.service.list(permit, {
-      namespace,
-      prefix,
-      cursor,
-      limit: limit - keys.length,
-      get conflict() {
-        return conflictOf(call);
-      },
-    });
-    const page = accepted(outcome);
-    keys.push(...page.keys);
-    cursor = page.cursor;
-    const spentMs = deps.env.clock.monotonicMs() - req.startedMs;
-    const enough = spentMs < CLOUDFLARE_LIST_FILL_MS ? limit : 1;
-    if (cursor === null || keys.length >= enough) return { kind: "page", keys, cursor };
-    if (spentMs >= CLOUDFLARE_LIST_SEARCH_MS || req.raw.signal.aborted) {
+  const outcome = await deps.service.list(permit, {
+    namespace,
+    prefix,
+    cursor: query.get("cursor") ?? null,
+    limit,
+    get conflict() {
+      return conflictOf(call);
+    },
+    wantsMore: (keys, cursor) => {
+      const spentMs = deps.env.clock.monotonicMs() - req.startedMs;
+      if (spentMs >= CLOUDFLARE_LIST_FILL_MS && keys > 0) return false;
+      if (spentMs < CLOUDFLARE_LIST_SEARCH_MS && !req.raw.signal.aborted) return true;
       throw unavailable(
         `The listing found only deleted keys in ${CLOUDFLARE_LIST_SEARCH_MS / 1000} s: use a longer prefix, or continue with cursor=${cursor}`,
       );
-    }
-  }
+    },
+  });
+  return accepted(outcome);
 }

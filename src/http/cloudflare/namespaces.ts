@@ -14,7 +14,7 @@ import { badRequest, type HttpProblem } from "../message/problem.ts";
 import type { Query } from "../request/target.ts";
 import { deleteNamespace } from "../routes/namespace-changes.ts";
 import { maySeeSettings } from "../routes/namespace-routes.ts";
-import type { Call } from "./call.ts";
+import type { AdminCall } from "./call.ts";
 import { CodedProblem } from "./errors.ts";
 import { countOf, fieldsOf, shown } from "./rules.ts";
 import {
@@ -30,53 +30,56 @@ import {
 const PER_PAGE_DEFAULT = 20;
 const ID_BYTES = 16;
 
-export async function listNamespaces({ deps, permit, query }: Call) {
+export async function listNamespaces(call: AdminCall) {
+  const { deps, permit, query } = call;
   const page = countOf(query, "page", 1, Number.MAX_SAFE_INTEGER) ?? 1;
   const size = countOf(query, "per_page", 1, LIST_LIMIT_MAX) ?? PER_PAGE_DEFAULT;
   const order = choiceOf(query, "order", "id", "title");
   const sign = choiceOf(query, "direction", "asc", "desc") === "asc" ? 1 : -1;
   const visible = (await currentIds(deps)).filter((id) => maySeeSettings(permit, id));
-  const all = await readTitles(deps, visible);
+  const all = await readTitles(call, visible);
   all.sort((a, b) => sign * (Number(a[order] > b[order]) - Number(a[order] < b[order])));
   const result = all.slice((page - 1) * size, page * size).map(described);
   const totals = { total_count: all.length, total_pages: Math.ceil(all.length / size) };
   return { result, info: { page, per_page: size, count: result.length, ...totals } };
 }
 
-export async function getNamespace({ deps, permit, namespace }: Call): Promise<object> {
+export async function getNamespace(call: AdminCall): Promise<object> {
+  const { deps, permit, namespace } = call;
   if (!maySeeSettings(permit, namespace)) demandNamespace(permit, namespace, KEY_RIGHTS);
   await deps.refreshLayout();
-  await deps.service.findNamespace(namespace);
-  const [titled] = await readTitles(deps, [namespace]);
+  await call.steps.findNamespace(namespace);
+  const [titled] = await readTitles(call, [namespace]);
   return described(titled as Titled);
 }
 
 /** The title is stored first, so that a failure in between leaves no namespace without its title. */
-export async function addNamespace(call: Call): Promise<object> {
+export async function addNamespace(call: AdminCall): Promise<object> {
   const { deps } = call;
   const title = await titleAsked(call);
   const ids = await currentIds(deps);
-  await demandFree(deps, title, ids);
+  await demandFree(call, title, ids);
   const titled = { id: idFor(deps, title, new Set(ids)), title };
-  await storeTitle(deps, titled);
-  if (await createPlainNamespace(deps, titled.id)) return described(titled);
+  await storeTitle(call, titled);
+  if (await createPlainNamespace(call, titled.id)) return described(titled);
   throw titleTaken(titled);
 }
 
-export async function renameNamespace(call: Call): Promise<object> {
+export async function renameNamespace(call: AdminCall): Promise<object> {
   const { deps, namespace: id } = call;
   const title = await titleAsked(call);
   const ids = await currentIds(deps);
   if (!ids.includes(id)) throw namespaceNotFound(id);
   const others = ids.filter((other) => other !== id);
-  await demandFree(deps, title, others);
-  await storeTitle(deps, { id, title });
+  await demandFree(call, title, others);
+  await storeTitle(call, { id, title });
   return described({ id, title });
 }
 
-export async function removeNamespace({ deps, namespace }: Call): Promise<null> {
+export async function removeNamespace(call: AdminCall): Promise<null> {
+  const { deps, namespace } = call;
   await deleteNamespace(deps, namespace);
-  await forgetTitle(deps, namespace);
+  await forgetTitle(call, namespace);
   return null;
 }
 
@@ -104,7 +107,7 @@ function idFor({ env }: HttpDeps, title: string, taken: ReadonlySet<string>): st
   }
 }
 
-async function titleAsked({ req }: Call): Promise<string> {
+async function titleAsked({ req }: AdminCall): Promise<string> {
   const title = fieldsOf(await readBody(req, BODY_BYTES_UNTIMED), ["title"])["title"] ?? "";
   if (typeof title === "string" && isTitle(title)) return title;
   throw new CodedProblem(
@@ -113,8 +116,8 @@ async function titleAsked({ req }: Call): Promise<string> {
   );
 }
 
-async function demandFree(deps: HttpDeps, title: string, ids: readonly string[]): Promise<void> {
-  const holder = (await readTitles(deps, ids)).find((other) => other.title === title);
+async function demandFree(call: AdminCall, title: string, ids: readonly string[]): Promise<void> {
+  const holder = (await readTitles(call, ids)).find((other) => other.title === title);
   if (holder !== undefined) throw titleTaken(holder);
 }
 

@@ -6,7 +6,7 @@ import { CLOUDFLARE_NAMESPACES } from "../message/paths.ts";
 import { HttpProblem, problemOf } from "../message/problem.ts";
 import { bulkGetResponse } from "./bulk-get.ts";
 import { bulkWrite } from "./bulk-write.ts";
-import type { Call, Endpoint, Methods, Resource } from "./call.ts";
+import type { AdminCall, Call, Endpoint, Methods, Resource } from "./call.ts";
 import { errorResponse, statusOf } from "./errors.ts";
 import {
   deleteKey,
@@ -80,8 +80,11 @@ export function restResource({ path }: HttpRequest): Resource {
   const [matched, namespace, tail = ""] = PATH.exec(path) ?? [];
   const [, kind, rawKey] = KEY_PATH.exec(tail) ?? [];
   const below = kind === undefined ? tail : `/${kind}/{key}`;
-  const methods = REST_PATHS[namespace === undefined ? "" : `/{ns}${below}`];
-  if (matched !== undefined && methods !== undefined) return { methods, namespace, rawKey };
+  const route = namespace === undefined ? "" : `/{ns}${below}`;
+  const methods = REST_PATHS[route];
+  if (matched !== undefined && methods !== undefined) {
+    return { path: CLOUDFLARE_NAMESPACES + route, methods, namespace, rawKey };
+  }
   throw new HttpProblem(
     "route_not_found",
     `There is no such route. Of Cloudflare's API, Gyre serves ${CLOUDFLARE_NAMESPACES} and the routes below it that /docs lists`,
@@ -92,11 +95,13 @@ function success({ req }: Call, result: unknown = {}, info?: object): Response {
   return jsonResponse(req, 200, { ...SUCCESS, result, result_info: info });
 }
 
-function enveloped(run: (call: Call) => Promise<unknown>): Endpoint["run"] {
+function enveloped<Given extends Call>(
+  run: (call: Given) => Promise<unknown>,
+): (call: Given) => Promise<Response> {
   return async (call) => success(call, await run(call));
 }
 
-async function namespacesPage(call: Call): Promise<Response> {
+async function namespacesPage(call: AdminCall): Promise<Response> {
   const { result, info } = await listNamespaces(call);
   return success(call, result, info);
 }

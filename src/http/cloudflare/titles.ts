@@ -2,6 +2,7 @@
  * The titles of namespaces. They are ordinary keys, so older nodes replicate them and backups contain them
  * (decision 66). Callers check the rights. All functions throw an HttpProblem or a Refusal.
  */
+
 import { EVERYTHING } from "../../core/access/permit.ts";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { BATCH_OPS_MAX, CLOUDFLARE_TITLE_CHARACTERS_MAX } from "../../core/base/limits.ts";
@@ -12,6 +13,7 @@ import type { Options } from "../../service/inputs.ts";
 import type { Refusal } from "../../service/refusal.ts";
 import type { HttpDeps } from "../message/deps.ts";
 import { createNamespace, storeSettings } from "../routes/namespace-changes.ts";
+import type { AdminCall } from "./call.ts";
 import { accepted } from "./errors.ts";
 
 /** Its keys are the names of namespaces, and its values their titles. */
@@ -30,12 +32,15 @@ export function isTitle(text: string): boolean {
 }
 
 /** A namespace without a stored title has its name as its title. */
-export async function readTitles(deps: HttpDeps, ids: readonly string[]): Promise<Titled[]> {
+export async function readTitles(
+  { deps, steps }: AdminCall,
+  ids: readonly string[],
+): Promise<Titled[]> {
   const titles: (string | null)[] = [];
   for (let from = 0; from < ids.length && hasTitles(deps); from += BATCH_OPS_MAX) {
     const keys = ids.slice(from, from + BATCH_OPS_MAX);
     const operations = keys.map((key) => ({ kind: "get", key }) as const);
-    const done = await deps.service.batch(EVERYTHING, {
+    const done = await steps.batch(EVERYTHING, {
       namespace: TITLES_NAMESPACE,
       open: () => ({
         reads: options,
@@ -61,14 +66,14 @@ function titleOf(outcome: ItemOutcome): string | null | Refusal {
   return text !== null && isTitle(text) ? text : null;
 }
 
-export async function storeTitle(deps: HttpDeps, { id, title }: Titled): Promise<void> {
-  if (!hasTitles(deps)) await createPlainNamespace(deps, TITLES_NAMESPACE);
-  const { service } = deps;
+export async function storeTitle(call: AdminCall, { id, title }: Titled): Promise<void> {
+  const { deps, steps } = call;
+  if (!hasTitles(deps)) await createPlainNamespace(call, TITLES_NAMESPACE);
   const input = { namespace: TITLES_NAMESPACE, key: id, options };
-  const outcome = await service.put(EVERYTHING, {
+  const outcome = await steps.put(EVERYTHING, {
     ...input,
     // With a context, the new title wins whatever the nodes' clocks say.
-    context: service.contextAfter(accepted(await service.get(EVERYTHING, input))),
+    context: deps.service.contextAfter(accepted(await steps.get(EVERYTHING, input))),
     contentType: "text/plain; charset=utf-8",
     expiry: { ttlSeconds: 0 },
     receive: (intake) => intake.whole(utf8Encode(title)),
@@ -77,15 +82,18 @@ export async function storeTitle(deps: HttpDeps, { id, title }: Titled): Promise
 }
 
 /** Ignores a refusal: the title of a namespace that does not exist is never read. */
-export async function forgetTitle(deps: HttpDeps, id: string): Promise<void> {
+export async function forgetTitle({ deps, steps }: AdminCall, id: string): Promise<void> {
   if (!hasTitles(deps)) return;
-  await deps.service.delete(EVERYTHING, { namespace: TITLES_NAMESPACE, key: id, options });
+  await steps.delete(EVERYTHING, { namespace: TITLES_NAMESPACE, key: id, options });
 }
 
 /** Creates it with the default settings, and announces it to all nodes. False if it existed. */
-export async function createPlainNamespace(deps: HttpDeps, name: string): Promise<boolean> {
+export async function createPlainNamespace(
+  { deps, steps }: AdminCall,
+  name: string,
+): Promise<boolean> {
   const isNew = await createNamespace(deps, name, {});
-  await storeSettings(deps, await deps.service.findNamespace(name), {});
+  await storeSettings(deps, await steps.findNamespace(name), {});
   return isNew;
 }
 

@@ -45,17 +45,24 @@ export interface ClusterBackup {
   load(restoreId: string, stream: ByteStream): Promise<LoadOutcome>;
 }
 
-export interface HttpDeps {
+/** What the routes for keys may use. They can change nothing except through the service. */
+export interface KeyDeps {
   readonly env: Env;
-  readonly membership: Membership;
-  readonly rebalancer: RebalanceControl;
-  readonly access: ClientAccess;
-  readonly settings: NamespaceSettingsStore;
+  readonly membership: Pick<Membership, "layout">;
+  readonly settings: Pick<NamespaceSettingsStore, "get">;
   /** The only way to keys and values. */
   readonly service: Service;
   readonly keyring: TokenKeys;
   readonly config: HttpConfig;
   readonly nowForExpiryMs: () => number;
+}
+
+/** Only administrative routes get the rest, and the app runs each of them inside the service's entry. */
+export interface HttpDeps extends KeyDeps {
+  readonly membership: Membership;
+  readonly rebalancer: RebalanceControl;
+  readonly access: ClientAccess;
+  readonly settings: NamespaceSettingsStore;
   readonly nodeInfo: () => NodeInfo;
   readonly ready: () => { readonly ready: boolean; readonly reason?: string };
   readonly counters: readonly MetricSource[];

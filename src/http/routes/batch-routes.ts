@@ -3,7 +3,7 @@
 import type { Permit } from "../../core/access/permit.ts";
 import { BATCH_BYTES_MAX } from "../../core/base/limits.ts";
 import type { ItemOutcome } from "../../service/batch.ts";
-import type { BatchOperation } from "../../service/inputs.ts";
+import type { BatchItemInput } from "../../service/inputs.ts";
 import type { Changed, Read } from "../../service/outcomes.ts";
 import { type BatchForm, batchFormOf } from "../batch/batch-codec.ts";
 import { HttpBatchOperation } from "../batch/batch-item.ts";
@@ -24,19 +24,19 @@ import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { WRITE_ID_HEADER } from "../request/write-id.ts";
 import { servedContentType, siblingJson } from "../response/representation.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { GuardedRoute, Route } from "./route.ts";
+import type { KeyParts } from "./http-parts.ts";
+import type { KeyRoute } from "./route.ts";
 
 export const BATCH_OPTIONS = ["consistency", "r", "w", "sloppy", "conflict"] as const;
 
 type ItemJson = Record<string, unknown> & { readonly status: number };
 
-export function batchRoute(parts: HttpParts): Route {
-  const handler: GuardedRoute["handler"] = (req, permit) => batch(parts, req, permit);
+export function batchRoute(parts: KeyParts): KeyRoute {
+  const handler: KeyRoute["handler"] = (req, permit) => batch(parts, req, permit);
   return { method: "POST", path: "/v1/batch/{ns}", access: "any-token", handler };
 }
 
-async function batch(parts: HttpParts, req: HttpRequest, permit: Permit): Promise<Response> {
+async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise<Response> {
   const { service } = parts.deps;
   const formOf = () => batchFormOf(req.headers.get("content-type"));
   const done = await service.batch(permit, {
@@ -63,7 +63,7 @@ async function batch(parts: HttpParts, req: HttpRequest, permit: Permit): Promis
 }
 
 async function readOperations(req: HttpRequest, form: BatchForm) {
-  const operations: BatchOperation[] = [];
+  const operations: BatchItemInput[] = [];
   const header = req.headers.get(WRITE_ID_HEADER);
   const ids = header === null ? null : { header, counts: new Map<string | null, number>() };
   const cutter = form.cutter((cut) => void operations.push(new HttpBatchOperation(form, cut, ids)));
@@ -72,7 +72,7 @@ async function readOperations(req: HttpRequest, form: BatchForm) {
   return { operations, bytes };
 }
 
-function itemJson(parts: HttpParts, form: BatchForm, outcome: ItemOutcome): ItemJson {
+function itemJson(parts: KeyParts, form: BatchForm, outcome: ItemOutcome): ItemJson {
   if (outcome.kind === "refused") return problemJson(problemOf(outcome));
   if (outcome.kind === "condition-failed") return problemJson(conditionProblem(outcome));
   if (outcome.kind === "read") return readJson(parts, form, outcome);
@@ -91,7 +91,7 @@ function itemJson(parts: HttpParts, form: BatchForm, outcome: ItemOutcome): Item
 const NOT_FOUND = problemJson(new HttpProblem("not_found", "There is no value under this key"));
 
 /** Fields are assigned one by one, because spreads took a tenth of a get's time. */
-function readJson(parts: HttpParts, { fields }: BatchForm, read: Read): ItemJson {
+function readJson(parts: KeyParts, { fields }: BatchForm, read: Read): ItemJson {
   const { service } = parts.deps;
   const { chosen, liveSiblings, acks } = read.found;
   const { kind } = read.target.entry;
@@ -120,7 +120,7 @@ function readJson(parts: HttpParts, { fields }: BatchForm, read: Read): ItemJson
   return item;
 }
 
-function changeJson(parts: HttpParts, { fields }: BatchForm, changed: Changed): ItemJson {
+function changeJson(parts: KeyParts, { fields }: BatchForm, changed: Changed): ItemJson {
   const { target, done } = changed;
   let item: ItemJson;
   if (done.status === "absent") item = { ...NOT_FOUND };

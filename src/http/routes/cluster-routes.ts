@@ -1,7 +1,6 @@
 /** `/v1/cluster`: the members, the ring, their traffic, and the replicas of one key. */
 
 import type { MemberStatus } from "../../cluster/members/membership.ts";
-import type { Permit } from "../../core/access/permit.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { notFormed } from "../../service/refusal.ts";
@@ -11,8 +10,8 @@ import { EXPLAIN_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseKeyPath } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { GuardedRoute, Route } from "./route.ts";
+import type { HttpParts, KeyParts } from "./http-parts.ts";
+import type { AdminRoute, KeyRoute, Route } from "./route.ts";
 
 /** True while the cluster forms, during a rebalance, and until leaving nodes have left. */
 function isChanging({ formed, change }: LayoutDocument): boolean {
@@ -27,13 +26,12 @@ export class ClusterRoutes {
   }
 
   routes(): readonly Route[] {
-    const get = (path: string, access: Access, handler: GuardedRoute["handler"]) =>
+    const get = (path: string, access: Access, handler: AdminRoute["handler"]) =>
       ({ method: "GET", path: `/v1/cluster${path}`, access, handler }) as const;
     return [
       get("", "metrics", (req) => this.#cluster(req)),
       get("/ring", "metrics", (req) => this.#ring(req)),
       get("/traffic", "metrics", (req) => this.#traffic(req)),
-      get("/explain/{ns}/{key}", "read", (req, permit) => this.#explain(req, permit)),
     ];
   }
 
@@ -113,10 +111,13 @@ export class ClusterRoutes {
       nodes: await this.#parts.deps.traffic(),
     } satisfies Api<"Traffic">);
   }
+}
 
-  async #explain(req: HttpRequest, permit: Permit): Promise<Response> {
+export function explainRoute({ deps }: KeyParts): KeyRoute {
+  const handler: KeyRoute["handler"] = async (req, permit) => {
     const input = parseKeyPath(req, EXPLAIN_PREFIX, ["key"]);
-    const explanation = await this.#parts.deps.service.explain(permit, input);
+    const explanation = await deps.service.explain(permit, input);
     return jsonResponse(req, 200, explanation satisfies Api<"Explanation">);
-  }
+  };
+  return { method: "GET", path: "/v1/cluster/explain/{ns}/{key}", access: "read", handler };
 }

@@ -3,7 +3,7 @@ import { bytesToHex, utf8Encode } from "../../core/base/bytes.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import type { Read, ReadOutcome } from "../../service/outcomes.ts";
 import type { Service, ValueSource } from "../../service/service.ts";
-import type { HttpDeps } from "../message/deps.ts";
+import type { KeyDeps } from "../message/deps.ts";
 import {
   emptyResponse,
   type HeaderRecord,
@@ -29,17 +29,17 @@ import {
   VALUE_CSP,
 } from "../response/representation.ts";
 import { jsonSegments } from "../response/value-source.ts";
-import type { HttpParts } from "./http-parts.ts";
+import type { KeyParts } from "./http-parts.ts";
 
 /** Tells a client that updates a value whether a write without an expiry would renew it. */
 const DEFAULT_TTL_HEADER = "gyre-default-ttl";
 
 export class GetResponses {
-  readonly #deps: HttpDeps;
+  readonly #deps: KeyDeps;
   readonly #service: Service;
   readonly #representations: Representations;
 
-  constructor(parts: HttpParts) {
+  constructor(parts: KeyParts) {
     this.#deps = parts.deps;
     this.#service = parts.deps.service;
     this.#representations = parts.representations;

@@ -1,10 +1,15 @@
 import type { Auth } from "../auth/auth.ts";
-import type { HttpDeps } from "../message/deps.ts";
+import type { HttpDeps, KeyDeps } from "../message/deps.ts";
 import type { Representations } from "../response/representation.ts";
 
 /** Shared by all routes; built once in app.ts. */
-export interface HttpParts {
-  readonly deps: HttpDeps;
+export interface KeyParts {
+  readonly deps: KeyDeps;
   readonly auth: Auth;
   readonly representations: Representations;
+}
+
+/** For administration. */
+export interface HttpParts extends KeyParts {
+  readonly deps: HttpDeps;
 }

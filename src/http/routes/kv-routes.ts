@@ -1,11 +1,11 @@
 /** All methods of `/v1/kv/{ns}/{key}`. The hot path: no URL object, schema library or middleware. */
 import type { Permit } from "../../core/access/permit.ts";
-import type { Operation } from "../../service/metrics.ts";
+import type { OperationLabel } from "../../service/metrics.ts";
 import type { ReadOutcome } from "../../service/outcomes.ts";
 import type { Service } from "../../service/service.ts";
 import type { Auth } from "../auth/auth.ts";
 import { releaseBody } from "../body/body.ts";
-import type { HttpDeps } from "../message/deps.ts";
+import type { KeyDeps } from "../message/deps.ts";
 import { type HttpRequest, problemResponse, thrownResponse } from "../message/http-request.ts";
 import { KV_PREFIX } from "../message/paths.ts";
 import { HttpProblem, PLAIN_KEY_METHODS } from "../message/problem.ts";
@@ -13,8 +13,8 @@ import { HttpChangeInput } from "../request/change-input.ts";
 import { HttpKeyInput, HttpWriteInput } from "../request/key-input.ts";
 import { parseKeyPath } from "../request/key-path.ts";
 import { GetResponses } from "./get-responses.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { Route } from "./route.ts";
+import type { KeyParts } from "./http-parts.ts";
+import type { KeyRoute } from "./route.ts";
 import { writeResponse } from "./write-responses.ts";
 
 export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict", "stale"] as const;
@@ -23,19 +23,19 @@ export const PUT_OPTIONS = [...DELETE_OPTIONS, "ttl", "expires"] as const;
 export const POST_OPTIONS = [...PUT_OPTIONS, "add", "min", "max", "touch", "take"] as const;
 
 export class KvRoutes {
-  readonly #deps: HttpDeps;
+  readonly #deps: KeyDeps;
   readonly #auth: Auth;
   readonly #service: Service;
   readonly #responses: GetResponses;
 
-  constructor(parts: HttpParts) {
+  constructor(parts: KeyParts) {
     this.#deps = parts.deps;
     this.#auth = parts.auth;
     this.#service = parts.deps.service;
     this.#responses = new GetResponses(parts);
   }
 
-  routes(): readonly Route[] {
+  routes(): readonly KeyRoute[] {
     const path = "/v1/kv/{ns}/{key}";
     // The app calls `handle` directly, which gets the permit itself.
     const handler = (req: HttpRequest): Response | Promise<Response> => this.handle(req);
@@ -105,7 +105,7 @@ export class KvRoutes {
 
   /** Never rejects. */
   async #change(req: HttpRequest): Promise<Response> {
-    let operation: Operation = "other";
+    let operation: OperationLabel = "other";
     let response: Response;
     try {
       const entered = this.#auth.enter(req, "any-token");
@@ -127,7 +127,7 @@ export class KvRoutes {
     return this.#counted("other", req, problemResponse(req, problem));
   }
 
-  #counted(operation: Operation, req: HttpRequest, response: Response): Response {
+  #counted(operation: OperationLabel, req: HttpRequest, response: Response): Response {
     this.#service.metrics.count(operation, response.status, req.startedMs);
     return response;
   }

@@ -10,8 +10,8 @@ import { parseBoolean, parseConflict, parseLevel } from "../request/options.ts";
 import { SESSION_HEADER } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { metadataJson } from "../response/representation.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { GuardedRoute, Route } from "./route.ts";
+import type { KeyParts } from "./http-parts.ts";
+import type { KeyRoute } from "./route.ts";
 
 export const LIST_OPTIONS = [
   "prefix",
@@ -24,8 +24,8 @@ export const LIST_OPTIONS = [
   "conflict",
 ] as const;
 
-export function listRoute({ deps }: HttpParts): Route {
-  const handler: GuardedRoute["handler"] = async (req, permit) => {
+export function listRoute({ deps }: KeyParts): KeyRoute {
+  const handler: KeyRoute["handler"] = async (req, permit) => {
     const page = await deps.service.list(permit, listInput(req));
     if (page.kind === "refused") return problemResponse(req, page);
     const { cursor } = page;

@@ -14,6 +14,7 @@ import {
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
 import { notFormed } from "../../service/refusal.ts";
+import type { Steps } from "../../service/service.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import {
   emptyResponse,
@@ -59,8 +60,18 @@ export class NamespaceRoutes {
         access,
         handler: (req, permit) => this.#list(req, permit),
       },
-      { method: "GET", path, access, handler: (req, permit) => this.#get(req, permit) },
-      { method: "PUT", path, access: "admin", handler: (req) => this.#put(req) },
+      {
+        method: "GET",
+        path,
+        access,
+        handler: (req, permit, steps) => this.#get(req, permit, steps),
+      },
+      {
+        method: "PUT",
+        path,
+        access: "admin",
+        handler: (req, _permit, steps) => this.#put(req, steps),
+      },
       { method: "DELETE", path, access: "admin", handler: (req) => this.#delete(req) },
     ];
   }
@@ -86,11 +97,11 @@ export class NamespaceRoutes {
     } satisfies Api<"Namespaces">);
   }
 
-  async #get(req: HttpRequest, permit: Permit): Promise<Response> {
+  async #get(req: HttpRequest, permit: Permit, steps: Steps): Promise<Response> {
     parseQuery(req.query, []);
     const name = pathTail(req, NAMESPACES_PREFIX);
     if (!maySeeSettings(permit, name)) demandNamespace(permit, name, KEY_RIGHTS);
-    const view = await this.#parts.deps.service.findNamespace(name);
+    const view = await steps.findNamespace(name);
     const document = this.#document();
     // With the namespace's id, this identifies the data set to a token that may not read /v1/cluster.
     const headers = {
@@ -101,7 +112,7 @@ export class NamespaceRoutes {
   }
 
   /** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
-  async #put(req: HttpRequest): Promise<Response> {
+  async #put(req: HttpRequest, steps: Steps): Promise<Response> {
     parseQuery(req.query, []);
     const { deps } = this.#parts;
     const name = pathTail(req, NAMESPACES_PREFIX);
@@ -130,7 +141,7 @@ export class NamespaceRoutes {
     if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy);
     else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
     if (mustBeNew && !isNew) throw exists(name);
-    const view = await deps.service.findNamespace(name);
+    const view = await steps.findNamespace(name);
     // This also announces a new namespace. A node that missed it would keep using a deleted one of that name.
     if (existing === undefined || Object.keys(patch).length > 0) {
       await storeSettings(deps, view, patch);

@@ -1,4 +1,5 @@
 import type { Permit } from "../../core/access/permit.ts";
+import type { Steps } from "../../service/service.ts";
 import type { Access } from "../auth/auth.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 
@@ -14,8 +15,13 @@ interface RouteOf<Demanded, Handler> {
   readonly handler: Handler;
 }
 
-/** Needs no token, and must reveal nothing about stored data. */
+/** Needs no token, and must reveal nothing about stored data. It is not an operation of the service. */
 export type OpenRoute = RouteOf<"none", (req: HttpRequest) => HandlerResult>;
-/** The handler must check the permit for any namespace or key that the request names. */
-export type GuardedRoute = RouteOf<Access, (req: HttpRequest, permit: Permit) => HandlerResult>;
-export type Route = OpenRoute | GuardedRoute;
+/** The handler calls one operation of the service. */
+export type KeyRoute = RouteOf<Access, (req: HttpRequest, permit: Permit) => HandlerResult>;
+/** The handler runs as one administrative operation. It must check the permit for any namespace that it shows. */
+export type AdminRoute = RouteOf<
+  Access,
+  (req: HttpRequest, permit: Permit, steps: Steps) => HandlerResult
+>;
+export type Route = OpenRoute | AdminRoute;

@@ -18,16 +18,16 @@ import { pathTail } from "../request/key-path.ts";
 import { parseBoolean, parseInteger } from "../request/options.ts";
 import { parseQuery } from "../request/target.ts";
 import { bytesOfEvents, COMMENT, endEvent } from "../response/watch-events.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { GuardedRoute, Route } from "./route.ts";
+import type { KeyParts } from "./http-parts.ts";
+import type { KeyRoute } from "./route.ts";
 
 export const WATCH_OPTIONS = ["prefix", "key", "state", "values", "beat", "expiries"] as const;
 
 /** A connection that has taken nothing for this long would not take `end` either, and would delay a stop. */
 const STUCK_MS = 1_000;
 
-export function watchRoute({ deps, auth }: HttpParts): Route {
-  const handler: GuardedRoute["handler"] = async (req, permit) => {
+export function watchRoute({ deps, auth }: KeyParts): KeyRoute {
+  const handler: KeyRoute["handler"] = async (req, permit) => {
     const watch = await deps.service.watch(permit, watchInput(req));
     if (watch.kind === "refused") return problemResponse(req, watch);
     const headers = plainHeaders(req, "text/event-stream");

@@ -2,7 +2,7 @@
 import { encodeMetadata } from "../../core/base/key-rules.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import type { Changed, WriteOutcome, Written } from "../../service/outcomes.ts";
-import type { HttpDeps } from "../message/deps.ts";
+import type { KeyDeps } from "../message/deps.ts";
 import {
   emptyResponse,
   type HeaderRecord,
@@ -18,7 +18,7 @@ import { withSession } from "../request/session.ts";
 import { acksText, servedContentType, VALUE_CSP } from "../response/representation.ts";
 
 export function writeResponse(
-  deps: HttpDeps,
+  deps: KeyDeps,
   given: HttpRequest,
   outcome: WriteOutcome | Changed,
 ): Response {
@@ -34,7 +34,7 @@ export function writeResponse(
   return emptyResponse(req, 204, headers);
 }
 
-function changeResponse(deps: HttpDeps, req: HttpRequest, outcome: Changed): Response {
+function changeResponse(deps: KeyDeps, req: HttpRequest, outcome: Changed): Response {
   const { target, done } = outcome;
   const hasValue = done.status === "added" || done.status === "touched";
   const headers = writeHeaders(deps, req, outcome, hasValue ? 1 : 0, done.acks);
@@ -59,7 +59,7 @@ function changeResponse(deps: HttpDeps, req: HttpRequest, outcome: Changed): Res
 }
 
 function writeHeaders(
-  deps: HttpDeps,
+  deps: KeyDeps,
   req: HttpRequest,
   outcome: Written | Changed,
   liveSiblings: number,
