@@ -203,8 +203,15 @@ class SourceScan {
     this.#addType("json-type $", this.#checker.getTypeAtLocation(value));
   }
 
-  /** `{ event, fields }` is a warning that is logged later; `{ name, aliases }` is a command of the CLI. */
+  /**
+   * `{ event, fields }` is a warning that is logged later. A key `"name|alias"` is a command of the CLI, which released
+   * versions declare as `{ name, aliases }`.
+   */
   #addObjectLiteral(literal: ast.ObjectLiteralExpression): void {
+    for (const { name: key } of literal.properties.filter(ast.isPropertyAssignment)) {
+      const [command, ...others] = ast.isStringLiteral(key) ? key.text.split("|") : [];
+      for (const alias of others) this.#names.add(`command-alias ${command} ${alias}`);
+    }
     const field = (name: string): ast.Node | undefined =>
       literal.properties
         .filter(ast.isPropertyAssignment)
