@@ -34,7 +34,7 @@ export function layers(): Plant[] {
     upward(
       "replication imports the service",
       "src/replication/planted-service.ts",
-      "../service/pace.ts",
+      "../service/time-slice.ts",
     ),
     upward("the service imports http", "src/service/planted-upward.ts", "../http/message/paths.ts"),
     upward("http imports the node", "src/http/planted-upward.ts", "../node/node-config.ts"),

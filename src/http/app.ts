@@ -14,9 +14,8 @@ import type { OperationLabel } from "../service/metrics.ts";
 import { adminOperation } from "../service/operation.ts";
 import type { Service } from "../service/service.ts";
 import { Auth } from "./auth/auth.ts";
-import { parseCorsOrigin } from "./auth/cors-origins.ts";
 import { maskedLogger } from "./auth/masked-logger.ts";
-import { createOriginGuard } from "./auth/origin-guard.ts";
+import { createOriginGuard, parseCorsOrigin } from "./auth/origin-guard.ts";
 import { releaseBody } from "./body/body.ts";
 import {
   cloudflareRoutes,
@@ -40,19 +39,17 @@ import { HttpProblem } from "./message/problem.ts";
 import { UploadBudget } from "./message/upload-budget.ts";
 import { targetOf } from "./request/target.ts";
 import { Representations } from "./response/representation.ts";
-import { acceptGapsRoute } from "./routes/accept-gaps-route.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
 import { batchRoute } from "./routes/batch-routes.ts";
-import { clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
+import { acceptGapsRoute, clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
 import { ClusterRoutes, explainRoute } from "./routes/cluster-routes.ts";
-import type { HttpParts, KeyParts } from "./routes/http-parts.ts";
 import { KvRoutes } from "./routes/kv-routes.ts";
 import { listRoute } from "./routes/list-routes.ts";
 import { NamespaceRoutes } from "./routes/namespace-routes.ts";
 import { OpsRoutes } from "./routes/ops-routes.ts";
 import { quarantineRoute } from "./routes/quarantine-route.ts";
 import { RebalanceRoutes } from "./routes/rebalance-routes.ts";
-import type { KeyRoute, OpenRoute, Route } from "./routes/route.ts";
+import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
 import { TokenRoutes } from "./routes/token-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
 

@@ -16,8 +16,7 @@ import type {
   Options,
   ValueFields,
 } from "./inputs.ts";
-import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
-import { refuseIfLate } from "./late-writes.ts";
+import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
 import type { KeyOperation } from "./operation.ts";
 import {
   type Changed,
@@ -27,7 +26,6 @@ import {
   type WriteOutcome,
   writeOutcome,
 } from "./outcomes.ts";
-import { Pace } from "./pace.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
   findNamespace,
@@ -39,6 +37,7 @@ import {
   type Terms,
   termsOf,
 } from "./targets.ts";
+import { TimeSlice } from "./time-slice.ts";
 import { type ReceivedValue, ValueIntake } from "./value-intake.ts";
 import { contextOf, PutDraft, timeoutForBytesMs, tombstone } from "./writes.ts";
 
@@ -127,7 +126,7 @@ function refuseDuplicates(operations: readonly BatchItemInput[]): void {
 class BatchRun<Result> {
   readonly #parts: ServiceParts;
   readonly #batch: Batch<Result>;
-  readonly #pace: Pace;
+  readonly #timeSlice: TimeSlice;
   #responseBytes = 0;
   /** The gets that have returned. */
   #reads = 0;
@@ -142,7 +141,7 @@ class BatchRun<Result> {
   constructor(parts: ServiceParts, batch: Batch<Result>) {
     this.#parts = parts;
     this.#batch = batch;
-    this.#pace = new Pace(parts.env.clock);
+    this.#timeSlice = new TimeSlice(parts.env.clock);
     this.#session = batch.session;
   }
 
@@ -175,7 +174,7 @@ class BatchRun<Result> {
     } else {
       const running: Promise<void>[] = [];
       for (const index of operations.keys()) {
-        while (this.#pace.shouldPause) await this.#pace.pause();
+        while (this.#timeSlice.shouldPause) await this.#timeSlice.pause();
         running.push(start(index));
       }
       await Promise.all(running);
@@ -254,7 +253,7 @@ class BatchRun<Result> {
     intake.begin({ add: (bytes) => void start.push(bytes), take: () => concatBytes(...start) });
     for (const piece of pieces) {
       await intake.add(piece);
-      while (this.#pace.shouldPause) await this.#pace.pause();
+      while (this.#timeSlice.shouldPause) await this.#timeSlice.pause();
     }
     return await intake.end();
   }

@@ -1,11 +1,13 @@
 /** What atomic and counter namespaces refuse, and what they add to a write. Checks throw a Refusal. */
+
 import type { RetryId } from "../core/atomic/operations.ts";
 import { utf8Encode } from "../core/base/bytes.ts";
 import { ATOMIC_VALUE_BYTES_MAX } from "../core/base/limits.ts";
+import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Env } from "../env/env.ts";
 import type { EntityTags, PutRequest } from "../replication/replica/requests.ts";
-import type { ValueFields, WriteFields } from "./inputs.ts";
-import { invalid, Refusal } from "./refusal.ts";
+import type { Arrival, ValueFields, WriteFields } from "./inputs.ts";
+import { invalid, notReady, Refusal } from "./refusal.ts";
 import type { NamespaceView } from "./targets.ts";
 import { digest128 } from "./value-intake.ts";
 import { idempotencyDigest } from "./writes.ts";
@@ -128,4 +130,20 @@ export function expiryAsked({ expiry }: Pick<ValueFields, "expiry">): string {
 function tagsAsked(tags: EntityTags | null): string | readonly string[] | null {
   if (tags === null) return null;
   return "any" in tags ? "*" : tags.tags;
+}
+
+/**
+ * An atomic write without an issue time cannot be told from a late copy of one whose receipt is gone. So it is refused
+ * if it may have waited through a pause of this node. Plain keys and counters stay writable.
+ * REQUIRES: the write is passed to the store in this turn, so that its deadline covers any later pause. @throws Refusal
+ */
+export function refuseIfLate(
+  { namespace, retry }: { readonly namespace: NamespaceEntry; readonly retry?: RetryId },
+  arrival: Arrival,
+): void {
+  if (namespace.kind !== "atomic" || (retry?.issuedMs ?? null) !== null) return;
+  if (arrival.mayPredatePause?.() !== true) return;
+  throw notReady(
+    "This node has just resumed from a long pause, and cannot tell how old a write without an issue time is. Nothing was done; retry, or use another node",
+  );
 }

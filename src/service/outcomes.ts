@@ -1,6 +1,8 @@
 /** What the service returns, besides a Refusal. A `session` is the request's session including this operation. */
+
 import type { ChangeResult } from "../core/atomic/operations.ts";
 import { etagOfRevision } from "../core/atomic/revision.ts";
+import type { Key } from "../core/base/key.ts";
 import { CLOCK_AHEAD_MAX_MS } from "../core/base/limits.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { afterRead, afterWrite, type Session } from "../core/records/session.ts";
@@ -16,10 +18,11 @@ import type {
 } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./deps.ts";
 import { type Refusal, refusalOfFailure } from "./refusal.ts";
+import type { Sealer } from "./sealer.ts";
 import type { KeyTarget } from "./targets.ts";
 
 /** The revision in the context of an atomic key that has no value, for whatever reason. */
-export const SEEN_ABSENT = 0;
+const SEEN_ABSENT = 0;
 
 export interface Read {
   readonly kind: "read";
@@ -137,4 +140,37 @@ function failedWrite(
   if (entry.kind !== "atomic" || context === null) return failed;
   const seen = context.newestStamp === SEEN_ABSENT ? null : etagOfRevision(context.newestStamp);
   return { ...failed, isContextOutdated: seen !== etag };
+}
+
+/**
+ * The sealed causal context that goes with an outcome; null for none. For an atomic key it holds only the revision that
+ * the client has seen, and acts as a condition. A counter has none.
+ */
+export function contextAfter(sealer: Sealer, outcome: Read | Written | Changed): string | null {
+  const { key, entry } = outcome.target;
+  if (entry.kind === "counters") return null;
+  if (entry.kind === "atomic") return sealRevision(sealer, key, revisionSeen(outcome));
+  if (outcome.kind === "read") {
+    const { record } = outcome.found;
+    return record === null ? null : sealer.ofRecord(key, record);
+  }
+  if (outcome.kind === "changed" || outcome.done.context === null) return null;
+  return sealer.ofContext(key, outcome.done.context, [outcome.done.dot]);
+}
+
+function sealRevision(sealer: Sealer, key: Key, revision: number): string {
+  return sealer.ofContext(key, { entries: [], newestStamp: revision });
+}
+
+function revisionSeen(outcome: Read | Written | Changed): number {
+  switch (outcome.kind) {
+    case "read":
+      return outcome.found.chosen[0]?.stamp ?? SEEN_ABSENT;
+    case "written":
+      return outcome.deleted ? SEEN_ABSENT : outcome.done.stamp;
+    case "changed": {
+      const { done } = outcome;
+      return done.status === "added" || done.status === "touched" ? done.revision : SEEN_ABSENT;
+    }
+  }
 }

@@ -15,7 +15,6 @@ import type {
 } from "../replication/replica/requests.ts";
 import { type BatchDone, type BatchInput, runBatch } from "./batch.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
-import { contextAfter } from "./contexts.ts";
 import type { ServiceDeps, ServiceParts } from "./deps.ts";
 import { Entry, type Running } from "./entry.ts";
 import type {
@@ -26,8 +25,7 @@ import type {
   PutInput,
   WatchInput,
 } from "./inputs.ts";
-import { atomicPut, checkWrite, hasWriteId, valueBytesMaxOf } from "./kinds.ts";
-import { refuseIfLate } from "./late-writes.ts";
+import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
 import { OperationMetrics } from "./metrics.ts";
 import {
@@ -40,6 +38,7 @@ import {
   type Changed,
   type ChangedOutcome,
   changeOutcome,
+  contextAfter,
   type Read,
   type ReadOutcome,
   readOutcome,

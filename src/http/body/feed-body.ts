@@ -1,6 +1,6 @@
 /** Feeds a body to a parser that keeps most of it in memory. */
 import { BATCH_BYTES_MAX, LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
-import { Pace } from "../../service/pace.ts";
+import { TimeSlice } from "../../service/time-slice.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import { holdBytes, readBody } from "./body.ts";
 import { announcedBytes, BodyStream } from "./body-stream.ts";
@@ -31,13 +31,13 @@ export async function feedBody(
   const reservedBytes = Math.min(announced ?? bytesMax, BATCH_BYTES_MAX);
   if (announced !== null) await reserveUpload(req, reservedBytes);
   const stream = new BodyStream(req, announced, bytesMax);
-  const pace = new Pace(req.env.clock);
+  const timeSlice = new TimeSlice(req.env.clock);
   try {
     for (let part = await stream.next(); part !== null; part = await stream.next()) {
       const isLong = stream.bytes > LARGE_VALUE_BYTES;
       if (req.lease === null && isLong) await reserveUpload(req, reservedBytes);
       if (req.lease === null || stream.bytes > reservedBytes) holdBytes(req, part.length);
-      await pushInPieces(parser, part, pace);
+      await pushInPieces(parser, part, timeSlice);
     }
     return stream.bytes;
   } finally {
@@ -46,9 +46,13 @@ export async function feedBody(
 }
 
 /** Bun delivers chunks of several megabytes. */
-async function pushInPieces(parser: Parser, chunk: Uint8Array, pace: Pace): Promise<void> {
+async function pushInPieces(
+  parser: Parser,
+  chunk: Uint8Array,
+  timeSlice: TimeSlice,
+): Promise<void> {
   for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
     parser.push(chunk.subarray(at, at + PIECE_BYTES));
-    while (pace.shouldPause) await pace.pause();
+    while (timeSlice.shouldPause) await timeSlice.pause();
   }
 }

@@ -7,8 +7,8 @@ import {
 import type { Sibling } from "../../core/records/version.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
 import { batchOperation } from "../../service/operation.ts";
-import { Pace } from "../../service/pace.ts";
 import type { Steps } from "../../service/service.ts";
+import { TimeSlice } from "../../service/time-slice.ts";
 import { readBody } from "../body/body.ts";
 import { plainHeaders, segmentsResponse } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
@@ -42,7 +42,7 @@ async function readAll(call: Call, steps: Steps, frame: Frame): Promise<Response
   let segments: readonly Segment[];
   try {
     await openValues(call, steps, asked, found);
-    segments = await render(asked, found, frame, new Pace(req.env.clock));
+    segments = await render(asked, found, frame, new TimeSlice(req.env.clock));
   } catch (error) {
     closeSegments([...found.values()]);
     if (!(error instanceof ValueLostError)) throw error;
@@ -76,7 +76,12 @@ async function openValues(call: Call, steps: Steps, asked: BulkGet, found: Found
   );
 }
 
-async function render(asked: BulkGet, found: Found, frame: Frame, pace: Pace): Promise<Segment[]> {
+async function render(
+  asked: BulkGet,
+  found: Found,
+  frame: Frame,
+  timeSlice: TimeSlice,
+): Promise<Segment[]> {
   const segments: Segment[] = [];
   let text = frame.before;
   for (const [index, key] of asked.keys.entries()) {
@@ -87,7 +92,7 @@ async function render(asked: BulkGet, found: Found, frame: Frame, pace: Pace): P
       continue;
     }
     segments.push(utf8Encode(asked.withMetadata ? `${text}{"value":` : text));
-    segments.push(await embeddedValue(value, asked.isJson, pace));
+    segments.push(await embeddedValue(value, asked.isJson, timeSlice));
     text = asked.withMetadata ? `${fieldsAfterValue(value.sibling, frame)}}` : "";
   }
   return [...segments, utf8Encode(`${text}}${frame.after}`)];

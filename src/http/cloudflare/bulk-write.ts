@@ -8,11 +8,11 @@ import {
 import type { BatchItemInput } from "../../service/inputs.ts";
 import { checkWrite, valueBytesMaxOf } from "../../service/kinds.ts";
 import { batchOperation } from "../../service/operation.ts";
-import { Pace } from "../../service/pace.ts";
 import { allowKey } from "../../service/permissions.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";
 import type { Steps } from "../../service/service.ts";
 import type { NamespaceView } from "../../service/targets.ts";
+import { TimeSlice } from "../../service/time-slice.ts";
 import { feedBody } from "../body/feed-body.ts";
 import { mayPredatePause } from "../message/http-request.ts";
 import { inItem, KeysParser, PairsParser } from "./bulk-bodies.ts";
@@ -62,7 +62,7 @@ async function checkedWrites(
   view: NamespaceView,
   items: readonly Write[],
 ): Promise<readonly Write[]> {
-  const pace = new Pace(deps.env.clock);
+  const timeSlice = new TimeSlice(deps.env.clock);
   const writes = new Map<string, Write>();
   for (const [index, item] of items.entries()) {
     const { key, value = [] } = item;
@@ -71,7 +71,7 @@ async function checkedWrites(
       let valueBytes = 0;
       for (const piece of value instanceof Uint8Array ? [value] : value) {
         valueBytes += piece.length;
-        while (pace.shouldPause) await pace.pause();
+        while (timeSlice.shouldPause) await timeSlice.pause();
       }
       checkSize("Value", valueBytes, valueBytesMaxOf(view));
       writes.set(key, { ...item, valueBytes });

@@ -4,7 +4,7 @@
  */
 import { concatBytes, utf8Encode, utf8Length } from "../../core/base/bytes.ts";
 import type { ValueReader } from "../../replication/replica/requests.ts";
-import type { Pace } from "../../service/pace.ts";
+import type { TimeSlice } from "../../service/time-slice.ts";
 import { badRequest } from "../message/problem.ts";
 import {
   closeSegments,
@@ -21,7 +21,7 @@ const STEP_BYTES = 32 * 1024;
 export async function embeddedValue(
   value: ValueSegment,
   isJson: boolean,
-  pace: Pace,
+  timeSlice: TimeSlice,
 ): Promise<Segment> {
   const isShort = value.source instanceof Uint8Array && value.end <= STEP_BYTES;
   const check = isJson ? new JsonCheck() : null;
@@ -31,7 +31,7 @@ export async function embeddedValue(
     check?.push(text);
     if (isShort) whole += text;
     else end += utf8Length(text);
-    while (pace.shouldPause) await pace.pause();
+    while (timeSlice.shouldPause) await timeSlice.pause();
   }
   if (check?.isValid === false) {
     throw badRequest("At least one of the requested keys corresponds to a non-json value");

@@ -3,7 +3,7 @@ import { base64Digits, concatBytes } from "../../core/base/bytes.ts";
 import { PIECE_BYTES, READER_SILENCE_MAX_MS } from "../../core/base/limits.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { ValueLostError, type ValueReader } from "../../replication/replica/requests.ts";
-import { Pace } from "../../service/pace.ts";
+import { TimeSlice } from "../../service/time-slice.ts";
 
 /** A part of a body: bytes in memory, or a value that is read when the stream reaches it. */
 export type Segment = Uint8Array | ValueSegment;
@@ -86,7 +86,7 @@ export function streamOfSegments(
   { clock, onLost, breakOff }: StreamOptions,
 ): ReadableStream<Uint8Array> {
   let begun: Uint8Array | null = first;
-  const pace = new Pace(clock);
+  const timeSlice = new TimeSlice(clock);
   let isOver = false;
   let silence: Timer | null = null;
   const end = (): void => {
@@ -110,7 +110,7 @@ export function streamOfSegments(
     silence?.cancel();
     try {
       // A fast client would otherwise be served entirely in one turn of the event loop.
-      while (pace.shouldPause) await pace.pause();
+      while (timeSlice.shouldPause) await timeSlice.pause();
       const { done, value } = begun === null ? await rest.next() : { done: false, value: begun };
       begun = null;
       // The client disconnected meanwhile.

@@ -2,13 +2,12 @@
  * The OpenAPI 3.1 document. Bodies come from zod schemas. Paths and parameters are listed by hand, because the hot path
  * parses requests without schemas; test/http/openapi/openapi.test.ts compares them with the routes.
  */
+import { PROBLEM_CODES } from "../message/problem.ts";
 import { clusterBackupPaths, namespacePaths, rebalancePaths, tokenPaths } from "./admin-paths.ts";
 import { cloudflareError, cloudflarePaths } from "./cloudflare-paths.ts";
-import { inBothKeyForms, type Json, json, operation, response } from "./operation.ts";
+import { inBothKeyForms, type Json, json, operation, ref, response } from "./operation.ts";
 import { HEADERS, PARAMETERS } from "./parameters.ts";
-import { problemResponses } from "./problem-responses.ts";
 import { jsonSchemas } from "./schemas.ts";
-import { watchPaths } from "./watch-paths.ts";
 
 const READ_TERMS = ["keyOption", "consistency", "r", "sloppy", "conflict", "stale", "session"];
 const WRITE_TERMS = ["keyOption", "consistency", "w", "sloppy", "conflict", "session"];
@@ -299,6 +298,78 @@ export function openApiDocument(version: string): Json {
           description: "An access token from `gyre token create`. An open cluster needs none.",
         },
       },
+    },
+  };
+}
+
+/** By status. The 404 of a key describes its record, so that a write can replace what was deleted. */
+const PROBLEM_HEADERS: Readonly<Record<number, readonly string[]>> = {
+  401: ["WWW-Authenticate"],
+  403: ["WWW-Authenticate"],
+  404: [
+    "Gyre-Context",
+    "Gyre-Session",
+    "Gyre-Siblings",
+    "Gyre-Deleted-Siblings",
+    "Gyre-Acks",
+    "Gyre-Durability",
+    "Age",
+  ],
+  405: ["Allow"],
+  412: ["ETag"],
+  416: ["Content-Range"],
+  503: ["Retry-After"],
+};
+
+/** One response per error status, listing its codes. */
+function problemResponses(): Json {
+  const byStatus = Map.groupBy(Object.entries(PROBLEM_CODES), ([, { status }]) => status);
+  const content = { "application/problem+json": { schema: ref("schemas", "Problem") } };
+  const responses = [...byStatus].map(([status, same]) => {
+    const description = same.map(([code, { title }]) => `\`${code}\`: ${title}.`).join(" ");
+    return [`problem${status}`, response(description, content, PROBLEM_HEADERS[status])];
+  });
+  return Object.fromEntries(responses);
+}
+
+/** OpenAPI 3.1 cannot describe the items of a stream, so an extension names the schema of each event's data. */
+const STREAM: Json = {
+  schema: { type: "string" },
+  "x-events": {
+    put: ref("schemas", "WatchPut"),
+    delete: ref("schemas", "WatchDelete"),
+    sync: ref("schemas", "WatchSync"),
+    reset: { type: "object", properties: {} },
+    end: ref("schemas", "Problem"),
+  },
+};
+
+function watchPaths(): Json {
+  return {
+    "/v1/watch/{ns}": {
+      get: operation({
+        id: "watch",
+        tag: "Keys",
+        summary: "Watch a key or a prefix",
+        description:
+          "Server-sent events, each with JSON as its data. `put` and `delete` carry the latest state of a changed key, " +
+          "at least once. `sync` says that the reader has every write from before its `atMs`, and has the id to resume " +
+          "from at any node. `reset` voids that id. `end` carries a problem document, and closes the stream.",
+        parameters: [
+          "ns",
+          "prefix",
+          "watchKey",
+          "state",
+          "values",
+          "beat",
+          "expiries",
+          "lastEventId",
+        ],
+        responses: {
+          200: response("The stream.", { "text/event-stream": STREAM }, ["X-Accel-Buffering"]),
+        },
+        problems: [400, 403, 404, 414, 500, 503],
+      }),
     },
   };
 }

@@ -5,8 +5,7 @@ import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { HttpProblem } from "../message/problem.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { Route } from "./route.ts";
+import type { HttpParts, Route } from "./route.ts";
 
 const RETRY_AFTER_S = "10";
 

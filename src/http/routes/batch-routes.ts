@@ -24,8 +24,7 @@ import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { WRITE_ID_HEADER } from "../request/write-id.ts";
 import { servedContentType, siblingJson } from "../response/representation.ts";
-import type { KeyParts } from "./http-parts.ts";
-import type { KeyRoute } from "./route.ts";
+import type { KeyParts, KeyRoute } from "./route.ts";
 
 export const BATCH_OPTIONS = ["consistency", "r", "w", "sloppy", "conflict"] as const;
 

@@ -1,4 +1,4 @@
-/** `/v1/cluster/backup`: the routes of cluster backups and restores (docs/internals/backup-format.md). */
+/** The routes of cluster backups and restores (docs/internals/backup-format.md). */
 
 import type { StoredToken } from "../../cluster/access/client-access.ts";
 import { base64Decode, base64Encode, utf8Encode } from "../../core/base/bytes.ts";
@@ -27,9 +27,8 @@ import { storedTokensBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
-import type { HttpParts } from "./http-parts.ts";
 import { namespaceJson } from "./namespace-routes.ts";
-import type { Route } from "./route.ts";
+import type { HttpParts, Route } from "./route.ts";
 
 const PATH = "/v1/cluster/backup";
 const RESTORE_ID = /^[0-9a-f]{32}$/;
@@ -155,4 +154,17 @@ async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): P
     case "stored":
       return jsonResponse(req, 200, { tokens: rows.length } satisfies Api<"LoadedTokens">);
   }
+}
+
+/** `POST /v1/cluster/accept-gaps`: continues without the shards that no backup of a restored cluster held. */
+export function acceptGapsRoute({ deps }: HttpParts): Route {
+  const handler = async (req: HttpRequest): Promise<Response> => {
+    parseQuery(req.query, []);
+    const { gaps } = deps.nodeInfo().restore;
+    const obstacle = await deps.acceptGaps();
+    if (obstacle === null)
+      return jsonResponse(req, 200, { accepted: gaps } satisfies Api<"AcceptedGaps">);
+    throw unavailable(obstacle);
+  };
+  return { method: "POST", path: "/v1/cluster/accept-gaps", access: "admin", handler };
 }

@@ -10,8 +10,7 @@ import { EXPLAIN_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseKeyPath } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
-import type { HttpParts, KeyParts } from "./http-parts.ts";
-import type { AdminRoute, KeyRoute, Route } from "./route.ts";
+import type { AdminRoute, HttpParts, KeyParts, KeyRoute, Route } from "./route.ts";
 
 /** True while the cluster forms, during a rebalance, and until leaving nodes have left. */
 function isChanging({ formed, change }: LayoutDocument): boolean {

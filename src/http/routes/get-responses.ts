@@ -19,7 +19,6 @@ import {
 import { HttpProblem } from "../message/problem.ts";
 import { isNotModified } from "../request/conditions.ts";
 import { withSession } from "../request/session.ts";
-import { prefersJson } from "../response/accept.ts";
 import { contentRange, rangeOf } from "../response/range.ts";
 import {
   acksText,
@@ -29,7 +28,7 @@ import {
   VALUE_CSP,
 } from "../response/representation.ts";
 import { jsonSegments } from "../response/value-source.ts";
-import type { KeyParts } from "./http-parts.ts";
+import type { KeyParts } from "./route.ts";
 
 /** Tells a client that updates a value whether a write without an expiry would renew it. */
 const DEFAULT_TTL_HEADER = "gyre-default-ttl";
@@ -177,4 +176,23 @@ function addAge(headers: HeaderRecord, { stale }: Read): void {
 function notModified(req: HttpRequest, headers: HeaderRecord): Response {
   delete headers["content-type"];
   return emptyResponse(req, 304, headers);
+}
+
+/** Multipart is the default: a missing Accept or a wildcard does not select JSON. */
+function prefersJson(accept: string | null): boolean {
+  if (accept === null) return false;
+  const named = (type: string): number => quality(accept, type);
+  return named("application/json") > named("multipart/mixed");
+}
+
+/** The q value of an exactly named media type; 0 if it is not named. */
+function quality(accept: string, type: string): number {
+  for (const range of accept.split(",")) {
+    const [name, ...parameters] = range.split(";").map((part) => part.trim().toLowerCase());
+    if (name !== type) continue;
+    const weight = parameters.find((parameter) => parameter.startsWith("q="));
+    const value = weight === undefined ? 1 : Number(weight.slice(2));
+    return Number.isFinite(value) ? value : 0;
+  }
+  return 0;
 }

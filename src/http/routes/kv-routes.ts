@@ -9,12 +9,10 @@ import type { KeyDeps } from "../message/deps.ts";
 import { type HttpRequest, problemResponse, thrownResponse } from "../message/http-request.ts";
 import { KV_PREFIX } from "../message/paths.ts";
 import { HttpProblem, PLAIN_KEY_METHODS } from "../message/problem.ts";
-import { HttpChangeInput } from "../request/change-input.ts";
-import { HttpKeyInput, HttpWriteInput } from "../request/key-input.ts";
+import { HttpChangeInput, HttpKeyInput, HttpWriteInput } from "../request/key-input.ts";
 import { parseKeyPath } from "../request/key-path.ts";
 import { GetResponses } from "./get-responses.ts";
-import type { KeyParts } from "./http-parts.ts";
-import type { KeyRoute } from "./route.ts";
+import type { KeyParts, KeyRoute } from "./route.ts";
 import { writeResponse } from "./write-responses.ts";
 
 export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict", "stale"] as const;

@@ -10,8 +10,7 @@ import { parseBoolean, parseConflict, parseLevel } from "../request/options.ts";
 import { SESSION_HEADER } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { metadataJson } from "../response/representation.ts";
-import type { KeyParts } from "./http-parts.ts";
-import type { KeyRoute } from "./route.ts";
+import type { KeyParts, KeyRoute } from "./route.ts";
 
 export const LIST_OPTIONS = [
   "prefix",

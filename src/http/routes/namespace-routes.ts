@@ -30,14 +30,13 @@ import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
-import type { HttpParts } from "./http-parts.ts";
 import {
   createNamespace,
   deleteNamespace,
   type PolicyChoice,
   storeSettings,
 } from "./namespace-changes.ts";
-import type { Route } from "./route.ts";
+import type { HttpParts, Route } from "./route.ts";
 import { grantJson } from "./token-routes.ts";
 
 /** Keeps the Gyre-Tokens header small. */

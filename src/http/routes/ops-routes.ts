@@ -7,8 +7,7 @@ import { docsPage } from "../openapi/docs-page.ts";
 import { openApiDocument } from "../openapi/openapi.ts";
 import { parseQuery } from "../request/target.ts";
 import { METRICS_CONTENT_TYPE, renderMetrics } from "../response/metrics-text.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { OpenRoute, Route } from "./route.ts";
+import type { HttpParts, OpenRoute, Route } from "./route.ts";
 
 const TEXT = "text/plain; charset=utf-8";
 

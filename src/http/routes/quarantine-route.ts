@@ -4,8 +4,7 @@ import { plainHeaders, segmentsResponse } from "../message/http-request.ts";
 import { badRequest } from "../message/problem.ts";
 import { parseQuery } from "../request/target.ts";
 import { base64Field, jsonSegments } from "../response/value-source.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { Route } from "./route.ts";
+import type { HttpParts, Route } from "./route.ts";
 
 export function quarantineRoute({ deps }: HttpParts): Route {
   return {

@@ -13,9 +13,8 @@ import { applyBody, copyRateBody, forceBody, orderBody } from "../openapi/admin-
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
-import type { HttpParts } from "./http-parts.ts";
 import { findNodes, parseOrder, parsePlanId, planIdText } from "./rebalance-order.ts";
-import type { Route } from "./route.ts";
+import type { HttpParts, Route } from "./route.ts";
 
 export class RebalanceRoutes {
   readonly #parts: HttpParts;

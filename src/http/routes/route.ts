@@ -1,7 +1,9 @@
 import type { Permit } from "../../core/access/permit.ts";
 import type { Steps } from "../../service/service.ts";
-import type { Access } from "../auth/auth.ts";
+import type { Access, Auth } from "../auth/auth.ts";
+import type { HttpDeps, KeyDeps } from "../message/deps.ts";
 import type { HttpRequest } from "../message/http-request.ts";
+import type { Representations } from "../response/representation.ts";
 
 type HandlerResult = Response | Promise<Response>;
 
@@ -25,3 +27,15 @@ export type AdminRoute = RouteOf<
   (req: HttpRequest, permit: Permit, steps: Steps) => HandlerResult
 >;
 export type Route = OpenRoute | AdminRoute;
+
+/** Shared by all routes; built once in app.ts. */
+export interface KeyParts {
+  readonly deps: KeyDeps;
+  readonly auth: Auth;
+  readonly representations: Representations;
+}
+
+/** For administration. */
+export interface HttpParts extends KeyParts {
+  readonly deps: HttpDeps;
+}

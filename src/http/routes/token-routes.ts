@@ -21,8 +21,7 @@ import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
-import type { HttpParts } from "./http-parts.ts";
-import type { Route } from "./route.ts";
+import type { HttpParts, Route } from "./route.ts";
 
 export class TokenRoutes {
   readonly #parts: HttpParts;

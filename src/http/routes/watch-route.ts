@@ -18,8 +18,7 @@ import { pathTail } from "../request/key-path.ts";
 import { parseBoolean, parseInteger } from "../request/options.ts";
 import { parseQuery } from "../request/target.ts";
 import { bytesOfEvents, COMMENT, endEvent } from "../response/watch-events.ts";
-import type { KeyParts } from "./http-parts.ts";
-import type { KeyRoute } from "./route.ts";
+import type { KeyParts, KeyRoute } from "./route.ts";
 
 export const WATCH_OPTIONS = ["prefix", "key", "state", "values", "beat", "expiries"] as const;
 

@@ -109,7 +109,7 @@ export class Subscriptions<Member> {
   }
 }
 
-export function boundsOf({ text, isPrefix }: Subject): Pick<KeyRange, "start" | "end"> {
+function boundsOf({ text, isPrefix }: Subject): Pick<KeyRange, "start" | "end"> {
   const start = utf8Encode(text);
   return { start, end: isPrefix ? successorOfPrefix(start) : keyAfter(start) };
 }

@@ -4,7 +4,7 @@ import type { Clock } from "../env/clock.ts";
 const SLICE_MS = 5;
 
 /** Time-slices work made of many small steps that never wait, which would otherwise block the event loop. */
-export class Pace {
+export class TimeSlice {
   readonly #clock: Clock;
   #sinceMs: number;
   #pausing: Promise<void> | null = null;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Pace } from "../../src/service/pace.ts";
+import { TimeSlice } from "../../src/service/time-slice.ts";
 import { createHttpWorld } from "../support/http-world.ts";
 
 test("long work yields to the event loop, also when several tasks share one time slice", async () => {
@@ -10,13 +10,13 @@ test("long work yields to the event loop, also when several tasks share one time
       turns++;
       act();
     });
-  const pace = new Pace({ ...env.clock, endOfTurn });
-  expect(pace.shouldPause).toBe(false);
+  const timeSlice = new TimeSlice({ ...env.clock, endOfTurn });
+  expect(timeSlice.shouldPause).toBe(false);
   advance(6);
-  expect(pace.shouldPause).toBe(true);
+  expect(timeSlice.shouldPause).toBe(true);
   const log: string[] = [];
   const work = async (name: string, ms: number) => {
-    while (pace.shouldPause) await pace.pause();
+    while (timeSlice.shouldPause) await timeSlice.pause();
     log.push(`${name} in turn ${turns}`);
     advance(ms);
   };
