@@ -1,16 +1,18 @@
 /** Sends one change of a namespace's settings to all members, and reports when it is in effect. */
 
 import type { NodeId } from "../../core/base/ids.ts";
-import { sleep } from "../../env/worker.ts";
+import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import { DECIDED } from "../layout/layout-codec.ts";
-import { SETTINGS_PATIENCE_MS, VOTER_REQUEST } from "../members/cluster-limits.ts";
+import { broadcast } from "../members/broadcast.ts";
+import { VOTER_REQUEST } from "../members/cluster-limits.ts";
 import { PeerError } from "../peers/peer-channel.ts";
 import type { SettingName } from "./settings-change.ts";
 
-const RETRY_MS = 250;
+type Outcome = "stored" | "outdated" | "unavailable";
 
-type Delivery = "stored" | "outdated" | "unavailable";
+/** One member's response. `deleted`: its layout no longer has the namespace. */
+type Delivery = "stored" | "outdated" | "deleted";
 
 type SpreadParts = Uses<"env" | "channel" | "self" | "layouts">;
 
@@ -28,72 +30,49 @@ interface Change {
  *   adopted that, and may retry.
  * - `unavailable`: no majority responded in time.
  */
-export function spreadSettings(parts: SpreadParts, change: Change): Promise<Delivery> {
+export async function spreadSettings(parts: SpreadParts, change: Change): Promise<Outcome> {
   const { env, layouts, self } = parts;
   const members = layouts.current()?.document.members ?? [];
-  const storage = members.filter((member) => member.role === "storage");
-  const needed = Math.floor(storage.length / 2) + 1;
-  return new Promise((resolve) => {
-    const count = { stored: 0, outdated: 0, unavailable: 0 };
-    if (storage.some((member) => member.id === self)) count.stored++;
-    const others = members.filter((member) => member.id !== self);
-    // Members whose first attempt is still in flight. They get a little more time after a majority has the change.
-    const awaited = new Set(others.map((member) => member.id));
-    let running = others.length;
-    const check = (): void => {
-      if (count.stored >= needed) {
-        if (awaited.size === 0) resolve("stored");
-      } else if (count.stored + count.outdated >= needed) resolve("outdated");
-      else if (running === 0) resolve("unavailable");
-    };
-    for (const { id, role } of others) {
-      const onAttempt = (): void => {
-        awaited.delete(id);
-        check();
-      };
-      void deliver(parts, id, change, onAttempt).then((delivery) => {
-        running--;
-        if (delivery === "deleted") resolve("outdated");
-        else if (role === "storage") count[delivery]++;
-        onAttempt();
-      });
-    }
-    check();
-    const leftMs = Math.max(0, change.deadlineMs - env.clock.monotonicMs());
-    env.clock.after(Math.min(SETTINGS_PATIENCE_MS, leftMs), () => {
-      awaited.clear();
-      check();
-    });
-    // A member that never responds must not block the caller past the deadline.
-    env.clock.after(leftMs, () => resolve("unavailable"));
+  const storage = members.filter(({ role }) => role === "storage").map(({ id }) => id);
+  const outcomeOf = (deliveries: ReadonlyMap<NodeId, Delivery>): Outcome => {
+    if ([...deliveries.values()].includes("deleted")) return "outdated";
+    const responses = storage.flatMap((id) =>
+      id === self ? "stored" : (deliveries.get(id) ?? []),
+    );
+    const needed = majorityOf(storage.length);
+    if (responses.filter((delivery) => delivery === "stored").length >= needed) return "stored";
+    return responses.length >= needed ? "outdated" : "unavailable";
+  };
+  const sentLayout = new Set<NodeId>();
+  const deliveries = await broadcast<Delivery>(env.clock, {
+    members: members.map(({ id }) => id).filter((id) => id !== self),
+    deliver: (node) => deliver(parts, node, change, sentLayout),
+    isEnough: (soFar, isAwaiting) => {
+      const outcome = outcomeOf(soFar);
+      return outcome === "outdated" || (outcome === "stored" && !isAwaiting);
+    },
+    deadlineMs: change.deadlineMs,
   });
+  return outcomeOf(deliveries);
 }
 
-/** Retries until the member stores the change or the deadline is near. Calls `failed` after each failed attempt. */
+/** Null on failure. A member that is behind gets the layout, but only once: `sentLayout` has those that did. */
 async function deliver(
   parts: SpreadParts,
   node: NodeId,
-  { names, deadlineMs, deliver: send }: Change,
-  failed: () => void,
-): Promise<Delivery | "deleted"> {
-  const { env } = parts;
-  let isLayoutSent = false;
-  for (;;) {
-    try {
-      const later = await send(node);
-      return names.some((name) => later.includes(name)) ? "outdated" : "stored";
-    } catch (error) {
-      env.logger.debug("settings-not-delivered", { node, error: String(error) });
-      const code = error instanceof PeerError ? error.code : "";
-      if (code === "stale_layout" && adopted(parts, error)) return "deleted";
-      if (code === "behind" && !isLayoutSent) {
-        isLayoutSent = true;
-        if (await sendLayout(parts, node)) continue;
-      }
-    }
-    failed();
-    if (env.clock.monotonicMs() + RETRY_MS >= deadlineMs) return "unavailable";
-    await sleep(env.clock, RETRY_MS);
+  change: Change,
+  sentLayout: Set<NodeId>,
+): Promise<Delivery | null> {
+  try {
+    const later = await change.deliver(node);
+    return change.names.some((name) => later.includes(name)) ? "outdated" : "stored";
+  } catch (error) {
+    parts.env.logger.debug("settings-not-delivered", { node, error: String(error) });
+    const code = error instanceof PeerError ? error.code : "";
+    if (code === "stale_layout" && adopted(parts, error)) return "deleted";
+    if (code !== "behind" || sentLayout.has(node)) return null;
+    sentLayout.add(node);
+    return (await sendLayout(parts, node)) ? await deliver(parts, node, change, sentLayout) : null;
   }
 }
 
