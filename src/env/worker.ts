@@ -80,3 +80,13 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
     clock.after(delayMs, resolve);
   });
 }
+
+/** Resolves at the end of this turn of the event loop. Long work awaits it between slices, so that requests can run. */
+export function nextTurn(clock: Clock): Promise<void> {
+  return new Promise((resolve) => clock.endOfTurn(resolve));
+}
+
+/** The pause after `busyMs` of work that keeps the work to `dutyShare` of the time, which is above 0 and at most 1. */
+export function dutyPauseMs(busyMs: number, dutyShare: number): number {
+  return busyMs * (1 / dutyShare - 1);
+}

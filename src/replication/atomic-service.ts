@@ -6,9 +6,9 @@ import {
   type WireFields,
 } from "../cluster/peers/peer-channel.ts";
 import { FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
+import { RecentMap } from "../core/base/recent-map.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { decodePass, encodePassOutcome, PASS } from "./atomic/pass-message.ts";
-import { RecentMap } from "./atomic/recent-map.ts";
 import { castVote, durableVote, showRow, type Voter } from "./atomic/vote.ts";
 import { decodeVoteMessage, encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
 import { type DataGuard, notFormed, notReady, tooOld } from "./data-guard.ts";

@@ -8,6 +8,7 @@ import {
   type WireValue,
 } from "../cluster/peers/peer-channel.ts";
 import { readInt } from "../cluster/peers/wire-read.ts";
+import { BoundedMap } from "../core/base/bounded-map.ts";
 import { byteString } from "../core/base/bytes.ts";
 import type { NamespaceId, NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
@@ -83,7 +84,7 @@ export class PeerService {
   readonly #coordinator: Coordinator;
   readonly #guard: DataGuard;
   /** Ids of recent forwards, oldest first, so that a request that arrives twice is executed once. */
-  readonly #forwarded = new Set<string>();
+  readonly #forwarded = new BoundedMap<string, true>(FORWARDS_REMEMBERED_MAX);
 
   constructor(r: Deps, coordinator: Coordinator, encodedLayout: () => WireValue) {
     this.#r = r;
@@ -327,12 +328,6 @@ export class PeerService {
     if (this.#forwarded.has(id)) {
       throw new PeerError("refused", "duplicate", "This forwarded request was already executed");
     }
-    this.#forwarded.add(id);
-    if (this.#forwarded.size > FORWARDS_REMEMBERED_MAX) {
-      for (const oldest of this.#forwarded) {
-        this.#forwarded.delete(oldest);
-        break;
-      }
-    }
+    this.#forwarded.set(id, true);
   }
 }

@@ -2,6 +2,7 @@
  * A browser resends a request by itself when its connection dies, and a counter keeps no receipts. So the node that
  * took an add remembers its write id for a while, and gives a second copy the outcome of the first.
  */
+import { BoundedMap } from "../core/base/bounded-map.ts";
 import { RESENT_ADDS_MAX } from "../core/base/limits.ts";
 import type {
   ChangeOutcome,
@@ -19,7 +20,7 @@ export interface WriteId {
 export class ResentAdds {
   readonly #store: ReplicatedStore;
   /** Oldest first. */
-  readonly #outcomes = new Map<string, Promise<ChangeOutcome>>();
+  readonly #outcomes = new BoundedMap<string, Promise<ChangeOutcome>>(RESENT_ADDS_MAX);
 
   constructor(store: ReplicatedStore) {
     this.#store = store;
@@ -37,8 +38,6 @@ export class ResentAdds {
     if (known !== undefined) return await known;
     const outcome = Promise.resolve(this.#store.change(request));
     this.#outcomes.set(name, outcome);
-    if (this.#outcomes.size > RESENT_ADDS_MAX)
-      this.#outcomes.delete(this.#outcomes.keys().next().value ?? "");
     let mayCount = false;
     try {
       const done = await outcome;

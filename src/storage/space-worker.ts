@@ -1,10 +1,11 @@
 import type { Clock } from "../env/clock.ts";
-import type { Worker } from "../env/worker.ts";
+import { dutyPauseMs, type Worker } from "../env/worker.ts";
 
 /** Idle poll interval: a full disk may have space again, or rows may have been deleted. */
 const REST_MS = 2_000;
 /** Target duration of a step, which blocks the event loop. */
 const STEP_MS = 3;
+const DUTY_SHARE = 0.1;
 const PAUSE_MIN_MS = 10;
 const PAGES_MIN = 8;
 const PAGES_MAX = 1_024;
@@ -24,7 +25,9 @@ export function spaceWorker(
       const isMore = store.tidy(pages);
       const tookMs = clock.monotonicMs() - startMs;
       pages = nextPages(pages, tookMs);
-      return Promise.resolve(isMore ? Math.max(PAUSE_MIN_MS, 9 * tookMs) : REST_MS);
+      return Promise.resolve(
+        isMore ? Math.max(PAUSE_MIN_MS, dutyPauseMs(tookMs, DUTY_SHARE)) : REST_MS,
+      );
     },
   };
 }

@@ -7,16 +7,16 @@ import { decodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord, Sibling } from "../core/records/version.ts";
 import type { Clock } from "../env/clock.ts";
 import { DiskFullError, type PositionCursor } from "../env/disk.ts";
-import type { Worker } from "../env/worker.ts";
+import { dutyPauseMs, type Worker } from "../env/worker.ts";
 import { VALUES_MOVED_META } from "./contract/meta-names.ts";
 import type { PlacedRow, RecordStore } from "./contract/record-store.ts";
 
 const REST_MS = 10_000;
 const PAUSE_MS = 10;
-/** The pause after a move, as a multiple of its duration. Other work needs the disk too. */
-const REST_PARTS = 4;
+/** The share of the time that moves may take. Other work needs the disk too. */
+const MOVE_DUTY_SHARE = 0.2;
 /** Limits scanning to a tenth of the time. After a crash it visits every row, in a large database one page each. */
-const SCAN_REST_PARTS = 9;
+const SCAN_DUTY_SHARE = 0.1;
 const ROWS_PER_STEP = 256;
 const ALL = { from: 0, to: RING_POSITIONS };
 
@@ -70,12 +70,12 @@ export class ValueMover implements Worker {
         if (error instanceof DiskFullError) return REST_MS;
         throw error;
       }
-      return PAUSE_MS + REST_PARTS * (this.#clock.monotonicMs() - startMs);
+      return PAUSE_MS + dutyPauseMs(this.#clock.monotonicMs() - startMs, MOVE_DUTY_SHARE);
     }
     if (this.#isScanned) return REST_MS;
     const startMs = this.#clock.monotonicMs();
     this.#scan();
-    return Math.max(PAUSE_MS, SCAN_REST_PARTS * (this.#clock.monotonicMs() - startMs));
+    return Math.max(PAUSE_MS, dutyPauseMs(this.#clock.monotonicMs() - startMs, SCAN_DUTY_SHARE));
   };
 
   #scan(): void {

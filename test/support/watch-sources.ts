@@ -1,13 +1,10 @@
 /** Adds the sources of watch to a replication cluster, and asks them in few words. */
 import { utf8Decode, utf8Encode } from "../../src/core/base/bytes.ts";
+import type { KeyRange } from "../../src/core/base/key-range.ts";
 import { withoutValues } from "../../src/core/records/record.ts";
 import type { CausalRecord } from "../../src/core/records/version.ts";
 import { DataGuard } from "../../src/replication/data-guard.ts";
-import type {
-  ChangesPage,
-  ChangesQuestion,
-  KeyRange,
-} from "../../src/replication/watch/changes-message.ts";
+import type { ChangesPage, ChangesQuestion } from "../../src/replication/watch/changes-message.ts";
 import type { ConfirmRequest } from "../../src/replication/watch/confirmed-read.ts";
 import type { KeyState } from "../../src/replication/watch/key-state.ts";
 import { WatchService } from "../../src/replication/watch-service.ts";

@@ -1,3 +1,4 @@
+import { BoundedMap } from "../../core/base/bounded-map.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { MachineClock } from "../../env/clock.ts";
@@ -57,7 +58,7 @@ export class PeerClient implements PeerChannel {
   readonly #options: PeerClientOptions;
   readonly #identity: CallerIdentity;
   readonly #peers = new Map<NodeId, Peer>();
-  readonly #byAddress = new Map<string, DirectLane>();
+  readonly #byAddress = new BoundedMap<string, DirectLane>(ADDRESSES_MAX);
 
   #sessionLostMs = Number.NEGATIVE_INFINITY;
   readonly #onSessionLost = (): void => {
@@ -203,10 +204,6 @@ export class PeerClient implements PeerChannel {
 
   #addAddress(url: string): DirectLane {
     const lane = this.#newDirectLane(this.#newCaller(null, () => url));
-    for (const oldest of this.#byAddress.keys()) {
-      if (this.#byAddress.size < ADDRESSES_MAX) break;
-      this.#byAddress.delete(oldest);
-    }
     this.#byAddress.set(url, lane);
     return lane;
   }

@@ -4,11 +4,12 @@
  */
 
 import type { NamespaceId } from "../../core/base/ids.ts";
+import type { ConsistencyLevel } from "../../core/layout/consistency.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
 
 export interface NamespaceSettings {
   readonly conflict: ConflictPolicy;
-  readonly consistency: "one" | "local-quorum" | "quorum" | "each-quorum" | "all";
+  readonly consistency: ConsistencyLevel;
   /** The TTL of a put that gives none; 0 for no expiry. An explicit ttl=0 never expires. */
   readonly defaultTtlSeconds: number;
   /** Longer values are refused. At most VALUE_BYTES_MAX. */

@@ -2,7 +2,8 @@
 
 import { type NamespaceId, parseNamespaceId } from "../../core/base/ids.ts";
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
-import type { ConflictPolicy } from "../../core/records/conflict.ts";
+import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
+import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
 import { readNodeId } from "../members/member-entry.ts";
 import type { WireFields, WireValue } from "../peers/peer-channel.ts";
 import { asFields, readArray, readBoolean, readInt, readNumber } from "../peers/wire-read.ts";
@@ -21,8 +22,6 @@ export interface SettingsRow {
 
 /** The first field of a row. Format 1 began with the namespace instead, and had one stamp and its node per row. */
 const FORMAT = 2;
-const CONFLICTS: readonly ConflictPolicy[] = ["majority", "latest", "siblings"];
-const CONSISTENCIES = ["one", "local-quorum", "quorum", "each-quorum", "all"] as const;
 const SECONDS_MAX = 2 ** 40;
 
 /** The settings that are later in `a` than in `b`. On equal stamps the greater text wins, so all nodes agree. */
@@ -87,8 +86,8 @@ export function encodeRow({ namespace, settings, stamps }: SettingsRow): WireFie
     FORMAT,
     namespace,
     SETTING_NAMES.map((name) => stamps[name]),
-    CONFLICTS.indexOf(settings.conflict),
-    CONSISTENCIES.indexOf(settings.consistency),
+    CONFLICT_POLICIES.indexOf(settings.conflict),
+    CONSISTENCY_LEVELS.indexOf(settings.consistency),
     settings.defaultTtlSeconds,
     settings.valueBytesMax,
     settings.maxAgeSeconds,
@@ -99,13 +98,13 @@ export function encodeRow({ namespace, settings, stamps }: SettingsRow): WireFie
 /** Reads both formats. @throws BadMessageError */
 export function decodeRow(value: WireValue | undefined): SettingsRow {
   const fields = asFields(value, "settings", 9);
-  const conflict = readInt(fields, 3, "settings.conflict", 0, CONFLICTS.length - 1);
-  const consistency = readInt(fields, 4, "settings.consistency", 0, CONSISTENCIES.length - 1);
+  const conflict = readInt(fields, 3, "settings.conflict", 0, CONFLICT_POLICIES.length - 1);
+  const consistency = readInt(fields, 4, "settings.consistency", 0, CONSISTENCY_LEVELS.length - 1);
   return {
     ...decodeStamps(fields),
     settings: {
-      conflict: CONFLICTS[conflict] ?? "majority",
-      consistency: CONSISTENCIES[consistency] ?? "quorum",
+      conflict: CONFLICT_POLICIES[conflict] ?? "majority",
+      consistency: CONSISTENCY_LEVELS[consistency] ?? "quorum",
       defaultTtlSeconds: readNumber(fields, 5, "settings.defaultTtl", 0, SECONDS_MAX),
       valueBytesMax: readInt(fields, 6, "settings.valueBytesMax", 0, VALUE_BYTES_MAX),
       maxAgeSeconds:

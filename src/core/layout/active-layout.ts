@@ -1,14 +1,15 @@
+import { BoundedMap } from "../base/bounded-map.ts";
 import type { NamespaceId, NodeId, PartitionId, RegionId } from "../base/ids.ts";
 import { own } from "../base/own.ts";
-import type {
-  Assignment,
-  LayoutDocument,
-  LayoutMember,
-  NamespaceEntry,
-  PlacementPolicy,
-  RebalanceRound,
+import {
+  type Assignment,
+  type LayoutDocument,
+  type LayoutMember,
+  type NamespaceEntry,
+  type PlacementPolicy,
+  type RebalanceRound,
+  replicationFactor,
 } from "./layout.ts";
-import { replicationFactor } from "./layout.ts";
 import { buildRing, type Ring, walk } from "./ring.ts";
 import { isSameOwners, movingOwners, type ShardOwners, stableOwners } from "./shard-owners.ts";
 
@@ -112,8 +113,7 @@ class CompiledLayout implements ActiveLayout {
   readonly #policies: ReadonlyMap<string, CompiledPolicy>;
   #ring: Ring | undefined;
   /** Cache of fallback lists by partition, policy and (if the policy names regions) region. Evicts the oldest. */
-  readonly #walks = new Map<string, readonly NodeId[]>();
-  readonly #walksMax: number;
+  readonly #walks: BoundedMap<string, readonly NodeId[]>;
 
   constructor(document: LayoutDocument) {
     this.document = document;
@@ -141,7 +141,9 @@ class CompiledLayout implements ActiveLayout {
         },
       ]),
     );
-    this.#walksMax = Math.max(1, Math.floor(WALK_IDS_MAX / Math.max(1, document.members.length)));
+    this.#walks = new BoundedMap(
+      Math.max(1, Math.floor(WALK_IDS_MAX / Math.max(1, document.members.length))),
+    );
   }
 
   member(node: NodeId): LayoutMember | undefined {
@@ -183,12 +185,6 @@ class CompiledLayout implements ActiveLayout {
         !this.#leaving.has(node) &&
         (pinned === "" || this.regionOf(node) === pinned),
     );
-    if (this.#walks.size >= this.#walksMax) {
-      for (const oldest of this.#walks.keys()) {
-        this.#walks.delete(oldest);
-        break;
-      }
-    }
     this.#walks.set(key, others);
     return others;
   }

@@ -2,7 +2,9 @@ import { assert } from "../base/assert.ts";
 import type { NodeId, RegionId } from "../base/ids.ts";
 import type { ActiveLayout } from "./active-layout.ts";
 
-export type ConsistencyLevel = "one" | "local-quorum" | "quorum" | "each-quorum" | "all";
+/** Peer messages and stored settings name a level by its index, so new ones are appended. */
+export const CONSISTENCY_LEVELS = ["one", "local-quorum", "quorum", "each-quorum", "all"] as const;
+export type ConsistencyLevel = (typeof CONSISTENCY_LEVELS)[number];
 
 /** A named level, or an explicit count (r= for reads, w= for writes). */
 export type Consistency = { readonly level: ConsistencyLevel } | { readonly count: number };

@@ -1,4 +1,4 @@
-import type { NodeId } from "../base/ids.ts";
+import type { NodeId, PartitionId } from "../base/ids.ts";
 import type { RebalanceRound } from "./layout.ts";
 
 /** A shard's owners. Each list is in ring order and keeps its identity while the layout lives: it can key a cache. */
@@ -37,4 +37,10 @@ export function isSameOwners(a: ShardOwners, b: ShardOwners): boolean {
 
 export function isSameSet(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((owner, i) => owner === b[i]);
+}
+
+/** One partition of one placement policy. */
+export interface Shard {
+  readonly policy: string;
+  readonly partition: PartitionId;
 }

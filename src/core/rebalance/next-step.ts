@@ -6,7 +6,7 @@
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { blockOf, majorityOf } from "../layout/consistency.ts";
 import type { Assignment, LayoutDocument, RebalanceRound } from "../layout/layout.ts";
-import { isSameSet } from "../layout/shard-owners.ts";
+import { isSameSet, type Shard } from "../layout/shard-owners.ts";
 import { stayingMembers, UNCHANGED } from "../layout/staying.ts";
 import { chooseVoters } from "../layout/voters.ts";
 import { forecast } from "./plan.ts";
@@ -150,9 +150,7 @@ function whileSwitched(input: StepInput, round: RebalanceRound): RebalanceStep {
   return { status: "next", act: "end", document };
 }
 
-interface Shard {
-  readonly policy: string;
-  readonly partition: PartitionId;
+interface RankedShard extends Shard {
   readonly next: readonly NodeId[];
   readonly rank: number;
 }
@@ -162,7 +160,7 @@ function newRound({ current, parentHash, factsOf, shardsMax }: StepInput): Rebal
   if (forecast(current).shards === 0) return null;
   const leaving = new Map((current.change ?? UNCHANGED).leaving.map((one) => [one.id, one]));
   const waitsFor = new Set<NodeId>();
-  const shards: Shard[] = [];
+  const shards: RankedShard[] = [];
   for (const [policy, wanted] of Object.entries(targetAssignments(current))) {
     const present: Assignment = current.assignments[policy] ?? [];
     for (const [partition, next] of wanted.entries()) {
@@ -210,7 +208,7 @@ function missingFor(
   return missing;
 }
 
-function byPolicy(shards: readonly Shard[]): RebalanceRound["next"] {
+function byPolicy(shards: readonly RankedShard[]): RebalanceRound["next"] {
   const next: Record<string, Map<PartitionId, readonly NodeId[]>> = {};
   for (const shard of [...shards].sort((a, b) => a.partition - b.partition)) {
     const moving = next[shard.policy] ?? new Map<PartitionId, readonly NodeId[]>();

@@ -3,8 +3,9 @@ import { compareDots, covers, entryOf } from "./context.ts";
 import { holds, isLive, liveSiblings } from "./record.ts";
 import type { CausalRecord, Sibling } from "./version.ts";
 
-/** How a read chooses among siblings. */
-export type ConflictPolicy = "majority" | "latest" | "siblings";
+/** How a read chooses among siblings. Messages and settings store the index, so new ones are appended. */
+export const CONFLICT_POLICIES = ["majority", "latest", "siblings"] as const;
+export type ConflictPolicy = (typeof CONFLICT_POLICIES)[number];
 
 export interface Resolution {
   /** The siblings to return: at most one for `majority` and `latest`, all live ones for `siblings`. None means 404. */

@@ -8,7 +8,7 @@ import type { MachineClock } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { Logger } from "../../env/logger.ts";
 import { WakefulClock } from "../../env/wakeful-clock.ts";
-import { sleep, type Worker } from "../../env/worker.ts";
+import { nextTurn, sleep, type Worker } from "../../env/worker.ts";
 
 const TICK_MS = 1_000;
 /**
@@ -85,7 +85,7 @@ export class PauseBacklog implements Worker {
 
   async #turns(count: number): Promise<void> {
     for (let turn = 0; turn < count; turn++) {
-      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+      await nextTurn(this.#clock);
       this.#noteRunning();
     }
   }

@@ -16,7 +16,9 @@ import {
   WINDOW_SECONDS_MAX,
 } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
 import { KIND_NAMES } from "../../core/layout/namespace-kind.ts";
+import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
 
 /** Ten years. A longer time is probably in the wrong unit. */
 export const TTL_SECONDS_MAX = 315_360_000;
@@ -27,9 +29,6 @@ const COPY_BYTES_PER_SECOND_MIN = 64 * 1024;
 const COPY_BYTES_PER_SECOND_MAX = 2 ** 40;
 const POLICY_NAME = /^[a-z0-9][a-z0-9=,_-]{0,62}$/;
 const PLACEMENT_FORMS = '{ "n": 3 } or { "regions": { "eu": 2, "us": 1 } }';
-
-export const CONFLICTS = ["majority", "latest", "siblings"] as const;
-export const LEVELS = ["one", "local-quorum", "quorum", "each-quorum", "all"] as const;
 
 function object<Shape extends z.ZodRawShape>(shape: Shape) {
   return z.strictObject(shape, `a JSON object { ${Object.keys(shape).join(", ")} }`);
@@ -60,8 +59,8 @@ export function namespaceBody() {
     windowSeconds: integer(1, WINDOW_SECONDS_MAX).describe(
       "Required for counters, and only there.",
     ),
-    conflict: oneOf(CONFLICTS),
-    consistency: oneOf(LEVELS),
+    conflict: oneOf(CONFLICT_POLICIES),
+    consistency: oneOf(CONSISTENCY_LEVELS),
     defaultTtlSeconds: seconds.min(0).max(TTL_SECONDS_MAX),
     valueBytesMax: integer(1, VALUE_BYTES_MAX),
     maxAgeSeconds: integer(0, TTL_SECONDS_MAX).nullable(),

@@ -7,7 +7,8 @@ import {
   WATCH_BEAT_SECONDS_DEFAULT,
   WATCH_BEAT_SECONDS_MAX,
 } from "../../core/base/limits.ts";
-import { CONFLICTS, LEVELS } from "./admin-bodies.ts";
+import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
+import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
 import type { Json } from "./operation.ts";
 
 const STRING: Json = { type: "string" };
@@ -64,9 +65,13 @@ export const PARAMETERS: Json = {
     ...query("key", "Any key: 1 to 512 bytes of UTF-8, form-encoded."),
     required: true,
   },
-  consistency: query("consistency", "Which replicas must respond. Not with r or w.", oneOf(LEVELS)),
+  consistency: query(
+    "consistency",
+    "Which replicas must respond. Not with r or w.",
+    oneOf(CONSISTENCY_LEVELS),
+  ),
   listConsistency: query("consistency", "Which owners of each partition must respond.", {
-    ...oneOf(LEVELS),
+    ...oneOf(CONSISTENCY_LEVELS),
     default: "quorum",
   }),
   stale: query(
@@ -77,7 +82,7 @@ export const PARAMETERS: Json = {
   r: query("r", "How many replicas must respond to a read.", COUNT),
   w: query("w", "How many replicas must acknowledge a write.", COUNT),
   sloppy: query("sloppy", "Whether fallbacks count for replicas that are down.", BOOLEAN),
-  conflict: query("conflict", "How a read chooses among siblings.", oneOf(CONFLICTS)),
+  conflict: query("conflict", "How a read chooses among siblings.", oneOf(CONFLICT_POLICIES)),
   ttl: query("ttl", "Seconds until the value expires, fractions allowed; 0 is never.", {
     type: "number",
     minimum: 0,

@@ -1,7 +1,7 @@
 /** Parses the syntax of options. The service checks their values and supplies defaults. Errors are Refusals. */
 import { COPIES_MAX } from "../../core/base/limits.ts";
 import type { ConsistencyLevel } from "../../core/layout/consistency.ts";
-import type { ConflictPolicy } from "../../core/records/conflict.ts";
+import { CONFLICT_POLICIES, type ConflictPolicy } from "../../core/records/conflict.ts";
 import type { Expiry, Options } from "../../service/inputs.ts";
 import { invalid } from "../../service/refusal.ts";
 import { CONSISTENCIES } from "../../service/targets.ts";
@@ -12,7 +12,7 @@ function isConsistencyLevel(text: string): text is ConsistencyLevel {
 }
 
 function isConflictPolicy(text: string): text is ConflictPolicy {
-  return text === "majority" || text === "latest" || text === "siblings";
+  return CONFLICT_POLICIES.includes(text as ConflictPolicy);
 }
 
 export class QueryOptions implements Options {

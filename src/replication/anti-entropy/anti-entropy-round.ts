@@ -8,6 +8,7 @@ import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { ANTI_ENTROPY_WHOLE_ROWS_MAX, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 import { sleep } from "../../env/worker.ts";
 import { DIGEST_BYTES, digestToBytes } from "../../storage/contract/row-digest.ts";
 import type { TreeShape } from "../../storage/trees/tree-shape.ts";
@@ -18,7 +19,6 @@ import { committed } from "../replica/rows.ts";
 import { hasNoSpace } from "../transfer/exchange-records.ts";
 import { type ExchangeHead, TREE_PULL, TREE_PUSH } from "../transfer/record-messages.ts";
 import { pullShards } from "../transfer/shard-copy.ts";
-import type { Shard } from "../transfer/transfer-parts.ts";
 import {
   decodeMasks,
   decodeRootsResponse,

@@ -14,13 +14,14 @@ import {
   ANTI_ENTROPY_ROWS_PER_SECOND,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { shardsOf } from "../replica/shard-set.ts";
 import { Throttle } from "../replica/throttle.ts";
 import { pullShards } from "../transfer/shard-copy.ts";
-import type { LayoutCheck, Shard } from "../transfer/transfer-parts.ts";
+import type { LayoutCheck } from "../transfer/transfer-parts.ts";
 import {
   type AntiEntropyFigures,
   type AntiEntropyView,

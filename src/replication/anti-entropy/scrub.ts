@@ -1,7 +1,7 @@
 import { RING_POSITIONS } from "../../core/base/key.ts";
 import { SCRUB_INTERVAL_MS, SCRUB_ROWS_PER_SECOND } from "../../core/base/limits.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { Worker } from "../../env/worker.ts";
+import { dutyPauseMs, type Worker } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import { RangeScan } from "../../storage/trees/tree-scan.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
@@ -27,8 +27,8 @@ const IDLE_MS = 10_000;
 const FULL_MS = 10_000;
 /** Rows checked per step. Each is read in full from the disk. */
 const STEP_ROWS = 32;
-/** After reading large values, pause this many times as long as the read took, to leave the disk to others. */
-const PAUSE_FACTOR = 4;
+/** The share of the time that reading large values may take, to leave the disk to others. */
+const DUTY_SHARE = 0.2;
 
 /**
  * Reads every row and value once a week to find corruption in cold data, since SQLite's file has no checksums. A
@@ -81,7 +81,9 @@ export function scrubWorker(options: ScrubOptions): Worker {
       const startMs = r.env.clock.monotonicMs();
       const hadLargeValues = await checkRow(r, figures, row);
       unchecked.shift();
-      if (hadLargeValues) return stepMs + PAUSE_FACTOR * (r.env.clock.monotonicMs() - startMs);
+      if (hadLargeValues) {
+        return stepMs + dutyPauseMs(r.env.clock.monotonicMs() - startMs, DUTY_SHARE);
+      }
     }
     return stepMs;
   };

@@ -3,6 +3,7 @@ import type { NamespaceId } from "../../core/base/ids.ts";
 import { ANTI_ENTROPY_RANGE_ROWS_MAX, SCAN_SLICE_ROWS } from "../../core/base/limits.ts";
 import { powerOfTwo } from "../../core/base/power-of-two.ts";
 import type { PositionCursor } from "../../env/disk.ts";
+import { nextTurn } from "../../env/worker.ts";
 import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { RowDigest } from "../../storage/contract/row-digest.ts";
 import { addDigests, ZERO_DIGEST } from "../../storage/trees/shard-tree.ts";
@@ -64,7 +65,7 @@ export async function rowsOfRange(
     if (after === null || rows.length >= limit || scanned.rows >= (scanned.max ?? Infinity)) {
       return rows;
     }
-    await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
+    await nextTurn(r.env.clock);
   }
 }
 

@@ -1,7 +1,7 @@
 import { TREE_SLICE_ROWS } from "../../core/base/limits.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
 import { SqliteError } from "../../env/sqlite.ts";
-import type { Worker } from "../../env/worker.ts";
+import { dutyPauseMs, type Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 
 /** The pause while there is no layout. */
@@ -10,6 +10,7 @@ const IDLE_MS = 200;
 const REST_MS = 1_000;
 /** An unreadable page may become readable later, or its rows may be replaced. */
 const AFTER_DAMAGE_MS = 60_000;
+const DUTY_SHARE = 0.5;
 
 /** Builds the Merkle trees in slices, using at most half of the time so that clients barely notice. */
 export function treeWorker(env: DeadlineEnv, trees: Trees): Worker {
@@ -29,7 +30,8 @@ export function treeWorker(env: DeadlineEnv, trees: Trees): Worker {
         isLogged = true;
         return Promise.resolve(AFTER_DAMAGE_MS);
       }
-      return Promise.resolve(Math.max(1, env.clock.monotonicMs() - startMs));
+      const tookMs = env.clock.monotonicMs() - startMs;
+      return Promise.resolve(Math.max(1, dutyPauseMs(tookMs, DUTY_SHARE)));
     },
   };
 }

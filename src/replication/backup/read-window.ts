@@ -15,6 +15,7 @@ import { recordBytes, withoutValues } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
+import { nextTurn } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import type { Needs } from "../replica/context.ts";
 import { hintTarget } from "../replica/hint-rows.ts";
@@ -153,7 +154,7 @@ async function readTable(
       return { end: null, used: Math.max(count / rowsMax, bytes / bytesMax), isDamaged };
     }
     next = slice.next;
-    await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
+    await nextTurn(r.env.clock);
   }
 }
 

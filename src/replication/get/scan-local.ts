@@ -1,6 +1,7 @@
 import { keyAfter } from "../../core/base/bytes.ts";
 import { SCAN_RESPONSE_BYTES_MAX, SCAN_SLICE_ROWS } from "../../core/base/limits.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import { nextTurn } from "../../env/worker.ts";
 import type { ScanMessage, ScanResponse, ScanRow } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import { keyOf, noteUnreadable } from "../replica/rows.ts";
@@ -45,7 +46,7 @@ export async function scanLocal(r: Deps, message: ScanMessage): Promise<ScanResp
       return { rows, more: true, rebuilding, holdsApart };
     if (message.reverse) end = last.keyBytes;
     else start = keyAfter(last.keyBytes);
-    await new Promise<void>((resolve) => r.env.clock.endOfTurn(resolve));
+    await nextTurn(r.env.clock);
   }
 }
 

@@ -1,7 +1,6 @@
 /** A forwarded put and its outcome (docs/internals/protocol/data-messages.md). */
 
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
-import { messageKind } from "../../cluster/peers/peer-channel.ts";
+import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
 import { readArray, readBytes, readInt, readString } from "../../cluster/peers/wire-read.ts";
 import {
   boolean,
@@ -30,6 +29,8 @@ import {
   STAMP_MAX,
   VALUE_BYTES_MAX,
 } from "../../core/base/limits.ts";
+import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
+import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
 import { validateContext } from "../../core/records/context.ts";
 import { LARGE_NAME_BYTES } from "../../core/records/large-value.ts";
 import type { SessionDemand } from "../../core/records/session.ts";
@@ -42,7 +43,6 @@ export const FORWARD = messageKind(3, "forward", "maybe-stored");
 
 const CONTEXT_ENTRIES_MAX = 4096;
 const U32_MAX = 0xffff_ffff;
-const LEVELS = ["one", "local-quorum", "quorum", "each-quorum", "all"] as const;
 
 export interface ForwardMessage {
   /** 16 bytes. A node never executes the same request twice. */
@@ -119,7 +119,7 @@ const consistency: WireField<PutRequest["consistency"]> = {
   read: (fields, at, name) =>
     typeof fields[at] === "number"
       ? { count: readInt(fields, at, name, 1, 64) }
-      : { level: oneOf(LEVELS).read(fields, at, name) },
+      : { level: oneOf(CONSISTENCY_LEVELS).read(fields, at, name) },
 };
 
 const PUT = wireStruct({
@@ -136,7 +136,7 @@ const PUT = wireStruct({
   newestStamp: int(0, STAMP_MAX),
   ifMatch: entityTags,
   ifNoneMatch: entityTags,
-  conflict: oneOf(["majority", "latest", "siblings"]),
+  conflict: oneOf(CONFLICT_POLICIES),
   idempotencyKey: digest,
   bodyDigest: digest,
   consistency,

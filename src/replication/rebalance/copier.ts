@@ -13,12 +13,13 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { blockOf } from "../../core/layout/consistency.ts";
 import type { RebalanceRound } from "../../core/layout/layout.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { allEnded } from "../transfer/all-ended.ts";
 import { copyShards, inParallelBatches, keepsLastCopy } from "../transfer/shard-copy.ts";
-import type { Shard, TransferParts } from "../transfer/transfer-parts.ts";
+import type { TransferParts } from "../transfer/transfer-parts.ts";
 
 type Deps = Needs<"env" | "may" | "membership" | "newShards" | "rebuild" | "region" | "self">;
 

@@ -8,6 +8,7 @@ import type { Key } from "../../core/base/key.ts";
 import { ANTI_ENTROPY_MESSAGE_BYTES, ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import { DiskFullError, type PositionCursor } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
@@ -16,7 +17,7 @@ import { committed, keyOf } from "../replica/rows.ts";
 import { allEnded } from "../transfer/all-ended.ts";
 import { giveRows } from "../transfer/give-rows.ts";
 import { HELD_ROWS_MAX, type RowHead } from "../transfer/held-rows.ts";
-import type { Shard, TransferParts } from "../transfer/transfer-parts.ts";
+import type { TransferParts } from "../transfer/transfer-parts.ts";
 import { estimateRows, orphanedShards } from "./orphaned-shards.ts";
 
 /** The pause while there are no orphaned rows. */

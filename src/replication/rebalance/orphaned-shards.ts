@@ -1,10 +1,11 @@
 /** Finds the shards in which this node has rows that it does not own. It reads the Merkle trees, and scans nothing. */
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { keyOf } from "../replica/rows.ts";
 import { shardsOf } from "../replica/shard-set.ts";
 import { routeOf } from "../routing/route.ts";
-import type { Shard, TransferParts } from "../transfer/transfer-parts.ts";
+import type { TransferParts } from "../transfer/transfer-parts.ts";
 
 /** A shard whose Merkle tree is not built yet may be missing from the result. */
 export function orphanedShards(parts: TransferParts, layout: ActiveLayout): readonly Shard[] {

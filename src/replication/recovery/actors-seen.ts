@@ -3,6 +3,7 @@
 import { type MessageHandlers, messageKind } from "../../cluster/peers/peer-channel.ts";
 import { readBytes, readInt } from "../../cluster/peers/wire-read.ts";
 import { readU64, writeU64 } from "../../core/base/big-endian.ts";
+import { BoundedMap } from "../../core/base/bounded-map.ts";
 import { bytesToHex, compareBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { ACTORS_SEEN_MAX } from "../../core/base/limits.ts";
@@ -36,7 +37,7 @@ export class ActorsSeen {
   readonly #meta: MetaStore;
   readonly #clock: Pick<Clock, "monotonicMs">;
   /** By the name of the meta row. */
-  readonly #seen = new Map<string, Remembered>();
+  readonly #seen = new BoundedMap<string, Remembered>(ACTORS_SEEN_MAX);
   /** The latest process of each node that has reported. No message outlives this process, so memory is enough. */
   readonly #incarnations = new Map<NodeId, number>();
   /** The disk is assumed to be full until then. */
@@ -88,10 +89,6 @@ export class ActorsSeen {
     } else if (!isStored) isStored = this.#setIfSpace(new Map([[name, encode(seen)]]));
     this.#seen.delete(name);
     this.#seen.set(name, { ...seen, isStored });
-    for (const oldest of this.#seen.keys()) {
-      if (this.#seen.size <= ACTORS_SEEN_MAX) break;
-      this.#seen.delete(oldest);
-    }
     return known;
   }
 

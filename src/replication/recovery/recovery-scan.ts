@@ -3,6 +3,7 @@ import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import { keyAfter } from "../../core/base/bytes.ts";
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import type { KeyRange } from "../../core/base/key-range.ts";
 import { LIST_LIMIT_MAX, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { EMPTY_RECORD, mergeRecords, recordBytes } from "../../core/records/record.ts";
@@ -33,13 +34,6 @@ type Deps = RecordMerge & Needs<"refreshLayout" | "threadShare">;
 const FETCHES_AT_ONCE = 16;
 /** The most rows to retry one by one. Beyond that, a full rescan of the peer takes fewer messages. */
 const LACKING_MAX = 1_000;
-
-/** The keys of a namespace with start <= key < end. */
-export interface KeyRange {
-  readonly namespace: NamespaceId;
-  readonly start: Uint8Array;
-  readonly end: Uint8Array | null;
-}
 
 /**
  * Returns null if the node does not respond or omits values. Without `head`, it first requests the head to size the

@@ -2,6 +2,7 @@
 
 import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import type { KeyRange } from "../../core/base/key-range.ts";
 import { type ActiveLayout, hasOwnersOf } from "../../core/layout/active-layout.ts";
 import { completes } from "../../core/records/salvage.ts";
 import type { Worker } from "../../env/worker.ts";
@@ -12,7 +13,7 @@ import type { ShardSet } from "../replica/shard-set.ts";
 import { type Route, routeOf } from "../routing/route.ts";
 import { mergeShown } from "../values/merge-shown.ts";
 import { introduce } from "./introduction.ts";
-import { allOf, type KeyRange, mergeRanges, readFrom } from "./recovery-scan.ts";
+import { allOf, mergeRanges, readFrom } from "./recovery-scan.ts";
 
 type Deps = RecordMerge & Needs<"actors" | "rebuild" | "refreshLayout" | "threadShare">;
 

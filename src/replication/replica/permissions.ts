@@ -3,18 +3,17 @@
  * docs/internals/data-model.md ("What a node may do while its rows are incomplete").
  */
 
-import type { NamespaceId, PartitionId } from "../../core/base/ids.ts";
+import type { NamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
 import type { NewShards } from "./new-shards.ts";
 import type { RebuildState } from "./rebuild-state.ts";
 import type { RestoreGaps } from "./restore-gaps.ts";
 
-interface Shard {
+interface ShardInLayout extends Shard {
   readonly layout: ActiveLayout;
-  readonly policy: string;
-  readonly partition: PartitionId;
 }
 
 export class Permissions {
@@ -61,7 +60,7 @@ export class Permissions {
   }
 
   /** Count to a quorum for the keys of this shard. */
-  countForShard({ layout, policy, partition }: Shard): boolean {
+  countForShard({ layout, policy, partition }: ShardInLayout): boolean {
     if (this.#gaps.isUnconfirmed(policy, partition)) return false;
     return (
       !this.#rebuild.of(layout, policy, partition) &&

@@ -7,7 +7,7 @@ import {
   IDLE_SLICE_ROWS,
 } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
-import { sleep } from "../../env/worker.ts";
+import { nextTurn, sleep } from "../../env/worker.ts";
 import type { Counters } from "./counters.ts";
 import { Throttle } from "./throttle.ts";
 
@@ -104,7 +104,7 @@ export class ThreadShare {
       this.#endedMs = this.#clock.monotonicMs();
       this.#owedMs += Math.min(SLICE_MS_MAX, this.#endedMs - beganMs) * (1 / this.#share - 1);
       // Lets requests in, however short the pause is.
-      await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve));
+      await nextTurn(this.#clock);
     }
   }
 

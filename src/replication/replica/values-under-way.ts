@@ -2,6 +2,7 @@
  * Large values in transit between nodes. Storage deletes a file that no row refers to, so a request that has read or
  * sent a record pins its values here until its deadline.
  */
+import { BoundedMap } from "../../core/base/bounded-map.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { PIECES_FROM_PEER_MAX, PUSHED_VALUES_MAX } from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
@@ -83,7 +84,7 @@ export class ValuesUnderWay implements Waiting {
   /** By the sender and the name of its file. */
   readonly #receiving = new Map<string, Receiving>();
   /** The same names for the latest aborted values, oldest first: an abort may overtake a piece. */
-  readonly #aborted = new Set<string>();
+  readonly #aborted = new BoundedMap<string, true>(PUSHED_VALUES_MAX);
   /** By dot, from the first piece until a row refers to the value or its record can no longer be resent. */
   readonly #arriving = new Map<string, Arriving>();
 
@@ -214,11 +215,7 @@ export class ValuesUnderWay implements Waiting {
   }
 
   abortReceiving(from: NodeId, name: string): void {
-    this.#aborted.add(sentName(from, name));
-    for (const oldest of this.#aborted) {
-      if (this.#aborted.size <= PUSHED_VALUES_MAX) break;
-      this.#aborted.delete(oldest);
-    }
+    this.#aborted.set(sentName(from, name), true);
     const value = this.receiving(from, name);
     if (value === undefined) return;
     value.discard();

@@ -12,6 +12,7 @@ import {
   SHARDS_PER_MESSAGE,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import type { Shard } from "../../core/layout/shard-owners.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
@@ -32,7 +33,7 @@ import {
   type ShardRow,
 } from "./shard-rows.ts";
 import { takeRows } from "./take-rows.ts";
-import type { Shard, TransferParts } from "./transfer-parts.ts";
+import type { TransferParts } from "./transfer-parts.ts";
 
 /**
  * True if this node will become the shard's sole owner. This is its last opportunity to replace silently corrupted rows

@@ -1,5 +1,5 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
-import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import type { Throttle } from "../replica/throttle.ts";
@@ -23,11 +23,6 @@ export interface TransferParts {
   readonly bytesThrottle: Throttle;
   readonly rowsThrottle: Throttle;
   readonly isStopping: () => boolean;
-}
-
-export interface Shard {
-  readonly policy: string;
-  readonly partition: PartitionId;
 }
 
 /** @throws PeerError refused `overloaded` */

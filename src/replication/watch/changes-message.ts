@@ -11,6 +11,7 @@ import {
   parseNamespaceId,
 } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import type { KeyRange } from "../../core/base/key-range.ts";
 import {
   CHANGES_PAGE_ROWS_MAX,
   CHANGES_RANGES_MAX,
@@ -26,13 +27,6 @@ import { badMessage, decodeKey, readHead } from "../messages/data-messages.ts";
 import { decodeHeldRow, encodeHeldRow, type HeldRow } from "./confirm-message.ts";
 
 export const CHANGES = messageKind(77, "changes", "nothing-stored");
-
-export interface KeyRange {
-  readonly namespace: NamespaceId;
-  readonly start: Uint8Array;
-  /** Exclusive; null for the end of the namespace. */
-  readonly end: Uint8Array | null;
-}
 
 /** A point in the history of one database. */
 export interface SourcePosition {

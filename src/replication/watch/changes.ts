@@ -12,6 +12,7 @@ import {
 import { isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
+import { nextTurn } from "../../env/worker.ts";
 import type { WriteListener } from "../../storage/contract/record-store.ts";
 import { committed } from "../replica/rows.ts";
 import type { ChangesPage, ChangesQuestion, SourcePosition } from "./changes-message.ts";
@@ -100,7 +101,7 @@ export class ChangeSource {
     let isRebuilding = page.was;
     if (!page.isRead) {
       await page.found.scan(spans, after, async () => {
-        await new Promise<void>((resolve) => env.clock.endOfTurn(resolve));
+        await nextTurn(env.clock);
         this.#refuseIfClosed();
         isRebuilding ||= this.#isRebuilding(question, spans);
       });

@@ -1,6 +1,7 @@
 /** A pass: the pages of some sources, merged in key order. A follower runs it for all, a watcher for itself. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import type { KeyRange } from "../../core/base/key-range.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import {
@@ -9,7 +10,6 @@ import {
   type ChangesQuestion,
   compareNames,
   type ExpiryInterval,
-  type KeyRange,
   type SourcePosition,
 } from "./changes-message.ts";
 import type { Heard } from "./coverage.ts";

@@ -2,9 +2,8 @@
 import { compareBytes, keyAfter, utf8Encode } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { successorOfPrefix } from "../../core/base/key-range.ts";
+import { type KeyRange, successorOfPrefix } from "../../core/base/key-range.ts";
 import { CHANGES_RANGES_MAX } from "../../core/base/limits.ts";
-import type { KeyRange } from "./changes-message.ts";
 
 /** One key, or all keys with a prefix. */
 export interface Subject {

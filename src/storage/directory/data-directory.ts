@@ -4,6 +4,7 @@ import type { Disk } from "../../env/disk.ts";
 import { type Files, LockedError } from "../../env/files.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
+import { nextTurn } from "../../env/worker.ts";
 import { ACTOR_META, NODE_META, REBUILDING_META } from "../contract/meta-names.ts";
 import { Reserve, reserveBytesOf } from "../space/reserve.ts";
 import type { SqliteDisk } from "../sqlite/sqlite-disk.ts";
@@ -164,7 +165,7 @@ function openLocked(
       try {
         const { clock } = options;
         const nowMs = clock.wallMs();
-        const pause = (): Promise<void> => new Promise((resolve) => clock.endOfTurn(resolve));
+        const pause = (): Promise<void> => nextTurn(clock);
         const backupTo = (copy: string): Promise<void> => {
           commitNow();
           return disk.backupTo(copy, commitNow);

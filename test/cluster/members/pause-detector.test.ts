@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { PauseDetector } from "../../../src/cluster/members/pause-detector.ts";
 import type { MachineClock } from "../../../src/env/clock.ts";
 
-/** A watch in a process that paused for this long between two steps. Its peers have not responded yet. */
+/** A detector in a process that paused for this long between two steps. Its peers have not responded yet. */
 async function after(pauseMs: number): Promise<{ asks: boolean; isBehind: boolean }> {
   let nowMs = 0;
   const clock = {
@@ -11,15 +11,15 @@ async function after(pauseMs: number): Promise<{ asks: boolean; isBehind: boolea
     after: () => ({ cancel: () => undefined }),
   } as unknown as MachineClock;
   const answered = Promise.withResolvers<void>();
-  const watch = new PauseDetector(clock, () =>
+  const detector = new PauseDetector(clock, () =>
     nowMs === 0 ? Promise.resolve() : answered.promise,
   );
-  const restMs = await watch.step();
-  await watch.catchingUp();
-  expect(watch.isBehind).toBe(false);
+  const restMs = await detector.step();
+  await detector.catchingUp();
+  expect(detector.isBehind).toBe(false);
   nowMs = restMs + pauseMs;
-  const asks = watch.catchingUp() !== null;
-  return { asks, isBehind: watch.isBehind };
+  const asks = detector.catchingUp() !== null;
+  return { asks, isBehind: detector.isBehind };
 }
 
 test("any pause starts a catch-up, but only a long one sets isBehind", async () => {

@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import { movingOwners, stableOwners } from "../../../src/core/layout/shard-owners.ts";
-import { RecentMap } from "../../../src/replication/atomic/recent-map.ts";
 import type { Vote } from "../../../src/replication/atomic/vote.ts";
 import { VoteTally } from "../../../src/replication/atomic/vote-tally.ts";
 
@@ -40,12 +39,4 @@ test("votes for different ballots do not add up", () => {
   expect([tally.isDisputed, tally.winners(7), tally.winners(8)]).toEqual([true, null, null]);
   tally.fail(C);
   expect(tally.canBeWon(() => true)).toBe(false);
-});
-
-test("the memory of terms is bounded, and a deleted entry never returns", () => {
-  const map = new RecentMap<number>(4);
-  for (const [i, key] of [..."abcdc"].entries()) map.set(key, i);
-  expect([..."abcd"].map((key) => map.get(key))).toEqual([undefined, undefined, 4, 3]);
-  map.delete("c");
-  expect(map.get("c")).toBeUndefined();
 });
