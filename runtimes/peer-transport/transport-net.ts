@@ -15,7 +15,6 @@ import {
 } from "../../src/env/transport.ts";
 import { takeBytes } from "../system/send-slab.ts";
 import type { PeerTls } from "../tls/peer-tls.ts";
-import { type Address, parseAddress } from "./peer-address.ts";
 import { parseResponseHead, type ResponseHead, TLS_HEADER, WANTS_TLS } from "./peer-head.ts";
 
 export interface NetTransportOptions {
@@ -347,4 +346,28 @@ class Connection {
 /** Not a Buffer, whose `slice` returns a view where callers expect a copy. */
 function plain(buffer: Buffer, bytes: number): Uint8Array {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, bytes);
+}
+
+/** A peer's URL, split into what a connection and a request need. */
+interface Address {
+  readonly url: string;
+  readonly host: string;
+  readonly port: number;
+  /** The Host header. */
+  readonly authority: string;
+  /** Prepended to each path. */
+  readonly basePath: string;
+}
+
+/** Undefined unless it is `http://host:port` with an optional path. */
+function parseAddress(text: string): Address | undefined {
+  const url = URL.parse(text);
+  if (url === null || url.protocol !== "http:" || url.username !== "") return undefined;
+  return {
+    url: text,
+    host: url.hostname.replace(/^\[|\]$/g, ""),
+    port: url.port === "" ? 80 : Number(url.port),
+    authority: url.host,
+    basePath: url.pathname.replace(/\/$/, ""),
+  };
 }

@@ -1,3 +1,4 @@
+import { closeSync, openSync } from "node:fs";
 import {
   IN_MEMORY,
   type SqliteDatabase,
@@ -6,7 +7,6 @@ import {
   type SqlValue,
 } from "../../src/env/sqlite.ts";
 import { hasSpaceBeside } from "../system/free-space.ts";
-import { makeOwnersFile } from "./private-file.ts";
 import { toSqliteError } from "./sqlite-errors.ts";
 
 /** Common to all three libraries. For a missing row one returns null, the others undefined. */
@@ -128,5 +128,18 @@ class Statement implements SqliteStatement {
     } catch (error) {
       throw toSqliteError(error, this.#hasSpace);
     }
+  }
+}
+
+/**
+ * Creates an empty owner-only file unless it exists. SQLite, which would create it world-readable, treats it as a new
+ * database and gives the log the same mode. An existing file is never opened, because closing it would drop this
+ * process's locks on it (https://www.sqlite.org/howtocorrupt.html section 2.2).
+ */
+function makeOwnersFile(path: string): void {
+  try {
+    closeSync(openSync(path, "wx", 0o600));
+  } catch {
+    // The file exists, or cannot be created; SQLite then reports why.
   }
 }

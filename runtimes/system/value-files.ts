@@ -1,17 +1,21 @@
 import { statSync } from "node:fs";
-import { type FileHandle, open, opendir, rename } from "node:fs/promises";
+import { type FileHandle, open, opendir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
 import { isNoSpace } from "./free-space.ts";
 import { makeDirectory } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
-import { removeInParts } from "./remove-in-parts.ts";
 
 const OWNER_FILE = 0o600;
 const NAME = /^[0-9a-f]{24}$/;
 /** Fsync this often, because a larger backlog would delay concurrent small commits. */
 const SYNC_BYTES = 1024 * 1024;
+/** A disk frees this much in a few milliseconds. */
+const PART_BYTES = 4 * 1024 * 1024;
+/** Lets other commits through between parts. */
+const PAUSE_MS = 10;
 
 /**
  * Stores large values as files in a directory, which is created on first use. With `isSynced` they survive a power cut;
@@ -142,4 +146,38 @@ async function withNamedErrors<T>(act: string, path: string, run: () => Promise<
 
 function isMissing(error: unknown): boolean {
   return (error as { readonly code?: unknown } | null)?.code === "ENOENT";
+}
+
+/** The process frees one file at a time. */
+let last: Promise<void> = Promise.resolve();
+
+/**
+ * Removes a large file if it exists: unlinks it at once, then frees its space in parts. File systems TRIM freed space,
+ * which stalls concurrent fsyncs: for 40 to 200 ms when ten files of 25 MiB are removed at once. A crash midway leaves
+ * nothing behind. `opened` is the file's handle if it is open for writing; this function closes it.
+ */
+async function removeInParts(path: string, opened?: FileHandle): Promise<void> {
+  // A file that cannot be opened is removed in one step.
+  const file = opened ?? (await open(path, "r+").catch(() => null));
+  try {
+    await rm(path, { force: true });
+    if (file === null) return;
+    const freeNext = (): Promise<void> => freeInParts(file);
+    last = last.then(freeNext, freeNext);
+    await last;
+  } finally {
+    await file?.close();
+  }
+}
+
+async function freeInParts(file: FileHandle): Promise<void> {
+  const { nlink, size } = await file.stat();
+  // A backup has a hard link to it.
+  if (nlink > 0) return;
+  for (let left = size - PART_BYTES; left > 0; left -= PART_BYTES) {
+    await file.truncate(left);
+    // Otherwise the file system defers all parts to its next commit.
+    await file.datasync();
+    await pause(PAUSE_MS);
+  }
 }

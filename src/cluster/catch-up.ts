@@ -1,9 +1,13 @@
-/** After a start or a pause, fetches the layouts, settings and access tokens that this node missed. */
+/** Fetches the layouts, settings and tokens that this node missed: after a start or a pause, and before a backup. */
 import type { NodeId } from "../core/base/ids.ts";
 import { majorityOf } from "../core/layout/consistency.ts";
 import { sleep } from "../env/worker.ts";
+import type { AccessTokens } from "./access/access-tokens.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
+import type { Recovery } from "./layout/recovery.ts";
+import type { Membership } from "./members/membership.ts";
 import { PeerError } from "./peers/peer-channel.ts";
+import type { SettingsStore } from "./settings/settings-store.ts";
 
 /**
  * How long unresponsive peers are retried. They may just be slow, and a revocation must arrive before the first request
@@ -63,4 +67,40 @@ async function fetchMissed(
 /** A `behind` refusal counts as success: the peer has no newer layout. */
 function unlessOlder(error: unknown): void {
   if (!(error instanceof PeerError && error.code === "behind")) throw error;
+}
+
+interface Synced {
+  readonly recovery: Recovery;
+  readonly settings: SettingsStore;
+  readonly tokens: AccessTokens;
+}
+
+/**
+ * Brings this node's layout, namespace settings and access tokens up to date, for a backup.
+ *
+ * Settings are acknowledged by a majority of the storage members, and layouts and revocations by a majority of the
+ * voters. Returns the members that did not respond if they could be such a majority, and otherwise none.
+ */
+export async function syncAll(
+  membership: Pick<Membership, "self" | "layout" | "liveness">,
+  { recovery, settings, tokens }: Synced,
+): Promise<readonly NodeId[]> {
+  const storage = (): NodeId[] =>
+    (membership.layout()?.document.members ?? [])
+      .filter(({ role }) => role === "storage")
+      .map(({ id }) => id);
+  const reached = new Set([membership.self]);
+  const asked = storage().filter((id) => !reached.has(id) && membership.liveness(id) !== "down");
+  await Promise.allSettled(
+    asked.map(async (node) => {
+      await recovery.fetchFrom(node);
+      await Promise.all([settings.exchange(node), tokens.syncWith(node)]);
+      reached.add(node);
+    }),
+  );
+  const missing = (nodes: readonly NodeId[]): NodeId[] => nodes.filter((id) => !reached.has(id));
+  const sets = [storage(), membership.layout()?.document.voters ?? []];
+  return sets.some((set) => missing(set).length >= majorityOf(set.length))
+    ? missing(storage())
+    : [];
 }

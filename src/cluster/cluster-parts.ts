@@ -2,7 +2,13 @@
 
 import { encode } from "@msgpack/msgpack";
 import { bytesToHex } from "../core/base/bytes.ts";
-import { type ClusterId, type NodeId, parseClusterId } from "../core/base/ids.ts";
+import {
+  type ClusterId,
+  type NodeId,
+  parseClusterId,
+  parseRegionId,
+  parseZoneId,
+} from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
@@ -34,7 +40,6 @@ import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
 import { SampledTime, type TimeSource } from "./members/time-source.ts";
-import { ownEntry } from "./own-entry.ts";
 import { Rebalancer } from "./rebalance/rebalancer.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import { Namespaces } from "./settings/namespaces.ts";
@@ -336,3 +341,49 @@ export class ClusterParts {
 }
 
 const trimSlash = (url: string): string => url.replace(/\/$/, "");
+
+interface OwnState {
+  readonly options: ClusterOptions;
+  readonly identity: ProcessIdentity;
+  readonly layouts: LayoutStore;
+  readonly clocks: ClockMonitor;
+  readonly leaving: boolean;
+}
+
+/** The entry that this node gossips about itself. */
+function ownEntry({ options, identity, layouts, clocks, leaving }: OwnState): MemberEntry {
+  const { self, config, load } = options;
+  const { keys, bytes, hints } = load();
+  const known = layouts.known();
+  const isMember = known?.active.member(self) !== undefined;
+  const asks = !isMember && !layouts.recovering && !layouts.isRemoved;
+  const { autoJoin = true, replace = "" } = config;
+  const joinsOnOrder = asks && (!autoJoin || replace !== "");
+  // No operator can admit a node to a cluster that is still forming.
+  const isFounder = known?.document.formed === false && replace === "";
+  return {
+    id: self,
+    incarnation: identity.incarnation,
+    nonce: identity.nonce,
+    counter: identity.counter,
+    url: config.url,
+    peerUrl: config.peerUrl,
+    region: parseRegionId(config.region),
+    zone: parseZoneId(config.zone),
+    role: config.role,
+    weight: config.weight,
+    keys,
+    bytes,
+    hints,
+    wantsToJoin: asks && (!joinsOnOrder || isFounder),
+    joinsOnOrder,
+    replaces: asks ? replace : "",
+    leaving,
+    clockIsOff: clocks.isOff,
+    takesPieces: true,
+    knowsRebalance: true,
+    knowsKinds: true,
+    knowsTokens: true,
+    isOpenAnyway: config.open,
+  };
+}

@@ -7,7 +7,7 @@ import type { NamespaceKind } from "../core/layout/namespace-kind.ts";
 import { type RunningWorker, startWorker } from "../env/worker.ts";
 import type { ClientAccess } from "./access/client-access.ts";
 import { BackgroundTasks } from "./background-tasks.ts";
-import { catchUp } from "./catch-up.ts";
+import { catchUp, syncAll } from "./catch-up.ts";
 import { makeClusterHandlers } from "./cluster-handlers.ts";
 import { ClusterParts } from "./cluster-parts.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
@@ -29,7 +29,6 @@ import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import type { NamespaceSettingsStore } from "./settings/namespace-settings.ts";
 import { SharedRun } from "./shared-run.ts";
-import { syncAll } from "./sync-all.ts";
 
 /** How many peers to ask for a newer layout when a namespace is unknown. */
 const REFRESH_PEERS = 2;
@@ -215,7 +214,7 @@ export class Cluster implements Membership {
     this.#fetches.delete(holder);
   }
 
-  /** See sync-all.ts. */
+  /** See `syncAll` in catch-up.ts. */
   syncAll(): Promise<readonly NodeId[]> {
     return syncAll(this, this.#parts);
   }

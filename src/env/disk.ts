@@ -25,7 +25,7 @@ export interface DiskRow {
   readonly head: Uint8Array;
   /** 8-byte checksum of namespace, key, position, sequence, minted and head. A corrupt `minted` would reuse dots. */
   readonly headSum: Uint8Array;
-  /** The siblings' concatenated values, or the format of mixed-body.ts if any is large. */
+  /** The siblings' concatenated values, or the mixed body of record-codec.ts if any is large. */
   readonly body: Uint8Array;
   /** Only for a row with large values: the total size of its values, which is counted instead of the body's length. */
   readonly valueBytes?: number | undefined;

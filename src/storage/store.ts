@@ -11,14 +11,13 @@ import { valueBytesOf } from "../core/records/large-value.ts";
 import { encodeBody, encodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord } from "../core/records/version.ts";
 import type { Disk, Minted } from "../env/disk.ts";
-import type { MetaStore } from "../env/meta-store.ts";
+import type { MetaStore, MetaValues } from "../env/meta-store.ts";
 import type { Worker } from "../env/worker.ts";
 import { Actor } from "./actor.ts";
 import type { LargeValues } from "./contract/large-values.ts";
 import { EPOCH_LEASE_META } from "./contract/meta-names.ts";
 import type { RecordStore, StoredRecord } from "./contract/record-store.ts";
 import { digestToBytes, RowDigester } from "./contract/row-digest.ts";
-import { metaStoreOf } from "./meta-store-of.ts";
 import { BrokenPages } from "./repair/broken-pages.ts";
 import { CommitBatch } from "./rows/commit-batch.ts";
 import { LiveCount } from "./rows/live-count.ts";
@@ -355,5 +354,21 @@ export class Store implements RecordStore {
   /** Keeps a record for the cache to restore after a rollback. Only durable records survive one. */
   readonly #remember = (id: string, found: FoundRecord): void => {
     if (this.#batch.isDurable(found.sequence)) this.#cache.remember(id, found);
+  };
+}
+
+/** The disk's meta rows as a MetaStore. Each change is durable when its call returns. */
+function metaStoreOf(
+  disk: Disk,
+  batch: CommitBatch,
+  pages: BrokenPages,
+  setAll: (values: MetaValues) => void,
+): MetaStore {
+  return {
+    get: (name) => pages.guard(() => disk.getMeta(name)),
+    setAll,
+    set: (name, value) => batch.commitAlone(() => disk.setMeta(name, value)),
+    delete: (name) => batch.commitAlone(() => disk.deleteMeta(name)),
+    names: (prefix) => pages.guard(() => disk.metaNames(prefix)),
   };
 }

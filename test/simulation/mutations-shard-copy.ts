@@ -115,7 +115,7 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   {
     name: "ring: rows are handed over as soon as reads have switched",
     schedule: "loss-after-switch",
-    file: "src/replication/rebalance/orphaned-shards.ts",
+    file: "src/replication/rebalance/orphaned-rows.ts",
     find: "if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;",
     replace:
       "const { reads, writes } = layout.owners(policy, partition);\nif (reads.includes(r.self) || writes.at(-1).includes(r.self)) ownsAny = true;",

@@ -21,6 +21,7 @@ import {
   preconditionHolds,
   presentEtag,
 } from "../../src/replication/replica/precondition.ts";
+import { valueFields } from "../../src/replication/replica/replica.ts";
 import type {
   BulkWork,
   Explanation,
@@ -36,7 +37,6 @@ import type {
   ReplicatedStore,
   ValueReader,
 } from "../../src/replication/replica/requests.ts";
-import { valueFields } from "../../src/replication/replica/value-fields.ts";
 import type { ValueWriter } from "../../src/storage/contract/large-values.ts";
 import { actorOf } from "./arbitraries.ts";
 import { MemoryValues } from "./memory-values.ts";

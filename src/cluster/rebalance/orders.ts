@@ -1,5 +1,6 @@
 /** Executes operators' rebalance requests, on any node. */
 import type { NodeId } from "../../core/base/ids.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { forcedLayout } from "../../core/rebalance/forced-layout.ts";
@@ -14,6 +15,7 @@ import type { MemberEntry } from "../members/member-entry.ts";
 import type {
   DepartedNode,
   OrderOutcome,
+  OrderRefusal,
   PlanOutcome,
   RebalanceControl,
   RebalanceOrder,
@@ -21,11 +23,11 @@ import type {
 } from "./control.ts";
 import { ALL_DONE, invalid, type RebalanceDecisions, unavailable } from "./decisions.ts";
 import type { RebalanceDriver } from "./driver.ts";
-import { hasLayout, reunionObstacle } from "./forced-reunion.ts";
 import { crowded, planOf } from "./forecast.ts";
 import type { RebalanceMonitor, RebalanceMonitorParts } from "./monitor.ts";
 import { targetLayoutOf } from "./order-target.ts";
 import { REBALANCE_ACTS, RING } from "./proposal.ts";
+import type { RebalanceReports } from "./report.ts";
 import { viewRebalance } from "./view.ts";
 
 export interface RebalanceOrdersParts extends RebalanceMonitorParts {
@@ -202,3 +204,36 @@ export class RebalanceOrders implements RebalanceControl {
 }
 
 const NO_LAYOUT = "This node has no usable layout yet";
+
+function hasLayout(reports: RebalanceReports, node: NodeId): boolean {
+  return (reports.get(node)?.version ?? 0) > 0;
+}
+
+/**
+ * A restored cluster forces a layout to give up the members that have no backup. It overrides all other layouts, so
+ * every remaining storage member must confirm that it has no newer one.
+ */
+function reunionObstacle(
+  layout: ActiveLayout,
+  reports: RebalanceReports,
+  lost: readonly NodeId[],
+): OrderRefusal | null {
+  const { members, generation, version } = layout.document;
+  const remaining = members
+    .filter(({ id, role }) => role === "storage" && !lost.includes(id) && !layout.lost.has(id))
+    .map(({ id }) => id);
+  const silent = remaining.filter((id) => reports.get(id) == null);
+  if (silent.length > 0) {
+    return invalid(
+      `These members of the restored cluster do not respond: ${silent.join(", ")}. Start them, or name them too if they have no backup`,
+    );
+  }
+  const isBehind = [...reports.values()].some(
+    (report) =>
+      report !== null &&
+      (report.generation === generation
+        ? report.version > version
+        : report.generation > generation),
+  );
+  return isBehind ? unavailable("Another member's backup has a newer layout: try again") : null;
+}

@@ -7,7 +7,7 @@ import { assert } from "../base/assert.ts";
 import { writeU32 } from "../base/big-endian.ts";
 import { ByteReader } from "../base/byte-reader.ts";
 import { varintLength, writeVarint } from "../base/byte-writer.ts";
-import { utf8Length, utf8Write } from "../base/bytes.ts";
+import { bytesToHex, hexToBytes, utf8Length, utf8Write } from "../base/bytes.ts";
 import { FormatError } from "../base/errors.ts";
 import type { Hasher } from "../base/hasher.ts";
 import { actorIdFromBytes, type NodeId } from "../base/ids.ts";
@@ -24,8 +24,7 @@ import {
 } from "../base/limits.ts";
 import { passingBytes } from "../base/slab.ts";
 import { compareDots, counterMaxOf, validateContext } from "./context.ts";
-import { bytesOfValue, largeValueOf } from "./large-value.ts";
-import { encodeMixedBody, readMixedBody } from "./mixed-body.ts";
+import { bytesOfValue, LARGE_NAME_BYTES, largeValueOf } from "./large-value.ts";
 import type { CausalRecord, Context, Dot, Sibling } from "./version.ts";
 
 const FORMAT_VERSION = 1;
@@ -38,6 +37,9 @@ const ACTOR_BYTES = 16;
 const DIGEST_BYTES = 16;
 const HASH_BYTES = 8;
 const NO_BYTES = new Uint8Array(0);
+/** What precedes each value in a mixed body. */
+const INLINE = 0;
+const APART = 1;
 
 /** Everything but the values. REQUIRES: a record as version.ts describes it. */
 export function encodeHead(record: CausalRecord): Uint8Array {
@@ -62,7 +64,7 @@ export function encodeHead(record: CausalRecord): Uint8Array {
 }
 
 /**
- * Concatenates the values, or uses mixed-body.ts if any is large. A single value is returned uncopied, so do not modify
+ * Concatenates the values, or uses a mixed body if any is large. A single value is returned uncopied, so do not modify
  * the result. REQUIRES: all values are present.
  */
 export function encodeBody(record: CausalRecord): Uint8Array {
@@ -313,4 +315,60 @@ function partOf(body: Uint8Array, at: number, length: number): Uint8Array {
 /** A digest is a 16-byte string, like an actor id. */
 function readDigest(reader: ByteReader): string {
   return actorIdFromBytes(reader.bytes(DIGEST_BYTES));
+}
+
+/**
+ * The body of a record with large values: for each sibling, 00 and its value, or 01 and its file name
+ * (docs/internals/storage-format.md). A name is shorter than any large value, so this body is always shorter than the
+ * sum of the values. That distinguishes it from a plain body.
+ * REQUIRES: all values are present, and the large ones are on this node, because file names are local to a node.
+ */
+function encodeMixedBody(siblings: readonly Sibling[]): Uint8Array {
+  let length = 0;
+  for (const sibling of siblings) {
+    length += 1 + (largeValueOf(sibling) === null ? sibling.valueBytes : LARGE_NAME_BYTES);
+  }
+  const body = new Uint8Array(length);
+  let at = 0;
+  for (const sibling of siblings) {
+    const large = largeValueOf(sibling);
+    assert(large === null || large.node === null, "a value of another node must be fetched first");
+    const part = large === null ? bytesOfValue(sibling) : hexToBytes(large.name);
+    body[at] = large === null ? INLINE : APART;
+    body.set(part, at + 1);
+    at += 1 + part.length;
+  }
+  return body;
+}
+
+/**
+ * Returns the siblings with their values as views of `body`. `node` holds the large values; null means this node.
+ * REQUIRES: the body's length differs from the sum of the values. @throws FormatError unless it is exactly what
+ * encodeMixedBody writes.
+ */
+function readMixedBody(
+  siblings: readonly Sibling[],
+  body: Uint8Array,
+  node: NodeId | null,
+): Sibling[] {
+  let at = 0;
+  const take = (length: number): Uint8Array => {
+    if (at + length > body.length) {
+      throw new FormatError(`Cannot decode record, its body is too short: ${body.length} bytes`);
+    }
+    at += length;
+    return body.subarray(at - length, at);
+  };
+  const read = siblings.map((sibling): Sibling => {
+    const kind = take(1)[0];
+    if (kind === INLINE) return { ...sibling, value: take(sibling.valueBytes) };
+    if (kind !== APART || sibling.valueBytes <= LARGE_VALUE_BYTES) {
+      throw new FormatError(`Cannot decode record, unknown kind of value: ${kind}`);
+    }
+    return { ...sibling, value: { name: bytesToHex(take(LARGE_NAME_BYTES)), node } };
+  });
+  if (at !== body.length) {
+    throw new FormatError(`Cannot decode record, want a body of ${at} bytes: ${body.length}`);
+  }
+  return read;
 }

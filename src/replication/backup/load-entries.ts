@@ -4,12 +4,14 @@ import { FormatError } from "../../core/base/errors.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import {
+  ATOMIC_VALUE_BYTES_MAX,
   BACKUP_LINE_BYTES_MAX,
   BACKUP_LOAD_BYTES_AT_ONCE,
   BACKUP_LOAD_KEYS_AT_ONCE,
   BACKUP_LOAD_TIMEOUT_MS,
   LARGE_VALUE_BYTES,
   PIECE_BYTES,
+  REVISION_RESTORED_MAX,
 } from "../../core/base/limits.ts";
 import {
   type BackupEntry,
@@ -25,7 +27,6 @@ import type { RequestPath } from "../bulk/bulk-path.ts";
 import type { SliceScheduler } from "../bulk/slice-scheduler.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
-import { loadAtomic } from "./load-atomic.ts";
 import { type EntryToLoad, loadEntry } from "./load-entry.ts";
 
 type LoadPath = RequestPath & { readonly atomic: AtomicKeys };
@@ -141,4 +142,30 @@ function checkHash(
   const { hi, lo } = read instanceof Uint8Array ? r.env.hasher.hash64(read) : read.valueHash;
   if (hi === valueHash.hi && lo === valueHash.lo) return;
   throw new FormatError(`A value of the key ${JSON.stringify(key)} does not match its hash`);
+}
+
+/**
+ * An atomic key takes a round like any write, so it needs no dots of its own.
+ * Null once the key has the entry's value or a later one. @throws FormatError if no atomic key can hold the entry.
+ */
+function loadAtomic(
+  atomic: AtomicKeys,
+  { key, entry, values }: EntryToLoad,
+): Promise<Failure | null> {
+  const [sibling, ...others] = entry.siblings;
+  const [value] = values;
+  const fits = value instanceof Uint8Array && value.length <= ATOMIC_VALUE_BYTES_MAX;
+  if (
+    sibling?.deleted !== false ||
+    others.length > 0 ||
+    !fits ||
+    sibling.stamp > REVISION_RESTORED_MAX
+  ) {
+    throw new FormatError(
+      `Cannot load the key ${JSON.stringify(entry.key)} into an atomic namespace: want one value of at most ${ATOMIC_VALUE_BYTES_MAX} bytes, with a stamp of at most ${REVISION_RESTORED_MAX}`,
+    );
+  }
+  const { contentType, metadata, expiresAtMs, stamp: revision } = sibling;
+  const change = { op: "restore", value, contentType, metadata, expiresAtMs, revision } as const;
+  return atomic.restore(key, change, BACKUP_LOAD_TIMEOUT_MS);
 }

@@ -6,22 +6,26 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { DIGEST_INLINE_BYTES, FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
+import {
+  DIGEST_INLINE_BYTES,
+  FALLBACK_AFTER_MIN_MS,
+  FALLBACK_READS_MAX,
+} from "../../core/base/limits.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
 import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts";
 import { QuorumTally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";
+import type { Timer } from "../../env/clock.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RowJudge } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
+import { Fallbacks, fallbackHealth } from "../routing/fallbacks.ts";
 import type { Plan } from "../routing/plan.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { fallbackRead, localRead, ownReadOr } from "./local-read.ts";
 import { mergeResponses } from "./merge-responses.ts";
-import { ReadFallbacks } from "./read-fallbacks.ts";
 import { remoteRead } from "./remote-read.ts";
 import type { SpareBudget } from "./spare-budget.ts";
-import { SpareTimer } from "./spare-timer.ts";
 
 type Deps = LocalRead &
   RowJudge &
@@ -356,5 +360,83 @@ export class ReadRound implements Waiting {
     this.#r.sweeper.delete(this);
     this.#settle?.();
     this.#settle = null;
+  }
+}
+
+type FallbackDeps = LocalRead & Needs<"hints" | "isSilent" | "self">;
+
+/** Chooses the fallbacks that one read asks. */
+class ReadFallbacks {
+  readonly #r: FallbackDeps;
+  readonly #route: Route;
+  readonly #key: Key;
+  readonly #taken: Fallbacks;
+  /** The round-robin position among the owners. */
+  #next = 0;
+
+  constructor(r: FallbackDeps, route: Route, key: Key) {
+    this.#r = r;
+    this.#route = route;
+    this.#key = key;
+    this.#taken = new Fallbacks(r, route);
+  }
+
+  has(node: NodeId): boolean {
+    return this.#taken.has(node);
+  }
+
+  /** Takes another fallback of this owner. Null when none is left or the read has reached its limit. */
+  take(owner: NodeId): NodeId | null {
+    if (this.#taken.count >= FALLBACK_READS_MAX) return null;
+    const { hints, self } = this.#r;
+    const keepsHints = ownReadOr(this.#r, false, () => hints.targets(this.#key).length > 0);
+    return this.#taken.next(owner, keepsHints ? self : null);
+  }
+
+  /**
+   * Offers the owners round-robin until `ask` finds a fallback, so that one region's fallbacks cannot use up the limit.
+   */
+  roundRobin(ask: (owner: NodeId) => boolean): boolean {
+    const { reads } = this.#route.owners;
+    return reads.some(() => ask(reads[this.#next++ % reads.length] as NodeId));
+  }
+}
+
+type SpareDeps = Needs<"env" | "isSilent" | "membership" | "usualMs">;
+
+/** Tells a read to ask a spare owner when a peer is slower than usual, as during garbage collection or a slow fsync. */
+class SpareTimer {
+  readonly #r: SpareDeps;
+  /** The usual latency of the slowest peer that was asked. 0 while none was. */
+  #usualMs = 0;
+  #timer: Timer | null = null;
+
+  constructor(r: SpareDeps) {
+    this.#r = r;
+  }
+
+  asked(peer: NodeId): void {
+    this.#usualMs = Math.max(this.#usualMs, this.#r.usualMs(peer));
+  }
+
+  /**
+   * Calls `help` at most once, and not before the spare's round-trip time. `unasked`: nearest first, shrinks meanwhile.
+   */
+  begin(unasked: readonly NodeId[], tally: QuorumTally, help: (spare: NodeId) => void): void {
+    const spare = this.#usualMs === 0 ? undefined : this.#choose(unasked, tally);
+    if (spare === undefined) return;
+    const afterMs = Math.max(this.#usualMs, this.#r.membership.roundTripMs(spare));
+    this.#timer = this.#r.env.clock.after(afterMs, () => {
+      if (this.#choose(unasked, tally) === spare) help(spare);
+    });
+  }
+
+  end(): void {
+    this.#timer?.cancel();
+  }
+
+  /** Only a healthy owner: asking any other would also ask its fallback, although the owners are merely slow. */
+  #choose(unasked: readonly NodeId[], tally: QuorumTally): NodeId | undefined {
+    return unasked.find((node) => tally.needs(node) && fallbackHealth(this.#r, node) === "up");
   }
 }

@@ -8,7 +8,13 @@
  */
 
 import type { NodeId } from "../../core/base/ids.ts";
-import { HANDOFF_REMEMBERED_MAX } from "../../core/base/limits.ts";
+import {
+  HANDOFF_BYTES_AT_ONCE,
+  HANDOFF_BYTES_PER_SECOND,
+  HANDOFF_REMEMBERED_MAX,
+  HANDOFF_ROWS_AT_ONCE,
+  HANDOFF_ROWS_PER_SECOND,
+} from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { DiskFullError, type PositionCursor, type SideTableUsage } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
@@ -16,7 +22,6 @@ import type { SideRecord, SideRowFound } from "../../storage/contract/record-sto
 import type { Needs, RecordMerge, RowJudge } from "../replica/context.ts";
 import { decodeHintNote } from "../replica/hint-note.ts";
 import { hintTarget, isCorruptName } from "../replica/hint-rows.ts";
-import { paceMs, rowsAtOnce } from "./handoff-pace.ts";
 import { type Delivery, deliverHint } from "./handoff-row.ts";
 
 type Deps = RecordMerge &
@@ -332,4 +337,21 @@ class Handoff {
       sideTable.pauseShare = Math.min(PASS_PAUSE_SHARE, 2 * sideTable.pauseShare);
     } else sideTable.dueMs = nowMs + Math.max(PASS_PAUSE_MS, PASS_PAUSE_SHARE * passMs);
   }
+}
+
+/** How many hints of a side table may be in flight at once. */
+function rowsAtOnce({ rows, bytes }: SideTableUsage): number {
+  const fitting = Math.floor((HANDOFF_BYTES_AT_ONCE * rows) / Math.max(1, bytes));
+  return Math.max(1, Math.min(HANDOFF_ROWS_AT_ONCE, fitting));
+}
+
+/** How long these hints must take at the rate limit. */
+function paceMs(hints: readonly SideRecord[]): number {
+  let bytes = 0;
+  for (const { record } of hints) for (const { valueBytes } of record.siblings) bytes += valueBytes;
+  const seconds = Math.max(
+    hints.length / HANDOFF_ROWS_PER_SECOND,
+    bytes / HANDOFF_BYTES_PER_SECOND,
+  );
+  return Math.ceil(seconds * 1000);
 }

@@ -2,11 +2,15 @@
  * Runs a put at its coordinator: plan, check (put-check.ts), write, commit, and send to the other owners (spread.ts).
  * One synchronous step reads the row, assigns the dot and writes the row.
  */
+import { LogLimiter } from "../../cluster/peers/log-limiter.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import { SIBLINGS_WARN } from "../../core/base/limits.ts";
 import { firstOwnerFor } from "../../core/layout/fallbacks.ts";
 import type { Add } from "../../core/records/counter.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import type { Logger } from "../../env/logger.ts";
 import type { Reader } from "../get/reader.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import type { CoordinatedOutcome } from "../replica/replica.ts";
@@ -15,7 +19,6 @@ import { type PutPlan, putPlanOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import { type CheckedPut, needsCheck, PutCheck } from "./put-check.ts";
 import { type DiskFull, diskFull, putDone } from "./put-outcomes.ts";
-import { SiblingWarnings } from "./sibling-warnings.ts";
 import { ALONE, isAlone, type Spreading, spread, type Written } from "./spread.ts";
 
 type Deps = RecordMerge &
@@ -196,5 +199,30 @@ export class PutPath {
     if (isWon) return putDone(r, request, written, acks);
     r.counters.putsIndeterminate++;
     return { status: "quorum-not-reached", acks, needed, indeterminate: true };
+  }
+}
+
+/** Warns of keys whose siblings no client merges. */
+class SiblingWarnings {
+  readonly #logger: Logger;
+  readonly #limiter: LogLimiter;
+
+  constructor({ env }: Needs<"env">) {
+    this.#logger = env.logger;
+    this.#limiter = new LogLimiter(env.clock);
+  }
+
+  check(request: PutRequest, { siblings }: CausalRecord): void {
+    if (siblings.length < SIBLINGS_WARN) return;
+    const { name } = request.namespace;
+    if (!this.#limiter.allow(name)) return;
+    const { hash } = request.key;
+    this.#logger.warn("many-siblings", {
+      namespace: name,
+      keyHash: hash.hi.toString(16).padStart(8, "0") + hash.lo.toString(16).padStart(8, "0"),
+      siblings: siblings.length,
+      advice:
+        "get the key with conflict=siblings and put the merged value with that response's context",
+    });
   }
 }

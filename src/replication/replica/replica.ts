@@ -26,8 +26,7 @@ import type { CausalRecord, Context, Dot, Sibling, Stamp } from "../../core/reco
 import type { RecordStore, StoredRecord } from "../../storage/contract/record-store.ts";
 import { hintFor, sideRowsIfHints, withHints, writeHint } from "./hint-rows.ts";
 import { firstAttempt } from "./precondition.ts";
-import type { PutRequest } from "./requests.ts";
-import { valueFields } from "./value-fields.ts";
+import type { PutContent, PutRequest } from "./requests.ts";
 
 /** A put that has reached its coordinator. */
 export interface CoordinatedPut
@@ -282,4 +281,15 @@ export class Replica {
     const nowMs = Math.floor(this.#clock.nowForExpiryMs());
     return writeHint(this.#store, { key, target, record, minted, needed, before, nowMs });
   }
+}
+
+export function valueFields(
+  hasher: Hasher,
+  given: PutContent["value"],
+): Pick<Sibling, "value" | "valueBytes" | "valueHash"> {
+  if (given instanceof Uint8Array) {
+    return { value: given, valueBytes: given.length, valueHash: hasher.hash64(given) };
+  }
+  const { value, valueBytes, valueHash } = given;
+  return { value, valueBytes, valueHash };
 }

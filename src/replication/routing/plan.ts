@@ -1,10 +1,12 @@
 /** Plans a request: the owners of its key, and how many of them must respond. */
 
-import type { NodeId } from "../../core/base/ids.ts";
+import type { NodeId, RegionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import {
   type Consistency,
   consistencyIn,
+  majorityOf,
   type Requirement,
   type RequirementOutcome,
   requirementOf,
@@ -12,8 +14,10 @@ import {
 import type { Sibling } from "../../core/records/version.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
-import { regionRank } from "./region-rank.ts";
 import { type Route, routeOf } from "./route.ts";
+
+/** Above every round trip. */
+const AWAY_MS = 1_000_000_000;
 
 type Deps = Needs<"isSilent" | "membership" | "region">;
 
@@ -139,4 +143,23 @@ function countsIn({ groups, needed }: Requirement, owner: NodeId): boolean {
     neededOfGroups += group.needed;
   }
   return needed > neededOfGroups;
+}
+
+/**
+ * Ranks a region by the round-trip time to a majority of its owners. Each missing owner of that majority puts it behind
+ * the complete regions, so that a node without local owners does not pick a region that cannot respond.
+ */
+function regionRank(
+  r: Needs<"membership" | "isSilent">,
+  layout: Pick<ActiveLayout, "regionOf">,
+  owners: readonly NodeId[],
+): (region: RegionId) => number {
+  const isResponsive = (owner: NodeId) =>
+    r.membership.liveness(owner) !== "down" && !r.isSilent(owner);
+  return (region) => {
+    const all = owners.filter((owner) => layout.regionOf(owner) === region);
+    const times = all.filter(isResponsive).map((owner) => r.membership.roundTripMs(owner));
+    const asked = times.sort((a, b) => a - b).slice(0, majorityOf(all.length));
+    return (majorityOf(all.length) - asked.length) * AWAY_MS + (asked.at(-1) ?? 0);
+  };
 }

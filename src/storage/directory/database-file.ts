@@ -1,4 +1,5 @@
 import { utf8Decode } from "../../core/base/bytes.ts";
+import type { Files } from "../../env/files.ts";
 import { NODE_META, RESTORED_MARK, RESTORED_META } from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
@@ -8,12 +9,16 @@ import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts"
 import type { DatabaseFileOptions } from "./data-directory-options.ts";
 import { isExpectedDatabase } from "./database-birth.ts";
 import { damageAfterRepair, logDiscard, onlyCopyError } from "./escalation.ts";
-import { Evidence } from "./evidence.ts";
 import { bytesByHeader, HEADER_BYTES } from "./file-header.ts";
 import type { HighWater } from "./high-water.ts";
 import type { DatabaseState, Identity } from "./identity.ts";
 import { hidesCommits } from "./log-scan.ts";
 import { NextStart } from "./next-start.ts";
+import { VALUES_DIRECTORY } from "./values-directory.ts";
+
+/** The log keeps its suffix, so that SQLite's own tools can still open the pair. */
+const EVIDENCE_SUFFIXES = ["", "-wal", "-shm"];
+const VALUES_SUFFIX = `-${VALUES_DIRECTORY}`;
 
 export interface OpenedDatabase {
   readonly disk: SqliteDisk;
@@ -350,4 +355,37 @@ export class DatabaseFile {
 
 function isRebuilding(state: DatabaseState): state is "doubtful" | "behind" {
   return state === "doubtful" || state === "behind";
+}
+
+/** Damaged databases that were moved aside: `gyre.db.damaged-1` and its companions. No start changes them. */
+class Evidence {
+  readonly #files: Files;
+  readonly #data: string;
+
+  constructor(files: Files, data: string) {
+    this.#files = files;
+    this.#data = data;
+  }
+
+  /** The path of the next database to be moved aside. */
+  get unusedName(): string {
+    for (let n = 1; ; n++) {
+      const name = `${this.#data}/gyre.db.damaged-${n}`;
+      const isFree = [...EVIDENCE_SUFFIXES, VALUES_SUFFIX].every(
+        (suffix) => !this.#files.exists(name + suffix),
+      );
+      if (isFree) return name;
+    }
+  }
+
+  /** Moves the large values too. The new database would not reference them, so the sweeper would delete them. */
+  moveAside(): void {
+    const aside = this.unusedName;
+    const values = `${this.#data}/${VALUES_DIRECTORY}`;
+    if (this.#files.list(values).length > 0) this.#files.rename(values, aside + VALUES_SUFFIX);
+    for (const suffix of EVIDENCE_SUFFIXES) {
+      const file = `${this.#data}/gyre.db${suffix}`;
+      if (this.#files.exists(file)) this.#files.rename(file, aside + suffix);
+    }
+  }
 }

@@ -9,6 +9,7 @@ import { decodeRecord, valuesIntact } from "../../core/records/record-codec.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import type { SideRow } from "../../env/disk.ts";
 import { type SqliteDatabase, SqliteError, type SqlRow } from "../../env/sqlite.ts";
+import { ACTOR_META, EPOCH_LEASE_META, NODE_META } from "../contract/meta-names.ts";
 import { RowChecksum } from "../tables/checksum.ts";
 import { isWhole } from "../tables/counter-row.ts";
 import { formatByTables } from "../tables/format-by-tables.ts";
@@ -20,8 +21,8 @@ import {
   pragmaNumber,
   SCHEMA_VERSION,
 } from "../tables/schema.ts";
+import { damagedMeta, isMetaComplete } from "../tables/sqlite-meta.ts";
 import { TableWalk } from "./table-walk.ts";
-import { verifyMeta } from "./verify-meta.ts";
 
 /** `damage`: the data differs from what was written. `note`: informational. */
 export interface Finding {
@@ -343,4 +344,29 @@ function valueBytesIn(row: SqlRow): number {
   } catch {
     return body.length;
   }
+}
+
+/** Verifies the meta rows. @throws SqliteError if they cannot be read. */
+function verifyMeta(
+  database: SqliteDatabase,
+  hasher: Hasher,
+  onDamage: (where: string, what: string) => void,
+): void {
+  const bytesOf = (name: string): number | undefined => {
+    const row = database.prepare("SELECT value FROM meta WHERE name = ?").get(name);
+    return (row?.["value"] as Uint8Array | undefined)?.length;
+  };
+  const want = (name: string, bytes: number): void => {
+    const found = bytesOf(name);
+    if (found === undefined || found === bytes) return;
+    onDamage(`meta ${name}`, `it has ${found} bytes instead of ${bytes}`);
+  };
+  want(ACTOR_META, 16);
+  want(EPOCH_LEASE_META, 8);
+  want(NODE_META, 32);
+  for (const name of damagedMeta(database, hasher)) {
+    onDamage(`meta ${name}`, "its checksum does not match");
+  }
+  if (!isMetaComplete(database)) onDamage("meta", "rows are missing or stale");
+  if (bytesOf(NODE_META) === undefined) onDamage("meta", "it has no node id");
 }

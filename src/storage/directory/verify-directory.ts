@@ -1,15 +1,19 @@
 import { byteString } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
+import { largeValueOf } from "../../core/records/large-value.ts";
+import type { Sibling } from "../../core/records/version.ts";
 import { type Files, LockedError } from "../../env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../env/sqlite.ts";
+import type { ValueFiles } from "../../env/value-files.ts";
 import { NODE_META } from "../contract/meta-names.ts";
 import { DataDirectoryError, failure } from "./data-directory-error.ts";
 import { decodeHighWater } from "./high-water.ts";
 import type { DatabaseState, Identity } from "./identity.ts";
 import { findIdentity, IDENTITY_FILES } from "./identity-file.ts";
 import { hidesCommits } from "./log-scan.ts";
-import { NamedValues } from "./named-values.ts";
 import { decodeLastExit, type LastExit, REPAIR_HISTORY_FILE } from "./repair-history.ts";
+import { valueFault } from "./value-check.ts";
+import { VALUES_DIRECTORY } from "./values-directory.ts";
 import { type DatabaseFigures, type Finding, verifyDatabase } from "./verify-database.ts";
 
 export interface DirectoryReport {
@@ -33,6 +37,8 @@ export interface VerifyParts {
 
 /** Length of the secret that a node generates for itself (data-directory.ts). */
 const SECRET_BYTES = 32;
+/** The suffix that ValueFiles gives to a file that it moves aside. */
+const DAMAGED_SUFFIX = ".damaged";
 
 /** What an interrupted start was doing, by the database state in the identity file. */
 const UNFINISHED: Partial<Record<DatabaseState, string>> = {
@@ -236,4 +242,57 @@ function verifyOwner(
   if (owner === identity.nodeId) return;
   const what = `it belongs to node ${owner.slice(0, 8)}, the directory to ${identity.nodeId.slice(0, 8)}`;
   findings.push({ kind: "damage", where: "gyre.db", what });
+}
+
+/** Compares the value files of a stopped node with the rows that reference them. */
+class NamedValues {
+  readonly #hasher: Hasher;
+  /** Files that were moved aside because they were damaged or their row was lost. */
+  readonly #damaged: readonly string[];
+  readonly #files: ValueFiles;
+  readonly #named = new Set<string>();
+  count = 0;
+  bytes = 0;
+
+  constructor(hasher: Hasher, files: Files, data: string) {
+    this.#hasher = hasher;
+    this.#damaged = files
+      .list(`${data}/${VALUES_DIRECTORY}`)
+      .filter((name) => name.endsWith(DAMAGED_SUFFIX));
+    this.#files = files.valueFiles(`${data}/${VALUES_DIRECTORY}`, true);
+  }
+
+  /** Returns the value's fault, or null. REQUIRES: a large value. */
+  async faultOf(sibling: Sibling): Promise<string | null> {
+    const name = largeValueOf(sibling)?.name ?? "";
+    const fault = await valueFault(this.#hasher, this.#files, sibling);
+    // Several rows may reference one file.
+    if (!this.#named.has(name)) {
+      this.#named.add(name);
+      this.count++;
+      this.bytes += this.#files.sizeBytes(name) ?? 0;
+    }
+    return fault;
+  }
+
+  /** Reports the files that no row references. REQUIRES: all rows have been checked. */
+  async unreferenced(mayBeOfDamagedRows: boolean): Promise<readonly Finding[]> {
+    const evidence = this.#damaged.map((name): Finding => {
+      const what = "a running node moved it aside: the value is damaged, or its row was lost";
+      return { kind: "note", where: `${VALUES_DIRECTORY}/${name}`, what };
+    });
+    let count = 0;
+    let bytes = 0;
+    for await (const name of this.#files.names()) {
+      if (this.#named.has(name)) continue;
+      count++;
+      bytes += this.#files.sizeBytes(name) ?? 0;
+    }
+    if (count === 0) return evidence;
+    const next = mayBeOfDamagedRows
+      ? "they may belong to the damaged rows"
+      : "interrupted writes left them, and the next start removes them";
+    const what = `${count} of its files (${bytes} bytes) are unreferenced: ${next}`;
+    return [...evidence, { kind: "note", where: VALUES_DIRECTORY, what }];
+  }
 }

@@ -3,7 +3,6 @@ import type { Clock } from "../../env/clock.ts";
 import { type Disk, DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Logger } from "../../env/logger.ts";
-import { RolledBack } from "./rolled-back.ts";
 
 export interface CommitBatchOptions {
   readonly disk: Disk;
@@ -19,6 +18,8 @@ export interface CommitBatchOptions {
 }
 
 const DURABLE = Promise.resolve();
+/** Older ranges are forgotten: a request's few seconds cannot span this many rollbacks with commits between them. */
+const RANGES_MAX = 1024;
 
 /**
  * Group commit. All writes of one event-loop turn share a transaction, which is committed synchronously at the end of
@@ -289,5 +290,38 @@ export class CommitBatch {
     this.#ahead?.resolve();
     this.#ahead = null;
     return waiters;
+  }
+}
+
+/** A range of sequences that were assigned and then rolled back. */
+interface Range {
+  readonly first: number;
+  last: number;
+}
+
+/** Remembers the sequences that must never be reported as durable, even though later ones are. */
+class RolledBack {
+  readonly #ranges: Range[] = [];
+
+  /** The highest sequence that was ever rolled back, or 0. */
+  get newest(): number {
+    return this.#ranges.at(-1)?.last ?? 0;
+  }
+
+  /** REQUIRES: `first` is above all earlier ranges. Adjacent ranges merge, so a lasting full disk costs one entry. */
+  add(first: number, last: number): void {
+    const newest = this.#ranges.at(-1);
+    if (newest !== undefined && newest.last + 1 === first) newest.last = last;
+    else this.#ranges.push({ first, last });
+    if (this.#ranges.length > RANGES_MAX) this.#ranges.shift();
+  }
+
+  has(sequence: number): boolean {
+    for (let i = this.#ranges.length - 1; i >= 0; i--) {
+      const range = this.#ranges[i] as Range;
+      if (sequence > range.last) return false;
+      if (sequence >= range.first) return true;
+    }
+    return false;
   }
 }
