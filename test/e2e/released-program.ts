@@ -23,8 +23,11 @@ export interface ReleasedProgram {
   remove(): void;
 }
 
-/** Returns null if git or the commit is missing, as in a source archive or a shallow clone. */
-export function takeReleased(commit = RELEASE_0_1): ReleasedProgram | null {
+/**
+ * Returns null if git or the commit is missing, as in a source archive or a shallow clone. `more`: further paths to
+ * extract.
+ */
+export function takeReleased(commit = RELEASE_0_1, ...more: string[]): ReleasedProgram | null {
   const git = (...args: string[]): Buffer =>
     execFileSync("git", ["-C", ROOT, ...args], {
       maxBuffer: 1 << 30,
@@ -32,7 +35,7 @@ export function takeReleased(commit = RELEASE_0_1): ReleasedProgram | null {
     });
   let archive: Buffer;
   try {
-    archive = git("archive", "--format=tar", commit, "src", "runtimes", "package.json");
+    archive = git("archive", "--format=tar", commit, "src", "runtimes", "package.json", ...more);
   } catch {
     return null;
   }
