@@ -3,7 +3,7 @@ import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { DECIDED } from "./layout/layout-codec.ts";
 import type { AdoptedLayout } from "./layout/layout-store.ts";
 import { VOTER_REQUEST } from "./members/cluster-limits.ts";
-import { encodeEntry, type MemberEntry } from "./members/member-entry.ts";
+import type { MemberEntry } from "./members/member-entry.ts";
 import type { MemberList } from "./members/member-list.ts";
 
 interface Announcing extends Pick<ClusterOptions, "channel" | "self" | "env"> {
@@ -24,7 +24,7 @@ export function announce(
   to.delete(self);
   const present = document.members.map((member) => members.get(member.id)?.entry);
   const entries = [own(), ...present.filter((entry) => entry !== undefined)];
-  const news = [encoded, entries.map(encodeEntry)];
+  const news = DECIDED.request.encode({ layout: encoded, members: entries });
   for (const node of to) {
     channel.send(node, DECIDED, news, VOTER_REQUEST).catch((error: unknown) => {
       env.logger.debug("announcement-failed", { node, error: String(error) });

@@ -7,17 +7,10 @@ import {
   TRAFFIC_TIMEOUT_MS,
 } from "./members/cluster-limits.ts";
 import type { MemberStatus, Membership } from "./members/membership.ts";
-import {
-  type MessageHandlers,
-  messageKind,
-  type PeerChannel,
-  PeerError,
-  type WireFields,
-} from "./peers/peer-channel.ts";
-import { asFields, readArray, readInt, readNumber, readString } from "./peers/wire-read.ts";
+import { call, controlMessage, serve } from "./peers/control-message.ts";
+import { type MessageHandlers, type PeerChannel, PeerError } from "./peers/peer-channel.ts";
+import { count, list, noFields, number, struct, text, wireStruct } from "./peers/wire-struct.ts";
 import { SharedRun } from "./shared-run.ts";
-
-export const TRAFFIC = messageKind(80, "traffic", "nothing-stored");
 
 /** Totals since the process started. */
 export interface RequestTotals {
@@ -41,6 +34,26 @@ export interface Traffic extends RequestTotals {
   readonly roundTrips: readonly { readonly region: string; readonly ms: number }[];
 }
 
+const name = text(63);
+const numbers = list(number(0), TRAFFIC_ITEMS_MAX);
+
+export const TRAFFIC = controlMessage({
+  id: 80,
+  name: "traffic",
+  onDiskFull: "nothing-stored",
+  request: noFields,
+  response: wireStruct<Traffic>({
+    incarnation: count,
+    uptimeMs: count,
+    boundsMs: numbers,
+    operations: list(
+      struct({ name, clientErrors: count, serverErrors: count, buckets: numbers }),
+      TRAFFIC_ITEMS_MAX,
+    ),
+    roundTrips: list(struct({ region: name, ms: number(0) }), KNOWN_MEMBERS_MAX),
+  }),
+});
+
 export type MemberTraffic = { readonly id: NodeId; readonly region: string } & (
   | ({ readonly status: "ok" } & Traffic)
   | { readonly status: "unreachable" | "too-old" }
@@ -57,7 +70,7 @@ interface TrafficOptions {
 }
 
 export class TrafficPoll {
-  readonly handlers: MessageHandlers = [[TRAFFIC, () => encodeTraffic(this.#own())]];
+  readonly handlers: MessageHandlers = [serve(TRAFFIC, () => this.#own())];
   readonly #options: TrafficOptions;
   readonly #startedMs: number;
   /** However many clients ask, each peer has at most one message in flight. */
@@ -84,7 +97,7 @@ export class TrafficPoll {
     if (state === "down") return { id, region, status: "unreachable" };
     try {
       const options = { timeoutMs: TRAFFIC_TIMEOUT_MS, lane: "direct" } as const;
-      const traffic = decodeTraffic(await channel.send(id, TRAFFIC, [], options));
+      const traffic = await call(channel, id, TRAFFIC, undefined, options);
       return { id, region, status: "ok", ...traffic };
     } catch (error) {
       const isOld = error instanceof PeerError && error.code === "unknown_kind";
@@ -110,42 +123,4 @@ export class TrafficPoll {
       return { region, ms: Math.round(median * 100) / 100 };
     });
   }
-}
-
-function encodeTraffic(traffic: Traffic): WireFields {
-  return [
-    traffic.incarnation,
-    traffic.uptimeMs,
-    traffic.boundsMs,
-    traffic.operations.map((one) => [one.name, one.clientErrors, one.serverErrors, one.buckets]),
-    traffic.roundTrips.map(({ region, ms }) => [region, ms]),
-  ];
-}
-
-const MAX = Number.MAX_SAFE_INTEGER;
-const NAME_CHARACTERS_MAX = 63;
-
-/** @throws BadMessageError */
-function decodeTraffic(fields: WireFields): Traffic {
-  const rows = (index: number, name: string, max: number) =>
-    readArray(fields, index, name, max).map((row) => asFields(row, name));
-  const numbers = (within: WireFields, index: number, name: string) =>
-    readArray(within, index, name, TRAFFIC_ITEMS_MAX).map((_, at, list) =>
-      readNumber(list, at, name, 0, MAX),
-    );
-  return {
-    incarnation: readInt(fields, 0, "traffic.incarnation", 0, MAX),
-    uptimeMs: readInt(fields, 1, "traffic.uptimeMs", 0, MAX),
-    boundsMs: numbers(fields, 2, "traffic.boundsMs"),
-    operations: rows(3, "traffic.operations", TRAFFIC_ITEMS_MAX).map((row) => ({
-      name: readString(row, 0, "traffic.operation", NAME_CHARACTERS_MAX),
-      clientErrors: readInt(row, 1, "traffic.clientErrors", 0, MAX),
-      serverErrors: readInt(row, 2, "traffic.serverErrors", 0, MAX),
-      buckets: numbers(row, 3, "traffic.buckets"),
-    })),
-    roundTrips: rows(4, "traffic.roundTrips", KNOWN_MEMBERS_MAX).map((row) => ({
-      region: readString(row, 0, "traffic.region", NAME_CHARACTERS_MAX),
-      ms: readNumber(row, 1, "traffic.roundTripMs", 0, MAX),
-    })),
-  };
 }

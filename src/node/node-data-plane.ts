@@ -72,8 +72,10 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   horizons.set(reaping.reaping.horizons);
   const { syncHorizons } = reaping;
   const coordinator = new Coordinator(r);
-  const service = new PeerService(r, coordinator, () => cluster.encodedLayout());
-  const watchSources = createWatchSources(parts, r, coordinator);
+  const guard = new DataGuard(r, () => cluster.encodedLayout());
+  const service = new PeerService(r, coordinator, guard);
+  const { atomic } = coordinator;
+  const watchSources = new WatchService(r, atomic, guard, awakeClock, config.changesRingKeys);
   const { key, keyId } = parts.keyring.active("row-digest");
   const trees = createTrees(r, key);
   const antiEntropy = new AntiEntropy({
@@ -91,12 +93,12 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const handlers = [
     ...service.handlers(),
     ...watchSources.handlers(),
-    ...reaping.handlers,
+    ...reaping.handlers(guard),
     ...gapCheck.handlers(),
     ...new ActorsSeen(store.meta, awakeClock).handlers(),
-    ...antiEntropy.handlers(service.admission),
-    ...transfer.handlers(service.admission),
-    ...windowHandlers(r, service.admission),
+    ...antiEntropy.handlers(guard),
+    ...transfer.handlers(guard),
+    ...windowHandlers(r, guard),
   ];
   const repairWorkers = [treeWorker(r.env, trees), antiEntropy.worker(), scrub];
   const workers = (): Worker[] => [
@@ -126,15 +128,6 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     handlers,
     workers,
   };
-}
-
-function createWatchSources(
-  { awakeClock, cluster, config }: DataPlaneParts,
-  r: Replication,
-  { atomic }: Coordinator,
-): WatchService {
-  const guard = new DataGuard(r, () => cluster.encodedLayout());
-  return new WatchService(r, atomic, guard, awakeClock, config.changesRingKeys);
 }
 
 function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService): Hub {

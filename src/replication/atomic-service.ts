@@ -8,9 +8,10 @@ import {
 import { FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
 import { RecentMap } from "../core/base/recent-map.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
-import { decodePass, encodePassOutcome, PASS } from "./atomic/pass-message.ts";
+import type { JobOutcome } from "./atomic/job.ts";
+import { PASS, type PassMessage } from "./atomic/pass-message.ts";
 import { castVote, durableVote, showRow, type Voter } from "./atomic/vote.ts";
-import { decodeVoteMessage, encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
+import { encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
 import { type DataGuard, notFormed, notReady, tooOld } from "./data-guard.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
@@ -31,25 +32,15 @@ export class AtomicService {
   }
 
   handlers(): MessageHandlers {
-    const { hasher } = this.#r.env;
     return [
-      [VOTE, (fields, context) => this.#vote(decodeVoteMessage(hasher, fields, context), context)],
-      [PASS, (fields, context) => this.#pass(fields, context)],
+      this.#guard.serveEncoded(VOTE, (message) => this.#vote(message)),
+      this.#guard.serve(PASS, (message, context) => this.#pass(message, context)),
     ];
   }
 
-  #vote(message: VoteMessage, context: MessageContext): WireFields | Promise<WireFields> {
+  #vote(message: VoteMessage): WireFields | Promise<WireFields> {
     const r = this.#r;
-    const { layoutVersion, key, proposal } = message;
-    const fetching = this.#guard.admit(layoutVersion, context.from, key.namespace);
-    if (fetching !== null) {
-      return fetching.then(() => {
-        if (r.env.clock.monotonicMs() > context.diesMs) throw tooOld();
-        return this.#vote(message, context);
-      });
-    }
-    // An old copy of the database may have forgotten promises.
-    this.#guard.refuseIfCopy();
+    const { key, proposal } = message;
     const route = this.#guard.owner(key);
     if (proposal !== null && r.membership.refusesWrites()) throw notFormed();
     r.counters[proposal === null ? "replicaReads" : "replicaWrites"]++;
@@ -61,9 +52,8 @@ export class AtomicService {
     return encodeVote(vote, message);
   }
 
-  async #pass(fields: WireFields, context: MessageContext): Promise<WireFields> {
-    const { clock, hasher } = this.#r.env;
-    const message = decodePass(hasher, fields);
+  async #pass(message: PassMessage, context: MessageContext): Promise<JobOutcome> {
+    const { clock } = this.#r.env;
     const { layoutVersion, key, id, operation, isBulk, hops } = message;
     // Any other refusal of a second copy would tell the sender that the first had no effect.
     if (this.#passes.get(id) !== undefined) {
@@ -78,6 +68,6 @@ export class AtomicService {
     this.#guard.owner(key);
     if (!message.insists && !this.#keys.isFit) throw notReady("another owner should write");
     const timeoutMs = (deadlineMs - clock.monotonicMs()) * HOP_SHARE;
-    return encodePassOutcome(await this.#keys.run({ key, operation, timeoutMs, isBulk, hops }));
+    return await this.#keys.run({ key, operation, timeoutMs, isBulk, hops });
   }
 }

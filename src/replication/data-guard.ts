@@ -1,16 +1,28 @@
 /** The checks that a peer's data message must pass before it is executed, and their refusals. */
 
-import { PeerError, type WireValue } from "../cluster/peers/peer-channel.ts";
+import type { Handler } from "../cluster/peers/control-message.ts";
+import {
+  type MessageContext,
+  type MessageHandler,
+  PeerError,
+  type ServedMessage,
+  type WireFields,
+  type WireValue,
+} from "../cluster/peers/peer-channel.ts";
+import { readInt } from "../cluster/peers/wire-read.ts";
 import type { NamespaceId, NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { firstOwnerFor } from "../core/layout/fallbacks.ts";
+import type { Checks, DataMessage, Guard } from "./messages/declaration.ts";
 import type { Needs } from "./replica/context.ts";
 import { type Route, routeOf } from "./routing/route.ts";
 
-type Deps = Needs<"hints" | "may" | "membership" | "refreshLayout" | "self">;
+type Deps = Needs<"env" | "hints" | "may" | "membership" | "refreshLayout" | "self">;
 
-export class DataGuard {
+type Act = () => WireFields | Promise<WireFields>;
+
+export class DataGuard implements Guard {
   readonly #r: Deps;
   /** The newest layout, encoded, for a `stale_layout` refusal. */
   readonly #encodedLayout: () => WireValue;
@@ -18,6 +30,88 @@ export class DataGuard {
   constructor(r: Deps, encodedLayout: () => WireValue) {
     this.#r = r;
     this.#encodedLayout = encodedLayout;
+  }
+
+  serve<Request, Response, Asked>(
+    message: DataMessage<Request, Response, Asked>,
+    handle: Handler<Request, Response>,
+  ): ServedMessage {
+    return this.serveEncoded(message, (request, context) => {
+      const encode = (response: Response) => message.response.encode(response, request);
+      const result = handle(request, context);
+      return result instanceof Promise ? result.then(encode) : encode(result);
+    });
+  }
+
+  serveEncoded<Request, Response, Asked>(
+    message: DataMessage<Request, Response, Asked>,
+    handle: Handler<Request, WireFields>,
+  ): ServedMessage {
+    const { layout, request: codec } = message;
+    const { hasher } = this.#r.env;
+    const handler: MessageHandler = (fields, context) => {
+      if (layout === "same-version" || layout === "own-version") {
+        // These requests can be large, so one that is refused is not decoded.
+        const act = () => handle(codec.decode(fields, hasher, context.from), context);
+        return this.#checkShards(message, versionOf(fields), undefined, context, act);
+      }
+      const request = codec.decode(fields, hasher, context.from);
+      if (layout === "none" || layout === "in-handler") return handle(request, context);
+      const act = () => handle(request, context);
+      return layout === "key-owners"
+        ? this.checkKeys(message, versionOf(fields), namespaceOf(fields), context, act)
+        : this.#checkShards(message, versionOf(fields), namespaceOf(fields), context, act);
+    };
+    return [message, handler];
+  }
+
+  /** The checks of a `key-owners` message. Nothing runs between them and `act`. */
+  checkKeys(
+    checks: Checks,
+    version: number,
+    namespace: NamespaceId,
+    context: MessageContext,
+    act: Act,
+  ): ReturnType<Act> {
+    const fetching = this.admit(version, context.from, namespace);
+    if (fetching !== null) {
+      return fetching.then(() => {
+        if (checks.expires) this.#refuseIfExpired(context);
+        return this.checkKeys(checks, version, namespace, context, act);
+      });
+    }
+    if (checks.showsRows) this.refuseIfCopy();
+    return act();
+  }
+
+  #checkShards(
+    checks: Checks,
+    version: number,
+    namespace: NamespaceId | undefined,
+    context: MessageContext,
+    act: Act,
+  ): ReturnType<Act> {
+    const check = (): Promise<void> | null => {
+      if (checks.showsRows) this.refuseIfCopy();
+      if (checks.layout !== "own-version") return this.admit(version, context.from, namespace);
+      const own = this.#r.membership.layout()?.version;
+      if (own === version) return null;
+      throw new PeerError("refused", "not_ready", `The layout is ${own}, not ${version}`);
+    };
+    const actAndRecheck = async (): Promise<WireFields> => {
+      const response = await act();
+      await check();
+      return response;
+    };
+    const proceed: Act = () => {
+      if (checks.expires) this.#refuseIfExpired(context);
+      return checks.recheck ? actAndRecheck() : act();
+    };
+    return check()?.then(proceed) ?? proceed();
+  }
+
+  #refuseIfExpired({ diesMs }: MessageContext): void {
+    if (this.#r.env.clock.monotonicMs() > diesMs) throw tooOld();
   }
 
   /** Peers would merge the rows of a database that may be an old copy. @throws PeerError refused `not_ready` */
@@ -78,6 +172,14 @@ export class DataGuard {
       throw notOwner(route);
     if (this.#r.hints.isFull) throw hintsFull();
   }
+}
+
+function versionOf(fields: WireFields): number {
+  return readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
+}
+
+function namespaceOf(fields: WireFields): NamespaceId {
+  return readInt(fields, 1, "namespace", 1, 0xffff_ffff) as NamespaceId;
 }
 
 /**

@@ -1,17 +1,14 @@
-/** Handles the data messages of peers. Each handler checks the message's layout version before it acts. */
+/** Handles the data messages of peers. The guard has made the checks that each message declares. */
 
 import {
   type MessageContext,
   type MessageHandlers,
   PeerError,
   type WireFields,
-  type WireValue,
 } from "../cluster/peers/peer-channel.ts";
-import { readInt } from "../cluster/peers/wire-read.ts";
 import { BoundedMap } from "../core/base/bounded-map.ts";
 import { byteString } from "../core/base/bytes.ts";
-import type { NamespaceId, NodeId } from "../core/base/ids.ts";
-import type { Key } from "../core/base/key.ts";
+import type { NodeId } from "../core/base/ids.ts";
 import { FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
 import { mayBeFallback } from "../core/layout/fallbacks.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
@@ -19,10 +16,10 @@ import { hasTombstone } from "../core/records/record.ts";
 import { DiskFullError } from "../env/disk.ts";
 import type { TakenValue } from "../storage/contract/large-values.ts";
 import { AtomicService } from "./atomic-service.ts";
-import { decodeReadSlice, handleReadSlice, READ_SLICE } from "./bulk/read-slice-message.ts";
+import { handleReadSlice, READ_SLICE } from "./bulk/read-slice-message.ts";
 import type { Coordinator } from "./coordinator.ts";
 import {
-  DataGuard,
+  type DataGuard,
   hintsFull,
   namespaceNotFound,
   notFormed,
@@ -31,33 +28,19 @@ import {
 } from "./data-guard.ts";
 import { fallbackRead, localRead } from "./get/local-read.ts";
 import { scanLocal } from "./get/scan-local.ts";
-import { decodeHeldRequest, encodeHeldResponse, HELD } from "./handoff/held.ts";
+import { HELD } from "./handoff/held.ts";
 import {
-  decodeRead,
-  decodeScan,
-  decodeWrite,
   encodeAck,
-  encodeScanResponse,
   READ,
+  type ReadMessage,
   type ReadResponse,
   SCAN,
   WRITE,
   type WriteMessage,
 } from "./messages/data-messages.ts";
-import {
-  decodeForward,
-  encodeOutcome,
-  FORWARD,
-  type ForwardMessage,
-} from "./messages/forward-message.ts";
-import {
-  decodeHint,
-  decodeHintQuestion,
-  encodeHintTargets,
-  HINT,
-  HINTS,
-  type HintMessage,
-} from "./messages/hint-messages.ts";
+import type { Checks } from "./messages/declaration.ts";
+import { encodeOutcome, FORWARD, type ForwardMessage } from "./messages/forward-message.ts";
+import { HINT, HINTS, type HintMessage } from "./messages/hint-messages.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import { diskFull } from "./put/put-outcomes.ts";
 import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";
@@ -86,32 +69,35 @@ export class PeerService {
   /** Ids of recent forwards, oldest first, so that a request that arrives twice is executed once. */
   readonly #forwarded = new BoundedMap<string, true>(FORWARDS_REMEMBERED_MAX);
 
-  constructor(r: Deps, coordinator: Coordinator, encodedLayout: () => WireValue) {
+  constructor(r: Deps, coordinator: Coordinator, guard: DataGuard) {
     this.#r = r;
     this.#coordinator = coordinator;
-    this.#guard = new DataGuard(r, encodedLayout);
+    this.#guard = guard;
   }
 
   handlers(): MessageHandlers {
+    const r = this.#r;
+    const guard = this.#guard;
     return [
-      [WRITE, (fields, context) => this.#write(fields, context)],
-      [READ, (fields, context) => this.#read(fields, context)],
-      [READ_SLICE, (fields, context) => this.#readSlice(fields, context.from)],
-      ...pieceHandlers(this.#r),
-      ...pushHandlers(this.#r),
-      [FORWARD, (fields, context) => this.#forward(fields, context)],
-      [SCAN, (fields, context) => this.#scan(fields, context.from)],
-      [INTRODUCE, (fields, context) => this.#introduce(fields, context.from)],
+      guard.serveEncoded(WRITE, (message, context) => this.#merge(message, context)),
+      guard.serveEncoded(READ, (message, context) => this.#read(message, context)),
+      guard.serve(READ_SLICE, (message) => handleReadSlice(r, message)),
+      ...pieceHandlers(r, guard),
+      ...pushHandlers(r, guard),
+      guard.serveEncoded(FORWARD, (message, context) => this.#forward(message, context)),
+      guard.serve(SCAN, (message) => scanLocal(r, message)),
+      guard.serve(INTRODUCE, (message, { from }) => handleIntroduction(r, message, from)),
       ...this.#coordinator.singles.handlers(),
-      ...new AtomicService(this.#r, this.#coordinator.atomic, this.#guard).handlers(),
-      [HINT, (fields, context) => this.#hint(fields, context)],
-      [HINTS, (fields, context) => this.#hints(fields, context.from)],
-      [HELD, (fields, context) => this.#held(fields, context.from)],
+      ...new AtomicService(r, this.#coordinator.atomic, guard).handlers(),
+      guard.serveEncoded(HINT, (message, context) => this.#keep(message, context)),
+      guard.serve(HINTS, ({ key }) => r.hints.targets(key)),
+      guard.serve(HELD, ({ key, record }) => {
+        const { owners } = guard.owner(key);
+        return {
+          generations: holdsDurably(r, key, record) ? r.actors.generationsOf(owners.all) : null,
+        };
+      }),
     ];
-  }
-
-  #write(fields: WireFields, context: MessageContext): WireFields | Promise<WireFields> {
-    return this.#merge(decodeWrite(this.#r.env.hasher, fields, context.from), context);
   }
 
   #merge(
@@ -119,21 +105,23 @@ export class PeerService {
     context: MessageContext,
     isSecondTry = false,
   ): WireFields | Promise<WireFields> {
-    const admitted = this.#admit(message, message.key, context.from);
-    if (admitted !== null) {
-      return admitted.then(() => this.#alive(context)).then(() => this.#merge(message, context));
-    }
     const { owners } = this.#guard.owner(message.key);
     if (this.#r.membership.refusesWrites()) throw notFormed();
     if (hasForeignValue(message.record)) {
-      return this.#fetchFirst(message, context, (own) => this.#merge(own, context));
+      return this.#fetchFirst(WRITE, message, context, (own) => this.#merge(own, context));
     }
     this.#r.counters.replicaWrites++;
     const whenFull = (error: unknown): WireFields | Promise<WireFields> => {
       const mayTryAgain = hasTombstone(message.record) && !isSecondTry;
       // A delete gets a second try alone, as in PutPath.
-      if (mayTryAgain && error instanceof DiskFullError) return this.#merge(message, context, true);
-      throw error;
+      if (!mayTryAgain || !(error instanceof DiskFullError)) throw error;
+      return this.#guard.checkKeys(
+        WRITE,
+        message.layoutVersion,
+        message.key.namespace,
+        context,
+        () => this.#merge(message, context, true),
+      );
     };
     try {
       const { sequence } = this.#r.replica.merge(message.key, message.record, message.head);
@@ -146,15 +134,7 @@ export class PeerService {
   }
 
   /** Stores a record as a hint for an unreachable owner. */
-  #hint(fields: WireFields, context: MessageContext): WireFields | Promise<WireFields> {
-    return this.#keep(decodeHint(this.#r.env.hasher, fields, context.from), context);
-  }
-
   #keep(message: HintMessage, context: MessageContext): WireFields | Promise<WireFields> {
-    const admitted = this.#admit(message, message.key, context.from);
-    if (admitted !== null) {
-      return admitted.then(() => this.#alive(context)).then(() => this.#keep(message, context));
-    }
     const { key, target, record, needed } = message;
     const route = this.#guard.route(key);
     // Both sides have the same layout, so they agree on the fallbacks of each owner.
@@ -162,7 +142,7 @@ export class PeerService {
     if (this.#r.membership.refusesWrites()) throw notFormed();
     if (hasForeignValue(record)) {
       if (this.#r.hints.isFull) throw hintsFull();
-      return this.#fetchFirst(message, context, (own) => this.#keep(own, context));
+      return this.#fetchFirst(HINT, message, context, (own) => this.#keep(own, context));
     }
     const sequence = this.#r.hints.keep(key, target, record, needed);
     if (sequence === null) throw hintsFull();
@@ -171,50 +151,26 @@ export class PeerService {
     return this.#r.store.whenDurable(sequence).then(() => ack);
   }
 
-  /** `merge` checks ownership again, because the layout may change while the large values are fetched. */
+  /** Repeats the checks, because the layout may change while the large values are fetched. */
   #fetchFirst<Message extends WriteMessage>(
+    checks: Checks,
     message: Message,
-    { diesMs }: MessageContext,
+    context: MessageContext,
     merge: (own: Message) => WireFields | Promise<WireFields>,
   ): Promise<WireFields> {
-    const { key, record } = message;
+    const { layoutVersion, key, record } = message;
+    const { diesMs } = context;
     return withOwnValues(this.#r, { key, record, diesMs }, (own) =>
-      merge({ ...message, record: own }),
+      this.#guard.checkKeys(checks, layoutVersion, key.namespace, context, () =>
+        merge({ ...message, record: own }),
+      ),
     );
   }
 
-  /** A record may have expired while it waited for a newer layout. @throws PeerError refused `expired` */
-  #alive({ diesMs }: MessageContext): void {
-    if (this.#r.env.clock.monotonicMs() <= diesMs) return;
-    throw tooOld();
-  }
-
-  async #hints(fields: WireFields, from: NodeId): Promise<WireFields> {
-    const message = decodeHintQuestion(this.#r.env.hasher, fields);
-    const admitted = this.#admit(message, message.key, from);
-    if (admitted !== null) await admitted;
-    return encodeHintTargets(this.#r.hints.targets(message.key));
-  }
-
-  async #held(fields: WireFields, from: NodeId): Promise<WireFields> {
-    const message = decodeHeldRequest(this.#r.env.hasher, fields);
-    const admitted = this.#admit(message, message.key, from);
-    if (admitted !== null) await admitted;
-    // The sender drops its hint if this node has the record, but the rows of a copied database are about to be set
-    // apart.
-    this.#guard.refuseIfCopy();
-    const { owners } = this.#guard.owner(message.key);
-    const isHeld = holdsDurably(this.#r, message.key, message.record);
-    return encodeHeldResponse(isHeld ? this.#r.actors.generationsOf(owners.all) : null);
-  }
-
-  #read(fields: WireFields, context: MessageContext): WireFields | Promise<WireFields> {
-    const { from, timeoutMs } = context;
-    const message = decodeRead(this.#r.env.hasher, fields);
-    const admitted = this.#admit(message, message.key, from);
-    if (admitted !== null) return admitted.then(() => this.#read(fields, context));
-    // A rebuilding owner would take an empty response as proof that this node has no record.
-    this.#guard.refuseIfCopy();
+  #read(
+    message: ReadMessage,
+    { from, timeoutMs }: MessageContext,
+  ): WireFields | Promise<WireFields> {
     const { owners } = this.#guard.route(message.key);
     this.#r.counters.replicaReads++;
     const isOwner = owners.all.includes(this.#r.self);
@@ -224,19 +180,15 @@ export class PeerService {
     return response instanceof Promise ? response.then(encode) : encode(response);
   }
 
-  #readSlice(fields: WireFields, from: NodeId): WireFields | Promise<WireFields> {
-    const slice = decodeReadSlice(fields);
-    const fetching = this.#guard.admit(slice.layoutVersion, from, slice.namespace);
-    if (fetching !== null) return fetching.then(() => this.#readSlice(fields, from));
-    return handleReadSlice(this.#r, slice);
-  }
-
-  async #forward(fields: WireFields, context: MessageContext): Promise<WireFields> {
-    const { clock, hasher } = this.#r.env;
+  async #forward(message: ForwardMessage, context: MessageContext): Promise<WireFields> {
+    const { clock } = this.#r.env;
     const deadlineMs = deadlineOf(context, clock.monotonicMs(), this.#r.lifeMs);
     if (deadlineMs === null) throw tooOld();
-    const message = decodeForward(hasher, fields, context.from);
-    const admitted = this.#admit(message, message.request.key, context.from);
+    const admitted = this.#guard.admit(
+      message.layoutVersion,
+      context.from,
+      message.request.key.namespace,
+    );
     if (admitted !== null) await admitted;
     const terms = this.#termsOf(message, deadlineMs);
     this.#remember(message.requestId, context.from);
@@ -287,41 +239,6 @@ export class PeerService {
     this.#guard.refuseIfCopy();
     return { namespace, timeoutMs };
   }
-
-  async #introduce(fields: WireFields, from: NodeId): Promise<WireFields> {
-    const version = readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
-    const admitted = this.#guard.admit(version, from);
-    if (admitted !== null) await admitted;
-    return handleIntroduction(this.#r, fields, from);
-  }
-
-  async #scan(fields: WireFields, from: NodeId): Promise<WireFields> {
-    const message = decodeScan(fields);
-    const admit = () =>
-      this.#guard.admit(message.layoutVersion, from, message.namespace as NamespaceId);
-    this.#guard.refuseIfCopy();
-    const admitted = admit();
-    if (admitted !== null) await admitted;
-    const response = await scanLocal(this.#r, message);
-    // The shard may have moved away during the scan, and its rows with it.
-    await admit();
-    return encodeScanResponse(response);
-  }
-
-  /** A message about one key. See DataGuard.admit. */
-  #admit(
-    { layoutVersion }: { readonly layoutVersion: number },
-    { namespace }: Key,
-    from: NodeId,
-  ): Promise<void> | null {
-    return this.#guard.admit(layoutVersion, from, namespace);
-  }
-
-  /** The layout check for handlers in other files. See DataGuard.admit. */
-  readonly admission = (version: number, from: NodeId): Promise<void> | null => {
-    this.#guard.refuseIfCopy();
-    return this.#guard.admit(version, from);
-  };
 
   #remember(requestId: Uint8Array, from: NodeId): void {
     const id = `${from}/${byteString(requestId)}`;

@@ -6,18 +6,11 @@ import { SqliteError } from "../env/sqlite.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { showRow } from "./atomic/vote.ts";
 import { type DataGuard, notReady } from "./data-guard.ts";
-import { decodeRead } from "./messages/data-messages.ts";
+import { ask } from "./messages/ask.ts";
+import type { ReadMessage } from "./messages/data-messages.ts";
 import type { Replication } from "./replica/context.ts";
 import { ChangeSource } from "./watch/changes.ts";
-import {
-  CHANGES,
-  type ChangesPage,
-  type ChangesQuestion,
-  decodeChanges,
-  decodeChangesPage,
-  encodeChanges,
-  encodeChangesPage,
-} from "./watch/changes-message.ts";
+import { CHANGES, type ChangesPage, type ChangesQuestion } from "./watch/changes-message.ts";
 import { CONFIRM, encodeHeldRow } from "./watch/confirm-message.ts";
 import { confirmAtomic } from "./watch/confirmed-atomic.ts";
 import {
@@ -53,26 +46,22 @@ export class WatchService implements WatchSources {
 
   handlers(): MessageHandlers {
     return [
-      [
-        CHANGES,
-        (fields, { from }) => this.#page(decodeChanges(fields), from).then(encodeChangesPage),
-      ],
-      [CONFIRM, (fields, { from }) => this.#showRow(fields, from)],
+      this.#guard.serve(CHANGES, (question, { from }) => this.#page(question, from)),
+      this.#guard.serveEncoded(CONFIRM, (message) => this.#showRow(message)),
     ];
   }
 
   async changes(node: NodeId, question: ChangesQuestion): Promise<ChangesPage | null> {
-    const { channel, env, self } = this.#r;
     if (this.#isClosed) return null;
-    try {
-      if (node === self) return await this.#page(question, self);
+    if (node !== this.#r.self) {
       const options = { timeoutMs: question.waitMs + CONFIRM_TIMEOUT_MS, lane: "direct" } as const;
-      const fields = await channel.send(node, CHANGES, encodeChanges(question), options);
-      return decodeChangesPage(env.hasher, fields, question, node);
+      return ask(this.#r, node, CHANGES, question, options);
+    }
+    try {
+      return await this.#page(question, node);
     } catch (error) {
-      if (!(error instanceof PeerError)) throw error;
-      if (error.code === "stale_layout" && node !== self) this.#r.adoptRefusal(error.detail);
-      return null;
+      if (error instanceof PeerError) return null;
+      throw error;
     }
   }
 
@@ -106,12 +95,8 @@ export class WatchService implements WatchSources {
     }
   }
 
-  #showRow(fields: WireFields, from: NodeId): WireFields | Promise<WireFields> {
-    const message = decodeRead(this.#r.env.hasher, fields);
-    const { layoutVersion, key } = message;
-    const fetching = this.#guard.admit(layoutVersion, from, key.namespace);
-    if (fetching !== null) return fetching.then(() => this.#showRow(fields, from));
-    this.#guard.refuseIfCopy();
+  #showRow(message: ReadMessage): WireFields | Promise<WireFields> {
+    const { key } = message;
     this.#r.counters.replicaReads++;
     const row = showRow(this.#r, key, this.#guard.owner(key));
     if (row instanceof Promise) return row.then((durable) => encodeHeldRow(durable, message));

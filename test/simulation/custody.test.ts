@@ -5,7 +5,7 @@ import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey } from "../../src/core/base/key.ts";
 import { encodeBody, encodeHead } from "../../src/core/records/record-codec.ts";
 import type { CausalRecord } from "../../src/core/records/version.ts";
-import { encodeHeldRequest, encodeHeldResponse } from "../../src/replication/handoff/held.ts";
+import { HELD } from "../../src/replication/handoff/held.ts";
 import { encodeAck, encodeWrite } from "../../src/replication/messages/data-messages.ts";
 import { encodeHint } from "../../src/replication/messages/hint-messages.ts";
 import { encodeHintNote } from "../../src/replication/replica/hint-note.ts";
@@ -82,11 +82,11 @@ describe("an ack that leaves a node", () => {
   test("may say that a record is held only once it is committed", () => {
     const held = (made: HandMade, record: CausalRecord): readonly [number, WireFields] => [
       MESSAGES.held.id,
-      encodeHeldRequest(1, keyOf(made), record),
+      HELD.request.encode({ layoutVersion: 1, key: keyOf(made), record }),
     ];
-    expect(leaving(held, [0, encodeHeldResponse([1, 1, 1])], true)).toEqual([]);
-    expect(leaving(held, [0, encodeHeldResponse([1, 1, 1])], false)).toEqual(["acks"]);
-    expect(leaving(held, [0, encodeHeldResponse(null)], false)).toEqual([]);
+    expect(leaving(held, [0, encodeAck([1, 1, 1])], true)).toEqual([]);
+    expect(leaving(held, [0, encodeAck([1, 1, 1])], false)).toEqual(["acks"]);
+    expect(leaving(held, [0, [null]], false)).toEqual([]);
   });
 });
 

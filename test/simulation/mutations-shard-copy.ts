@@ -77,9 +77,9 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
     // The source is asked for its reap horizons first.
     also: [
       {
-        file: "src/replication/reaping/reap-service.ts",
-        find: "layout?.version === asked",
-        replace: "layout?.version <= asked",
+        file: "src/replication/data-guard.ts",
+        find: "if (own === version) return null;",
+        replace: "if (own <= version) return null;",
       },
     ],
   },

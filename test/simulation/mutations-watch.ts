@@ -265,11 +265,12 @@ const BUGS: readonly Mutation[] = [
     name: "an older node counts as a source without changes",
     schedule: "watch-old-nodes",
     file: SERVICE,
-    find: "if (!(error instanceof PeerError)) throw error;",
-    replace: `if (error.code === "unknown_kind") {
-      await new Promise((resolve) => env.clock.after(question.waitMs, resolve));
-      return { ...question.after, waitedMs: 0, rows: [], last: null, nextExpiryMs: Infinity };
-    }`,
+    find: "return ask(this.#r, node, CHANGES, question, options);",
+    replace: `const { channel, env } = this.#r;
+    const isOlder = await channel.send(node, CHANGES, [], options).catch((error) => error.code === "unknown_kind");
+    if (isOlder !== true) return ask(this.#r, node, CHANGES, question, options);
+    await new Promise((resolve) => env.clock.after(question.waitMs, resolve));
+    return { ...question.after, waitedMs: 0, rows: [], last: null, nextExpiryMs: Infinity };`,
   },
   {
     name: "the client dates a mark by its arrival",

@@ -10,11 +10,14 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { MessageKind } from "../../src/cluster/peers/peer-channel.ts";
+import type { DataMessage } from "../../src/replication/messages/declaration.ts";
 
 const FOLDER = fileURLToPath(new URL("../golden/messages/", import.meta.url));
 const SOURCES = fileURLToPath(new URL("../../src/", import.meta.url));
 /** The origin of an exchange that no release has produced. */
 export const LATER = "later";
+
+export type AnyMessage = DataMessage<unknown, unknown>;
 
 export interface GoldenExchange {
   readonly origin: string;
@@ -58,13 +61,15 @@ export function writeGolden(name: string, { heading, exchanges }: GoldenFile): v
 }
 
 /** Finds the declarations in the sources, so that none can be missing from a list. */
-export async function declaredKinds(): Promise<MessageKind[]> {
-  const kinds: MessageKind[] = [];
+export async function declaredKinds(): Promise<AnyMessage[]> {
+  const kinds: AnyMessage[] = [];
   for (const file of readdirSync(SOURCES, { recursive: true, encoding: "utf8" })) {
     if (!file.endsWith(".ts")) continue;
     const text = readFileSync(SOURCES + file, "utf8");
-    for (const [, name = ""] of text.matchAll(/\bconst (\w+)[^=;]*=\s+messageKind\b/g)) {
-      const kind: MessageKind | undefined = (await import(SOURCES + file))[name];
+    for (const [, name = ""] of text.matchAll(
+      /\bconst (\w+)[^=;]*=\s+(?:control|data)Message\b/g,
+    )) {
+      const kind: AnyMessage | undefined = (await import(SOURCES + file))[name];
       if (kind === undefined) throw new Error(`src/${file} must export the message ${name}`);
       kinds.push(kind);
     }

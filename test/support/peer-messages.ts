@@ -1,4 +1,4 @@
-/** All kinds of peer messages by name, for tests that watch, lose or forge them. */
+/** Kinds of peer messages by name, for tests that watch, lose or forge them. Add a kind when a test names it. */
 
 import { TOKENS } from "../../src/cluster/access/access-store.ts";
 import { ACCEPT, PREPARE } from "../../src/cluster/layout/acceptor.ts";
@@ -7,12 +7,12 @@ import { JOIN } from "../../src/cluster/layout/joining.ts";
 import { DECIDED } from "../../src/cluster/layout/layout-codec.ts";
 import { LAYOUT } from "../../src/cluster/layout/recovery.ts";
 import { GOSSIP } from "../../src/cluster/members/gossip.ts";
-import {
-  type MessageHandler,
-  type MessageHandlers,
-  type MessageKind,
-  PROBE,
+import type {
+  MessageHandler,
+  MessageHandlers,
+  MessageKind,
 } from "../../src/cluster/peers/peer-channel.ts";
+import { PROBE } from "../../src/cluster/peers/probe-message.ts";
 import { RING } from "../../src/cluster/rebalance/proposal.ts";
 import { PROPOSE } from "../../src/cluster/settings/namespaces.ts";
 import { SETTINGS } from "../../src/cluster/settings/settings-store.ts";
@@ -44,7 +44,7 @@ import { PUSH, PUSH_ABORT } from "../../src/replication/values/push-messages.ts"
 import { CHANGES } from "../../src/replication/watch/changes-message.ts";
 import { CONFIRM } from "../../src/replication/watch/confirm-message.ts";
 
-export const MESSAGES = {
+export const MESSAGES = kindsOnly({
   write: WRITE,
   read: READ,
   forward: FORWARD,
@@ -91,7 +91,14 @@ export const MESSAGES = {
   changes: CHANGES,
   confirm: CONFIRM,
   traffic: TRAFFIC,
-} as const;
+});
+
+/** Hides the codecs, whose types are private to their modules. */
+function kindsOnly<Name extends string>(
+  kinds: Record<Name, MessageKind>,
+): Readonly<Record<Name, MessageKind>> {
+  return kinds;
+}
 
 export type MessageName = keyof typeof MESSAGES;
 export type HandlersByName = Partial<Record<MessageName, MessageHandler>>;

@@ -1,13 +1,13 @@
 /** A replication cluster whose nodes reap, with a day that is ten seconds long. */
 import { HybridClock } from "../../src/core/records/clock.ts";
 import { type RunningWorker, startWorker, type Worker } from "../../src/env/worker.ts";
+import { DataGuard } from "../../src/replication/data-guard.ts";
 import type { Reaping } from "../../src/replication/reaping/reap-acts.ts";
 import type { Reaper } from "../../src/replication/reaping/reaper.ts";
 import { createReaping } from "../../src/replication/reaping/reaping.ts";
 import { introductions } from "../../src/replication/recovery/actors-in-use.ts";
 import { byName } from "./peer-messages.ts";
-import type { FakeNode } from "./replication-cluster.ts";
-import { ReplicationCluster } from "./replication-cluster.ts";
+import { type FakeNode, ReplicationCluster } from "./replication-cluster.ts";
 
 /** The message lifetime D. */
 export const LIFE_MS = 1_000;
@@ -52,7 +52,7 @@ export class ReapingCluster extends ReplicationCluster {
     };
     const parts = createReaping(r, this.clock, GRACE_MS);
     const { reaping, reaper, handlers } = parts;
-    Object.assign(node.handlers, byName(handlers));
+    Object.assign(node.handlers, byName(handlers(new DataGuard(r, () => null))));
     const workers = [introductions(r), ...parts.workers];
     return Object.assign(reapingNode, { reaping, reaper, workers });
   }

@@ -40,6 +40,7 @@ import { AntiEntropy } from "../../src/replication/anti-entropy/anti-entropy.ts"
 import { treeWorld } from "../../src/replication/anti-entropy/tree-world.ts";
 import { windowHandlers } from "../../src/replication/backup/read-window.ts";
 import { Coordinator } from "../../src/replication/coordinator.ts";
+import { DataGuard } from "../../src/replication/data-guard.ts";
 import { PeerService } from "../../src/replication/peer-service.ts";
 import {
   createShardTransfer,
@@ -327,7 +328,8 @@ export class ReplicationCluster {
       refreshLayout: () => Promise.resolve(),
     };
     const coordinator = new Coordinator(replication);
-    const service = new PeerService(replication, coordinator, () => null);
+    const guard = new DataGuard(replication, () => null);
+    const service = new PeerService(replication, coordinator, guard);
     const trees = new Trees({
       store,
       digester,
@@ -349,9 +351,9 @@ export class ReplicationCluster {
     });
     const handlers = byName([
       ...service.handlers(),
-      ...antiEntropy.handlers(service.admission),
-      ...shardTransfer.handlers(service.admission),
-      ...windowHandlers(replication, service.admission),
+      ...antiEntropy.handlers(guard),
+      ...shardTransfer.handlers(guard),
+      ...windowHandlers(replication, guard),
     ]);
     const parts = { store, replication, coordinator, trees, antiEntropy, shardTransfer };
     return { id: member.id, ...parts, handlers, sent };

@@ -11,14 +11,21 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
 import { ACCESS_DIGEST_BYTES, VOTER_REQUEST } from "../members/cluster-limits.ts";
+import { call, controlMessage } from "../peers/control-message.ts";
 import type { PeerChannel, WireFields } from "../peers/peer-channel.ts";
-import { messageKind } from "../peers/peer-channel.ts";
-import { readArray, readBytes, readInt } from "../peers/wire-read.ts";
+import {
+  bytes,
+  checked,
+  coded,
+  flag,
+  int,
+  list,
+  ordinal,
+  wireStruct,
+} from "../peers/wire-struct.ts";
 import type { Openness, TokenContent, TokenView } from "./client-access.ts";
 import { decodeContent, decodeRow, encodeRow, mergeRows, type TokenRow } from "./token-row.ts";
 
-/** Stores its tokens one by one. Sent only to members with MemberEntry.knowsTokens. */
-export const TOKENS = messageKind(26, "tokens", "maybe-stored");
 /** Prefix of the token id. */
 export const TOKEN_META = "access/token/";
 /**
@@ -37,6 +44,44 @@ const PARTS = 16;
 const NO_PART = PARTS;
 /** Each side of a network partition may have created the maximum. */
 const ROWS_MAX = 2 * TOKENS_MAX;
+
+interface Tokens {
+  readonly openness: Openness;
+  readonly rows: readonly TokenRow[];
+}
+
+interface TokensRequest extends Tokens {
+  readonly part: number;
+}
+
+interface TokensResponse extends Tokens {
+  readonly sums: readonly Uint8Array[];
+  readonly mayLackTokens: boolean;
+}
+
+const SHARED_FIELDS = {
+  openness: ordinal(OPENNESS),
+  rows: list(coded(encodeRow, decodeRow), ROWS_MAX),
+};
+
+/** Stores its tokens one by one. Sent only to members with MemberEntry.knowsTokens. */
+export const TOKENS = controlMessage({
+  id: 26,
+  name: "tokens",
+  onDiskFull: "maybe-stored",
+  request: wireStruct<TokensRequest>({ ...SHARED_FIELDS, part: int(0, NO_PART) }),
+  response: wireStruct<TokensResponse>({
+    openness: SHARED_FIELDS.openness,
+    sums: checked(
+      list(bytes(ACCESS_DIGEST_BYTES), PARTS),
+      (all) => all.length === PARTS,
+      "one for each part",
+    ),
+    rows: SHARED_FIELDS.rows,
+    // Version 0.2.0 omits it.
+    mayLackTokens: flag,
+  }),
+});
 
 export interface AccessParts {
   readonly env: Env;
@@ -171,18 +216,24 @@ export class AccessStore {
   }
 
   /**
-   * Handles `tokens`: [openness, rows, part] -> [openness, sums of all parts, rows, incomplete]. Merges the received
-   * rows, and returns the rows of `part` that the sender lacks or that differ. @throws BadMessageError; DiskFullError
+   * Handles `tokens`. Merges the received rows, and returns the rows of `part` that the sender lacks or that differ.
+   * @throws DiskFullError
    */
-  respond(fields: WireFields): WireFields {
-    const rows = this.#merge(fields, 1);
-    const part = readInt(fields, 2, "tokens.part", 0, NO_PART);
+  respond(request: TokensRequest): TokensResponse {
+    const { rows, part } = request;
+    this.#mergeOpenness(request.openness);
+    this.take(rows);
     const sent = new Map(rows.map((row) => [row.id, row]));
     const lacking = this.#rowsOf(part).filter((row) => {
       const theirs = sent.get(row.id);
       return theirs === undefined || !isSame(theirs, row);
     });
-    return [this.#opennessNumber, [...this.#sums], lacking.map(encodeRow), this.#mayLackTokens];
+    return {
+      openness: this.#openness,
+      sums: this.#sums,
+      rows: lacking,
+      mayLackTokens: this.#mayLackTokens,
+    };
   }
 
   /** Pushes rows to a member that supports tokens. @throws PeerError */
@@ -193,41 +244,32 @@ export class AccessStore {
   /** Syncs in both directions. REQUIRES: `node` supports tokens. @throws PeerError; DiskFullError */
   async exchange(node: NodeId): Promise<void> {
     const response = await this.#ask(node, [], NO_PART);
-    const theirs = readArray(response, 1, "tokens.sums", PARTS);
+
     const differing = this.#sums.flatMap((sum, part) =>
-      equalBytes(sum, readBytes(theirs, part, "tokens.sum", ACCESS_DIGEST_BYTES)) ? [] : [part],
+      equalBytes(sum, response.sums[part] as Uint8Array) ? [] : [part],
     );
     await Promise.all(
       differing.map(async (part) => {
-        this.#merge(await this.#ask(node, this.#rowsOf(part), part), 2);
+        this.take((await this.#ask(node, this.#rowsOf(part), part)).rows);
       }),
     );
     if (!this.#isIncomplete) return;
     this.#fetchedFrom.add(node);
-    // Two new members must not take each other's tokens for all. Version 0.2.0 omits the field.
-    if (response[3] === true && this.isIncomplete) return;
+    // Two new members must not take each other's tokens for all.
+    if (response.mayLackTokens && this.isIncomplete) return;
     this.#isIncomplete = false;
     this.#tryToStore();
   }
 
-  async #ask(node: NodeId, rows: readonly TokenRow[], part: number): Promise<WireFields> {
-    const fields = [this.#opennessNumber, rows.map(encodeRow), part];
-    const response = await this.#parts.channel.send(node, TOKENS, fields, VOTER_REQUEST);
-    this.#mergeOpenness(response);
+  async #ask(node: NodeId, rows: readonly TokenRow[], part: number): Promise<TokensResponse> {
+    const request = { openness: this.#openness, rows, part };
+    const response = await call(this.#parts.channel, node, TOKENS, request, VOTER_REQUEST);
+    this.#mergeOpenness(response.openness);
     return response;
   }
 
-  #merge(fields: WireFields, index: number): readonly TokenRow[] {
-    const rows = readArray(fields, index, "tokens.rows", ROWS_MAX).map(decodeRow);
-    this.#mergeOpenness(fields);
-    this.take(rows);
-    return rows;
-  }
-
-  #mergeOpenness(fields: WireFields): void {
-    const theirs = readInt(fields, 0, "tokens.openness", 0, OPENNESS.length - 1);
-    if (theirs <= this.#opennessNumber) return;
-    const openness = OPENNESS[theirs] ?? "unknown";
+  #mergeOpenness(openness: Openness): void {
+    if (OPENNESS.indexOf(openness) <= this.#opennessNumber) return;
     this.#store(openness, openness === "closed" && this.#mayLackTokens);
   }
 

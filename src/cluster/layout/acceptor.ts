@@ -6,16 +6,15 @@ import { decode, encode } from "@msgpack/msgpack";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
-import { LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
-import { NONCE_MAX, readNodeId } from "../members/member-entry.ts";
-import { messageKind, PeerError, type WireFields, type WireValue } from "../peers/peer-channel.ts";
-import { asFields, BadMessageError, readBytes, readInt, readString } from "../peers/wire-read.ts";
+import { readNodeId } from "../members/member-entry.ts";
+import { controlMessage } from "../peers/control-message.ts";
+import { PeerError, type WireFields, type WireValue } from "../peers/peer-channel.ts";
+import { NONCE_MAX } from "../peers/probe-message.ts";
+import { asFields, BadMessageError, readInt } from "../peers/wire-read.ts";
+import { coded, int, noFields, nullable, text, wireStruct } from "../peers/wire-struct.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
-import { decodeLayout } from "./layout-codec.ts";
+import { decodeLayout, layoutBytes } from "./layout-codec.ts";
 import type { AdoptedLayout, LayoutStore } from "./layout-store.ts";
-
-export const PREPARE = messageKind(21, "prepare", "nothing-stored");
-export const ACCEPT = messageKind(22, "accept", "nothing-stored");
 
 /**
  * Ballots are ordered by round, then node, then nonce. The nonce is random for each attempt, so a proposer that lost
@@ -33,7 +32,7 @@ export function compareBallots(a: Ballot, b: Ballot): number {
   return a.nonce - b.nonce;
 }
 
-export function encodeBallot(ballot: Ballot): WireFields {
+function encodeBallot(ballot: Ballot): WireFields {
   return [ballot.round, ballot.node, ballot.nonce];
 }
 
@@ -57,6 +56,48 @@ interface AcceptorState {
   readonly promised: Ballot;
   readonly accepted: AcceptedValue | null;
 }
+
+interface PrepareRequest {
+  readonly version: number;
+  readonly generation: number;
+  /** The hash of the layout before that version. */
+  readonly parent: string;
+  readonly ballot: Ballot;
+}
+
+interface AcceptRequest extends PrepareRequest {
+  readonly value: Uint8Array;
+}
+
+const PREPARE_FIELDS = {
+  version: int(2),
+  generation: int(0, 0xffff_ffff),
+  parent: text(64),
+  ballot: coded(encodeBallot, decodeBallot),
+};
+
+export const PREPARE = controlMessage({
+  id: 21,
+  name: "prepare",
+  onDiskFull: "nothing-stored",
+  request: wireStruct<PrepareRequest>(PREPARE_FIELDS),
+  response: {
+    encode: (accepted: AcceptedValue | null) =>
+      accepted === null ? [null, null] : [encodeBallot(accepted.ballot), accepted.value],
+    decode: (fields) => {
+      const value = nullable(layoutBytes).read(fields, 1, "value");
+      return value && { ballot: decodeBallot(fields[0]), value };
+    },
+  },
+});
+
+export const ACCEPT = controlMessage({
+  id: 22,
+  name: "accept",
+  onDiskFull: "nothing-stored",
+  request: wireStruct<AcceptRequest>({ ...PREPARE_FIELDS, value: layoutBytes }),
+  response: noFields,
+});
 
 const STATE = "paxos/acceptor";
 
@@ -84,35 +125,34 @@ export class Acceptor {
   }
 
   /**
-   * Handles `prepare`: [version, generation, parent, ballot] -> [accepted ballot, accepted value] or [null, null].
+   * Handles `prepare`. Returns what this node had accepted when it promised.
    * @throws PeerError `promised`, with the promised ballot, if that is higher; also as #checkVote.
    */
-  prepare(fields: WireFields): WireFields {
-    const version = this.#checkVote(fields);
-    const ballot = decodeBallot(fields[3]);
+  prepare(request: PrepareRequest): AcceptedValue | null {
+    const { version, ballot } = request;
+    this.#checkVote(request);
     const state = this.#at(version);
     // A retransmitted ballot gets the same response.
     if (state !== undefined && compareBallots(ballot, state.promised) < 0) throw outbid(state);
     const accepted = state?.accepted ?? null;
     this.#store({ version, promised: ballot, accepted });
-    return accepted === null ? [null, null] : [encodeBallot(accepted.ballot), accepted.value];
+    return accepted;
   }
 
   /**
-   * Handles `accept`: [version, generation, parent, ballot, value] -> []. @throws as `prepare`; BadMessageError for an
-   * illegal successor, so that a faulty proposer cannot get one decided.
+   * Handles `accept`. @throws as `prepare`; BadMessageError for an illegal successor, so that a faulty proposer cannot
+   * get one decided.
    */
-  accept(fields: WireFields): WireFields {
-    const version = this.#checkVote(fields);
-    const ballot = decodeBallot(fields[3]);
+  accept(request: AcceptRequest): void {
+    const { version, ballot, value } = request;
+    this.#checkVote(request);
     const state = this.#at(version);
     if (state !== undefined && compareBallots(ballot, state.promised) < 0) throw outbid(state);
-    const value = readBytes(fields, 4, "accept.value", LAYOUT_BYTES_MAX).slice();
+
     const fault = this.#layouts.faultAsNext(decodeLayout(value));
     if (fault !== null) throw new BadMessageError(`Cannot accept layout: ${fault}`);
     this.#store({ version, promised: ballot, accepted: { ballot, value } });
     this.#acceptedAtMs = this.#env.clock.monotonicMs();
-    return [];
   }
 
   /** The next version, if this node has accepted a value for it; else 0. */
@@ -127,11 +167,8 @@ export class Acceptor {
     return this.#env.clock.monotonicMs() - this.#acceptedAtMs;
   }
 
-  /** Returns the requested version. @throws PeerError if this node may not vote on it. */
-  #checkVote(fields: WireFields): number {
-    const version = readInt(fields, 0, "paxos.version", 2, Number.MAX_SAFE_INTEGER);
-    const generation = readInt(fields, 1, "paxos.generation", 0, 0xffff_ffff);
-    const parent = readString(fields, 2, "paxos.parent", 64);
+  /** @throws PeerError if this node may not vote on that version. */
+  #checkVote({ version, generation, parent }: PrepareRequest): void {
     const current = this.#layouts.current();
     if (current === undefined) throw refusal("not_ready", "This node has no layout yet");
     const { document } = current;
@@ -143,7 +180,6 @@ export class Acceptor {
     if (!document.voters.includes(this.#self)) throw refusal("not_elector", "Has no vote");
     if (this.#layouts.abstainsThrough >= version) throw refusal("abstains", "May have forgotten");
     if (!this.#mayVote()) throw refusal("not_ready", "May have been set back");
-    return version;
   }
 
   #at(version: number): AcceptorState | undefined {

@@ -5,14 +5,27 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import { DECISION_TIMEOUT_MS, FREEZE_REQUEST } from "../members/cluster-limits.ts";
-import { messageKind, PeerError, type WireFields } from "../peers/peer-channel.ts";
-import { readBoolean, readInt } from "../peers/wire-read.ts";
+import { call, controlMessage } from "../peers/control-message.ts";
+import { PeerError } from "../peers/peer-channel.ts";
+import { boolean, int, noFields, wireStruct } from "../peers/wire-struct.ts";
 import { refusal, requireVersion } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 import { unchanged } from "./version-finisher.ts";
 
-export const FREEZE = messageKind(20, "freeze", "nothing-stored");
+interface FreezeRequest {
+  readonly version: number;
+  /** The member only reports whether it would freeze. */
+  readonly onlyAsking: boolean;
+}
+
+export const FREEZE = controlMessage({
+  id: 20,
+  name: "freeze",
+  onDiskFull: "nothing-stored",
+  request: wireStruct<FreezeRequest>({ version: int(1), onlyAsking: boolean }),
+  response: noFields,
+});
 
 /** #freezeOne's result for a member that froze, or would. Any other result is a refusal code. */
 const FROZEN = "";
@@ -30,14 +43,9 @@ export class Freezer {
     this.#parts = parts;
   }
 
-  /**
-   * Handles `freeze`: [version, only asking] -> []. With `only asking` it just reports whether it would freeze. @throws
-   * PeerError, `not_empty` among others.
-   */
-  respond(fields: WireFields): WireFields {
+  /** Handles `freeze`. @throws PeerError, `not_empty` among others. */
+  respond({ version, onlyAsking }: FreezeRequest): void {
     const { layouts, hasRows, acceptor } = this.#parts;
-    const version = readInt(fields, 0, "freeze.version", 1, Number.MAX_SAFE_INTEGER);
-    const onlyAsking = readBoolean(fields, 1, "freeze.onlyAsking");
     requireVersion(layouts, version);
     if (hasRows()) throw refusal("not_empty", "This member holds data");
     // A recovering member may rely on this node's vow not to freeze under this version (LayoutStore.vowUnfrozen). If
@@ -47,7 +55,6 @@ export class Freezer {
     }
     if (onlyAsking && acceptor.acceptedVersion() > 0) throw refusal("undecided", "Try later");
     if (!onlyAsking) layouts.freeze(version);
-    return [];
   }
 
   /** Freezes all storage members. True if all are empty and accept no more writes under this version. */
@@ -56,7 +63,7 @@ export class Freezer {
     const { version, members } = current.document;
     const storage = members.filter((m) => m.role === "storage").map((m) => m.id);
     const ask = (onlyAsking: boolean): Promise<readonly string[]> =>
-      Promise.all(storage.map((node) => this.#freezeOne(node, [version, onlyAsking])));
+      Promise.all(storage.map((node) => this.#freezeOne(node, { version, onlyAsking })));
     // Dry run first. Otherwise a cluster with data would stop accepting writes whenever a node asks to join.
     const asked = await ask(true);
     if (asked.every((outcome) => outcome === FROZEN)) {
@@ -69,11 +76,11 @@ export class Freezer {
   }
 
   /** Freezes one member, or only asks it. Returns FROZEN, or the code of its refusal. */
-  async #freezeOne(node: NodeId, fields: WireFields): Promise<string> {
+  async #freezeOne(node: NodeId, request: FreezeRequest): Promise<string> {
     const { env, self, channel, layouts } = this.#parts;
     try {
-      if (node === self) this.respond(fields);
-      else await channel.send(node, FREEZE, fields, FREEZE_REQUEST);
+      if (node === self) this.respond(request);
+      else await call(channel, node, FREEZE, request, FREEZE_REQUEST);
       return FROZEN;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;

@@ -3,8 +3,7 @@
  * Otherwise nodes that share a `--join` list would each create their own.
  */
 
-import type { ClusterId } from "../../core/base/ids.ts";
-import { type NodeId, parseClusterId } from "../../core/base/ids.ts";
+import { type ClusterId, type NodeId, parseClusterId } from "../../core/base/ids.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import {
   JOIN_ADDRESSES_MAX,
@@ -14,31 +13,61 @@ import {
   JOIN_RETRY_MS,
   JOIN_TIMEOUT_MS,
   KNOWN_MEMBERS_MAX,
-  LAYOUT_BYTES_MAX,
 } from "../members/cluster-limits.ts";
-import { decodeEntry, encodeEntry, type MemberEntry } from "../members/member-entry.ts";
+import { type MemberEntry, memberEntry } from "../members/member-entry.ts";
 import { WRONG_CLUSTER_ADVICE } from "../members/peer-rejections.ts";
+import { controlMessage } from "../peers/control-message.ts";
 import { LogLimiter } from "../peers/log-limiter.ts";
+import { PeerError } from "../peers/peer-channel.ts";
+import { BadMessageError } from "../peers/wire-read.ts";
 import {
-  type MessageContext,
-  messageKind,
-  PeerError,
-  type WireFields,
-} from "../peers/peer-channel.ts";
-import {
-  BadMessageError,
-  readArray,
-  readBytesOrNull,
-  readInt,
-  readParsed,
-  readString,
-} from "../peers/wire-read.ts";
+  count,
+  list,
+  nullable,
+  parsed,
+  single,
+  text,
+  type WireField,
+  wireStruct,
+} from "../peers/wire-struct.ts";
 import { refusal } from "./acceptor.ts";
 import { WAITS_FOR_MORE, type Waiting } from "./admission.ts";
 import type { Uses } from "./consensus-parts.ts";
+import { layoutBytes } from "./layout-codec.ts";
 import { LACKS_KINDS, lacksKinds, type Newcomers } from "./newcomers.ts";
 
-export const JOIN = messageKind(18, "join", "nothing-stored");
+interface Welcome {
+  readonly clusterId: ClusterId;
+  readonly layout: Uint8Array | null;
+  /** The first is the responder's. */
+  readonly entries: readonly MemberEntry[];
+  /** The time until the cluster admits the node, if it will. */
+  readonly waitMs: number | null;
+  /** Why the node must wait. */
+  readonly reason: string | null;
+}
+
+export const JOIN = controlMessage({
+  id: 18,
+  name: "join",
+  onDiskFull: "nothing-stored",
+  request: single("member", memberEntry),
+  response: wireStruct<Welcome>({
+    clusterId: parsed(32, parseClusterId),
+    layout: nullable(layoutBytes),
+    entries: list(memberEntry, KNOWN_MEMBERS_MAX + 1),
+    waitMs: nullUnless("number", count),
+    reason: nullUnless("string", text(JOIN_REASON_CHARACTERS_MAX)),
+  }),
+});
+
+/** Older nodes omit the fields about the wait. They are only logged, so one of another type is ignored too. */
+function nullUnless<T>(type: "number" | "string", field: WireField<T>): WireField<T | null> {
+  return {
+    read: (fields, at, name) => (typeof fields[at] === type ? field.read(fields, at, name) : null),
+    write: nullable(field).write,
+  };
+}
 
 /** Refusals that need an operator. They are logged as errors and retried slowly. */
 const FINAL_REFUSALS = new Set([
@@ -184,8 +213,9 @@ export class Joining {
   async #ask(url: string): Promise<Outcome> {
     const { env, channel, own } = this.#parts;
     try {
-      const fields = [encodeEntry(own(true))];
-      await this.#welcome(await channel.sendTo(url, JOIN, fields, JOIN_TIMEOUT_MS));
+      const entry = own(true);
+      const response = await channel.sendTo(url, JOIN, JOIN.request.encode(entry), JOIN_TIMEOUT_MS);
+      await this.#welcome(JOIN.response.decode(response, entry));
       return "welcome";
     } catch (error) {
       // The cluster accepted this node, but the disk has no space for the layout yet.
@@ -204,11 +234,9 @@ export class Joining {
     }
   }
 
-  async #welcome(response: WireFields): Promise<void> {
+  async #welcome(response: Welcome): Promise<void> {
     const { env, members, clusterId, onClusterId, adoptLayout } = this.#parts;
-    const theirs = readParsed<ClusterId>(response, 0, "join.clusterId", 32, parseClusterId);
-    const document = readBytesOrNull(response, 1, "join.layout", LAYOUT_BYTES_MAX);
-    const entries = readArray(response, 2, "join.members", KNOWN_MEMBERS_MAX + 1).map(decodeEntry);
+    const { clusterId: theirs, layout: document, entries } = response;
     const mine = clusterId();
     if (mine !== undefined && mine !== theirs) {
       throw new PeerError("refused", "wrong_cluster", `This node belongs to cluster ${mine}`);
@@ -216,36 +244,26 @@ export class Joining {
     if (mine === undefined) onClusterId(theirs);
     const nowMs = env.clock.monotonicMs();
     for (const entry of entries) members.merge(entry, nowMs);
-    // The first entry is the responder's.
+
     const [responder] = entries;
     this.#logWait(response);
     if (document !== null && responder !== undefined) await adoptLayout(responder.id, document);
   }
 
-  /** Older nodes omit these fields. */
-  #logWait(response: WireFields): void {
+  #logWait({ waitMs, reason }: Welcome): void {
     const { logger } = this.#parts.env;
-    const reason =
-      typeof response[4] === "string"
-        ? readString(response, 4, "join.reason", JOIN_REASON_CHARACTERS_MAX)
-        : null;
-    if (typeof response[3] === "number") {
-      const inMs = readInt(response, 3, "join.waitMs", 0, Number.MAX_SAFE_INTEGER);
-      const fields = { inMs, reason: reason ?? WAITS_FOR_MORE };
+    if (waitMs !== null) {
+      const fields = { inMs: waitMs, reason: reason ?? WAITS_FOR_MORE };
       if (this.#logLimiter.allow("waits")) logger.info("waits-to-join", fields);
     } else if (reason !== null && this.#logLimiter.allow(reason)) {
       logger.warn("join-blocked", { reason });
     }
   }
 
-  /**
-   * Handles `join`: [entry] -> [cluster id, layout document or null, entries, ms until admission or null, reason
-   * for the wait or null]. Members also send it after a restart, to learn the current addresses. @throws PeerError
-   */
-  respond(fields: WireFields, context: MessageContext): WireFields {
+  /** Handles `join`. Members also send it after a restart, to learn the current addresses. @throws PeerError */
+  respond(entry: MemberEntry, from: NodeId): Welcome {
     const { env, layouts, members, own, clusterId, newcomers, waitOf } = this.#parts;
-    const entry = decodeEntry(fields[0]);
-    if (entry.id !== context.from) throw new BadMessageError("Cannot join for another node");
+    if (entry.id !== from) throw new BadMessageError("Cannot join for another node");
     // A node may appear in its own `--join` list under another name. A different nonce means another process with this
     // node's id, which members.merge detects below.
     const isItself = entry.id === own(false).id && entry.nonce === own(false).nonce;
@@ -272,6 +290,6 @@ export class Joining {
     const wait = isMember ? undefined : waitOf(entry.id);
     const reason = wait?.reason.slice(0, JOIN_REASON_CHARACTERS_MAX) ?? null;
     const layout = layouts.current()?.encoded ?? null;
-    return [id, layout, entries.map(encodeEntry), wait?.takenInMs ?? null, reason];
+    return { clusterId: id, layout, entries, waitMs: wait?.takenInMs ?? null, reason };
   }
 }

@@ -32,9 +32,10 @@ import type {
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import { hasKinds, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import type { Crypto } from "../../env/crypto.ts";
-import { LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
+import { KNOWN_MEMBERS_MAX, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
+import { memberEntry } from "../members/member-entry.ts";
+import { controlMessage } from "../peers/control-message.ts";
 import type { WireFields, WireValue } from "../peers/peer-channel.ts";
-import { messageKind } from "../peers/peer-channel.ts";
 import {
   asFields,
   BadMessageError,
@@ -46,10 +47,21 @@ import {
   readParsed,
   readString,
 } from "../peers/wire-read.ts";
+import { bytes, list, single, unusedNumber, wireStruct } from "../peers/wire-struct.ts";
 import { encodeChange, LIST_MAX, memberAt, readChange } from "./change-codec.ts";
 
+/** An encoded layout document in a peer message. */
+export const layoutBytes = bytes(LAYOUT_BYTES_MAX);
+
 /** Stores the layout, and then the settings of its new namespaces. */
-export const DECIDED = messageKind(23, "decided", "maybe-stored");
+export const DECIDED = controlMessage({
+  id: 23,
+  name: "decided",
+  onDiskFull: "maybe-stored",
+  request: wireStruct({ layout: layoutBytes, members: list(memberEntry, KNOWN_MEMBERS_MAX) }),
+  response: single("version", unusedNumber),
+});
+
 /** For a cluster that has never rebalanced. Released nodes know only this format. */
 const FORMAT = 1;
 /** Format 1 with the rebalance appended. */

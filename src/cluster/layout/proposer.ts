@@ -9,11 +9,10 @@ import { sleep } from "../../env/worker.ts";
 import {
   BALLOT_BACKOFF_MAX_MS,
   BALLOT_BACKOFF_MS,
-  LAYOUT_BYTES_MAX,
   VOTER_REQUEST,
 } from "../members/cluster-limits.ts";
-import { type PeerChannel, PeerError, type WireFields } from "../peers/peer-channel.ts";
-import { readBytesOrNull } from "../peers/wire-read.ts";
+import { type ControlMessage, call } from "../peers/control-message.ts";
+import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
 import {
   ACCEPT,
   type AcceptedValue,
@@ -21,13 +20,13 @@ import {
   type Ballot,
   compareBallots,
   decodeBallot,
-  encodeBallot,
   PREPARE,
 } from "./acceptor.ts";
 import { DECIDED, encodeLayout } from "./layout-codec.ts";
 import type { AdoptedLayout, LayoutStore } from "./layout-store.ts";
 
-type PaxosMessage = typeof PREPARE | typeof ACCEPT;
+/** Sends one phase's request to a voter. @throws PeerError; DiskFullError from this node's own vote */
+type AskVoter<T> = (voter: NodeId) => Promise<VoterResponse<T>>;
 
 export interface ProposerParts {
   readonly env: Env;
@@ -134,37 +133,41 @@ export class LayoutProposer {
   }
 
   async #attempt(current: AdoptedLayout, own: Uint8Array | null): Promise<Attempt> {
-    const { env, self } = this.#parts;
+    const { env, self, acceptor } = this.#parts;
     this.#round++;
     const ballot: Ballot = { round: this.#round, node: self, nonce: env.random.below(2 ** 32) };
     const { version, generation } = current.document;
-    const question = [version + 1, generation, current.hash, encodeBallot(ballot)];
-    const promises = await this.#majority(current, PREPARE, question);
+    const question = { version: version + 1, generation, parent: current.hash, ballot };
+    const promises = await this.#majority(current, (voter) =>
+      this.#call(voter, PREPARE, question, () => acceptor.prepare(question)),
+    );
     if (promises.status !== "responded") return promises;
     let best: AcceptedValue | null = null;
-    for (const fields of promises.responses) {
-      const accepted = readPromise(fields);
+    for (const accepted of promises.responses) {
       if (accepted === null) continue;
       if (best === null || compareBallots(accepted.ballot, best.ballot) > 0) best = accepted;
     }
     // An accepted value may be decided already. If so it has the highest ballot, and no other may be proposed.
     const value = best?.value ?? own;
     if (value === null) return { status: "nothing" };
-    const accepts = await this.#majority(current, ACCEPT, [...question, value]);
+    const proposal = { ...question, value };
+    const accepts = await this.#majority(current, (voter) =>
+      this.#call(voter, ACCEPT, proposal, () => acceptor.accept(proposal)),
+    );
     return accepts.status === "responded" ? { status: "decided", value } : accepts;
   }
 
   /** Asks all voters at once. Resolves as soon as the outcome is certain. */
-  #majority(current: AdoptedLayout, kind: PaxosMessage, fields: WireFields): Promise<Phase> {
+  #majority<T>(current: AdoptedLayout, askVoter: AskVoter<T>): Promise<Phase<T>> {
     const { voters } = current.document;
     const needed = Math.floor(voters.length / 2) + 1;
     return new Promise((resolve) => {
-      const responses: WireFields[] = [];
+      const responses: T[] = [];
       let silent = 0;
       let highest = 0;
       for (const voter of voters) {
-        void this.#ask(current, voter, kind, fields).then((response) => {
-          if (response.status === "responded") responses.push(response.fields);
+        void this.#ask(current, voter, askVoter).then((response) => {
+          if (response.status === "responded") responses.push(response.value);
           else silent++;
           if (response.status === "overtaken") resolve({ status: "overtaken" });
           if (response.status === "outbid") highest = Math.max(highest, response.round);
@@ -176,15 +179,14 @@ export class LayoutProposer {
     });
   }
 
-  async #ask(
+  async #ask<T>(
     current: AdoptedLayout,
     voter: NodeId,
-    kind: PaxosMessage,
-    fields: WireFields,
-  ): Promise<VoterResponse> {
+    askVoter: AskVoter<T>,
+  ): Promise<VoterResponse<T>> {
     const { layouts } = this.#parts;
     try {
-      const response = await this.#call(voter, kind, fields);
+      const response = await askVoter(voter);
       this.#full.delete(voter);
       return response;
     } catch (error) {
@@ -193,7 +195,7 @@ export class LayoutProposer {
       else this.#full.delete(voter);
       // Send the current layout to a voter that is behind, then retry once.
       const refused = error instanceof PeerError ? error : undefined;
-      if (refused?.code === "behind") return this.#askAfterCatchUp(current, voter, kind, fields);
+      if (refused?.code === "behind") return this.#askAfterCatchUp(current, voter, askVoter);
       return this.#readRefusal(error, () => {
         const detail = refused?.detail;
         return detail instanceof Uint8Array && layouts.adoptEncoded(detail);
@@ -201,22 +203,21 @@ export class LayoutProposer {
     }
   }
 
-  async #askAfterCatchUp(
+  async #askAfterCatchUp<T>(
     current: AdoptedLayout,
     voter: NodeId,
-    kind: PaxosMessage,
-    fields: WireFields,
-  ): Promise<VoterResponse> {
+    askVoter: AskVoter<T>,
+  ): Promise<VoterResponse<T>> {
     try {
       const { channel } = this.#parts;
-      await channel.send(voter, DECIDED, [current.encoded, []], VOTER_REQUEST);
-      return await this.#call(voter, kind, fields);
+      await call(channel, voter, DECIDED, { layout: current.encoded, members: [] }, VOTER_REQUEST);
+      return await askVoter(voter);
     } catch (error) {
       return this.#readRefusal(error, () => false);
     }
   }
 
-  #readRefusal(error: unknown, adoptDetail: () => boolean): VoterResponse {
+  #readRefusal(error: unknown, adoptDetail: () => boolean): VoterResponse<never> {
     const { env } = this.#parts;
     try {
       if (!(error instanceof PeerError)) throw error;
@@ -233,28 +234,25 @@ export class LayoutProposer {
   }
 
   /** This node's own vote needs no message, but follows the same rules and is equally durable. @throws PeerError */
-  async #call(voter: NodeId, kind: PaxosMessage, fields: WireFields): Promise<VoterResponse> {
-    const { self, acceptor, channel } = this.#parts;
-    if (voter === self) return { status: "responded", fields: acceptor[kind.name](fields) };
-    const response = await channel.send(voter, kind, fields, VOTER_REQUEST);
-    // Throws for an unreadable promise, so that it does not count.
-    if (kind === PREPARE) readPromise(response);
-    return { status: "responded", fields: response };
+  async #call<Request, T>(
+    voter: NodeId,
+    message: ControlMessage<Request, T>,
+    request: Request,
+    voteHere: () => T,
+  ): Promise<VoterResponse<T>> {
+    const { self, channel } = this.#parts;
+    const value =
+      voter === self ? voteHere() : await call(channel, voter, message, request, VOTER_REQUEST);
+    return { status: "responded", value };
   }
 }
 
-/** What the voter had accepted when it promised. @throws BadMessageError */
-function readPromise(fields: WireFields): AcceptedValue | null {
-  const value = readBytesOrNull(fields, 1, "prepare.value", LAYOUT_BYTES_MAX);
-  return value === null ? null : { ballot: decodeBallot(fields[0]), value: value.slice() };
-}
-
 /** A majority's responses in one phase of a ballot, or why there was no majority. */
-type Phase =
-  | { readonly status: "responded"; readonly responses: readonly WireFields[] }
+type Phase<T> =
+  | { readonly status: "responded"; readonly responses: readonly T[] }
   | Exclude<Attempt, { status: "decided" | "nothing" }>;
 
-type VoterResponse =
-  | { readonly status: "responded"; readonly fields: WireFields }
+type VoterResponse<T> =
+  | { readonly status: "responded"; readonly value: T }
   | { readonly status: "outbid"; readonly round: number }
   | { readonly status: "overtaken" | "silent" };

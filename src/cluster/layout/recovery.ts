@@ -6,18 +6,23 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
-import { LAYOUT_BYTES_MAX, VOTER_REQUEST } from "../members/cluster-limits.ts";
-import { decodeEntry, encodeEntry } from "../members/member-entry.ts";
-import { messageKind, PeerError, type WireFields } from "../peers/peer-channel.ts";
-import { readBoolean, readBytesOrNull, readInt } from "../peers/wire-read.ts";
+import { VOTER_REQUEST } from "../members/cluster-limits.ts";
+import { type MemberEntry, memberEntry } from "../members/member-entry.ts";
+import { call, controlMessage } from "../peers/control-message.ts";
+import { PeerError } from "../peers/peer-channel.ts";
+import {
+  boolean,
+  count,
+  int,
+  nullable,
+  optional,
+  ordinal,
+  wireStruct,
+} from "../peers/wire-struct.ts";
 import { refusal } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
+import { layoutBytes } from "./layout-codec.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
-
-export const LAYOUT = messageKind(19, "layout", "nothing-stored");
-/** The second field of a `layout` message. */
-const FETCH = 0;
-const RECOVER = 1;
 
 export interface RecoveryParts
   extends Uses<
@@ -37,7 +42,32 @@ interface WitnessReport {
    * that the peer knows of no newcomers: it is not frozen and has had no layout notice.
    */
   readonly vows: boolean;
+  /** The peer's entry for a recovering requester; null if it has none. */
+  readonly former?: MemberEntry | null | undefined;
 }
+
+interface LayoutRequest {
+  readonly generation: number;
+  readonly version: number;
+  readonly purpose: "fetch" | "recover";
+}
+
+export const LAYOUT = controlMessage({
+  id: 19,
+  name: "layout",
+  onDiskFull: "nothing-stored",
+  request: wireStruct<LayoutRequest>({
+    generation: int(0, 0xffff_ffff),
+    version: count,
+    purpose: ordinal(["fetch", "recover"]),
+  }),
+  response: wireStruct<WitnessReport>({
+    document: nullable(layoutBytes),
+    accepted: count,
+    vows: boolean,
+    former: optional(nullable(memberEntry)),
+  }),
+});
 
 export class Recovery {
   readonly #parts: RecoveryParts;
@@ -50,33 +80,30 @@ export class Recovery {
   }
 
   /**
-   * Handles `layout`: [generation, version, purpose] -> [newer document or null, accepted but undecided version, vow
-   * not to freeze under the requester's version, this node's entry for the requester].
+   * Handles `layout`.
    *
    * A recovering node needs witnesses that have forgotten nothing. But a newer document is decided no matter who sends
    * it, so a recovering node also serves fetches. Otherwise it would deadlock with a freshly restored cluster.
    * @throws PeerError
    */
-  respond(fields: WireFields, from: NodeId): WireFields {
+  respond({ generation, version, purpose }: LayoutRequest, from: NodeId): WitnessReport {
     const { layouts, members, acceptor } = this.#parts;
-    const generation = readInt(fields, 0, "layout.generation", 0, 0xffff_ffff);
-    const version = readInt(fields, 1, "layout.version", 0, Number.MAX_SAFE_INTEGER);
-    const purpose = readInt(fields, 2, "layout.purpose", FETCH, RECOVER);
-    const current = purpose === FETCH ? layouts.known() : layouts.current();
+
+    const current = purpose === "fetch" ? layouts.known() : layouts.current();
     if (current === undefined) throw refusal("not_ready", "This node has no layout yet");
     const { document } = current;
     const theirsIsOlder =
       document.generation > generation ||
       (document.generation === generation && document.version > version);
-    if (theirsIsOlder) return [current.encoded, 0, false];
+    if (theirsIsOlder) return { document: current.encoded, accepted: 0, vows: false };
     if (layouts.isBehind(generation, version)) throw refusal("behind", `Has ${document.version}`);
-    if (purpose === RECOVER && layouts.abstainsThrough > document.version) {
+    if (purpose === "recover" && layouts.abstainsThrough > document.version) {
       throw refusal("abstains", "This node has forgotten promises itself");
     }
-    if (purpose === FETCH) return [null, acceptor.acceptedVersion(), false];
-    const asker = members.get(from)?.entry;
-    const known = asker === undefined ? null : encodeEntry(asker);
-    return [null, acceptor.acceptedVersion(), this.#vows(current, from), known];
+    const accepted = acceptor.acceptedVersion();
+    if (purpose === "fetch") return { document: null, accepted, vows: false };
+    const former = members.get(from)?.entry ?? null;
+    return { document: null, accepted, vows: this.#vows(current, from), former };
   }
 
   /**
@@ -99,7 +126,7 @@ export class Recovery {
 
   /** Asks one peer for a newer document, and adopts it. @throws PeerError */
   async fetchFrom(node: NodeId): Promise<void> {
-    const { document } = await this.#ask(node, FETCH);
+    const { document } = await this.#ask(node, "fetch");
     if (document !== null) await this.#parts.adoptLayout(node, document);
   }
 
@@ -175,7 +202,7 @@ export class Recovery {
   async #askWitness(node: NodeId): Promise<WitnessReport | null> {
     const { env, layouts, takeSettings } = this.#parts;
     try {
-      const report = await this.#ask(node, RECOVER);
+      const report = await this.#ask(node, "recover");
       if (report.document !== null) {
         layouts.adoptEncoded(report.document);
         return null;
@@ -188,19 +215,14 @@ export class Recovery {
     return null;
   }
 
-  async #ask(node: NodeId, purpose: number): Promise<WitnessReport> {
+  async #ask(node: NodeId, purpose: LayoutRequest["purpose"]): Promise<WitnessReport> {
     const { env, channel, layouts, members } = this.#parts;
-    const question = [layouts.generation, layouts.version, purpose];
-    const response = await channel.send(node, LAYOUT, question, VOTER_REQUEST);
+    const question = { generation: layouts.generation, version: layouts.version, purpose };
+    const report = await call(channel, node, LAYOUT, question, VOTER_REQUEST);
     // After a restore, the peer may remember a higher incarnation of this node than the backup has. This node must
     // exceed it before it serves, or it would mistake the remembered entry for a process that superseded it.
-    const former = response[3] ?? null;
-    if (former !== null) members.merge(decodeEntry(former), env.clock.monotonicMs());
-    return {
-      document: readBytesOrNull(response, 0, "layout.document", LAYOUT_BYTES_MAX),
-      accepted: readInt(response, 1, "layout.accepted", 0, Number.MAX_SAFE_INTEGER),
-      vows: readBoolean(response, 2, "layout.vows"),
-    };
+    if (report.former) members.merge(report.former, env.clock.monotonicMs());
+    return report;
   }
 }
 

@@ -7,9 +7,9 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/worker.ts";
 import { PeerError, type WireFields } from "../peers/peer-channel.ts";
-import { readBoolean } from "../peers/wire-read.ts";
+import { PROBE } from "../peers/probe-message.ts";
 import { PROBE_TIMEOUT_MS } from "./cluster-limits.ts";
-import { type Liveliness, readLiveliness } from "./member-entry.ts";
+import type { Liveliness } from "./member-entry.ts";
 
 /** The peer waits PROBE_TIMEOUT_MS for the other process. The rest is for the network. */
 const CHECK_TIMEOUT_MS = 2 * PROBE_TIMEOUT_MS;
@@ -52,15 +52,16 @@ export class FirstContact {
     const { onTwin, onFormer, onAccepted, onWrongCluster } = this.#parts;
     this.#asking.set(peer, (this.#asking.get(peer) ?? 0) + 1);
     try {
-      const isReached = (fields: WireFields): boolean => readBoolean(fields, 3, "probe.reached");
-      let response = await probe([self], CHECK_TIMEOUT_MS);
+      const question = PROBE.request.encode(self);
+      const first = await probe(question, CHECK_TIMEOUT_MS);
       onAccepted();
-      if (!isReached(response) && readLiveliness(response, 0).incarnation > 0 && isRestored()) {
+      let response = PROBE.response.decode(first, self);
+      if (!response.isReached && response.incarnation > 0 && isRestored()) {
         await sleep(clock, SECOND_PROBE_MS);
-        response = await probe([self], CHECK_TIMEOUT_MS);
+        response = PROBE.response.decode(await probe(question, CHECK_TIMEOUT_MS), self);
       }
-      const known = readLiveliness(response, 0);
-      if (isReached(response)) onTwin(known, peer);
+      const { isReached, ...known } = response;
+      if (isReached) onTwin(known, peer);
       else onFormer(known);
     } catch (error) {
       // A peer that is starting, or is in no cluster, refuses. It knows no other process.

@@ -1,13 +1,21 @@
 /** Push-pull exchange of the member list, the layout version, and digests of the settings and access tokens. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
+import { call, controlMessage } from "../peers/control-message.ts";
+import type { PeerChannel } from "../peers/peer-channel.ts";
+import { LIVELINESS } from "../peers/probe-message.ts";
 import {
-  messageKind,
-  type PeerChannel,
-  type WireFields,
-  type WireValue,
-} from "../peers/peer-channel.ts";
-import { asFields, readArray, readBytes, readInt } from "../peers/wire-read.ts";
+  appended,
+  bytes,
+  count,
+  int,
+  list,
+  nodeId,
+  nullable,
+  struct,
+  unusedNumber,
+  wireStruct,
+} from "../peers/wire-struct.ts";
 import type { ClockMonitor } from "./clock-monitor.ts";
 import {
   ACCESS_DIGEST_BYTES,
@@ -21,18 +29,13 @@ import {
 } from "./cluster-limits.ts";
 import {
   compareLiveliness,
-  decodeEntry,
-  encodeEntry,
   type Liveliness,
   type MemberEntry,
-  readLiveliness,
-  readNodeId,
+  memberEntry,
 } from "./member-entry.ts";
 import type { Member, MemberList } from "./member-list.ts";
 import type { Reachability } from "./reachability.ts";
 import type { Suspicion } from "./suspicion.ts";
-
-export const GOSSIP = messageKind(16, "gossip", "nothing-stored");
 
 /** How current a node's state is. Part of every gossip message. */
 export interface Freshness {
@@ -43,7 +46,54 @@ export interface Freshness {
   readonly accessDigest: Uint8Array | null;
 }
 
-const WALL_MS_MAX = Number.MAX_SAFE_INTEGER;
+interface Heartbeat extends Liveliness {
+  readonly id: NodeId;
+}
+
+/** What requests and responses share. */
+interface News extends Freshness {
+  readonly entries: readonly MemberEntry[];
+  readonly suspects: readonly Heartbeat[];
+  readonly wallMs: number;
+}
+
+interface GossipRequest extends News {
+  /** The heartbeats of all known members. Null asks only for recent entries. */
+  readonly digest: readonly Heartbeat[] | null;
+}
+
+interface GossipResponse extends News {
+  /** The members whose heartbeats in the digest are newer than the responder's. */
+  readonly wanted: readonly NodeId[];
+}
+
+const heartbeat = struct<Heartbeat>({ id: nodeId, ...LIVELINESS }, 4);
+const accessDigest = appended<Uint8Array | null>(bytes(ACCESS_DIGEST_BYTES), null);
+const COMMON = {
+  generation: int(0, 0xffff_ffff),
+  version: count,
+  settingsDigest: bytes(SETTINGS_DIGEST_BYTES),
+  entries: list(memberEntry, KNOWN_MEMBERS_MAX + 1),
+  suspects: list(heartbeat, KNOWN_MEMBERS_MAX),
+};
+
+export const GOSSIP = controlMessage({
+  id: 16,
+  name: "gossip",
+  onDiskFull: "nothing-stored",
+  request: wireStruct<GossipRequest>({
+    ...COMMON,
+    digest: appended(nullable(list(heartbeat, KNOWN_MEMBERS_MAX + 1)), null),
+    wallMs: unusedNumber,
+    accessDigest,
+  }),
+  response: wireStruct<GossipResponse>({
+    ...COMMON,
+    wanted: list(nodeId, KNOWN_MEMBERS_MAX),
+    wallMs: count,
+    accessDigest,
+  }),
+});
 
 export interface GossipParts {
   readonly env: Env;
@@ -90,16 +140,17 @@ export class Gossip {
     return intervalMs;
   }
 
-  /** Handles `gossip`: merges the push and returns the pull. @throws BadMessageError */
-  respond(fields: WireFields, from: NodeId): WireFields {
-    const { freshness, own, members } = this.#parts;
-    const pushed = this.#merge(fields, from, false);
-    if (fields[5] === null || fields[5] === undefined) {
+  /** Handles `gossip`: merges the push and returns the pull. */
+  respond(request: GossipRequest, from: NodeId): GossipResponse {
+    const { own, members } = this.#parts;
+    this.#merge(request, from, false);
+    if (request.digest === null) {
       // Do not echo the entries that just arrived.
-      const news = members.recent(GOSSIP_RECENT_ENTRIES).filter((e) => !pushed.has(e));
-      return this.#message(freshness(), [own(false), ...news], []);
+      const pushed = new Set(request.entries);
+      const recent = members.recent(GOSSIP_RECENT_ENTRIES).filter((e) => !pushed.has(e));
+      return { ...this.#news([own(false), ...recent]), wanted: [] };
     }
-    const digest = this.#readDigest(fields);
+    const digest = new Map(request.digest.map((theirs) => [theirs.id, theirs]));
     const newer: MemberEntry[] = [own(false)];
     const wanted: NodeId[] = [];
     for (const member of members.others()) {
@@ -113,35 +164,32 @@ export class Gossip {
       const known = members.get(id);
       if (known === undefined || compareLiveliness(theirs, known.entry) > 0) wanted.push(id);
     }
-    return this.#message(freshness(), newer, wanted);
+    return { ...this.#news(newer), wanted };
   }
 
   /** Fetches one member's freshness, outside the rounds. @throws PeerError */
   async ask(node: NodeId): Promise<Freshness> {
-    const { own, freshness } = this.#parts;
-    const response = await this.#sendAndSample(
-      node,
-      this.#message(freshness(), [own(false)], null),
-    );
+    const request = { ...this.#news([this.#parts.own(false)]), digest: null };
+    const response = await this.#sendAndSample(node, request);
     this.#merge(response, node, true);
-    return readFreshness(response);
+    return freshnessOf(response);
   }
 
   /** Announces a shutdown, so that peers need not detect it by timeout. */
   async farewell(entry: MemberEntry, to?: readonly Member[]): Promise<void> {
-    const message = this.#message(this.#parts.freshness(), [entry], null);
+    const message = { ...this.#news([entry]), digest: null };
     const sends = (to ?? this.#targets()).map((target) => this.#send(target.entry.id, message));
     await Promise.allSettled(sends);
   }
 
   async #exchange(target: Member, full: boolean): Promise<void> {
-    const { env, own, members, freshness, suspicion, reachability } = this.#parts;
+    const { env, own, members, suspicion, reachability } = this.#parts;
     const to = target.entry.id;
     const round = this.#rounds;
     this.#calling.add(to);
     try {
       const entries = full ? [own(false)] : [own(false), ...members.recent(GOSSIP_RECENT_ENTRIES)];
-      const message = this.#message(freshness(), entries, full ? this.#digest() : null);
+      const message = { ...this.#news(entries), digest: full ? this.#digest() : null };
       const response = await this.#sendAndSample(to, message);
       reachability.note(to, true);
       this.#merge(response, to, true);
@@ -158,79 +206,42 @@ export class Gossip {
     }
   }
 
-  async #sendWanted(to: NodeId, response: WireFields): Promise<void> {
-    const { members, freshness } = this.#parts;
-    const wanted = readArray(response, 5, "gossip.wanted", KNOWN_MEMBERS_MAX);
-    const entries: MemberEntry[] = [];
-    for (let i = 0; i < wanted.length; i++) {
-      const member = members.get(readNodeId(wanted, i, "gossip.wanted"));
-      if (member !== undefined) entries.push(member.entry);
-    }
-    if (entries.length > 0) await this.#send(to, this.#message(freshness(), entries, null));
+  async #sendWanted(to: NodeId, { wanted }: GossipResponse): Promise<void> {
+    const entries = wanted.flatMap((id) => this.#parts.members.get(id)?.entry ?? []);
+    if (entries.length > 0) await this.#send(to, { ...this.#news(entries), digest: null });
   }
 
   /** Each response carries the peer's wall clock. */
-  async #sendAndSample(to: NodeId, message: WireFields): Promise<WireFields> {
+  async #sendAndSample(to: NodeId, message: GossipRequest): Promise<GossipResponse> {
     const { env, clocks } = this.#parts;
     const sentMs = env.clock.monotonicMs();
     const response = await this.#send(to, message);
-    clocks.observe(to, readInt(response, 6, "gossip.wallMs", 0, WALL_MS_MAX), sentMs);
+    clocks.observe(to, response.wallMs, sentMs);
     return response;
   }
 
-  #send(to: NodeId, message: WireFields): Promise<WireFields> {
+  #send(to: NodeId, message: GossipRequest): Promise<GossipResponse> {
     const options = { timeoutMs: GOSSIP_TIMEOUT_MS, lane: "batch" } as const;
-    return this.#parts.channel.send(to, GOSSIP, message, options);
+    return call(this.#parts.channel, to, GOSSIP, message, options);
   }
 
-  #message(fresh: Freshness, entries: readonly MemberEntry[], last: WireValue): WireFields {
-    return [
-      fresh.generation,
-      fresh.version,
-      fresh.settingsDigest,
-      entries.map(encodeEntry),
-      this.#parts.suspicion.accusations(),
-      last,
-      Math.max(0, Math.floor(this.#parts.env.clock.wallMs())),
-      // Released nodes ignore this and any later field.
-      fresh.accessDigest,
-    ];
+  #news(entries: readonly MemberEntry[]): News {
+    const { env, freshness, suspicion } = this.#parts;
+    const wallMs = Math.max(0, Math.floor(env.clock.wallMs()));
+    return { ...freshness(), entries, suspects: suspicion.accusations(), wallMs };
   }
 
-  /** Merges the first five fields, which requests and responses share. Returns the received entries. */
-  #merge(fields: WireFields, from: NodeId, asked: boolean): Set<MemberEntry> {
+  #merge(news: News, from: NodeId, asked: boolean): void {
     const { env, members, suspicion, onFreshness } = this.#parts;
-    const theirs = readFreshness(fields);
-    // Decode everything first, so that a bad message changes nothing.
-    const entries = readArray(fields, 3, "gossip.entries", KNOWN_MEMBERS_MAX + 1).map(decodeEntry);
-    const accusations = readArray(fields, 4, "gossip.suspects", KNOWN_MEMBERS_MAX).map((item) => {
-      const accusation = asFields(item, "gossip.suspect", 4);
-      return { id: readNodeId(accusation, 0, "suspect.id"), at: readLiveliness(accusation, 1) };
-    });
     const nowMs = env.clock.monotonicMs();
-    for (const entry of entries) members.merge(entry, nowMs);
-    for (const accusation of accusations)
-      suspicion.onAccusation(accusation.id, accusation.at, nowMs);
-    onFreshness(from, theirs, asked);
-    return new Set(entries);
+    for (const entry of news.entries) members.merge(entry, nowMs);
+    for (const suspect of news.suspects) suspicion.onAccusation(suspect.id, suspect, nowMs);
+    onFreshness(from, freshnessOf(news), asked);
   }
 
-  #digest(): WireFields {
-    const own = this.#parts.own(false);
-    const digest: WireFields[] = [[own.id, own.incarnation, own.nonce, own.counter]];
-    for (const { entry } of this.#parts.members.others()) {
-      digest.push([entry.id, entry.incarnation, entry.nonce, entry.counter]);
-    }
-    return digest;
-  }
-
-  #readDigest(fields: WireFields): Map<NodeId, Liveliness> {
-    const digest = new Map<NodeId, Liveliness>();
-    for (const item of readArray(fields, 5, "gossip.digest", KNOWN_MEMBERS_MAX + 1)) {
-      const triple = asFields(item, "gossip.digest", 4);
-      digest.set(readNodeId(triple, 0, "digest.id"), readLiveliness(triple, 1));
-    }
-    return digest;
+  #digest(): readonly Heartbeat[] {
+    const { own, members } = this.#parts;
+    return [own(false), ...Array.from(members.others(), ({ entry }) => entry)];
   }
 
   /** Three random members, one from another region if possible, and occasionally one that is believed down. */
@@ -261,13 +272,6 @@ export class Gossip {
   }
 }
 
-/** @throws BadMessageError */
-function readFreshness(fields: WireFields): Freshness {
-  return {
-    generation: readInt(fields, 0, "gossip.generation", 0, 0xffff_ffff),
-    version: readInt(fields, 1, "gossip.version", 0, Number.MAX_SAFE_INTEGER),
-    settingsDigest: readBytes(fields, 2, "gossip.settings", SETTINGS_DIGEST_BYTES).slice(),
-    accessDigest:
-      fields.length > 7 ? readBytes(fields, 7, "gossip.access", ACCESS_DIGEST_BYTES).slice() : null,
-  };
+function freshnessOf({ generation, version, settingsDigest, accessDigest }: News): Freshness {
+  return { generation, version, settingsDigest, accessDigest };
 }

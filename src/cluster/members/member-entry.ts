@@ -9,6 +9,7 @@ import {
 } from "../../core/base/ids.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import type { WireFields, WireValue } from "../peers/peer-channel.ts";
+import { NONCE_MAX } from "../peers/probe-message.ts";
 import {
   asFields,
   badField,
@@ -17,6 +18,7 @@ import {
   readParsed,
   readString,
 } from "../peers/wire-read.ts";
+import { coded } from "../peers/wire-struct.ts";
 import { ADDRESS_CHARACTERS_MAX } from "./cluster-limits.ts";
 
 /**
@@ -98,7 +100,7 @@ const JOINS_ON_ORDER = 16;
 const KNOWS_KINDS = 32;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
-export const NONCE_MAX = 0xffff_ffff;
+
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 
 export function encodeEntry(entry: MemberEntry): WireFields {
@@ -163,6 +165,8 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
   };
 }
 
+export const memberEntry = coded(encodeEntry, decodeEntry);
+
 /** @throws BadMessageError */
 export function decodeEntry(value: WireValue | undefined): MemberEntry {
   const fields = asFields(value, "member", ENTRY_FIELDS_MAX);
@@ -198,7 +202,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
 }
 
 /** Reads three fields, starting at `at`. @throws BadMessageError */
-export function readLiveliness(fields: WireFields, at: number): Liveliness {
+function readLiveliness(fields: WireFields, at: number): Liveliness {
   return {
     incarnation: readInt(fields, at, "incarnation", 0, COUNT_MAX),
     nonce: readInt(fields, at + 1, "nonce", 0, NONCE_MAX),

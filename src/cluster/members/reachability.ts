@@ -5,8 +5,9 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
-import { type PeerChannel, PeerError, PROBE } from "../peers/peer-channel.ts";
-import { readBoolean } from "../peers/wire-read.ts";
+import { call } from "../peers/control-message.ts";
+import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
+import { PROBE } from "../peers/probe-message.ts";
 import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_PROBES } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
 import type { MemberList } from "./member-list.ts";
@@ -113,7 +114,7 @@ export class Reachability {
   /** Returns the failure, or null if the node has responded. */
   async #probe(node: NodeId): Promise<string | null> {
     try {
-      await this.#parts.channel.send(node, PROBE, [node], REQUEST);
+      await this.#parts.channel.send(node, PROBE, PROBE.request.encode(node), REQUEST);
       return null;
     } catch (error) {
       // A node that has no cluster yet refuses, which is a response too.
@@ -133,11 +134,11 @@ export class Reachability {
       helpers.push(...others.splice(env.random.below(others.length), 1));
     }
     const reports = await Promise.allSettled(
-      helpers.map(async (helper) =>
-        readBoolean(await channel.send(helper, PROBE, [node], REQUEST), 3, "probe.reached"),
-      ),
+      helpers.map((helper) => call(channel, helper, PROBE, node, REQUEST)),
     );
-    const reached = reports.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
+    const reached = reports.flatMap((one) =>
+      one.status === "fulfilled" ? [one.value.isReached] : [],
+    );
     return reached.includes(true) || (helpers.length > 0 && reached.length === 0);
   }
 }

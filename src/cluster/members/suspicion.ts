@@ -11,17 +11,11 @@ import {
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
 import type { Env } from "../../env/env.ts";
-import type { PeerChannel, WireFields } from "../peers/peer-channel.ts";
-import { PROBE } from "../peers/peer-channel.ts";
-import { readBoolean } from "../peers/wire-read.ts";
+import { call } from "../peers/control-message.ts";
+import type { PeerChannel } from "../peers/peer-channel.ts";
+import { PROBE } from "../peers/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
-import {
-  compareLiveliness,
-  type Liveliness,
-  type MemberEntry,
-  readLiveliness,
-  readNodeId,
-} from "./member-entry.ts";
+import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
 import type { Member, MemberList } from "./member-list.ts";
 
 export interface SuspicionParts {
@@ -84,13 +78,11 @@ export class Suspicion {
     this.#health.recover();
   }
 
-  /** The suspicions this node holds, for gossip: [id, incarnation, nonce, counter]. */
-  accusations(): WireFields {
-    const accused: WireFields[] = [];
+  /** The members that this node suspects, for gossip. */
+  accusations(): readonly MemberEntry[] {
+    const accused: MemberEntry[] = [];
     for (const { state, entry } of this.#parts.members.others()) {
-      if (state === "suspect") {
-        accused.push([entry.id, entry.incarnation, entry.nonce, entry.counter]);
-      }
+      if (state === "suspect") accused.push(entry);
     }
     return accused;
   }
@@ -106,14 +98,13 @@ export class Suspicion {
     this.#suspect(member, nowMs);
   }
 
-  /** Handles `probe`: returns the target's newest heartbeat and whether it is reachable now. @throws BadMessageError */
-  async respond(fields: WireFields): Promise<WireFields> {
-    const target = readNodeId(fields, 0, "probe.target");
+  /** Handles `probe`: returns the target's newest heartbeat and whether it is reachable now. */
+  async respond(target: NodeId): Promise<Liveliness & { readonly isReached: boolean }> {
     const { self, own, members } = this.#parts;
-    if (target === self) return livelinessFields(own(), true);
-    const reached = await this.#ping(target);
+    if (target === self) return { ...own(), isReached: true };
+    const isReached = await this.#ping(target);
     const known = members.get(target);
-    return livelinessFields(known?.entry ?? { incarnation: 0, nonce: 0, counter: 0 }, reached);
+    return { ...(known?.entry ?? { incarnation: 0, nonce: 0, counter: 0 }), isReached };
   }
 
   async #probe(member: Member): Promise<void> {
@@ -164,9 +155,9 @@ export class Suspicion {
   async #ask(helper: NodeId, accused: MemberEntry): Promise<WitnessReport> {
     try {
       const options = { timeoutMs: 2 * PROBE_TIMEOUT_MS, lane: "direct" } as const;
-      const response = await this.#parts.channel.send(helper, PROBE, [accused.id], options);
-      const higher = compareLiveliness(readLiveliness(response, 0), accused) > 0;
-      return readBoolean(response, 3, "probe.reached") || higher ? "alive" : "not-reached";
+      const response = await call(this.#parts.channel, helper, PROBE, accused.id, options);
+      const higher = compareLiveliness(response, accused) > 0;
+      return response.isReached || higher ? "alive" : "not-reached";
     } catch (error) {
       this.#parts.env.logger.debug("probe-failed", { node: helper, error: String(error) });
       return "silent";
@@ -176,7 +167,7 @@ export class Suspicion {
   async #ping(node: NodeId): Promise<boolean> {
     try {
       const options = { timeoutMs: PROBE_TIMEOUT_MS, lane: "direct" } as const;
-      await this.#parts.channel.send(node, PROBE, [node], options);
+      await this.#parts.channel.send(node, PROBE, PROBE.request.encode(node), options);
       return true;
     } catch (error) {
       this.#parts.env.logger.debug("ping-failed", { node, error: String(error) });
@@ -201,8 +192,4 @@ export class Suspicion {
     member.state = "down";
     this.#parts.env.logger.warn("member-down", { node: member.entry.id });
   }
-}
-
-function livelinessFields(of: Liveliness, reached: boolean): WireFields {
-  return [of.incarnation, of.nonce, of.counter, reached];
 }

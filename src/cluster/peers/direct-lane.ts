@@ -6,7 +6,7 @@ import {
 } from "../../core/base/limits.ts";
 import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
 import type { AloneLaneOptions } from "./alone-lane.ts";
-import { PeerError, PROBE, type WireFields, type WireValue } from "./peer-channel.ts";
+import { PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
 import { encodeRequest, estimateWireBytes, PEER_MESSAGE_BYTES_MAX } from "./peer-codec.ts";
 import {
   asPeerError,
@@ -16,6 +16,7 @@ import {
   settleWith,
   tooLarge,
 } from "./peer-message.ts";
+import { PROBE } from "./probe-message.ts";
 
 /** More messages or requests in flight are refused. The requests of both lanes fit the receiver's replay window. */
 export interface DirectLimits {

@@ -1,11 +1,12 @@
 /**
- * The typed way to send and handle peer messages. Each kind of message is declared with `messageKind` in the module
- * that encodes and decodes its fields. peer-client.ts and peer-server.ts make the envelope (authentication, cluster id,
+ * The channel that carries the fields of peer messages. control-message.ts and replication/messages/declaration.ts
+ * declare what the fields mean. peer-client.ts and peer-server.ts make the envelope (authentication, cluster id,
  * batching, msgpack). docs/internals/protocol.md holds the grammar.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { DiskFullError } from "../../env/disk.ts";
 
+/** What the transport knows of a message. */
 export interface MessageKind<Name extends string = string> {
   /** Goes over the wire: never reuse or renumber one. */
   readonly id: number;
@@ -13,17 +14,6 @@ export interface MessageKind<Name extends string = string> {
   /** Whether part of the message may have been stored when its handler throws DiskFullError. */
   readonly onDiskFull: "nothing-stored" | "maybe-stored";
 }
-
-export function messageKind<const Name extends string>(
-  id: number,
-  name: Name,
-  onDiskFull: MessageKind["onDiskFull"],
-): MessageKind<Name> {
-  return { id, name, onDiskFull };
-}
-
-/** Declared here because the lanes send probes themselves. members/suspicion.ts handles it. */
-export const PROBE = messageKind(17, "probe", "nothing-stored");
 
 /** What @msgpack/msgpack can carry. Decoded bytes are views of the request: copy them to keep them. */
 export type WireValue =
@@ -123,7 +113,8 @@ export type MessageHandler = (
   context: MessageContext,
 ) => Promise<WireFields> | WireFields;
 
-export type MessageHandlers = readonly (readonly [MessageKind, MessageHandler])[];
+export type ServedMessage = readonly [MessageKind, MessageHandler];
+export type MessageHandlers = readonly ServedMessage[];
 
 /** `disk_full` guarantees that nothing was stored, so the sender may try another node. `internal` does not. */
 export function refusalWhenFull({ onDiskFull }: MessageKind, error: DiskFullError): PeerError {

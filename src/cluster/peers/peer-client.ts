@@ -7,16 +7,11 @@ import { BULK_LIMITS, DirectLane, type DirectLimits } from "./direct-lane.ts";
 import type { Keyring } from "./keyring.ts";
 import { LoadShedder } from "./load-shedder.ts";
 import { PeerCaller } from "./peer-caller.ts";
-import {
-  type MessageKind,
-  type PeerChannel,
-  PROBE,
-  type SendOptions,
-  type WireFields,
-} from "./peer-channel.ts";
+import type { MessageKind, PeerChannel, SendOptions, WireFields } from "./peer-channel.ts";
 import { PeerLane } from "./peer-lane.ts";
 import type { CallerIdentity } from "./peer-sessions.ts";
 import { newPeerStats, type PeerStats, peerMetrics } from "./peer-stats.ts";
+import { PROBE } from "./probe-message.ts";
 
 /** Sessions with addresses whose node id is not known yet. The oldest is evicted. */
 const ADDRESSES_MAX = 64;

@@ -14,12 +14,17 @@ import type { Uses } from "../layout/consensus-parts.ts";
 import { encodeLayout } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { Newcomers } from "../layout/newcomers.ts";
-import { DECISION_TIMEOUT_MS, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
-import { type MessageContext, PeerError, type WireFields } from "../peers/peer-channel.ts";
-import { readBytesOrNull, readInt, readString } from "../peers/wire-read.ts";
+import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
+import { type MessageContext, PeerError } from "../peers/peer-channel.ts";
 import type { OrderOutcome, OrderRefusal } from "./control.ts";
 import type { LayoutNotice } from "./layout-notice.ts";
-import { decodeProposal, encodeProposal, type RebalanceProposal, RING } from "./proposal.ts";
+import {
+  REASON_CHARACTERS_MAX,
+  type RebalanceProposal,
+  RING,
+  VERDICT,
+  type Verdict,
+} from "./proposal.ts";
 
 export interface RebalanceDecisionsParts
   extends Uses<
@@ -29,8 +34,6 @@ export interface RebalanceDecisionsParts
   readonly notice: LayoutNotice;
 }
 
-const STATUSES = ["ordered", "unchanged", "invalid", "moved-on", "unavailable"] as const;
-const REASON_CHARACTERS_MAX = 4_000;
 const SHARDS_NAMED_MAX = 100;
 /** Enough of a SHA-256 to tell two plans apart. */
 const PLAN_ID_BYTES = 8;
@@ -56,14 +59,13 @@ export class RebalanceDecisions {
     return askVoters({ clock: env.clock, members, self, current, deadlineMs, ask }, unavailable);
   }
 
-  /** Handles a `ring` proposal: -> [status, reason, layout document]. @throws PeerError */
-  async respond(fields: WireFields, context: MessageContext): Promise<WireFields> {
-    const proposal = decodeProposal(fields);
+  /** Handles a `ring` proposal. @throws PeerError */
+  async respond(proposal: RebalanceProposal, context: MessageContext): Promise<Verdict> {
     const { env, layouts } = this.#parts;
     const timeoutMs = Math.min(context.timeoutMs, DECISION_TIMEOUT_MS);
     const outcome = await this.#decide(proposal, env.clock.monotonicMs() + timeoutMs);
     const reason = "reason" in outcome ? outcome.reason.slice(0, REASON_CHARACTERS_MAX) : "";
-    return [STATUSES.indexOf(outcome.status), reason, layouts.current()?.encoded ?? null];
+    return { status: outcome.status, reason, layout: layouts.current()?.encoded ?? null };
   }
 
   /**
@@ -130,13 +132,11 @@ export class RebalanceDecisions {
     const { channel, layouts, adoptLayout } = this.#parts;
     try {
       const options = { timeoutMs, lane: "direct" } as const;
-      const response = await channel.send(voter, RING, encodeProposal(proposal), options);
-      const status = STATUSES[readInt(response, 0, "ring.status", 0, STATUSES.length - 1)];
-      const reason = readString(response, 1, "ring.reason", REASON_CHARACTERS_MAX);
-      const document = readBytesOrNull(response, 2, "ring.layout", LAYOUT_BYTES_MAX);
-      if (document !== null) await adoptLayout(voter, document);
+      const response = await channel.send(voter, RING, RING.request.encode(proposal), options);
+      const { status, reason, layout } = VERDICT.decode(response);
+      if (layout !== null) await adoptLayout(voter, layout);
       if (status === "ordered") return { status, layoutVersion: layouts.version };
-      return { status: status ?? "unavailable", reason };
+      return { status, reason };
     } catch (error) {
       // DiskFullError: the voters have decided, but this node cannot store the new layout.
       if (!(error instanceof PeerError || error instanceof DiskFullError)) throw error;

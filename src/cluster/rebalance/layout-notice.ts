@@ -10,9 +10,8 @@ import { requireVersion } from "../layout/acceptor.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { VOTER_REQUEST } from "../members/cluster-limits.ts";
-import type { WireFields } from "../peers/peer-channel.ts";
-import { readInt } from "../peers/wire-read.ts";
-import { REBALANCE_ACTS, RING } from "./proposal.ts";
+import { call } from "../peers/control-message.ts";
+import { RING } from "./proposal.ts";
 
 export type LayoutNoticeParts = Uses<"env" | "channel" | "self" | "layouts">;
 
@@ -40,19 +39,17 @@ export class LayoutNotice {
     return silent.length === 0 ? null : adviceFor(silent);
   }
 
-  /** Handles `ring` [4, version] -> []. @throws PeerError */
-  respond(fields: WireFields): WireFields {
+  /** Handles a `ring` notice. @throws PeerError */
+  respond(version: number): void {
     const { layouts } = this.#parts;
-    const version = readInt(fields, 1, "ring.version", 1, Number.MAX_SAFE_INTEGER);
     requireVersion(layouts, version);
     layouts.expectSuccessor();
-    return [];
   }
 
   async #sendTo(node: NodeId, version: number): Promise<boolean> {
     const { env, channel } = this.#parts;
     try {
-      await channel.send(node, RING, [REBALANCE_ACTS.notice, version], VOTER_REQUEST);
+      await call(channel, node, RING, { act: "notice", version }, VOTER_REQUEST);
       return true;
     } catch (error) {
       env.logger.debug("not-foretold", { node, error: String(error) });

@@ -9,15 +9,8 @@ import {
   REBALANCE_SILENT_MS,
   VOTER_REQUEST,
 } from "../members/cluster-limits.ts";
-import type { WireFields } from "../peers/peer-channel.ts";
-import { readInt } from "../peers/wire-read.ts";
-import { REBALANCE_ACTS, RING } from "./proposal.ts";
-import {
-  decodeReport,
-  encodeReport,
-  type RebalanceReport,
-  type RebalanceReports,
-} from "./report.ts";
+import { RING } from "./proposal.ts";
+import { decodeReport, type RebalanceReport, type RebalanceReports } from "./report.ts";
 import type { RebalanceTracker } from "./tracker.ts";
 import type { RebalanceWorker } from "./work.ts";
 
@@ -54,15 +47,9 @@ export class RebalanceMonitor {
     };
   }
 
-  respond(): WireFields {
-    return encodeReport(this.report());
-  }
-
-  /** Handles `ring` [3, bytes per second] -> []. @throws BadMessageError */
-  setCopyRate(fields: WireFields): WireFields {
-    const { worker } = this.#parts;
-    worker.setCopyRate(readInt(fields, 1, "ring.copyRate", 1, Number.MAX_SAFE_INTEGER));
-    return [];
+  /** Handles a `ring` copy rate. */
+  setCopyRate(bytesPerSecond: number): void {
+    this.#parts.worker.setCopyRate(bytesPerSecond);
   }
 
   /** Asks all nodes in parallel. Never rejects. */
@@ -112,7 +99,8 @@ export class RebalanceMonitor {
     const { env, self, channel, reachability } = this.#parts;
     if (node === self) return this.report();
     try {
-      const response = await channel.send(node, RING, [REBALANCE_ACTS.report], VOTER_REQUEST);
+      const question = RING.request.encode({ act: "report" });
+      const response = await channel.send(node, RING, question, VOTER_REQUEST);
       reachability.note(node, true);
       return decodeReport(response);
     } catch (error) {

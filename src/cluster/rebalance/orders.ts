@@ -12,6 +12,7 @@ import {
   VOTER_REQUEST,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
+import { call } from "../peers/control-message.ts";
 import type {
   DepartedNode,
   OrderOutcome,
@@ -26,7 +27,7 @@ import type { RebalanceDriver } from "./driver.ts";
 import { crowded, planOf } from "./forecast.ts";
 import type { RebalanceMonitor, RebalanceMonitorParts } from "./monitor.ts";
 import { targetLayoutOf } from "./order-target.ts";
-import { REBALANCE_ACTS, RING } from "./proposal.ts";
+import { RING } from "./proposal.ts";
 import type { RebalanceReports } from "./report.ts";
 import { viewRebalance } from "./view.ts";
 
@@ -170,9 +171,9 @@ export class RebalanceOrders implements RebalanceControl {
     const others = current.document.members.filter(
       ({ id, role }) => id !== self && role === "storage" && members.get(id)?.state !== "down",
     );
-    const fields = [REBALANCE_ACTS.copyRate, bytesPerSecond];
+    const request = { act: "copyRate", bytesPerSecond } as const;
     const responses = await Promise.allSettled(
-      others.map(({ id }) => channel.send(id, RING, fields, VOTER_REQUEST)),
+      others.map(({ id }) => call(channel, id, RING, request, VOTER_REQUEST)),
     );
     const silent = others.filter((_, i) => responses[i]?.status === "rejected").map(({ id }) => id);
     if (silent.length === 0) return { status: "ordered", layoutVersion: layouts.version };

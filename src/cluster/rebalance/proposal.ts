@@ -1,22 +1,21 @@
-/** Rebalance proposals, as the peer message `ring` carries them. */
+/** The peer message `ring`: reports, proposals and notices of a rebalance. */
 import { MEMBERS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
 import type { Leaver } from "../../core/layout/layout.ts";
 import type { TargetLayout } from "../../core/rebalance/target-layout.ts";
-import { decodePolicy, encodeMember, encodePolicy, readMember } from "../layout/layout-codec.ts";
-import { readNodeId } from "../members/member-entry.ts";
-import type { WireFields } from "../peers/peer-channel.ts";
-import { messageKind } from "../peers/peer-channel.ts";
 import {
-  asFields,
-  badField,
-  readArray,
-  readBoolean,
-  readInt,
-  readString,
-} from "../peers/wire-read.ts";
+  decodePolicy,
+  encodeMember,
+  encodePolicy,
+  layoutBytes,
+  readMember,
+} from "../layout/layout-codec.ts";
+import { readNodeId } from "../members/member-entry.ts";
+import { controlMessage } from "../peers/control-message.ts";
+import type { WireFields } from "../peers/peer-channel.ts";
+import { asFields, readArray, readBoolean, readInt, readString } from "../peers/wire-read.ts";
+import { int, nullable, ordinal, text, wireStruct } from "../peers/wire-struct.ts";
+import { decodeReport, encodeReport, type RebalanceReport } from "./report.ts";
 
-/** Sent only to members with MemberEntry.knowsRebalance. */
-export const RING = messageKind(27, "ring", "nothing-stored");
 /** The first field of the message. */
 export const REBALANCE_ACTS = { report: 0, target: 1, stop: 2, copyRate: 3, notice: 4 } as const;
 const PLAN_ID_CHARACTERS_MAX = 64;
@@ -32,8 +31,80 @@ export type RebalanceProposal =
     }
   | { readonly act: "stop" };
 
+export type RingRequest =
+  | RebalanceProposal
+  | { readonly act: "report" }
+  | { readonly act: "copyRate"; readonly bytesPerSecond: number }
+  | { readonly act: "notice"; readonly version: number };
+
+const STATUSES = ["ordered", "unchanged", "invalid", "moved-on", "unavailable"] as const;
+export const REASON_CHARACTERS_MAX = 4_000;
+
+/** A voter's response to a proposal. */
+export interface Verdict {
+  readonly status: (typeof STATUSES)[number];
+  readonly reason: string;
+  readonly layout: Uint8Array | null;
+}
+
+export const VERDICT = wireStruct<Verdict>({
+  status: ordinal(STATUSES),
+  reason: text(REASON_CHARACTERS_MAX),
+  layout: nullable(layoutBytes),
+});
+
+/** Null for a copy rate or a notice. */
+export type RingResponse = RebalanceReport | Verdict | null;
+
+/** Sent only to members with MemberEntry.knowsRebalance. */
+export const RING = controlMessage({
+  id: 27,
+  name: "ring",
+  onDiskFull: "nothing-stored",
+  request: { encode: encodeRequest, decode: decodeRequest },
+  response: {
+    encode: (response: RingResponse) => {
+      if (response === null) return [];
+      return "work" in response ? encodeReport(response) : VERDICT.encode(response);
+    },
+    decode: (fields, { act }) => {
+      if (act === "report") return decodeReport(fields);
+      return act === "wish" || act === "stop" ? VERDICT.decode(fields) : null;
+    },
+  },
+});
+
+function encodeRequest(request: RingRequest): WireFields {
+  switch (request.act) {
+    case "report":
+      return [REBALANCE_ACTS.report];
+    case "copyRate":
+      return [REBALANCE_ACTS.copyRate, request.bytesPerSecond];
+    case "notice":
+      return [REBALANCE_ACTS.notice, request.version];
+    default:
+      return encodeProposal(request);
+  }
+}
+
+/** @throws BadMessageError */
+function decodeRequest(fields: WireFields): RingRequest {
+  switch (readInt(fields, 0, "ring.act", 0, REBALANCE_ACTS.notice)) {
+    case REBALANCE_ACTS.report:
+      return { act: "report" };
+    case REBALANCE_ACTS.stop:
+      return { act: "stop" };
+    case REBALANCE_ACTS.copyRate:
+      return { act: "copyRate", bytesPerSecond: int(1).read(fields, 1, "ring.copyRate") };
+    case REBALANCE_ACTS.notice:
+      return { act: "notice", version: int(1).read(fields, 1, "ring.version") };
+    default:
+      return decodeTarget(fields);
+  }
+}
+
 /** [1, members, leavers, stays, accepts fewer copies, plan id or null, accepts loss, [name, policy]...] or [2] */
-export function encodeProposal(proposal: RebalanceProposal): WireFields {
+function encodeProposal(proposal: RebalanceProposal): WireFields {
   if (proposal.act === "stop") return [REBALANCE_ACTS.stop];
   const { targetLayout, planId } = proposal;
   return [
@@ -52,10 +123,7 @@ export function encodeProposal(proposal: RebalanceProposal): WireFields {
 }
 
 /** Every proposal comes from an operator, so a target always resumes a paused rebalance. @throws BadMessageError */
-export function decodeProposal(fields: WireFields): RebalanceProposal {
-  const act = readInt(fields, 0, "ring.act", 0, REBALANCE_ACTS.notice);
-  if (act === REBALANCE_ACTS.stop) return { act: "stop" };
-  if (act !== REBALANCE_ACTS.target) throw badField("ring.act", "something to decide");
+function decodeTarget(fields: WireFields): RebalanceProposal {
   return {
     act: "wish",
     targetLayout: {

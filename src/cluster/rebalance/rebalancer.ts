@@ -3,14 +3,13 @@ import type { Admission } from "../layout/admission.ts";
 import type { ClusterConfig } from "../layout/cluster-options.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import type { MessageContext, WireFields } from "../peers/peer-channel.ts";
-import { readInt } from "../peers/wire-read.ts";
+import type { MessageContext } from "../peers/peer-channel.ts";
 import { RebalanceDecisions, type RebalanceDecisionsParts } from "./decisions.ts";
 import { RebalanceDriver, type RebalanceDriverParts } from "./driver.ts";
 import { LayoutNotice } from "./layout-notice.ts";
 import { RebalanceMonitor, type RebalanceMonitorParts } from "./monitor.ts";
 import { RebalanceOrders } from "./orders.ts";
-import { REBALANCE_ACTS } from "./proposal.ts";
+import type { RingRequest, RingResponse } from "./proposal.ts";
 import { RebalanceTracker } from "./tracker.ts";
 
 export interface RebalanceParts
@@ -52,16 +51,18 @@ export class Rebalancer {
   }
 
   /** Handles `ring`: a report request, a layout notice, a new copy rate or a proposal. @throws PeerError */
-  respond(fields: WireFields, context: MessageContext): WireFields | Promise<WireFields> {
-    switch (readInt(fields, 0, "ring.act", 0, REBALANCE_ACTS.notice)) {
-      case REBALANCE_ACTS.report:
-        return this.#monitor.respond();
-      case REBALANCE_ACTS.notice:
-        return this.notice.respond(fields);
-      case REBALANCE_ACTS.copyRate:
-        return this.#monitor.setCopyRate(fields);
+  respond(request: RingRequest, context: MessageContext): RingResponse | Promise<RingResponse> {
+    switch (request.act) {
+      case "report":
+        return this.#monitor.report();
+      case "notice":
+        this.notice.respond(request.version);
+        return null;
+      case "copyRate":
+        this.#monitor.setCopyRate(request.bytesPerSecond);
+        return null;
       default:
-        return this.#decisions.respond(fields, context);
+        return this.#decisions.respond(request, context);
     }
   }
 }

@@ -7,22 +7,26 @@ import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import { askVoters } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import { decodePolicy, encodeKind, encodePolicy, readKind } from "../layout/layout-codec.ts";
+import {
+  decodePolicy,
+  encodeKind,
+  encodePolicy,
+  layoutBytes,
+  readKind,
+} from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
-import { DECISION_TIMEOUT_MS, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
+import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type { CreateNamespaceOutcome, DeleteNamespaceOutcome } from "../members/membership.ts";
+import { call, controlMessage } from "../peers/control-message.ts";
 import {
   type MessageContext,
-  messageKind,
   PeerError,
   type WireFields,
   type WireValue,
 } from "../peers/peer-channel.ts";
-import { asFields, badField, readBytesOrNull, readInt, readString } from "../peers/wire-read.ts";
+import { asFields, badField, readInt, readString } from "../peers/wire-read.ts";
+import { nullable, ordinal, text, wireStruct } from "../peers/wire-struct.ts";
 import { KindSupport, type KindSupportParts } from "./kind-support.ts";
-
-/** The other voters may have decided although the disk here is full. */
-export const PROPOSE = messageKind(25, "propose", "maybe-stored");
 
 type PolicyChoice = { readonly name: string } | PlacementPolicy;
 
@@ -60,6 +64,23 @@ const DELETE = 1;
 const CREATE_WITH_KIND = 2;
 const BY_NAME = 0;
 const BY_CONTENT = 1;
+
+interface ProposeResponse extends Outcome {
+  readonly layout: Uint8Array | null;
+}
+
+/** The other voters may have decided although the disk here is full. */
+export const PROPOSE = controlMessage({
+  id: 25,
+  name: "propose",
+  onDiskFull: "maybe-stored",
+  request: { encode: encodeProposal, decode: decodeProposal },
+  response: wireStruct<ProposeResponse>({
+    status: ordinal(STATUSES),
+    reason: text(REASON_CHARACTERS_MAX),
+    layout: nullable(layoutBytes),
+  }),
+});
 
 export type NamespacesParts = Uses<
   "env" | "channel" | "self" | "layouts" | "members" | "proposer" | "decisions" | "adoptLayout"
@@ -118,16 +139,14 @@ export class Namespaces {
     return status === "is-default" ? status : { unavailable: reason };
   }
 
-  /** Handles `propose`: [act, name, policy, kind] -> [status, reason, layout document]. @throws PeerError */
-  async respond(fields: WireFields, context: MessageContext): Promise<WireFields> {
-    const proposal = decodeProposal(fields);
+  /** Handles `propose`. @throws PeerError */
+  async respond(proposal: Proposal, context: MessageContext): Promise<ProposeResponse> {
     const timeoutMs = Math.min(context.timeoutMs, DECISION_TIMEOUT_MS);
     const { env, layouts } = this.#parts;
     const deadlineMs = env.clock.monotonicMs() + timeoutMs;
     const outcome =
       (await this.#askMembers(proposal)) ?? (await this.#decide(proposal, deadlineMs));
-    const document = layouts.current()?.encoded ?? null;
-    return [STATUSES.indexOf(outcome.status), outcome.reason, document];
+    return { ...outcome, layout: layouts.current()?.encoded ?? null };
   }
 
   /** Returns a refusal if the proposal needs support for kinds that a member lacks. */
@@ -161,12 +180,9 @@ export class Namespaces {
     try {
       // After a timeout the caller asks the next voter. That is safe, because proposals are idempotent.
       const options = { timeoutMs, lane: "direct" } as const;
-      const response = await channel.send(voter, PROPOSE, encodeProposal(proposal), options);
-      const status = STATUSES[readInt(response, 0, "propose.status", 0, STATUSES.length - 1)];
-      const reason = readString(response, 1, "propose.reason", REASON_CHARACTERS_MAX);
-      const document = readBytesOrNull(response, 2, "propose.layout", LAYOUT_BYTES_MAX);
-      if (document !== null) await adoptLayout(voter, document);
-      return { status: status ?? "unavailable", reason };
+      const { layout, ...outcome } = await call(channel, voter, PROPOSE, proposal, options);
+      if (layout !== null) await adoptLayout(voter, layout);
+      return outcome;
     } catch (error) {
       // DiskFullError: the voters have decided, but this node cannot store the new layout.
       if (!(error instanceof PeerError || error instanceof DiskFullError)) throw error;

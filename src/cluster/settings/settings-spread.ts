@@ -6,6 +6,7 @@ import type { Uses } from "../layout/consensus-parts.ts";
 import { DECIDED } from "../layout/layout-codec.ts";
 import { broadcast } from "../members/broadcast.ts";
 import { VOTER_REQUEST } from "../members/cluster-limits.ts";
+import { call } from "../peers/control-message.ts";
 import { PeerError } from "../peers/peer-channel.ts";
 import type { SettingName } from "./settings-change.ts";
 
@@ -93,8 +94,7 @@ async function sendLayout({ channel, layouts, env }: SpreadParts, node: NodeId):
   const known = layouts.known();
   if (known === undefined) return false;
   try {
-    const news = [known.encoded, []];
-    await channel.send(node, DECIDED, news, VOTER_REQUEST);
+    await call(channel, node, DECIDED, { layout: known.encoded, members: [] }, VOTER_REQUEST);
     return true;
   } catch (error) {
     env.logger.debug("announcement-failed", { node, error: String(error) });

@@ -18,9 +18,9 @@ import {
   SETTINGS_ROWS_MAX,
   SETTINGS_TIMEOUT_MS,
 } from "../members/cluster-limits.ts";
-import type { WireFields, WireValue } from "../peers/peer-channel.ts";
-import { messageKind } from "../peers/peer-channel.ts";
-import { readArray, readInt } from "../peers/wire-read.ts";
+import { call, controlMessage } from "../peers/control-message.ts";
+import type { WireValue } from "../peers/peer-channel.ts";
+import { coded, int, list, single, wireStruct } from "../peers/wire-struct.ts";
 import {
   DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS,
   type NamespaceSettings,
@@ -38,8 +38,27 @@ import {
 } from "./settings-row.ts";
 import { spreadSettings } from "./settings-spread.ts";
 
+interface SettingsRequest {
+  readonly rows: readonly SettingsRow[];
+  readonly part: number;
+  readonly parts: number;
+}
+
+const settingsRows = list(coded(encodeRow, decodeRow), SETTINGS_ROWS_MAX);
+
 /** Stores its rows one by one. */
-export const SETTINGS = messageKind(24, "settings", "maybe-stored");
+export const SETTINGS = controlMessage({
+  id: 24,
+  name: "settings",
+  onDiskFull: "maybe-stored",
+  request: wireStruct<SettingsRequest>({
+    rows: settingsRows,
+    part: int(0, 0xffff),
+    parts: int(0, 0xffff),
+  }),
+  response: single("rows", settingsRows),
+});
+
 const PREFIX = "settings/";
 /**
  * How often one change is stamped. It is restamped when a peer had a later value: once if the local clock is behind,
@@ -120,18 +139,14 @@ export class SettingsStore implements NamespaceSettingsStore {
   }
 
   /**
-   * Handles `settings`: [rows, part, parts] -> [rows]. Merges the received rows, and returns the local rows that have
-   * a later value.
+   * Handles `settings`. Merges the received rows, and returns the local rows that have a later value.
    *
    * A change is sent with `parts` 0. Otherwise two nodes compare everything, in several messages: each holds the rows
    * with namespace id % `parts` == `part`, and the response adds the rows of that part that the sender lacks.
-   * @throws BadMessageError; PeerError `behind` if this node does not know the namespace yet; PeerError
+   * @throws PeerError `behind` if this node does not know the namespace yet; PeerError
    * `stale_layout` for a change to a deleted namespace, which the sender must not count as stored.
    */
-  respond(fields: WireFields): WireFields {
-    const rows = readArray(fields, 0, "settings.rows", SETTINGS_ROWS_MAX).map(decodeRow);
-    const part = readInt(fields, 1, "settings.part", 0, 0xffff);
-    const parts = readInt(fields, 2, "settings.parts", 0, 0xffff);
+  respond({ rows, part, parts }: SettingsRequest): readonly SettingsRow[] {
     for (const row of rows) {
       const isTaken = this.#take(row);
       const known = this.#parts.layouts.known();
@@ -143,7 +158,7 @@ export class SettingsStore implements NamespaceSettingsStore {
       if (theirs === undefined) return parts > 0 && row.namespace % parts === part;
       return laterSettings(row, theirs).length > 0;
     });
-    return [newer.slice(0, SETTINGS_ROWS_MAX).map(encodeRow)];
+    return newer.slice(0, SETTINGS_ROWS_MAX);
   }
 
   /** Syncs settings with a node if its digest differs. @throws PeerError */
@@ -221,17 +236,15 @@ export class SettingsStore implements NamespaceSettingsStore {
   }
 
   /** Like `#send`, but merges nothing. @throws PeerError */
-  async #ask(
+  #ask(
     node: NodeId,
     rows: readonly SettingsRow[],
     part: number,
     parts: number,
     timeoutMs = SETTINGS_TIMEOUT_MS / 2,
   ): Promise<readonly SettingsRow[]> {
-    const fields = [rows.map(encodeRow), part, parts];
     const options = { timeoutMs, lane: "batch" } as const;
-    const response = await this.#parts.channel.send(node, SETTINGS, fields, options);
-    return readArray(response, 0, "settings.rows", SETTINGS_ROWS_MAX).map(decodeRow);
+    return call(this.#parts.channel, node, SETTINGS, { rows, part, parts }, options);
   }
 
   /**

@@ -1,12 +1,6 @@
 /** Anti-entropy: runs background rounds that bring replicas into sync, and handles the rounds of peers. */
 
-import {
-  type MessageContext,
-  type MessageHandlers,
-  PeerError,
-  type WireFields,
-} from "../../cluster/peers/peer-channel.ts";
-import { readInt } from "../../cluster/peers/wire-read.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import {
   ANTI_ENTROPY_BYTES_PER_SECOND,
@@ -18,10 +12,10 @@ import type { Shard } from "../../core/layout/shard-owners.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
+import type { Guard } from "../messages/declaration.ts";
 import { shardsOf } from "../replica/shard-set.ts";
 import { Throttle } from "../replica/throttle.ts";
 import { pullShards } from "../transfer/shard-copy.ts";
-import type { LayoutCheck } from "../transfer/transfer-parts.ts";
 import {
   type AntiEntropyFigures,
   type AntiEntropyView,
@@ -30,8 +24,7 @@ import {
 } from "./anti-entropy-figures.ts";
 import { AntiEntropyRound } from "./anti-entropy-round.ts";
 import { Busy } from "./busy.ts";
-import { EXCHANGE_MESSAGES } from "./exchange-messages.ts";
-import { type ExchangeKind, ExchangeResponder } from "./exchange-responder.ts";
+import { ExchangeResponder } from "./exchange-responder.ts";
 import { RoundAborted, type RoundParts } from "./round-parts.ts";
 
 export interface AntiEntropyOptions {
@@ -86,20 +79,8 @@ export class AntiEntropy {
     return antiEntropyView(this.figures, this.#options.trees);
   }
 
-  handlers(admit: LayoutCheck): MessageHandlers {
-    const handler =
-      (kind: ExchangeKind) =>
-      async (fields: WireFields, { from, diesMs }: MessageContext) => {
-        const version = readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
-        const admitted = admit(version, from);
-        if (admitted !== null) await admitted;
-        // While the message waited for a layout, the keys of its records may have been reaped.
-        if (this.#options.r.env.clock.monotonicMs() > diesMs) {
-          throw new PeerError("refused", "expired", "The message is too old");
-        }
-        return this.#responses.respond(kind, fields, { from, diesMs });
-      };
-    return EXCHANGE_MESSAGES.map((kind) => [kind, handler(kind.name)]);
+  handlers(guard: Guard): MessageHandlers {
+    return this.#responses.handlers(guard);
   }
 
   worker(): Worker {

@@ -3,7 +3,7 @@
  * version and the id of the secret that keys the sender's row digests. Lists of small numbers are packed into bytes.
  */
 
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
 import {
   asFields,
   readArray,
@@ -15,22 +15,69 @@ import {
 import { concatBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
-import { PARTITIONS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
+import {
+  ANTI_ENTROPY_RANGE_ROWS_MAX,
+  PARTITIONS_MAX,
+  POLICIES_MAX,
+} from "../../core/base/limits.ts";
 import { powerOfTwo } from "../../core/base/power-of-two.ts";
 import { DIGEST_BYTES } from "../../storage/contract/row-digest.ts";
 import { badMessage } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import {
+  decodeExchangeHead,
   type ExchangeHead,
   headFields,
   readKeys,
-  TREE_PULL,
-  TREE_PUSH,
 } from "../transfer/record-messages.ts";
 
-export const TREE_ROOTS = messageKind(32, "treeRoots", "nothing-stored");
-export const TREE_SUMS = messageKind(33, "treeSums", "nothing-stored");
-export const TREE_ROWS = messageKind(34, "treeRows", "nothing-stored");
-export const EXCHANGE_MESSAGES = [TREE_ROOTS, TREE_SUMS, TREE_ROWS, TREE_PULL, TREE_PUSH] as const;
+const COMPARISON = { layout: "same-version", showsRows: true, expires: true } as const;
+
+export const TREE_ROOTS = dataMessage({
+  id: 32,
+  name: "treeRoots",
+  onDiskFull: "nothing-stored",
+  ...COMPARISON,
+  request: {
+    encode: (message: RootsMessage) => encodeRoots(message, message.policies),
+    decode: (fields) => ({ ...decodeExchangeHead(fields), policies: decodeRoots(fields) }),
+  },
+  response: {
+    encode: encodeRootsResponse,
+    decode: (fields, { policies }: RootsMessage) => decodeRootsResponse(fields, policies.length),
+  },
+});
+
+export const TREE_SUMS = dataMessage({
+  id: 33,
+  name: "treeSums",
+  onDiskFull: "nothing-stored",
+  ...COMPARISON,
+  request: {
+    encode: (message: SumsMessage) => encodeSums(message, message.policy, message.items),
+    decode: decodeSums,
+  },
+  response: {
+    encode: encodeMasks,
+    decode: (fields, { items }: SumsMessage) => decodeMasks(fields, items.length),
+  },
+});
+
+export const TREE_ROWS = dataMessage({
+  id: 34,
+  name: "treeRows",
+  onDiskFull: "nothing-stored",
+  ...COMPARISON,
+  request: {
+    encode: (message: RowsMessage) => encodeRows(message, message.policy, message.items),
+    decode: decodeRows,
+  },
+  response: {
+    encode: encodeRowsResponse,
+    decode: (fields, { items }: RowsMessage, hasher) => decodeRowsResponse(hasher, fields, items),
+  },
+});
+
 /** Child sums and row digests are truncated to their low half on the wire: 64 bits of a keyed hash. */
 export const SHORT_BYTES = 8;
 const NAME_CHARS_MAX = 64;
@@ -50,7 +97,11 @@ export function encodeRoots(head: ExchangeHead, list: readonly PolicyRoots[]): W
   return [...headFields(head), items];
 }
 
-export function decodeRoots(fields: WireFields): readonly PolicyRoots[] {
+export interface RootsMessage extends ExchangeHead {
+  readonly policies: readonly PolicyRoots[];
+}
+
+function decodeRoots(fields: WireFields): readonly PolicyRoots[] {
   return readArray(fields, 2, "policies", POLICIES_MAX).map((item) => {
     const each = asFields(item, "policy");
     const partitions = unpackU16(readBytes(each, 1, "partitions", PARTITIONS_MAX * 2));
@@ -61,7 +112,7 @@ export function decodeRoots(fields: WireFields): readonly PolicyRoots[] {
 }
 
 /** For each requested policy, the partitions whose roots differ. Omits those that cannot be compared now. */
-export function encodeRootsResponse(differing: readonly (readonly number[])[]): WireFields {
+function encodeRootsResponse(differing: readonly (readonly number[])[]): WireFields {
   return differing.map((partitions) => packU16(partitions));
 }
 
@@ -96,16 +147,18 @@ export function encodeSums(
   ];
 }
 
-export interface SumsMessage {
+export interface SumsMessage extends ExchangeHead {
   readonly policy: string;
   readonly items: readonly SumsItem[];
 }
 
-export function decodeSums(fields: WireFields, fanOut: number): SumsMessage {
+/** The handler checks that the number of children is that of its own trees. */
+function decodeSums(fields: WireFields): SumsMessage {
   const partitions = unpackU16(readBytes(fields, 3, "partitions", ITEMS_MAX * 2));
   const groups = unpackU16(readBytes(fields, 4, "groups", ITEMS_MAX * 2));
+  const sums = readBytes(fields, 5, "sums", Number.MAX_SAFE_INTEGER);
+  const fanOut = Math.floor(sums.length / SHORT_BYTES / Math.max(1, partitions.length));
   const bytes = fanOut * SHORT_BYTES;
-  const sums = readBytes(fields, 5, "sums", ITEMS_MAX * bytes);
   if (groups.length !== partitions.length || sums.length !== partitions.length * bytes) {
     throw badMessage("sums: expected one entry per partition");
   }
@@ -115,11 +168,15 @@ export function decodeSums(fields: WireFields, fanOut: number): SumsMessage {
     const own = sums.subarray(i * bytes, (i + 1) * bytes);
     return { partition, group: group === ALL_GROUPS ? null : group, sums: own };
   });
-  return { policy: readString(fields, 2, "policy", NAME_CHARS_MAX), items };
+  return {
+    ...decodeExchangeHead(fields),
+    policy: readString(fields, 2, "policy", NAME_CHARS_MAX),
+    items,
+  };
 }
 
 /** One mask per item, with a bit for each child whose sum differs. 0 if the shard cannot be compared now. */
-export function encodeMasks(masks: readonly number[]): WireFields {
+function encodeMasks(masks: readonly number[]): WireFields {
   const bytes = new Uint8Array(masks.length * 4);
   const view = new DataView(bytes.buffer);
   for (const [i, mask] of masks.entries()) view.setUint32(i * 4, mask);
@@ -156,27 +213,31 @@ export function encodeRows(
   return [...headFields(head), policy, list];
 }
 
-export interface RowsMessage {
+export interface RowsMessage extends ExchangeHead {
   readonly policy: string;
   readonly items: readonly RowsItem[];
 }
 
-/** `bitsMin` is the prefix length of a shard: no range may be larger than that. */
-export function decodeRows(fields: WireFields, bitsMin: number, rowsMax: number): RowsMessage {
+/** The handler checks that no range is larger than a shard. */
+function decodeRows(fields: WireFields): RowsMessage {
   const items = readArray(fields, 3, "ranges", ITEMS_MAX).map((item): RowsItem => {
     const each = asFields(item, "range", 4);
     const from = readInt(each, 0, "from", 0, RING_POSITIONS - 1);
-    const bits = readInt(each, 1, "bits", bitsMin, POSITION_BITS);
+    const bits = readInt(each, 1, "bits", 0, POSITION_BITS);
     if (from % powerOfTwo(POSITION_BITS - bits) !== 0) throw badMessage("range: unaligned start");
     const kind = readBoolean(each, 2, "isList") ? "rows" : "sums";
-    const digests = readBytes(each, 3, "digests", rowsMax * SHORT_BYTES);
+    const digests = readBytes(each, 3, "digests", ANTI_ENTROPY_RANGE_ROWS_MAX * SHORT_BYTES);
     if (digests.length % SHORT_BYTES !== 0) throw badMessage("digests: truncated");
     if (kind === "sums" && digests.length !== PARTS * SHORT_BYTES) {
       throw badMessage("digests: expected one per part");
     }
     return { from, bits, kind, digests };
   });
-  return { policy: readString(fields, 2, "policy", NAME_CHARS_MAX), items };
+  return {
+    ...decodeExchangeHead(fields),
+    policy: readString(fields, 2, "policy", NAME_CHARS_MAX),
+    items,
+  };
 }
 
 /** Each step below a leaf splits a range into sixteen parts. */
@@ -191,7 +252,7 @@ export type RowsResponseItem =
   | { readonly kind: "rows"; readonly missing: readonly number[]; readonly extra: readonly Key[] };
 
 /** A response may end before the last range. The requester then asks for the rest again. */
-export function encodeRowsResponse(items: readonly RowsResponseItem[]): WireFields {
+function encodeRowsResponse(items: readonly RowsResponseItem[]): WireFields {
   return items.map((item): WireValue => {
     if (item.kind === "sums") return [item.mask];
     return [packU16(item.missing), item.extra.flatMap((key) => [key.namespace, key.text])];

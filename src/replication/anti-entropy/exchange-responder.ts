@@ -1,6 +1,7 @@
-/** Responds to the anti-entropy rounds of peers. The caller has already compared the layouts. */
+/** Responds to the anti-entropy rounds of peers. */
+
 import {
-  type MessageContext,
+  type MessageHandlers,
   PeerError,
   type WireFields,
 } from "../../cluster/peers/peer-channel.ts";
@@ -10,7 +11,6 @@ import {
   ANTI_ENTROPY_MESSAGE_BYTES,
   ANTI_ENTROPY_RANGE_ROWS_MAX,
   ANTI_ENTROPY_RESPONSES_MAX,
-  ANTI_ENTROPY_ROWS_PER_MESSAGE,
   REQUEST_TIMEOUT_MAX_MS,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -20,30 +20,33 @@ import { DiskFullError } from "../../env/disk.ts";
 import { digestToBytes } from "../../storage/contract/row-digest.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { badMessage } from "../messages/data-messages.ts";
+import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import {
-  decodeExchangeHead,
-  decodePull,
-  decodePush,
+  type ExchangeHead,
   encodePullResponse,
+  type PullMessage,
   type PushedRecord,
+  type PushMessage,
+  TREE_PULL,
+  TREE_PUSH,
 } from "../transfer/record-messages.ts";
 import { refuseIfStopping } from "../transfer/transfer-parts.ts";
 import { hasForeignValue, withOwnValues } from "../values/own-values.ts";
 import { isSentWhole, withWholeValues } from "../values/whole-values.ts";
 import {
-  decodeRoots,
-  decodeRows,
-  decodeSums,
-  encodeMasks,
-  encodeRootsResponse,
-  encodeRowsResponse,
   type PolicyRoots,
+  type RootsMessage,
   type RowsItem,
+  type RowsMessage,
   type RowsResponseItem,
   SHORT_BYTES,
   type SumsItem,
+  type SumsMessage,
+  TREE_ROOTS,
+  TREE_ROWS,
+  TREE_SUMS,
 } from "./exchange-messages.ts";
 import { areCompared, type RoundParts } from "./round-parts.ts";
 import {
@@ -56,7 +59,7 @@ import {
   shortDigests,
 } from "./tree-ranges.ts";
 
-export type ExchangeKind = "treeRoots" | "treeSums" | "treeRows" | "treePull" | "treePush";
+type ExchangeKind = "treeRoots" | "treeSums" | "treeRows" | "treePull" | "treePush";
 
 /** The most keys that one response lists. The next round finds the rest. */
 const EXTRA_KEYS_MAX = 4096;
@@ -73,18 +76,37 @@ export class ExchangeResponder {
     this.#parts = parts;
   }
 
-  /** REQUIRES: this node holds the sender's layout. @throws PeerError */
-  async respond(
+  handlers(guard: Guard): MessageHandlers {
+    return [
+      guard.serve(TREE_ROOTS, (message, { from }) =>
+        this.#limited("treeRoots", message, from, (layout) => this.#roots(message, from, layout)),
+      ),
+      guard.serve(TREE_SUMS, (message, { from }) =>
+        this.#limited("treeSums", message, from, (layout) => this.#sums(message, from, layout)),
+      ),
+      guard.serve(TREE_ROWS, (message, { from }) =>
+        this.#limited("treeRows", message, from, (layout) => this.#rows(message, from, layout)),
+      ),
+      guard.serveEncoded(TREE_PULL, (message, { from }) =>
+        this.#limited("treePull", message, from, () => this.#pull(message, from)),
+      ),
+      guard.serve(TREE_PUSH, (message, { from, diesMs }) =>
+        this.#limited("treePush", message, from, (layout) => this.#push(message, diesMs, layout)),
+      ),
+    ];
+  }
+
+  /** Responds unless this node is busy or has another secret. @throws PeerError */
+  async #limited<T>(
     kind: ExchangeKind,
-    fields: WireFields,
-    { from, diesMs }: Pick<MessageContext, "from" | "diesMs">,
-  ): Promise<WireFields> {
+    head: ExchangeHead,
+    from: NodeId,
+    respond: (layout: ActiveLayout) => Promise<T>,
+  ): Promise<T> {
     const { keyId, busy } = this.#parts;
-    const layout = this.#r.membership.layout();
-    if (layout === undefined) throw new PeerError("refused", "not_ready", "No layout yet");
     // Records carry no digests, so a rebalance can transfer them while the secret is being rotated.
     const isTransfer = kind === "treePull" || kind === "treePush";
-    if (decodeExchangeHead(fields).keyId !== keyId && !isTransfer) {
+    if (head.keyId !== keyId && !isTransfer) {
       throw new PeerError("refused", "other_key", "This node keys its digests with another secret");
     }
     refuseIfStopping(this.#parts);
@@ -99,29 +121,16 @@ export class ExchangeResponder {
     if (kind === "treeRows" || (isTransfer && busy.other === from)) busy.noteMessageFrom(from);
     this.#inFlight++;
     try {
-      switch (kind) {
-        case "treeRoots":
-          return await this.#roots(fields, from, layout);
-        case "treeSums":
-          return await this.#sums(fields, from, layout);
-        case "treeRows":
-          return await this.#rows(fields, from, layout);
-        case "treePull":
-          return await this.#pull(fields, from);
-        case "treePush":
-          return await this.#push(fields, from, diesMs, layout);
-      }
+      return await respond(checkedLayout(this.#r));
     } finally {
       this.#inFlight--;
     }
   }
 
-  async #roots(fields: WireFields, from: NodeId, layout: ActiveLayout): Promise<WireFields> {
-    const asked = decodeRoots(fields);
-    const response = await committed(this.#r, () =>
-      asked.map((policy) => this.#differingRoots(policy, from, layout)),
+  #roots({ policies }: RootsMessage, from: NodeId, layout: ActiveLayout): Promise<number[][]> {
+    return committed(this.#r, () =>
+      policies.map((policy) => this.#differingRoots(policy, from, layout)),
     );
-    return encodeRootsResponse(response);
   }
 
   #differingRoots(asked: PolicyRoots, from: NodeId, layout: ActiveLayout): number[] {
@@ -133,19 +142,26 @@ export class ExchangeResponder {
     });
   }
 
-  async #sums(fields: WireFields, from: NodeId, layout: ActiveLayout): Promise<WireFields> {
-    const { policy, items } = decodeSums(fields, this.#trees.shape?.fanOut ?? 0);
+  #sums({ policy, items }: SumsMessage, from: NodeId, layout: ActiveLayout): Promise<number[]> {
+    const sumsBytes = (this.#trees.shape?.fanOut ?? 0) * SHORT_BYTES;
+    if (items.some(({ sums }) => sums.length !== sumsBytes))
+      throw badMessage("sums: expected one per child");
     const mask = ({ partition, group, sums }: SumsItem): number =>
       this.#isComparable(layout, policy, partition, from)
         ? differenceMask(childSums(this.#trees, policy, partition, group), sums)
         : 0;
-    return encodeMasks(await committed(this.#r, () => items.map(mask)));
+    return committed(this.#r, () => items.map(mask));
   }
 
-  async #rows(fields: WireFields, from: NodeId, layout: ActiveLayout): Promise<WireFields> {
+  async #rows(
+    { policy, items }: RowsMessage,
+    from: NodeId,
+    layout: ActiveLayout,
+  ): Promise<RowsResponseItem[]> {
     const { shape } = this.#trees;
     if (shape === null) return [];
-    const { policy, items } = decodeRows(fields, shape.partitionBits, ANTI_ENTROPY_RANGE_ROWS_MAX);
+    if (items.some(({ bits }) => bits < shape.partitionBits))
+      throw badMessage("range: larger than a shard");
     const responses: RowsResponseItem[] = [];
     const scanned: ScanCount = { rows: 0 };
     let keys = 0;
@@ -161,7 +177,7 @@ export class ExchangeResponder {
       if (this.#parts.isStopping()) break;
       if (scanned.rows >= ANTI_ENTROPY_RANGE_ROWS_MAX || keys >= EXTRA_KEYS_MAX) break;
     }
-    return encodeRowsResponse(responses);
+    return responses;
   }
 
   /** `rows` is null when there is nothing to compare. */
@@ -188,10 +204,9 @@ export class ExchangeResponder {
     return { kind: "rows", missing: [...theirs.values()], extra: keys };
   }
 
-  async #pull(fields: WireFields, from: NodeId): Promise<WireFields> {
+  async #pull({ keys }: PullMessage, from: NodeId): Promise<WireFields> {
     const { env } = this.#r;
-    const keys = decodePull(env.hasher, fields, ANTI_ENTROPY_ROWS_PER_MESSAGE);
-    if (keys.length === 0) throw badMessage("keys: none");
+
     const records: (CausalRecord | null)[] = [];
     let bytes = 0;
     while (records.length < keys.length && bytes <= ANTI_ENTROPY_MESSAGE_BYTES) {
@@ -233,13 +248,7 @@ export class ExchangeResponder {
     return { records, bytes };
   }
 
-  async #push(
-    fields: WireFields,
-    from: NodeId,
-    diesMs: number,
-    layout: ActiveLayout,
-  ): Promise<WireFields> {
-    const records = decodePush(this.#r.env.hasher, fields, from, ANTI_ENTROPY_ROWS_PER_MESSAGE);
+  async #push({ records }: PushMessage, diesMs: number, layout: ActiveLayout): Promise<number> {
     this.#mayMerge(records, layout);
     const foreign = records.filter(({ record }) => hasForeignValue(record));
     const others = foreign.length === 0 ? records : records.filter((one) => !foreign.includes(one));
@@ -265,7 +274,7 @@ export class ExchangeResponder {
     } catch (error) {
       if (!(error instanceof DiskFullError) || stored === 0) throw error;
     }
-    return [stored];
+    return stored;
   }
 
   /** @throws PeerError */

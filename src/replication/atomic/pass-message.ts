@@ -1,14 +1,17 @@
 /** The peer message pass: an operation for another owner to run (docs/internals/protocol/atomic-messages.md). */
-import { messageKind, type WireFields } from "../../cluster/peers/peer-channel.ts";
-import { readArray } from "../../cluster/peers/wire-read.ts";
+import type { WireFields } from "../../cluster/peers/peer-channel.ts";
 import {
   appended,
   boolean,
   bytes,
+  count,
   int,
+  nested,
   nullable,
-  oneOf,
+  single,
+  struct,
   text,
+  union,
   type WireField,
   wireStruct,
 } from "../../cluster/peers/wire-struct.ts";
@@ -24,11 +27,9 @@ import {
   METADATA_BYTES_MAX,
 } from "../../core/base/limits.ts";
 import { decodeAddress } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import { ACKS, entityTags } from "../messages/forward-message.ts";
 import type { JobOutcome, JobRequest } from "./job.ts";
-
-/** A full disk is an outcome of the operation. */
-export const PASS = messageKind(71, "pass", "maybe-stored");
 
 export interface PassMessage extends Omit<JobRequest, "timeoutMs"> {
   readonly layoutVersion: number;
@@ -38,37 +39,8 @@ export interface PassMessage extends Omit<JobRequest, "timeoutMs"> {
   readonly insists: boolean;
 }
 
-/** An array of fields inside a message. */
-function nested<T>(struct: {
-  encode(value: T): WireFields;
-  decode(fields: WireFields): T;
-}): WireField<T> {
-  return {
-    write: struct.encode,
-    read: (fields, at, name) => struct.decode(readArray(fields, at, name, 16)),
-  };
-}
-
-/** `[tag, ...fields]` for a union whose members differ in the property `tag`. */
-function union<Tag extends string, T extends Readonly<Record<Tag, string>>>(
-  tag: Tag,
-  members: { readonly [Name in T[Tag]]: Readonly<Record<string, WireField<unknown>>> },
-): WireField<T> {
-  const names = oneOf(Object.keys(members));
-  const structs = new Map(
-    Object.entries(members).map(([name, fields]) => {
-      const declaration = { [tag]: names, ...(fields as object) };
-      return [name, wireStruct<T>(declaration as never)];
-    }),
-  );
-  const structOf = (name: string) => structs.get(name) as ReturnType<typeof wireStruct<T>>;
-  return nested({
-    encode: (value) => structOf(value[tag]).encode(value),
-    decode: (fields) => structOf(names.read(fields, 0, tag)).decode(fields),
-  });
-}
-
-const count = int(0);
+/** Released nodes refuse a longer list inside this message. */
+const FIELDS_MAX = 16;
 const signed = int(Number.MIN_SAFE_INTEGER);
 const etag = text(128);
 const content = {
@@ -81,24 +53,30 @@ const digest: WireField<string> = {
   read: (fields, at, name) => byteString(bytes(64).read(fields, at, name)),
 };
 
-const write = nested(
-  wireStruct<AtomicWrite>({
-    change: union<"op", AtomicWrite["change"]>("op", {
-      put: { ...content, expiresAtMs: count },
-      delete: {},
-      add: { by: signed, min: nullable(signed), max: nullable(signed), expiresAtMs: count },
-      touch: { expiresAtMs: count },
-      take: {},
-      restore: { ...content, expiresAtMs: count, revision: count },
-    }),
+const write = struct<AtomicWrite>(
+  {
+    change: union<"op", AtomicWrite["change"]>(
+      "op",
+      {
+        put: { ...content, expiresAtMs: count },
+        delete: {},
+        add: { by: signed, min: nullable(signed), max: nullable(signed), expiresAtMs: count },
+        touch: { expiresAtMs: count },
+        take: {},
+        restore: { ...content, expiresAtMs: count, revision: count },
+      },
+      FIELDS_MAX,
+    ),
     ifMatch: entityTags,
     ifNoneMatch: entityTags,
     seenRevision: nullable(count),
-    retry: nested(
-      wireStruct<RetryId>({ lane: digest, sequence: count, digest, issuedMs: nullable(count) }),
+    retry: struct<RetryId>(
+      { lane: digest, sequence: count, digest, issuedMs: nullable(count) },
+      FIELDS_MAX,
     ),
     ttlMs: appended(count, 0),
-  }),
+  },
+  FIELDS_MAX,
 );
 
 export const GET: AtomicOperation = { change: { op: "get" } };
@@ -114,7 +92,7 @@ const MESSAGE = wireStruct({
   write: nullable(write),
 });
 
-export function encodePass(message: PassMessage): WireFields {
+function encodePass(message: PassMessage): WireFields {
   const { layoutVersion, key, id, hops, insists, isBulk, operation } = message;
   return MESSAGE.encode({
     layoutVersion,
@@ -129,7 +107,7 @@ export function encodePass(message: PassMessage): WireFields {
 }
 
 /** @throws PeerError refused `bad_message` */
-export function decodePass(hasher: Hasher, fields: WireFields): PassMessage {
+function decodePass(hasher: Hasher, fields: WireFields): PassMessage {
   const { layoutVersion, key } = decodeAddress(hasher, fields);
   const { id, hops, insists, isBulk, write } = MESSAGE.decode(fields);
   return { layoutVersion, key, id, hops, insists, isBulk, operation: write ?? GET };
@@ -145,55 +123,71 @@ const SIBLING = wireStruct({
   lo: count,
 });
 
-const sibling = nested<Extract<AtomicResult, { status: "read" }>["value"]>({
-  encode: (read) =>
-    SIBLING.encode({
-      ...read,
-      ...read.valueHash,
-      ballot: read.dot.counter,
-      revision: read.stamp,
-      value: read.value as Uint8Array,
-    }),
-  decode: (fields) => {
-    const { ballot, revision, hi, lo, ...rest } = SIBLING.decode(fields);
-    const shown = { ...rest, valueBytes: rest.value.length, valueHash: { hi, lo } };
-    return valueSibling(ballot, revision, rest.deleted ? TOMBSTONE : shown);
+const sibling = nested<Extract<AtomicResult, { status: "read" }>["value"]>(
+  {
+    encode: (read) =>
+      SIBLING.encode({
+        ...read,
+        ...read.valueHash,
+        ballot: read.dot.counter,
+        revision: read.stamp,
+        value: read.value as Uint8Array,
+      }),
+    decode: (fields) => {
+      const { ballot, revision, hi, lo, ...rest } = SIBLING.decode(fields);
+      const shown = { ...rest, valueBytes: rest.value.length, valueHash: { hi, lo } };
+      return valueSibling(ballot, revision, rest.deleted ? TOMBSTONE : shown);
+    },
   },
-});
+  FIELDS_MAX,
+);
 
-const acks = nested(ACKS);
+const acks = nested(ACKS, FIELDS_MAX);
 
-const outcome = union<"status", JobOutcome>("status", {
-  decided: {
-    result: union<"status", AtomicResult>("status", {
-      read: { value: sibling },
-      written: { revision: count, etag },
-      added: { value: signed, expiresAtMs: count, revision: count, etag },
-      touched: { expiresAtMs: count, revision: count, etag },
-      taken: { ...content, revision: count },
-      absent: {},
-      "out-of-range": { value: signed, expiresAtMs: count },
-      "not-a-number": {},
-      "sequence-outdated": {},
-      "receipt-dropped": { horizonMs: count },
-      "too-many-lanes": {},
-      "precondition-failed": { etag: nullable(etag) },
-      "idempotency-mismatch": {},
-    }),
-    acks,
+const outcome = union<"status", JobOutcome>(
+  "status",
+  {
+    decided: {
+      result: union<"status", AtomicResult>(
+        "status",
+        {
+          read: { value: sibling },
+          written: { revision: count, etag },
+          added: { value: signed, expiresAtMs: count, revision: count, etag },
+          touched: { expiresAtMs: count, revision: count, etag },
+          taken: { ...content, revision: count },
+          absent: {},
+          "out-of-range": { value: signed, expiresAtMs: count },
+          "not-a-number": {},
+          "sequence-outdated": {},
+          "receipt-dropped": { horizonMs: count },
+          "too-many-lanes": {},
+          "precondition-failed": { etag: nullable(etag) },
+          "idempotency-mismatch": {},
+        },
+        FIELDS_MAX,
+      ),
+      acks,
+    },
+    "quorum-not-reached": { acks, needed: count, indeterminate: boolean },
+    "disk-full": { disk: text(1024) },
+    "not-formed": {},
+    overloaded: {},
+    "namespace-not-found": {},
   },
-  "quorum-not-reached": { acks, needed: count, indeterminate: boolean },
-  "disk-full": { disk: text(1024) },
-  "not-formed": {},
-  overloaded: {},
-  "namespace-not-found": {},
+  FIELDS_MAX,
+);
+
+export const PASS_OUTCOME = single("outcome", outcome);
+
+/** A full disk is an outcome of the operation. */
+export const PASS = dataMessage({
+  id: 71,
+  name: "pass",
+  onDiskFull: "maybe-stored",
+  // A second copy of the message must be refused as `duplicate` before anything else is checked.
+  layout: "in-handler",
+  showsRows: true,
+  request: { encode: encodePass, decode: (fields, hasher) => decodePass(hasher, fields) },
+  response: PASS_OUTCOME,
 });
-
-export function encodePassOutcome(ended: JobOutcome): WireFields {
-  return [outcome.write(ended)];
-}
-
-/** @throws PeerError refused `bad_message` */
-export function decodePassOutcome(fields: WireFields): JobOutcome {
-  return outcome.read(fields, 0, "outcome");
-}

@@ -7,7 +7,7 @@ import type { Waiting } from "../replica/sweeper.ts";
 import type { Route } from "../routing/route.ts";
 import { slowResponseMs } from "./backoff.ts";
 import type { Job, JobOutcome } from "./job.ts";
-import { decodePassOutcome, encodePass, PASS } from "./pass-message.ts";
+import { PASS, PASS_OUTCOME } from "./pass-message.ts";
 import { type RoundDeps, seemsUp } from "./round.ts";
 
 /** To an owner, and from there to the first owner. */
@@ -28,7 +28,7 @@ export class Passing {
 
   pass(r: RoundDeps, job: Job, route: Route, node: NodeId): void {
     const { key, operation, isBulk, hops } = job.request;
-    const fields = encodePass({
+    const fields = PASS.request.encode({
       layoutVersion: route.layout.version,
       key,
       id: this.#idPrefix + (++this.#passes).toString(36),
@@ -75,7 +75,7 @@ export class Passing {
 /** Null if it cannot be decoded. */
 function outcomeOf(response: WireFields): JobOutcome | null {
   try {
-    return decodePassOutcome(response);
+    return PASS_OUTCOME.decode(response);
   } catch (error) {
     if (error instanceof PeerError) return null;
     throw error;

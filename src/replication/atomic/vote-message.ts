@@ -1,9 +1,5 @@
 /** The peer message vote (docs/internals/protocol/atomic-messages.md). */
-import {
-  type MessageContext,
-  messageKind,
-  type WireFields,
-} from "../../cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../cluster/peers/peer-channel.ts";
 import { readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
 
 import type { Hasher } from "../../core/base/hasher.ts";
@@ -18,10 +14,30 @@ import {
   decodeAddress,
   decodeWireRecord,
   decodeWrite,
+  type OwnerCount,
 } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import type { Proposal, Vote } from "./vote.ts";
 
-export const VOTE = messageKind(70, "vote", "nothing-stored");
+export const VOTE = dataMessage({
+  id: 70,
+  name: "vote",
+  onDiskFull: "nothing-stored",
+  layout: "key-owners",
+  // An old copy of the database may also have forgotten promises.
+  showsRows: true,
+  expires: true,
+  request: {
+    encode: ({ layoutVersion, key, proposal, knownBallot }: VoteMessage) =>
+      encodeVoteMessage(layoutVersion, key, proposal, knownBallot),
+    decode: decodeVoteMessage,
+  },
+  response: {
+    encode: encodeVote,
+    decode: (fields, { owners }: OwnerCount, hasher, from) =>
+      decodeVote(hasher, fields, from, owners),
+  },
+});
 
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER;
 
@@ -42,11 +58,7 @@ export function encodeVoteMessage(
 }
 
 /** @throws PeerError refused `bad_message` */
-export function decodeVoteMessage(
-  hasher: Hasher,
-  fields: WireFields,
-  { from }: MessageContext,
-): VoteMessage {
+function decodeVoteMessage(fields: WireFields, hasher: Hasher, from: NodeId): VoteMessage {
   const knownBallot = fields[5] === null ? null : readInt(fields, 5, "knownBallot", 0, NUMBER_MAX);
   const proposal = fields[3] === null ? null : decodeWrite(hasher, fields, from);
   const { layoutVersion, key } = proposal ?? decodeAddress(hasher, fields);

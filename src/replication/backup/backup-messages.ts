@@ -1,5 +1,5 @@
 /** The peer message that reads a window of the ring for a cluster backup (docs/internals/protocol/data-messages.md). */
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
 import {
   asFields,
   readArray,
@@ -7,9 +7,15 @@ import {
   readBytes,
   readBytesOrNull,
   readInt,
-  readString,
 } from "../../cluster/peers/wire-read.ts";
-import { boolean, int, type WireField, wireStruct } from "../../cluster/peers/wire-struct.ts";
+import {
+  boolean,
+  int,
+  list,
+  text,
+  type WireField,
+  wireStruct,
+} from "../../cluster/peers/wire-struct.ts";
 import { compareBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
@@ -20,8 +26,7 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import { lacksValue } from "../get/fetch-values.ts";
 import { decodeWireRecord, readHead } from "../messages/data-messages.ts";
-
-export const WINDOW = messageKind(56, "window", "nothing-stored");
+import { dataMessage } from "../messages/declaration.ts";
 
 /** Corruption can make a key longer than any valid one. */
 export const ROW_KEY_BYTES_MAX = 4096;
@@ -92,22 +97,31 @@ const cursor: WireField<PositionCursor> = {
   write: cursorFields,
 };
 
-function readTexts(fields: WireFields, index: number, name: string, most: number): string[] {
-  const texts = readArray(fields, index, name, most);
-  return texts.map((_, at) => readString(texts, at, name, 128));
-}
-
-export const { encode: encodeWindow, decode: decodeWindow } = wireStruct<WindowRequest>({
+export const WINDOW_REQUEST = wireStruct<WindowRequest>({
   layoutVersion: int(1),
   owned: boolean,
   after: cursor,
   to: int(0, RING_POSITIONS),
   rowsMax: int(1, BACKUP_PAGE_ROWS),
   bytesMax: int(1, BACKUP_PAGE_BYTES),
-  senders: { read: (...field) => readTexts(...field, MEMBERS_MAX), write: (ids) => ids },
+  senders: list(text(128), MEMBERS_MAX),
 });
 
-export function encodeWindowResponse(response: WindowResponse): WireFields {
+export const WINDOW = dataMessage({
+  id: 56,
+  name: "window",
+  onDiskFull: "nothing-stored",
+  layout: "same-version",
+  showsRows: true,
+  recheck: true,
+  request: WINDOW_REQUEST,
+  response: {
+    encode: encodeWindowResponse,
+    decode: (fields, _, hasher, from) => decodeWindowResponse(hasher, fields, from),
+  },
+});
+
+function encodeWindowResponse(response: WindowResponse): WireFields {
   const { end, usedPercent, rebuilding, lacking } = response;
   const rows = response.rows.map((row) => {
     const { record } = row;
@@ -118,11 +132,7 @@ export function encodeWindowResponse(response: WindowResponse): WireFields {
 }
 
 /** @throws PeerError refused `bad_message` */
-export function decodeWindowResponse(
-  hasher: Hasher,
-  fields: WireFields,
-  from: NodeId,
-): WindowResponse {
+function decodeWindowResponse(hasher: Hasher, fields: WireFields, from: NodeId): WindowResponse {
   const rows = readArray(fields, 0, "rows", ANY_LENGTH).map((value): WindowRow => {
     const row = asFields(value, "row");
     const head = readBytesOrNull(row, 3, "head", ANY_LENGTH);
@@ -136,6 +146,6 @@ export function decodeWindowResponse(
     end: fields[1] === null ? null : cursor.read(fields, 1, "end"),
     usedPercent: readInt(fields, 2, "usedPercent", 0, 100),
     rebuilding: readBoolean(fields, 3, "rebuilding"),
-    lacking: readTexts(fields, 4, "lacking", ANY_LENGTH),
+    lacking: list(text(128), ANY_LENGTH).read(fields, 4, "lacking"),
   };
 }

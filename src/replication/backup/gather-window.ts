@@ -17,13 +17,12 @@ import { majorityOf } from "../../core/layout/consistency.ts";
 import type { BackupGap } from "../../core/records/backup-entry.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import { SqliteError } from "../../env/sqlite.ts";
+import { exchange } from "../messages/ask.ts";
 import type { Needs } from "../replica/context.ts";
 import { nearestFirst } from "../routing/route.ts";
 import {
   compareCursors,
-  decodeWindowResponse,
   earlier,
-  encodeWindow,
   shardName,
   WINDOW,
   type WindowRequest,
@@ -105,8 +104,7 @@ export class Window {
       if (r.membership.liveness(node) === "down") return "is down";
       if (r.isSilent(node)) return "does not respond";
       const options = { timeoutMs: BACKUP_WINDOW_TIMEOUT_MS, lane: "direct" } as const;
-      const response = await r.channel.send(node, WINDOW, encodeWindow(request), options);
-      return decodeWindowResponse(r.env.hasher, response, node);
+      return await exchange(r, node, WINDOW, request, options);
     } catch (error) {
       if (error instanceof SqliteError && error.kind !== "other") return "cannot read its disk";
       if (!(error instanceof PeerError)) throw error;

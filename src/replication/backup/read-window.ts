@@ -1,6 +1,5 @@
 /** Reads this node's rows or hints in a window of the ring, for a cluster backup. */
 import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
-import { assert } from "../../core/base/assert.ts";
 import type { NamespaceId, NodeId, PartitionId } from "../../core/base/ids.ts";
 import { positionOf, RING_POSITIONS } from "../../core/base/key.ts";
 import {
@@ -17,13 +16,12 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import { nextTurn } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
+import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import type { Needs } from "../replica/context.ts";
 import { hintTarget } from "../replica/hint-rows.ts";
 import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
 import {
-  decodeWindow,
   earlier,
-  encodeWindowResponse,
   shardName,
   WINDOW,
   type WindowRequest,
@@ -49,25 +47,8 @@ interface TableRead {
   readonly isDamaged: boolean;
 }
 
-export function windowHandlers(
-  r: WindowDeps,
-  admit: (version: number, from: NodeId) => Promise<void> | null,
-): MessageHandlers {
-  return [
-    [
-      WINDOW,
-      async (fields, { from }) => {
-        const request = decodeWindow(fields);
-        await admit(request.layoutVersion, from);
-        const layout = r.membership.layout();
-        assert(layout !== undefined, "a message is admitted under a layout");
-        const response = await readWindow(r, layout, request);
-        // A shard may have moved away meanwhile, and its rows with it.
-        await admit(request.layoutVersion, from);
-        return encodeWindowResponse(response);
-      },
-    ],
-  ];
+export function windowHandlers(r: WindowDeps, guard: Guard): MessageHandlers {
+  return [guard.serve(WINDOW, (request) => readWindow(r, checkedLayout(r), request))];
 }
 
 export function partitionAt({ partitions }: ActiveLayout, position: number): PartitionId {

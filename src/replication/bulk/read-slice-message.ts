@@ -1,6 +1,6 @@
 /** The reads of a slice in one message (docs/internals/protocol/data-messages.md). */
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
+import { readArray, readBoolean, readBytesOrNull, readInt } from "../../cluster/peers/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -17,10 +17,36 @@ import {
   IDENTITY_BYTES_MAX,
   identityOf,
 } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import { routeOf } from "../routing/route.ts";
 
-export const READ_SLICE = messageKind(61, "readSlice", "nothing-stored");
+export const READ_SLICE = dataMessage({
+  id: 61,
+  name: "readSlice",
+  onDiskFull: "nothing-stored",
+  layout: "key-owners",
+  // A database that may be a copy does not count, and so responds null for each key.
+  showsRows: false,
+  request: {
+    encode: ({ layoutVersion, namespace, wantsValues, flat }: ReadSliceMessage) => [
+      layoutVersion,
+      namespace,
+      wantsValues,
+      flat,
+    ],
+    decode: decodeReadSlice,
+  },
+  response: {
+    encode: encodeReadSliceResponse,
+    decode: (
+      fields,
+      { reads }: { readonly reads: readonly Pick<SliceRead, "known">[] },
+      hasher,
+      from,
+    ) => decodeReadSliceResponse(hasher, fields, from, reads),
+  },
+});
 
 /** Keys in one message. */
 export const READ_SLICE_KEYS_MAX = SLICE_BYTES / SLICE_OPERATION_BYTES;
@@ -54,7 +80,7 @@ export function encodeReadSlice(
   const flat: WireValue[] = [];
   for (const { key, known } of reads)
     flat.push(key.text, known === null ? null : identityOf(known));
-  return [layoutVersion, namespace, wantsValues, flat];
+  return READ_SLICE.request.encode({ layoutVersion, namespace, wantsValues, flat });
 }
 
 export function decodeReadSlice(fields: WireFields): ReadSliceMessage {
@@ -76,32 +102,38 @@ export function plainRead(r: LocalRead, key: Key): PlainRead {
     : record;
 }
 
-/** For each key the response to a read, or null. REQUIRES: the message's layout version was admitted. */
+/** REQUIRES: the message's layout version was admitted. */
 export function handleReadSlice(
   r: LocalRead & Needs<"self">,
-  { layoutVersion, namespace, wantsValues, flat }: ReadSliceMessage,
-): WireFields {
+  { namespace, wantsValues, flat }: ReadSliceMessage,
+): readonly PlainRead[] {
   const layout = r.membership.layout();
-  const bodyBytesMax = wantsValues ? Number.MAX_SAFE_INTEGER : 0;
-  const responses: WireValue[] = [];
+  const records: PlainRead[] = [];
   let bytes = 0;
   for (let at = 0; at < flat.length; at += 2) {
     const key = decodeKey(r.env.hasher, [namespace, flat[at] ?? null], 0);
-    const known =
-      flat[at + 1] === null ? null : readBytes(flat, at + 1, "known", IDENTITY_BYTES_MAX);
     const isOwner =
       layout !== undefined && routeOf(layout, key)?.owners.all.includes(r.self) === true;
     const record = isOwner && bytes < RESPONSE_BYTES_MAX ? plainRead(r, key) : undefined;
-    if (record === undefined) {
-      responses.push(null);
-      continue;
-    }
+    records.push(record);
+    if (record === undefined) continue;
     r.counters.replicaReads++;
     if (wantsValues && record !== null) bytes += recordBytes(record);
-    const read = { layoutVersion, key, bodyBytesMax, known, sibling: null };
-    responses.push(encodeReadResponse({ record, counts: true }, read));
   }
-  return responses;
+  return records;
+}
+
+/** For each key the response to a read, or null. @throws PeerError refused `bad_message` for a malformed identity */
+function encodeReadSliceResponse(
+  records: readonly PlainRead[],
+  { wantsValues, flat }: ReadSliceMessage,
+): WireFields {
+  const bodyBytesMax = wantsValues ? Number.MAX_SAFE_INTEGER : 0;
+  return records.map((record, at) => {
+    const known = readBytesOrNull(flat, 2 * at + 1, "known", IDENTITY_BYTES_MAX);
+    if (record === undefined) return null;
+    return encodeReadResponse({ record, counts: true }, { bodyBytesMax, known, sibling: null });
+  });
 }
 
 /** @throws PeerError refused `bad_message` */
@@ -109,7 +141,7 @@ export function decodeReadSliceResponse(
   hasher: Hasher,
   fields: WireFields,
   from: NodeId,
-  reads: readonly SliceRead[],
+  reads: readonly Pick<SliceRead, "known">[],
 ): readonly PlainRead[] {
   if (fields.length !== reads.length) throw badMessage("the number of responses of a slice");
   return reads.map(({ known }, at) => {

@@ -1,11 +1,20 @@
 /** Tracks whether this node, or a peer that it sends slices to, is serving single requests. */
-import { type MessageHandlers, messageKind, PeerError } from "../../cluster/peers/peer-channel.ts";
+
+import { call, controlMessage, serve } from "../../cluster/peers/control-message.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
+import { flag, noFields, single } from "../../cluster/peers/wire-struct.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS, SLICE_YIELD_FOR_MS } from "../../core/base/limits.ts";
 import type { Needs } from "../replica/context.ts";
 
-/** No fields. The response is [true] if a client has lately sent the node a single request. */
-export const SINGLES = messageKind(60, "singles", "nothing-stored");
+/** The response is true if a client has lately sent the node a single request. */
+export const SINGLES = controlMessage({
+  id: 60,
+  name: "singles",
+  onDiskFull: "nothing-stored",
+  request: noFields,
+  response: single("isServing", flag),
+});
 
 /** Single requests count as over after a pause of this many of their usual gaps, within the limits below. */
 const GAPS = 16;
@@ -40,8 +49,8 @@ export class SingleRequests {
     const { env, channel } = this.#r;
     const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "batch", isBulk: true } as const;
     try {
-      const [isServing] = await channel.send(node, SINGLES, [], options);
-      if (isServing === true) this.#serving.set(node, env.clock.monotonicMs());
+      const isServing = await call(channel, node, SINGLES, undefined, options);
+      if (isServing) this.#serving.set(node, env.clock.monotonicMs());
       else this.#serving.delete(node);
       return true;
     } catch (error) {
@@ -52,7 +61,7 @@ export class SingleRequests {
   }
 
   handlers(): MessageHandlers {
-    return [[SINGLES, () => [this.#areServedHere()]]];
+    return [serve(SINGLES, () => this.#areServedHere())];
   }
 
   #areServedHere(): boolean {

@@ -12,13 +12,14 @@ import { isReversal, sumOf } from "../../core/records/counter.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
 import { isLive } from "../../core/records/record.ts";
 import type { CausalRecord, Dot } from "../../core/records/version.ts";
+import { exchange } from "../messages/ask.ts";
 import {
   decodeReadResponse,
   encodeRead,
   READ,
   type ReadResponse,
 } from "../messages/data-messages.ts";
-import { decodeHintTargets, encodeHintQuestion, HINTS } from "../messages/hint-messages.ts";
+import { HINTS } from "../messages/hint-messages.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import type { Explanation, OwnerView } from "../replica/requests.ts";
 import { type Route, routeOf } from "../routing/route.ts";
@@ -101,14 +102,14 @@ async function hintsOf(
   nodes: readonly NodeId[],
   timeoutMs: number,
 ): Promise<Explanation["hints"]> {
-  const question = encodeHintQuestion(layout.version, key);
+  const question = { layoutVersion: layout.version, key };
   const found = await Promise.all(
     nodes.map(async (at) => {
       if (at === r.self) return r.hints.targets(key).map((target) => ({ at, for: target }));
       if (r.membership.liveness(at) === "down") return [];
       try {
-        const response = await r.channel.send(at, HINTS, question, { timeoutMs, lane: "direct" });
-        return decodeHintTargets(response).map((target) => ({ at, for: target }));
+        const targets = await exchange(r, at, HINTS, question, { timeoutMs, lane: "direct" });
+        return targets.map((target) => ({ at, for: target }));
       } catch (error) {
         if (!(error instanceof PeerError)) throw error;
         return [];

@@ -1,18 +1,11 @@
 /** Scans enough nodes to meet the consistency level in every shard, the nearest first. */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
-import { parseNamespaceId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ConsistencyLevel, QuorumGroup } from "../../core/layout/consistency.ts";
 import { SqliteError } from "../../env/sqlite.ts";
-import {
-  decodeScanResponse,
-  encodeScan,
-  SCAN,
-  type ScanMessage,
-  type ScanResponse,
-} from "../messages/data-messages.ts";
+import { ask } from "../messages/ask.ts";
+import { SCAN, type ScanMessage, type ScanResponse } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
 import { requirementFor } from "../routing/plan.ts";
@@ -145,15 +138,7 @@ async function scanNode(
   }
   const timeoutMs = request.deadlineMs - r.env.clock.monotonicMs();
   if (timeoutMs <= 0) return null;
-  try {
-    const fields = encodeScan({ ...request, namespace: parseNamespaceId(request.namespace) });
-    const response = await r.channel.send(node, SCAN, fields, { timeoutMs, lane: "direct" });
-    return decodeScanResponse(response, request.limit);
-  } catch (error) {
-    if (!(error instanceof PeerError)) throw error;
-    if (error.code === "stale_layout") r.adoptRefusal(error.detail);
-    return null;
-  }
+  return ask(r, node, SCAN, request, { timeoutMs, lane: "direct" });
 }
 
 /** An unreadable page on the local disk counts as a missing response, like a peer's failure. */

@@ -5,6 +5,7 @@ import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { SideRecord } from "../../storage/contract/record-store.ts";
+import { exchange } from "../messages/ask.ts";
 import { decodeAck, encodeWrite, WRITE } from "../messages/data-messages.ts";
 import { timeoutForBytes } from "../messages/travel-time.ts";
 import { AckedActors } from "../replica/acked-actors.ts";
@@ -12,7 +13,7 @@ import type { Needs, RecordSend } from "../replica/context.ts";
 import { decodeHintNote } from "../replica/hint-note.ts";
 import { nearestFirst, routeOf } from "../routing/route.ts";
 import { sendRecord } from "../values/send-record.ts";
-import { decodeHeldResponse, encodeHeldRequest, HELD } from "./held.ts";
+import { HELD } from "./held.ts";
 
 type Deps = RecordSend &
   Needs<"actors" | "adoptRefusal" | "counters" | "region" | "replica" | "self">;
@@ -127,11 +128,14 @@ class HintRound {
   /** Null if the owner does not respond. */
   async #isHeldBy(owner: NodeId): Promise<boolean | null> {
     const { key, record } = this.#hint;
-    const fields = encodeHeldRequest(this.#layout.version, key, record);
+    const question = {
+      layoutVersion: this.#layout.version,
+      key,
+      record,
+      owners: this.#owners.length,
+    };
     const response = await this.#responseOf(owner, () =>
-      this.#r.channel
-        .send(owner, HELD, fields, OPTIONS)
-        .then((held) => ({ generations: decodeHeldResponse(held, this.#owners.length) })),
+      exchange(this.#r, owner, HELD, question, OPTIONS),
     );
     if (response === null) return null;
     if (response.generations !== null) this.#holds(owner, response.generations);

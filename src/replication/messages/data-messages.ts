@@ -3,18 +3,22 @@
  * body of record-codec.ts.
  */
 
-import {
-  messageKind,
-  PeerError,
-  type WireFields,
-  type WireValue,
-} from "../../cluster/peers/peer-channel.ts";
+import { PeerError, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
 import { readBoolean, readBytes, readInt, readString } from "../../cluster/peers/wire-read.ts";
-import { boolean, bytes, int, nullable, wireStruct } from "../../cluster/peers/wire-struct.ts";
-import { equalBytes } from "../../core/base/bytes.ts";
+import {
+  boolean,
+  bytes,
+  exactBytes,
+  int,
+  mapped,
+  nullable,
+  type WireCodec,
+  wireStruct,
+} from "../../cluster/peers/wire-struct.ts";
+import { bytesFromByteString, equalBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
-import { type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
+import { actorIdFromBytes, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
 import { KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../../core/base/limits.ts";
@@ -30,6 +34,7 @@ import {
 } from "../../core/records/record-codec.ts";
 import { recordIdentity } from "../../core/records/record-identity.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
+import { dataMessage, type RequestCodec } from "./declaration.ts";
 
 /** Every data message begins with its layout version, the namespace id and the key. */
 export interface Addressed {
@@ -41,6 +46,24 @@ export function decodeAddress(hasher: Hasher, fields: WireFields): Addressed {
   const layoutVersion = readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
   return { layoutVersion, key: decodeKey(hasher, fields, 1) };
 }
+
+/** A request about one key: its address, and then the fields of `rest`. */
+export function addressed<T>(rest: WireCodec<T>): RequestCodec<Addressed & T> {
+  return {
+    encode: (request) => [
+      request.layoutVersion,
+      request.key.namespace,
+      request.key.text,
+      ...rest.encode(request),
+    ],
+    decode: (fields, hasher) => ({
+      ...decodeAddress(hasher, fields),
+      ...rest.decode(fields.slice(3)),
+    }),
+  };
+}
+
+export const actorId = mapped(exactBytes(16), actorIdFromBytes, bytesFromByteString);
 
 /** The namespace's id at `at`, and the key's text after it. */
 export function decodeKey(hasher: Hasher, fields: WireFields, at: number): Key {
@@ -57,7 +80,30 @@ export function badMessage(reason: string): PeerError {
 
 // ---- write -------------------------------------------------------------------------------------------------------
 
-export const WRITE = messageKind(1, "write", "nothing-stored");
+/** The number of the key's owners, which an ack must match. */
+export interface OwnerCount {
+  readonly owners: number;
+}
+
+export const ACK = {
+  encode: encodeAck,
+  decode: (fields: WireFields, { owners }: OwnerCount) => decodeAck(fields, owners),
+};
+
+export const WRITE = dataMessage({
+  id: 1,
+  name: "write",
+  onDiskFull: "nothing-stored",
+  layout: "key-owners",
+  showsRows: false,
+  expires: true,
+  request: {
+    encode: ({ layoutVersion, key, record, head }: WriteMessage) =>
+      encodeWrite(layoutVersion, key, record, head),
+    decode: (fields, hasher, from) => decodeWrite(hasher, fields, from),
+  },
+  response: ACK,
+});
 
 /** Encoded once for all owners. REQUIRES: all values are present, and `head`, if given, is the record's. */
 export function encodeWrite(
@@ -126,7 +172,29 @@ function isCount(value: unknown): value is number {
 
 // ---- read --------------------------------------------------------------------------------------------------------
 
-export const READ = messageKind(2, "read", "nothing-stored");
+/** The record whose identity a read carries. */
+export interface Known {
+  readonly knownRecord: CausalRecord | null;
+}
+
+/** A rebuilding owner would take the empty response of an old copy as proof that it has no record. */
+export const READ = dataMessage({
+  id: 2,
+  name: "read",
+  onDiskFull: "nothing-stored",
+  layout: "key-owners",
+  showsRows: true,
+  request: {
+    encode: ({ layoutVersion, key, bodyBytesMax, known, sibling }: ReadMessage) =>
+      readFields(layoutVersion, key, bodyBytesMax, known, sibling),
+    decode: (fields, hasher) => decodeRead(hasher, fields),
+  },
+  response: {
+    encode: encodeReadResponse,
+    decode: (fields, { knownRecord }: Known, hasher, from) =>
+      decodeReadResponse(hasher, fields, from, knownRecord),
+  },
+});
 
 /**
  * A body above `bodyBytesMax` is left out. A digest read allows only what costs no more than the head, such as the
@@ -141,8 +209,18 @@ export function encodeRead(
   sibling?: number,
 ): WireFields {
   const identity = known === null ? null : identityOf(known);
+  return readFields(layoutVersion, key, bodyBytesMax, identity, sibling ?? null);
+}
+
+function readFields(
+  layoutVersion: number,
+  key: Key,
+  bodyBytesMax: number,
+  identity: Uint8Array | null,
+  sibling: number | null,
+): WireFields {
   const fields = [layoutVersion, key.namespace, key.text, bodyBytesMax, identity];
-  return sibling === undefined ? fields : [...fields, sibling];
+  return sibling === null ? fields : [...fields, sibling];
 }
 
 export interface ReadMessage extends Addressed, ReadTerms {}
@@ -156,7 +234,7 @@ export interface ReadTerms {
   readonly sibling: number | null;
 }
 
-export function decodeRead(hasher: Hasher, fields: WireFields): ReadMessage {
+function decodeRead(hasher: Hasher, fields: WireFields): ReadMessage {
   return {
     ...decodeAddress(hasher, fields),
     bodyBytesMax: readInt(fields, 3, "bodyBytesMax", 0, Number.MAX_SAFE_INTEGER),
@@ -262,8 +340,6 @@ export function readHead(fields: WireFields, at: number): CausalRecord {
 
 // ---- scan --------------------------------------------------------------------------------------------------------
 
-export const SCAN = messageKind(4, "scan", "nothing-stored");
-
 export interface ScanMessage {
   readonly layoutVersion: number;
   readonly namespace: number;
@@ -273,13 +349,27 @@ export interface ScanMessage {
   readonly limit: number;
 }
 
-export const { encode: encodeScan, decode: decodeScan } = wireStruct<ScanMessage>({
+export const SCAN_REQUEST = wireStruct<ScanMessage>({
   layoutVersion: int(1),
   namespace: int(1, 0xffff_ffff),
   start: bytes(1024),
   end: nullable(bytes(1024)),
   reverse: boolean,
   limit: int(1, LIST_LIMIT_MAX),
+});
+
+export const SCAN = dataMessage({
+  id: 4,
+  name: "scan",
+  onDiskFull: "nothing-stored",
+  layout: "range-owners",
+  showsRows: true,
+  recheck: true,
+  request: SCAN_REQUEST,
+  response: {
+    encode: encodeScanResponse,
+    decode: (fields, { limit }: ScanMessage) => decodeScanResponse(fields, limit),
+  },
 });
 
 /** One row of a scan in key order, tombstones included; `head` null is a row that cannot be trusted. */
@@ -298,7 +388,7 @@ export interface ScanResponse {
   readonly holdsApart: boolean;
 }
 
-export function encodeScanResponse(response: ScanResponse): WireFields {
+function encodeScanResponse(response: ScanResponse): WireFields {
   const flat: WireValue[] = [];
   for (const row of response.rows) flat.push(row.key, row.head);
   return [response.more, response.rebuilding, flat, response.holdsApart];

@@ -1,11 +1,13 @@
 /** A forwarded put and its outcome (docs/internals/protocol/data-messages.md). */
 
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
 import { readArray, readBytes, readInt, readString } from "../../cluster/peers/wire-read.ts";
 import {
   boolean,
   bytes,
+  flag,
   int,
+  nested,
   nullable,
   oneOf,
   plain,
@@ -37,9 +39,23 @@ import type { SessionDemand } from "../../core/records/session.ts";
 import type { Context, Dot } from "../../core/records/version.ts";
 import type { EntityTags, PutContent, PutOutcome, PutRequest } from "../replica/requests.ts";
 import { badMessage, decodeAddress } from "./data-messages.ts";
+import { dataMessage } from "./declaration.ts";
 
 /** A full disk is an outcome of the put. An error can only come after others were sent the record. */
-export const FORWARD = messageKind(3, "forward", "maybe-stored");
+export const FORWARD = dataMessage({
+  id: 3,
+  name: "forward",
+  onDiskFull: "maybe-stored",
+  // The deadline begins before a layout is fetched, and the checks are repeated once a large value has arrived.
+  layout: "in-handler",
+  showsRows: true,
+  request: {
+    encode: ({ requestId, layoutVersion, request, asFallback }: ForwardMessage) =>
+      encodeForward(requestId, layoutVersion, request, asFallback),
+    decode: (fields, hasher, from) => decodeForward(hasher, fields, from),
+  },
+  response: { encode: encodeOutcome, decode: decodeOutcome },
+});
 
 const CONTEXT_ENTRIES_MAX = 4096;
 const U32_MAX = 0xffff_ffff;
@@ -144,7 +160,7 @@ const PUT = wireStruct({
   session: sessionDemand,
   asFallback: boolean,
   // Released nodes neither send nor read it.
-  isBulk: plain((fields, at) => fields[at] === true),
+  isBulk: flag,
 });
 
 /** An add to a counter appends its amount, and its outcome the sum. Older nodes cannot have such a namespace. */
@@ -155,7 +171,7 @@ const integer = int(Number.MIN_SAFE_INTEGER);
 export function encodeForward(
   requestId: Uint8Array,
   layoutVersion: number,
-  request: PutRequest,
+  request: ForwardMessage["request"],
   asFallback: boolean,
 ): WireFields {
   const { key, content, context } = request;
@@ -186,7 +202,7 @@ export function encodeForward(
 }
 
 /** `from`: the node that holds a large value. */
-export function decodeForward(hasher: Hasher, fields: WireFields, from: NodeId): ForwardMessage {
+function decodeForward(hasher: Hasher, fields: WireFields, from: NodeId): ForwardMessage {
   const { layoutVersion, key } = decodeAddress(hasher, fields);
   const put = PUT.decode(fields);
   const { deleted, contentType, metadata, expiresAtMs, idempotencyKey, bodyDigest } = put;
@@ -254,10 +270,7 @@ const DONE = wireStruct({
   context: contextEntries,
   newestStamp: int(0, STAMP_MAX),
   liveSiblings: int(0, 1_000_000),
-  acks: {
-    write: ACKS.encode,
-    read: (fields, at, name) => ACKS.decode(readArray(fields, at, name, 3)),
-  },
+  acks: nested(ACKS, 3),
   etag: text(128),
 });
 

@@ -1,17 +1,32 @@
 /** The fields of the peer messages about hints (docs/internals/protocol/data-messages.md). */
 import { readNodeId } from "../../cluster/members/member-entry.ts";
 import type { WireFields } from "../../cluster/peers/peer-channel.ts";
-import { messageKind } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
-import type { Hasher } from "../../core/base/hasher.ts";
+import { readInt } from "../../cluster/peers/wire-read.ts";
+import { list, nodeId, single, wireStruct } from "../../cluster/peers/wire-struct.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import type { Key } from "../../core/base/key.ts";
 import { COPIES_MAX } from "../../core/base/limits.ts";
-import { type Addressed, decodeAddress, decodeWrite, type WriteMessage } from "./data-messages.ts";
+import { ACK, addressed, decodeWrite, WRITE, type WriteMessage } from "./data-messages.ts";
+import { dataMessage } from "./declaration.ts";
 
 const HINTS_MAX = 1024;
 
-export const HINT = messageKind(6, "hint", "nothing-stored");
+export const HINT = dataMessage({
+  id: 6,
+  name: "hint",
+  onDiskFull: "nothing-stored",
+  layout: "key-owners",
+  showsRows: false,
+  expires: true,
+  request: {
+    encode: (hint: HintMessage) => encodeHint(WRITE.request.encode(hint), hint.target, hint.needed),
+    decode: (fields, hasher, from) => ({
+      ...decodeWrite(hasher, fields, from),
+      target: readNodeId(fields, 5, "target"),
+      needed: readInt(fields, 6, "needed", 1, COPIES_MAX),
+    }),
+  },
+  response: ACK,
+});
 
 /** `write`: the result of encodeWrite, so that the record is encoded once for all receivers. */
 export function encodeHint(write: WireFields, target: NodeId, needed: number): WireFields {
@@ -25,32 +40,13 @@ export interface HintMessage extends WriteMessage {
   readonly needed: number;
 }
 
-/** @throws PeerError refused `bad_message` */
-export function decodeHint(hasher: Hasher, fields: WireFields, from: NodeId): HintMessage {
-  return {
-    ...decodeWrite(hasher, fields, from),
-    target: readNodeId(fields, 5, "target"),
-    needed: readInt(fields, 6, "needed", 1, COPIES_MAX),
-  };
-}
-
-export const HINTS = messageKind(7, "hints", "nothing-stored");
-
 /** Asks for which owners the receiver keeps hints of the key. */
-export function encodeHintQuestion(layoutVersion: number, key: Key): WireFields {
-  return [layoutVersion, key.namespace, key.text];
-}
-
-export function decodeHintQuestion(hasher: Hasher, fields: WireFields): Addressed {
-  return decodeAddress(hasher, fields);
-}
-
-export function encodeHintTargets(targets: readonly NodeId[]): WireFields {
-  return [[...targets]];
-}
-
-/** @throws PeerError refused `bad_message` */
-export function decodeHintTargets(fields: WireFields): NodeId[] {
-  const list = readArray(fields, 0, "targets", HINTS_MAX);
-  return list.map((_, i) => readNodeId(list, i, "target"));
-}
+export const HINTS = dataMessage({
+  id: 7,
+  name: "hints",
+  onDiskFull: "nothing-stored",
+  layout: "key-owners",
+  showsRows: false,
+  request: addressed(wireStruct({})),
+  response: single("targets", list(nodeId, HINTS_MAX)),
+});

@@ -1,11 +1,10 @@
-/** Owners exchange their reap horizons, so that a shard's new owner knows what was reaped before it arrived. */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { ask } from "../messages/ask.ts";
 import type { Horizon } from "./horizons.ts";
 import type { Reaping } from "./reap-acts.ts";
-import { decodeHorizons, encodeHorizons, HORIZONS, HORIZONS_MAX } from "./reap-messages.ts";
+import { HORIZONS, HORIZONS_MAX } from "./reap-messages.ts";
 
 /**
  * Exchanges horizons with every co-owner. If one does not respond, the next walk repeats the whole exchange. Otherwise
@@ -69,17 +68,14 @@ async function exchangeWith(
   shards: readonly Horizon[],
 ): Promise<boolean> {
   for (let at = 0; at < shards.length; at += HORIZONS_MAX) {
-    const fields = encodeHorizons(layout.version, shards.slice(at, at + HORIZONS_MAX));
-    try {
-      const response = await r.channel.send(owner, HORIZONS, fields, {
-        timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS,
-        lane: "direct",
-      });
-      horizons.raise(shardsOf(layout, decodeHorizons(response)));
-    } catch (error) {
-      if (error instanceof PeerError) return false;
-      throw error;
-    }
+    const request = {
+      layoutVersion: layout.version,
+      horizons: shards.slice(at, at + HORIZONS_MAX),
+    };
+    const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
+    const response = await ask(r, owner, HORIZONS, request, options);
+    if (response === null) return false;
+    horizons.raise(shardsOf(layout, response.horizons));
   }
   return true;
 }

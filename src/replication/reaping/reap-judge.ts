@@ -10,7 +10,8 @@ import type { QuietTracker } from "./quiet-tracker.ts";
 import type { ReapItem } from "./reap-messages.ts";
 import type { Retention } from "./retention.ts";
 
-type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica" | "time">;
+type Deps = RowJudge &
+  Needs<"actors" | "adoptRefusal" | "channel" | "lifeMs" | "rebuild" | "replica" | "time">;
 
 export interface Judge {
   readonly r: Deps;

@@ -8,25 +8,53 @@
  * `act` is 0 to reap the record and 1 to compact its context. Each owner decides which context entries to drop from the
  * list of all actors in use, 16 bytes each.
  */
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBytes, readInt, readString } from "../../cluster/peers/wire-read.ts";
-import { bytesFromByteString } from "../../core/base/bytes.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
+import { readArray, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import {
+  count,
+  flat,
+  int,
+  list,
+  text,
+  unusedNumber,
+  type WireField,
+  wireStruct,
+} from "../../cluster/peers/wire-struct.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
-import { type ActorId, actorIdFromBytes, type PartitionId } from "../../core/base/ids.ts";
+import type { ActorId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { MEMBERS_MAX, PARTITIONS_MAX, REAP_KEYS_MAX, STAMP_MAX } from "../../core/base/limits.ts";
 import { REAP_RESPONSES, type ReapResponse } from "../../core/records/reap.ts";
 import type { Stamp } from "../../core/records/version.ts";
-import { badMessage, decodeAddress } from "../messages/data-messages.ts";
+import { actorId, badMessage, decodeAddress } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import type { Horizon } from "./horizons.ts";
 
-export const REAP_ASK = messageKind(48, "reapAsk", "nothing-stored");
+export const REAP_ASK = dataMessage({
+  id: 48,
+  name: "reapAsk",
+  onDiskFull: "nothing-stored",
+  layout: "own-version",
+  showsRows: false,
+  request: { encode: encodeReap, decode: decodeReap },
+  response: { encode: encodeReapResponses, decode: decodeReapResponses },
+});
+
 /** Removed rows stay removed when there is no space for a shorter context. */
-export const REAP_DO = messageKind(49, "reapDo", "maybe-stored");
-export const HORIZONS = messageKind(50, "horizons", "nothing-stored");
+export const REAP_DO = dataMessage({
+  id: 49,
+  name: "reapDo",
+  onDiskFull: "maybe-stored",
+  layout: "own-version",
+  showsRows: false,
+  expires: true,
+  request: REAP_ASK.request,
+  response: { encode: encodeDone, decode: decodeDone },
+});
+
 const DIGEST_BYTES = 16;
 const ITEM_FIELDS = 5;
-const HORIZON_FIELDS = 3;
+const ACTORS = list(actorId, MEMBERS_MAX);
 const POLICY_CHARACTERS_MAX = 256;
 /** The most shards per message. A longer list is split. */
 export const HORIZONS_MAX = 4_096;
@@ -47,25 +75,18 @@ export interface ReapMessage {
   readonly items: readonly ReapItem[];
 }
 
-export function encodeReap(message: ReapMessage): WireFields {
+function encodeReap(message: ReapMessage): WireFields {
   const flat: WireValue[] = [];
   for (const { act, key, digest, stamp } of message.items) {
     flat.push(act === "reap" ? 0 : 1, key.namespace, key.text, digest, stamp);
   }
-  const actors = [...message.actors].map((actor) => bytesFromByteString(actor));
-  return [message.layoutVersion, actors, flat];
+  return [message.layoutVersion, ACTORS.write([...message.actors]), flat];
 }
 
 /** @throws PeerError refused `bad_message` */
-export function decodeReap(hasher: Hasher, fields: WireFields): ReapMessage {
+function decodeReap(fields: WireFields, hasher: Hasher): ReapMessage {
   const layoutVersion = readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
-  const listed = readArray(fields, 1, "actors", MEMBERS_MAX);
-  const actors = new Set<ActorId>();
-  for (let i = 0; i < listed.length; i++) {
-    const bytes = readBytes(listed, i, "actor", 16);
-    if (bytes.length !== 16) throw badMessage("actor: wrong length");
-    actors.add(actorIdFromBytes(bytes));
-  }
+  const actors = new Set(ACTORS.read(fields, 1, "actors"));
   const flat = readArray(fields, 2, "items", ITEM_FIELDS * REAP_KEYS_MAX);
   if (flat.length % ITEM_FIELDS !== 0) throw badMessage("items: truncated");
   const items: ReapItem[] = [];
@@ -84,44 +105,44 @@ export function decodeReap(hasher: Hasher, fields: WireFields): ReapMessage {
 
 const NAMES = Object.keys(REAP_RESPONSES) as ReapResponse[];
 
-export function encodeReapResponses(responses: readonly ReapResponse[]): WireFields {
+function encodeReapResponses(responses: readonly ReapResponse[]): WireFields {
   return [Uint8Array.from(responses, (response) => REAP_RESPONSES[response])];
 }
 
-/** @throws PeerError refused `bad_message` unless there are exactly `count` responses. */
-export function decodeReapResponses(fields: WireFields, count: number): ReapResponse[] {
-  const bytes = readBytes(fields, 0, "answers", count);
-  if (bytes.length !== count) throw badMessage("answers: expected one per item");
+/** @throws PeerError refused `bad_message` unless there is one response for each item. */
+function decodeReapResponses(fields: WireFields, { items }: ReapMessage): ReapResponse[] {
+  const bytes = readBytes(fields, 0, "answers", items.length);
+  if (bytes.length !== items.length) throw badMessage("answers: expected one per item");
   // A newer version may send a code that this one does not know. Treat it as disagreement.
   return [...bytes].map((byte) => NAMES.find((name) => REAP_RESPONSES[name] === byte) ?? "unknown");
 }
 
-export function encodeDone(done: readonly boolean[]): WireFields {
+function encodeDone(done: readonly boolean[]): WireFields {
   return [Uint8Array.from(done, (each) => (each ? 1 : 0))];
 }
 
-/** @throws PeerError refused `bad_message` unless there are exactly `count` responses. */
-export function decodeDone(fields: WireFields, count: number): boolean[] {
-  const bytes = readBytes(fields, 0, "done", count);
-  if (bytes.length !== count) throw badMessage("done: expected one per item");
+/** @throws PeerError refused `bad_message` unless there is one response for each item. */
+function decodeDone(fields: WireFields, { items }: ReapMessage): boolean[] {
+  const bytes = readBytes(fields, 0, "done", items.length);
+  if (bytes.length !== items.length) throw badMessage("done: expected one per item");
   return [...bytes].map((byte) => byte === 1);
 }
 
-export function encodeHorizons(layoutVersion: number, horizons: readonly Horizon[]): WireFields {
-  const flat = horizons.flatMap(({ policy, partition, stamp }) => [policy, partition, stamp]);
-  return [layoutVersion, flat];
-}
+const horizons = flat<Horizon>(
+  {
+    policy: text(POLICY_CHARACTERS_MAX),
+    partition: int(0, PARTITIONS_MAX - 1) as WireField<PartitionId>,
+    stamp: count,
+  },
+  HORIZONS_MAX,
+);
 
-/** @throws PeerError refused `bad_message` */
-export function decodeHorizons(fields: WireFields): Horizon[] {
-  const flat = readArray(fields, 1, "horizons", HORIZON_FIELDS * HORIZONS_MAX);
-  if (flat.length % HORIZON_FIELDS !== 0) throw badMessage("horizons: truncated");
-  const horizons: Horizon[] = [];
-  for (let at = 0; at < flat.length; at += HORIZON_FIELDS) {
-    const policy = readString(flat, at, "policy", POLICY_CHARACTERS_MAX);
-    const partition = readInt(flat, at + 1, "partition", 0, PARTITIONS_MAX - 1) as PartitionId;
-    const stamp = readInt(flat, at + 2, "stamp", 0, Number.MAX_SAFE_INTEGER);
-    horizons.push({ policy, partition, stamp });
-  }
-  return horizons;
-}
+export const HORIZONS = dataMessage({
+  id: 50,
+  name: "horizons",
+  onDiskFull: "nothing-stored",
+  layout: "own-version",
+  showsRows: false,
+  request: wireStruct({ layoutVersion: int(1), horizons }),
+  response: wireStruct({ layoutVersion: unusedNumber, horizons }),
+});

@@ -6,7 +6,8 @@
  * The reaper walks the local rows in ring order, in small steps, and collects those that are due. It then runs a round,
  * which asks every storage member about the whole batch. Only a shard's first owner does so, to avoid duplicate work.
  */
-import { type MessageKind, PeerError } from "../../cluster/peers/peer-channel.ts";
+
+import { PeerError, type SendOptions } from "../../cluster/peers/peer-channel.ts";
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { type ActorId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import { makeKey, RING_POSITIONS } from "../../core/base/key.ts";
@@ -27,6 +28,7 @@ import { decodeHead } from "../../core/records/record-codec.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
+import { ask, askOrError } from "../messages/ask.ts";
 import { actorsInUse } from "../recovery/actors-in-use.ts";
 import { routeOf } from "../routing/route.ts";
 import { membersOf } from "../routing/storage-members.ts";
@@ -40,15 +42,7 @@ import {
   valueBytesOf,
 } from "./reap-acts.ts";
 import { judge } from "./reap-judge.ts";
-import {
-  decodeDone,
-  decodeReapResponses,
-  encodeReap,
-  REAP_ASK,
-  REAP_DO,
-  type ReapItem,
-  type ReapMessage,
-} from "./reap-messages.ts";
+import { REAP_ASK, REAP_DO, type ReapItem, type ReapMessage } from "./reap-messages.ts";
 
 /** The reaper's progress, for operators. */
 export interface ReaperStatus {
@@ -292,14 +286,15 @@ export class Reaper implements Worker {
     return false;
   }
 
-  async #ask(node: NodeId, message: ReapMessage): Promise<ReapResponse[] | string> {
-    try {
-      const response = await this.#send(node, REAP_ASK, message);
-      return decodeReapResponses(response, message.items.length);
-    } catch (error) {
-      if (error instanceof PeerError) return error.code;
-      throw error;
-    }
+  async #ask(node: NodeId, message: ReapMessage): Promise<readonly ReapResponse[] | string> {
+    const responses = await askOrError(
+      this.#reaping.r,
+      node,
+      REAP_ASK,
+      message,
+      this.#sendOptions(),
+    );
+    return responses instanceof PeerError ? responses.code : responses;
   }
 
   /**
@@ -325,21 +320,14 @@ export class Reaper implements Worker {
     return done;
   }
 
-  async #do(owner: NodeId, message: ReapMessage): Promise<boolean[]> {
-    try {
-      const response = await this.#send(owner, REAP_DO, message);
-      return decodeDone(response, message.items.length);
-    } catch (error) {
-      // The outcome is unknown, so this node keeps its row and anti-entropy returns it to the others.
-      if (error instanceof PeerError) return [];
-      throw error;
-    }
+  async #do(owner: NodeId, message: ReapMessage): Promise<readonly boolean[]> {
+    // Without a response the outcome is unknown, so this node keeps its row and anti-entropy returns it to the others.
+    return (await ask(this.#reaping.r, owner, REAP_DO, message, this.#sendOptions())) ?? [];
   }
 
-  #send(node: NodeId, kind: MessageKind, message: ReapMessage) {
+  #sendOptions(): SendOptions {
     const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, this.#reaping.r.lifeMs / 2);
-    const fields = encodeReap(message);
-    return this.#reaping.r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
+    return { timeoutMs, lane: "direct" };
   }
 }
 

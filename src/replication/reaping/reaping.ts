@@ -4,6 +4,7 @@ import { CONTEXT_ENTRIES_COMPACT } from "../../core/base/limits.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { Worker } from "../../env/worker.ts";
 import { QUARANTINE_SIDE_TABLE, RESTORED_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
+import type { Guard } from "../messages/declaration.ts";
 import type { Needs, RowJudge, SyncHorizons } from "../replica/context.ts";
 import { GoneNamespaces } from "./gone-namespaces.ts";
 import { syncHorizons } from "./horizon-exchange.ts";
@@ -15,7 +16,8 @@ import { Reaper, type ReaperStatus } from "./reaper.ts";
 import { RestoredWorker, restoredHandlers } from "./restored.ts";
 import { Retention } from "./retention.ts";
 
-type Deps = RowJudge & Needs<"actors" | "channel" | "lifeMs" | "rebuild" | "replica" | "time">;
+type Deps = RowJudge &
+  Needs<"actors" | "adoptRefusal" | "channel" | "lifeMs" | "rebuild" | "replica" | "time">;
 
 /** For operators: the reaper's status and the remaining rows of a restored backup. */
 export interface ReapingView extends ReaperStatus {
@@ -29,7 +31,7 @@ export interface ReapingParts {
   readonly reaping: Reaping;
   readonly reaper: Reaper;
   readonly workers: readonly Worker[];
-  readonly handlers: MessageHandlers;
+  readonly handlers: (guard: Guard) => MessageHandlers;
   /** For recovery: a lost database loses its horizons along with its rows. */
   readonly syncHorizons: SyncHorizons;
 }
@@ -45,7 +47,10 @@ export function createReaping(
   const horizons = new Horizons(r.store.meta);
   const retention = new Retention(r, graceMs);
   const reaping: Reaping = { r, quiet, retention, graceMs, horizons, contextEntriesMax };
-  const handlers = [...reapHandlers(reaping), ...restoredHandlers(r, horizons)];
+  const handlers = (guard: Guard) => [
+    ...reapHandlers(reaping, guard),
+    ...restoredHandlers(r, horizons, guard),
+  ];
   const reaper = new Reaper(reaping);
   const view = (): ReapingView => {
     const usage = r.store.sideTableUsage();

@@ -6,35 +6,51 @@
  *
  * An owner that cannot report on a key yet sends nil as the horizon.
  */
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
 import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
 import { RESTORED_KEYS_AT_ONCE } from "../../core/base/limits.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { OwnerReport } from "../../core/records/restored.ts";
-import { badMessage, decodeAddress, readHead } from "../messages/data-messages.ts";
+import { badMessage, decodeKey, readHead } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 
-export const RESTORED = messageKind(51, "restored", "nothing-stored");
+interface RestoredQuestion {
+  readonly layoutVersion: number;
+  readonly keys: readonly Key[];
+}
 
-export function encodeRestored(layoutVersion: number, keys: readonly Key[]): WireFields {
+export const RESTORED = dataMessage({
+  id: 51,
+  name: "restored",
+  onDiskFull: "nothing-stored",
+  // It has one refusal for another layout, for a copy, and for a restore that has not ended.
+  layout: "in-handler",
+  showsRows: true,
+  request: { encode: encodeRestored, decode: decodeRestored },
+  response: {
+    encode: encodeReports,
+    decode: (fields, { keys }: RestoredQuestion) => decodeReports(fields, keys.length),
+  },
+});
+
+function encodeRestored({ layoutVersion, keys }: RestoredQuestion): WireFields {
   return [layoutVersion, keys.flatMap((key): WireValue[] => [key.namespace, key.text])];
 }
 
 /** @throws PeerError refused `bad_message` */
-export function decodeRestored(hasher: Hasher, fields: WireFields): Key[] {
+function decodeRestored(fields: WireFields, hasher: Hasher): RestoredQuestion {
+  const layoutVersion = readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
   const flat = readArray(fields, 1, "keys", 2 * RESTORED_KEYS_AT_ONCE);
   if (flat.length % 2 !== 0) throw badMessage("keys: truncated");
   const keys: Key[] = [];
-  for (let at = 0; at < flat.length; at += 2) {
-    const address = [fields[0] ?? null, flat[at] ?? null, flat[at + 1] ?? null];
-    keys.push(decodeAddress(hasher, address).key);
-  }
-  return keys;
+  for (let at = 0; at < flat.length; at += 2) keys.push(decodeKey(hasher, flat, at));
+  return { layoutVersion, keys };
 }
 
 /** Null stands for a key on which this node cannot report yet. */
-export function encodeReports(reports: readonly (OwnerReport | null)[]): WireFields {
+function encodeReports(reports: readonly (OwnerReport | null)[]): WireFields {
   const flat = reports.flatMap((report): WireValue[] => {
     if (report === null) return [null, null, null];
     const { horizon, record, restored } = report;
@@ -44,7 +60,7 @@ export function encodeReports(reports: readonly (OwnerReport | null)[]): WireFie
 }
 
 /** @throws PeerError refused `bad_message` unless there are exactly `count` reports. */
-export function decodeReports(fields: WireFields, count: number): (OwnerReport | null)[] {
+function decodeReports(fields: WireFields, count: number): (OwnerReport | null)[] {
   const flat = readArray(fields, 0, "heard", 3 * count);
   if (flat.length !== 3 * count) throw badMessage("heard: expected one report per key");
   const headAt = (at: number) => (flat[at] === null ? null : readHead(flat, at));

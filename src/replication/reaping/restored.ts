@@ -7,7 +7,6 @@
  */
 
 import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
-import { readInt } from "../../cluster/peers/wire-read.ts";
 import { decideRestoredAtomic } from "../../core/atomic/restored.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -31,43 +30,32 @@ import type { PositionCursor } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
 import type { SideRecord, SideRowFound } from "../../storage/contract/record-store.ts";
 import { QUARANTINE_SIDE_TABLE, RESTORED_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
+import { ask } from "../messages/ask.ts";
+import type { Guard } from "../messages/declaration.ts";
 import type { Needs, RowJudge } from "../replica/context.ts";
 import { hintFor, writeHint } from "../replica/hint-rows.ts";
 import { committed } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import type { Horizons } from "./horizons.ts";
-import {
-  decodeReports,
-  decodeRestored,
-  encodeReports,
-  encodeRestored,
-  RESTORED,
-} from "./restored-messages.ts";
+import { RESTORED } from "./restored-messages.ts";
 
-type Deps = RowJudge & Needs<"channel" | "lifeMs" | "rebuild" | "replica">;
+type Deps = RowJudge & Needs<"adoptRefusal" | "channel" | "lifeMs" | "rebuild" | "replica">;
 
 const IDLE_MS = 1_000;
 /** The pause before retrying rows that still wait for an owner. */
 const RETRY_MS = 1_000;
 const BETWEEN_STEPS_MS = 5;
 
-export function restoredHandlers(r: Deps, horizons: Horizons): MessageHandlers {
+export function restoredHandlers(r: Deps, horizons: Horizons, guard: Guard): MessageHandlers {
   return [
-    [
-      RESTORED,
-      async (fields) => {
-        const asked = readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
-        const layout = r.membership.layout();
-        // A node that is still moving its own restored rows does not know what it holds.
-        if (layout?.version !== asked || !r.may.reportRestored || !r.may.showRows) {
-          throw new PeerError("refused", "not_ready", `Cannot report rows under layout ${asked}`);
-        }
-        const keys = decodeRestored(r.env.hasher, fields);
-        return encodeReports(
-          await committed(r, () => keys.map((key) => ownReport(r, layout, horizons, key))),
-        );
-      },
-    ],
+    guard.serve(RESTORED, ({ layoutVersion: asked, keys }) => {
+      const layout = r.membership.layout();
+      // A node that is still moving its own restored rows does not know what it holds.
+      if (layout?.version !== asked || !r.may.reportRestored || !r.may.showRows) {
+        throw new PeerError("refused", "not_ready", `Cannot report rows under layout ${asked}`);
+      }
+      return committed(r, () => keys.map((key) => ownReport(r, layout, horizons, key)));
+    }),
   ];
 }
 
@@ -251,18 +239,9 @@ export class RestoredWorker implements Worker {
     owner: NodeId,
     keys: readonly Key[],
   ): Promise<readonly (OwnerReport | null)[]> {
-    try {
-      const response = await this.#r.channel.send(
-        owner,
-        RESTORED,
-        encodeRestored(layout.version, keys),
-        { timeoutMs: Math.min(REQUEST_TIMEOUT_DEFAULT_MS, this.#r.lifeMs / 2), lane: "direct" },
-      );
-      return decodeReports(response, keys.length);
-    } catch (error) {
-      if (error instanceof PeerError) return [];
-      throw error;
-    }
+    const question = { layoutVersion: layout.version, keys };
+    const timeoutMs = Math.min(REQUEST_TIMEOUT_DEFAULT_MS, this.#r.lifeMs / 2);
+    return (await ask(this.#r, owner, RESTORED, question, { timeoutMs, lane: "direct" })) ?? [];
   }
 
   /** Applies the row's fate. Returns the sequence that must be durable before the row leaves its side table, or 0. */

@@ -1,11 +1,5 @@
 /** This node's part in a rebalance: it copies the shards that it gains and hands over those that it loses. */
-import {
-  type MessageContext,
-  type MessageHandlers,
-  PeerError,
-  type WireFields,
-} from "../../cluster/peers/peer-channel.ts";
-import { readInt } from "../../cluster/peers/wire-read.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
 import {
   type Obstacle,
   obstacle,
@@ -21,13 +15,14 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Worker } from "../../env/worker.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../storage/contract/side-tables.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
+import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import type { Needs, SyncHorizons } from "../replica/context.ts";
 import { hintUsage } from "../replica/hint-rows.ts";
 import { Throttle } from "../replica/throttle.ts";
 import { HELD_ROWS, handleHeldRows, MANY_HELD_ROWS } from "../transfer/held-rows.ts";
-import { decodeShardsRequest, encodeShardPages, SHARD_ROWS } from "../transfer/shard-rows.ts";
+import { SHARD_ROWS } from "../transfer/shard-rows.ts";
 import { shardPages } from "../transfer/shard-source.ts";
-import type { LayoutCheck, TransferParts } from "../transfer/transfer-parts.ts";
+import type { TransferParts } from "../transfer/transfer-parts.ts";
 import { Copier } from "./copier.ts";
 import { OrphanedRows } from "./orphaned-rows.ts";
 
@@ -47,7 +42,7 @@ export interface ShardTransfer {
   readonly workers: readonly Worker[];
   /** False only if this node certainly has no orphaned rows. */
   readonly mayHaveOrphans: () => boolean;
-  handlers(admit: LayoutCheck): MessageHandlers;
+  handlers(guard: Guard): MessageHandlers;
 }
 
 export function createShardTransfer(options: ShardTransferOptions): ShardTransfer {
@@ -87,17 +82,15 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
     r.threadShare.setUrgency(bytesPerSecond / COPY_BYTES_PER_SECOND);
   };
   setCopyRate(rate);
-  const sendPages: Handler = async (fields, layout) =>
-    encodeShardPages(await shardPages(parts, decodeShardsRequest(fields), layout));
-  const checkRows: Handler = (fields, layout) => handleHeldRows(parts, fields, layout);
+
   return {
     worker: { work, copyRate: () => rate, setCopyRate },
     workers: [copier, orphanedRows],
     mayHaveOrphans: () => trees.state !== "built" || orphanedRows.rows > 0,
-    handlers: (admit) => [
-      [SHARD_ROWS, handler(r, admit, sendPages)],
-      [HELD_ROWS, handler(r, admit, checkRows)],
-      [MANY_HELD_ROWS, handler(r, admit, checkRows)],
+    handlers: (guard) => [
+      guard.serve(SHARD_ROWS, limited(parts, shardPages)),
+      guard.serve(HELD_ROWS, limited(parts, handleHeldRows)),
+      guard.serve(MANY_HELD_ROWS, limited(parts, handleHeldRows)),
     ],
   };
 }
@@ -137,23 +130,19 @@ function sideTableObstacles({ store }: Needs<"store">): readonly Obstacle[] {
   ];
 }
 
-type Handler = (fields: WireFields, layout: ActiveLayout) => Promise<WireFields>;
-
-/** REQUIRES: `admit` refuses a requester with another layout. A response proves nothing under a different one. */
-function handler(r: Needs<"membership">, admit: LayoutCheck, respond: Handler) {
+/** Refuses more than SHARD_RESPONSES_MAX requests at once. */
+function limited<Request, Response>(
+  parts: TransferParts,
+  respond: (parts: TransferParts, request: Request, layout: ActiveLayout) => Promise<Response>,
+): (request: Request) => Promise<Response> {
   let inFlight = 0;
-  return async (fields: WireFields, { from }: Pick<MessageContext, "from">) => {
-    const version = readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER);
-    const admitted = admit(version, from);
-    if (admitted !== null) await admitted;
-    const layout = r.membership.layout();
-    if (layout === undefined) throw new PeerError("refused", "not_ready", "No layout yet");
+  return async (request) => {
     if (inFlight >= SHARD_RESPONSES_MAX) {
       throw new PeerError("refused", "overloaded", "Too many concurrent shard requests");
     }
     inFlight++;
     try {
-      return await respond(fields, layout);
+      return await respond(parts, request, checkedLayout(parts.r));
     } finally {
       inFlight--;
     }

@@ -7,7 +7,7 @@ import type { Needs } from "../replica/context.ts";
 import { membersOf } from "../routing/storage-members.ts";
 import { introduce } from "./introduction.ts";
 
-type Deps = Needs<"actors" | "channel" | "membership" | "rebuild" | "self" | "store">;
+type Deps = Needs<"actors" | "channel" | "env" | "membership" | "rebuild" | "self" | "store">;
 
 const AGAIN_MS = 1_000;
 

@@ -1,7 +1,8 @@
 /** Remembers how far each peer's database has advanced, so that a stale copy can detect itself (copy-check.ts). */
 
-import { type MessageHandlers, messageKind } from "../../cluster/peers/peer-channel.ts";
-import { readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import { controlMessage, serve } from "../../cluster/peers/control-message.ts";
+import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import { count, exactBytes, optional, wireStruct } from "../../cluster/peers/wire-struct.ts";
 import { readU64, writeU64 } from "../../core/base/big-endian.ts";
 import { BoundedMap } from "../../core/base/bounded-map.ts";
 import { bytesToHex, compareBytes } from "../../core/base/bytes.ts";
@@ -11,9 +12,7 @@ import type { Clock } from "../../env/clock.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
 import { DATABASE_OF_META, DATABASE_SEEN_META } from "../../storage/contract/meta-names.ts";
-import { badMessage } from "../messages/data-messages.ts";
 
-export const ACTOR_SEEN = messageKind(52, "actorSeen", "nothing-stored");
 const DATABASE_BYTES = 16;
 /** A stored value is the epoch end and the newest sequence, 8 bytes each, big-endian. */
 const SEEN_BYTES = 16;
@@ -24,6 +23,21 @@ export interface Seen {
   readonly epochEnd: number;
   readonly sequence: number;
 }
+
+const SEEN_FIELDS = { epochEnd: count, sequence: count };
+
+export const ACTOR_SEEN = controlMessage({
+  id: 52,
+  name: "actorSeen",
+  onDiskFull: "nothing-stored",
+  request: wireStruct({
+    database: exactBytes(DATABASE_BYTES),
+    ...SEEN_FIELDS,
+    // Older versions do not send it.
+    incarnation: optional(count),
+  }),
+  response: wireStruct<Seen>(SEEN_FIELDS),
+});
 
 /** Stored for a database that its node has replaced. Every snapshot of it is behind this, even its last state. */
 const RETIRED: Seen = { epochEnd: Number.MAX_SAFE_INTEGER, sequence: Number.MAX_SAFE_INTEGER };
@@ -50,27 +64,13 @@ export class ActorsSeen {
 
   handlers(): MessageHandlers {
     return [
-      [
-        ACTOR_SEEN,
-        (fields, { from }) => {
-          const bytes = readBytes(fields, 0, "database", DATABASE_BYTES);
-          if (bytes.length !== DATABASE_BYTES) throw badMessage("database: wrong length");
-          const received = {
-            epochEnd: readInt(fields, 1, "epochEnd", 0, Number.MAX_SAFE_INTEGER),
-            sequence: readInt(fields, 2, "sequence", 0, Number.MAX_SAFE_INTEGER),
-          };
-          // Released versions do not send it.
-          const incarnation =
-            fields.length > 3
-              ? readInt(fields, 3, "incarnation", 0, Number.MAX_SAFE_INTEGER)
-              : null;
-          const before = this.#learn(metaNameOf(bytes), received);
-          if (incarnation !== null && before.epochEnd !== RETIRED.epochEnd) {
-            this.#retireFormer(from, incarnation, bytes);
-          }
-          return [before.epochEnd, before.sequence];
-        },
-      ],
+      serve(ACTOR_SEEN, ({ database, incarnation, ...received }, { from }) => {
+        const before = this.#learn(metaNameOf(database), received);
+        if (incarnation !== undefined && before.epochEnd !== RETIRED.epochEnd) {
+          this.#retireFormer(from, incarnation, database);
+        }
+        return before;
+      }),
     ];
   }
 

@@ -1,13 +1,3 @@
-/**
- * Detects that this database is a stale copy: a rolled-back virtual machine or directory, or a clone that runs beside
- * the original. A copy lacks later acknowledged writes and may hold values that were deleted and reaped since. Its own
- * files cannot reveal that, so peers remember each database's newest sequence and a number that rises with each start.
- * A database is a copy if a peer has seen higher numbers than its own, or has seen its node go on with another one.
- *
- *     actorSeen   [database, epochEnd, sequence, incarnation] -> [epochEnd, sequence]   the highest so far, or 0
- */
-import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
-import { readInt } from "../../cluster/peers/wire-read.ts";
 import { bytesFromByteString } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import {
@@ -18,6 +8,7 @@ import {
 import type { MachineClock } from "../../env/clock.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Worker } from "../../env/worker.ts";
+import { ask } from "../messages/ask.ts";
 import type { Needs } from "../replica/context.ts";
 import { membersOf } from "../routing/storage-members.ts";
 import { ACTOR_SEEN, type Seen } from "./actors-seen.ts";
@@ -25,7 +16,15 @@ import { CoOwnerWait } from "./co-owner-wait.ts";
 import { setApart } from "./set-apart.ts";
 
 type Deps = Needs<
-  "actors" | "channel" | "counters" | "env" | "membership" | "rebuild" | "self" | "store"
+  | "actors"
+  | "adoptRefusal"
+  | "channel"
+  | "counters"
+  | "env"
+  | "membership"
+  | "rebuild"
+  | "self"
+  | "store"
 >;
 
 const ASK_TIMEOUT_MS = 1_000;
@@ -150,8 +149,11 @@ export class CopyCheck implements Worker {
         const isMet = this.#met.has(node);
         // Until the first phase ends, report only the numbers from startup.
         const sent = isMet && !this.#isAsking ? now : this.#opened;
-        const fields = [bytesFromByteString(databaseId), sent.epochEnd, sent.sequence, incarnation];
-        const seen = await this.#ask(node, fields);
+        const report = { database: bytesFromByteString(databaseId), ...sent, incarnation };
+        const seen = await ask(this.#r, node, ACTOR_SEEN, report, {
+          timeoutMs: ASK_TIMEOUT_MS,
+          lane: "direct",
+        });
         if (seen === null) return false;
         this.#met.add(node);
         const sequence = sent === now ? store.lastSequence() : sent.sequence;
@@ -182,21 +184,5 @@ export class CopyCheck implements Worker {
     const first = this.#rotation++ * COPY_CHECK_PEERS;
     const count = Math.min(COPY_CHECK_PEERS, members.length);
     return Array.from({ length: count }, (_, i) => members[(first + i) % members.length] as NodeId);
-  }
-
-  async #ask(node: NodeId, fields: WireFields): Promise<Seen | null> {
-    try {
-      const response = await this.#r.channel.send(node, ACTOR_SEEN, fields, {
-        timeoutMs: ASK_TIMEOUT_MS,
-        lane: "direct",
-      });
-      return {
-        epochEnd: readInt(response, 0, "epochEnd", 0, Number.MAX_SAFE_INTEGER),
-        sequence: readInt(response, 1, "sequence", 0, Number.MAX_SAFE_INTEGER),
-      };
-    } catch (error) {
-      if (error instanceof PeerError) return null;
-      throw error;
-    }
   }
 }

@@ -2,12 +2,9 @@
  * After a whole-cluster restore, asks every storage member what its backup held. A shard that no backup held is a gap.
  * Its owners do not count towards reads until an operator accepts the loss (replica/restore-gaps.ts).
  */
-import {
-  type MessageHandlers,
-  type MessageKind,
-  PeerError,
-  type WireFields,
-} from "../../cluster/peers/peer-channel.ts";
+
+import { type ControlMessage, call, serve } from "../../cluster/peers/control-message.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -17,13 +14,7 @@ import type { Worker } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
 import { hintUsage } from "../replica/hint-rows.ts";
 import { ShardSet, shardsOf } from "../replica/shard-set.ts";
-import {
-  ACCEPT_GAPS,
-  decodeHoldings,
-  encodeHoldings,
-  HOLDINGS,
-  type HoldingsReport,
-} from "./gap-messages.ts";
+import { ACCEPT_GAPS, HOLDINGS, type HoldingsReport } from "./gap-messages.ts";
 
 type Deps = Needs<"channel" | "env" | "gaps" | "membership" | "rebuild" | "self" | "store">;
 type Reports = ReadonlyMap<NodeId, HoldingsReport>;
@@ -60,10 +51,7 @@ export class GapCheck implements Worker {
   }
 
   handlers(): MessageHandlers {
-    return [
-      [HOLDINGS, () => encodeHoldings(this.#report())],
-      [ACCEPT_GAPS, () => this.#acceptHere()],
-    ];
+    return [serve(HOLDINGS, () => this.#report()), serve(ACCEPT_GAPS, () => this.#acceptHere())];
   }
 
   view(): RestoreView {
@@ -121,14 +109,13 @@ export class GapCheck implements Worker {
   }
 
   /** @throws PeerError, DiskFullError */
-  #acceptHere(): WireFields {
+  #acceptHere(): void {
     const { gaps, env } = this.#r;
     if (gaps.isChecking) throw new PeerError("refused", "not_ready", "Still comparing the backups");
-    if (gaps.shards.isEmpty) return [];
+    if (gaps.shards.isEmpty) return;
     const shards = gaps.shards.toString();
     gaps.update(new ShardSet());
     env.logger.warn("restore-gaps-accepted", { shards });
-    return [];
   }
 
   /** @throws PeerError */
@@ -169,9 +156,8 @@ export class GapCheck implements Worker {
   async #ask(layout: ActiveLayout, node: NodeId): Promise<HoldingsReport | null> {
     try {
       if (node === this.#r.self) return this.#report();
-      const response = await this.#send(node, HOLDINGS);
-      if (response !== null) return decodeHoldings(response);
-      return { moved: layout.moved, lacking: null, hasHandedOver: true };
+      const report = await this.#send(node, HOLDINGS);
+      return report ?? { moved: layout.moved, lacking: null, hasHandedOver: true };
     } catch (error) {
       if (error instanceof PeerError) return null;
       throw error;
@@ -179,10 +165,10 @@ export class GapCheck implements Worker {
   }
 
   /** Null if the member's version does not know about gaps. @throws PeerError */
-  async #send(node: NodeId, kind: MessageKind): Promise<WireFields | null> {
+  async #send<T>(node: NodeId, message: ControlMessage<void, T>): Promise<T | null> {
     const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
     try {
-      return await this.#r.channel.send(node, kind, [], options);
+      return await call(this.#r.channel, node, message, undefined, options);
     } catch (error) {
       if (error instanceof PeerError && error.code === "unknown_kind") return null;
       throw error;

@@ -1,15 +1,13 @@
-/**
- * The messages with which the nodes of a restored cluster compare their backups (docs/internals/protocol/reaping.md).
- *
- *     holdings     []   -> [moved, lacking | nil, handed over]
- *     acceptGaps   []   -> []
- */
-import { messageKind, type WireFields } from "../../cluster/peers/peer-channel.ts";
-import { readBoolean, readInt } from "../../cluster/peers/wire-read.ts";
+import { controlMessage } from "../../cluster/peers/control-message.ts";
+import {
+  boolean,
+  count,
+  noFields,
+  nullable,
+  type WireField,
+  wireStruct,
+} from "../../cluster/peers/wire-struct.ts";
 import { ShardSet } from "../replica/shard-set.ts";
-
-export const HOLDINGS = messageKind(53, "holdings", "nothing-stored");
-export const ACCEPT_GAPS = messageKind(54, "acceptGaps", "maybe-stored");
 
 export interface HoldingsReport {
   /** ActiveLayout.moved of the member's layout. */
@@ -20,15 +18,27 @@ export interface HoldingsReport {
   readonly hasHandedOver: boolean;
 }
 
-export function encodeHoldings({ moved, lacking, hasHandedOver }: HoldingsReport): WireFields {
-  return [moved, lacking?.encode() ?? null, hasHandedOver];
-}
+export const shardSet: WireField<ShardSet> = {
+  read: ShardSet.decode,
+  write: (set) => set.encode(),
+};
 
-/** @throws BadMessageError */
-export function decodeHoldings(fields: WireFields): HoldingsReport {
-  return {
-    moved: readInt(fields, 0, "holdings.moved", 0, Number.MAX_SAFE_INTEGER),
-    lacking: fields[1] === null ? null : ShardSet.decode(fields, 1, "holdings.lacking"),
-    hasHandedOver: readBoolean(fields, 2, "holdings.handedOver"),
-  };
-}
+export const HOLDINGS = controlMessage({
+  id: 53,
+  name: "holdings",
+  onDiskFull: "nothing-stored",
+  request: noFields,
+  response: wireStruct<HoldingsReport>({
+    moved: count,
+    lacking: nullable(shardSet),
+    hasHandedOver: boolean,
+  }),
+});
+
+export const ACCEPT_GAPS = controlMessage({
+  id: 54,
+  name: "acceptGaps",
+  onDiskFull: "maybe-stored",
+  request: noFields,
+  response: noFields,
+});

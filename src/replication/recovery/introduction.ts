@@ -1,38 +1,56 @@
-/**
- * With `introduce`, a database that may have lost data announces its current actor and generation to another owner
- * before it requests what it lacks. The peer stores them durably before it responds. From then on, the peer's acks
- * invalidate the requester's earlier acks. The response lists the shards that the peer is itself rebuilding, and all
- * actors that it knows, so that this knowledge survives the loss of a disk.
- */
-
-import { readNodeId } from "../../cluster/members/member-entry.ts";
-import { messageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
-import { asFields, readArray, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
-import { bytesFromByteString } from "../../core/base/bytes.ts";
-import { type ActorId, actorIdFromBytes, type NodeId } from "../../core/base/ids.ts";
+import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { flag, int, list, nodeId, struct, wireStruct } from "../../cluster/peers/wire-struct.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { badMessage } from "../messages/data-messages.ts";
+import { exchange } from "../messages/ask.ts";
+import { actorId } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import type { KnownActor } from "../replica/actor-book.ts";
 import type { Needs } from "../replica/context.ts";
 import { ShardSet } from "../replica/shard-set.ts";
+import { shardSet } from "./gap-messages.ts";
 
-type Deps = Needs<"actors" | "channel" | "membership" | "rebuild">;
+type Deps = Needs<"actors" | "channel" | "env" | "membership" | "rebuild">;
 type Responder = Deps & Needs<"gaps">;
 
-export const INTRODUCE = messageKind(12, "introduce", "nothing-stored");
 /** Allows for current and former members. */
 const BOOK_ENTRIES_MAX = 4 * MEMBERS_MAX;
-const ACTOR_BYTES = 16;
+
+const ACTOR_FIELDS = { actor: actorId, generation: int(1) };
+
+interface Introduced {
+  /** False if the peer knows an earlier database of the requester under a higher generation. */
+  readonly isNewest: boolean;
+  readonly shards: ShardSet;
+  readonly book: readonly (KnownActor & { readonly node: NodeId })[];
+}
+
+export const INTRODUCE = dataMessage({
+  id: 12,
+  name: "introduce",
+  onDiskFull: "nothing-stored",
+  layout: "same-version",
+  showsRows: false,
+  request: wireStruct({ layoutVersion: int(1), ...ACTOR_FIELDS }),
+  response: wireStruct<Introduced>({
+    isNewest: flag,
+    shards: shardSet,
+    book: list(struct({ node: nodeId, ...ACTOR_FIELDS }, 3), BOOK_ENTRIES_MAX),
+  }),
+});
 
 /** REQUIRES: both nodes have the same layout version. @throws PeerError, DiskFullError */
-export function handleIntroduction(r: Responder, fields: WireFields, from: NodeId): WireFields {
-  const received = readActor(fields, 1);
-  const isNewest = r.actors.learn(from, received);
+export function handleIntroduction(
+  r: Responder,
+  { actor, generation }: KnownActor,
+  from: NodeId,
+): Introduced {
+  const isNewest = r.actors.learn(from, { actor, generation });
   const layout = r.membership.layout();
   const shards = layout === undefined ? new ShardSet() : incompleteShards(r, layout);
-  const book = [...r.actors.all()].map(([node, known]) => [node, ...encodeActor(known)]);
-  return [isNewest, shards.encode(), book];
+  const book = [...r.actors.all()].map(([node, known]) => ({ node, ...known }));
+  return { isNewest, shards, book };
 }
 
 /** To a peer, a shard that may be a gap of a restore is the same as one that is rebuilding. */
@@ -55,34 +73,16 @@ export async function introduce(
   peer: NodeId,
 ): Promise<ShardSet | null> {
   const { own } = r.actors;
-  const fields = [layout.version, ...encodeActor(own)];
+  const request = { layoutVersion: layout.version, ...own };
+  const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
   try {
-    const response = await r.channel.send(peer, INTRODUCE, fields, {
-      timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS,
-      lane: "direct",
-    });
-    for (const entry of readArray(response, 2, "book", BOOK_ENTRIES_MAX)) {
-      const received = asFields(entry, "book.entry", 3);
-      r.actors.learn(readNodeId(received, 0, "book.node"), readActor(received, 1));
-    }
-    if (response[0] !== true) return null;
-    const shards = ShardSet.decode(response, 1, "units");
+    const { isNewest, shards, book } = await exchange(r, peer, INTRODUCE, request, options);
+    for (const { node, ...known } of book) r.actors.learn(node, known);
+    if (!isNewest) return null;
     r.actors.noteStored(peer, own.generation);
     return r.actors.isKnownTo(peer) ? shards : null;
   } catch (error) {
     if (error instanceof PeerError) return null;
     throw error;
   }
-}
-
-function encodeActor({ actor, generation }: KnownActor): [Uint8Array, number] {
-  return [bytesFromByteString(actor), generation];
-}
-
-function readActor(fields: WireFields, index: number): KnownActor {
-  const bytes = readBytes(fields, index, "actor", ACTOR_BYTES);
-  if (bytes.length !== ACTOR_BYTES) throw badMessage(`an actor of ${bytes.length} bytes`);
-  const generation = readInt(fields, index + 1, "generation", 1, Number.MAX_SAFE_INTEGER);
-  const actor: ActorId = actorIdFromBytes(bytes);
-  return { actor, generation };
 }

@@ -9,11 +9,10 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { EMPTY_RECORD, mergeRecords, recordBytes } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
+import { exchange } from "../messages/ask.ts";
 import {
   decodeReadResponse,
-  decodeScanResponse,
   encodeRead,
-  encodeScan,
   READ,
   type ReadResponse,
   SCAN,
@@ -132,13 +131,10 @@ export async function mergeRanges(
 
 function scanPage(r: Deps, peer: NodeId, range: KeyRange): Promise<ScanResponse | null> {
   const asked = { ...range, reverse: false, limit: LIST_LIMIT_MAX };
-  return underNewestLayout(r, peer, async (layoutVersion) => {
-    const response = await r.channel.send(peer, SCAN, encodeScan({ layoutVersion, ...asked }), {
-      timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS,
-      lane: "direct",
-    });
-    return decodeScanResponse(response, LIST_LIMIT_MAX);
-  });
+  const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, lane: "direct" } as const;
+  return underNewestLayout(r, peer, (layoutVersion) =>
+    exchange(r, peer, SCAN, { layoutVersion, ...asked }, options),
+  );
 }
 
 /** Leaves out the rows that this node does not own, and those that a durable local record covers. */

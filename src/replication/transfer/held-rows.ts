@@ -4,24 +4,45 @@
  *     heldRows       [version, [ns, key, head, ns, key, head, ..]]   -> [lacking ..]     indexes, ascending
  *     manyHeldRows   the same, for more rows than released versions accept
  */
-import {
-  type MessageKind,
-  messageKind,
-  PeerError,
-  type WireFields,
-} from "../../cluster/peers/peer-channel.ts";
-import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
+import { type MessageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import { readArray, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { decodeKey, readHead } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import { holdsDurably } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import type { Peer } from "./exchange-records.ts";
 import { refuseIfStopping, type TransferParts } from "./transfer-parts.ts";
 
-export const HELD_ROWS = messageKind(38, "heldRows", "nothing-stored");
-export const MANY_HELD_ROWS = messageKind(68, "manyHeldRows", "nothing-stored");
+export interface HeldRowsRequest {
+  readonly layoutVersion: number;
+  readonly rows: readonly RowHead[];
+}
+
+const DECLARATION = {
+  layout: "same-version",
+  showsRows: true,
+  request: { encode: encodeRequest, decode: decodeRequest },
+  response: { encode: (lacking: readonly number[]) => lacking, decode: decodeLacking },
+} as const;
+
+export const HELD_ROWS = dataMessage({
+  id: 38,
+  name: "heldRows",
+  onDiskFull: "nothing-stored",
+  ...DECLARATION,
+});
+
+export const MANY_HELD_ROWS = dataMessage({
+  id: 68,
+  name: "manyHeldRows",
+  onDiskFull: "nothing-stored",
+  ...DECLARATION,
+});
+
 /** The most rows of a `heldRows` message. */
 export const HELD_ROWS_MAX = 32;
 
@@ -58,32 +79,50 @@ async function ask<Row extends RowHead>(
   kind: MessageKind,
   rows: readonly Row[],
 ): Promise<readonly Row[]> {
-  const flat = rows.flatMap(({ key, head }) => [key.namespace, key.text, head]);
-  const response = await owner.ask(kind, [owner.head.layoutVersion, flat]);
-  return response.map((_, at) => rows[readInt(response, at, "lacking", 0, rows.length - 1)] as Row);
+  const request = { layoutVersion: owner.head.layoutVersion, rows };
+  const response = await owner.ask(kind, encodeRequest(request));
+  return decodeLacking(response, request).map((index) => rows[index] as Row);
+}
+
+function encodeRequest({ layoutVersion, rows }: HeldRowsRequest): WireFields {
+  return [layoutVersion, rows.flatMap(({ key, head }) => [key.namespace, key.text, head])];
+}
+
+/** The handler decodes the heads, in slices. */
+function decodeRequest(fields: WireFields, hasher: Hasher): HeldRowsRequest {
+  const flat = readArray(fields, 1, "rows", 3 * ORPHANED_ROWS_AT_ONCE);
+  const rows: RowHead[] = [];
+  for (let at = 0; at < flat.length; at += 3) {
+    rows.push({
+      key: decodeKey(hasher, flat, at),
+      head: readBytes(flat, at + 2, "head", Number.MAX_SAFE_INTEGER),
+    });
+  }
+  return { layoutVersion: readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER), rows };
+}
+
+function decodeLacking(fields: WireFields, { rows }: HeldRowsRequest): readonly number[] {
+  return fields.map((_, at) => readInt(fields, at, "lacking", 0, rows.length - 1));
 }
 
 /** REQUIRES: this node holds the requester's layout. @throws PeerError, BadMessageError */
 export async function handleHeldRows(
   { r, isStopping }: TransferParts,
-  fields: WireFields,
+  { rows }: HeldRowsRequest,
   layout: ActiveLayout,
-): Promise<WireFields> {
-  const flat = readArray(fields, 1, "rows", 3 * ORPHANED_ROWS_AT_ONCE);
-  const indexes = Array.from({ length: Math.ceil(flat.length / 3) }, (_, index) => index);
+): Promise<readonly number[]> {
   const lacking: number[] = [];
-  await r.threadShare.inSlices(indexes, (slice) => {
+  await r.threadShare.inSlices([...rows.entries()], (slice) => {
     refuseIfStopping({ isStopping });
     // If shards have moved while the slice waited, this node may be about to drop the rows itself.
     if (r.membership.layout()?.moved !== layout.moved) {
       throw new PeerError("refused", "not_ready", "The owners of the rows may have changed");
     }
-    for (const index of slice) {
-      const key = decodeKey(r.env.hasher, flat, 3 * index);
+    for (const [index, { key, head }] of slice) {
       if (routeOf(layout, key)?.owners.all.includes(r.self) !== true) {
         throw new PeerError("refused", "not_home", "This node does not own a requested row");
       }
-      if (!holdsDurably(r, key, readHead(flat, 3 * index + 2))) lacking.push(index);
+      if (!holdsDurably(r, key, readHead([head], 0))) lacking.push(index);
     }
   });
   return lacking;

@@ -2,7 +2,7 @@
  * Codecs of the messages that carry records by key (docs/internals/protocol/anti-entropy.md). Each request begins with
  * the layout version and the id of the secret that keys the sender's row digests.
  */
-import { messageKind, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../cluster/peers/peer-channel.ts";
 import {
   asFields,
   readArray,
@@ -10,16 +10,43 @@ import {
   readInt,
   readString,
 } from "../../cluster/peers/wire-read.ts";
+import { single, unusedNumber } from "../../cluster/peers/wire-struct.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
+import { ANTI_ENTROPY_ROWS_PER_MESSAGE } from "../../core/base/limits.ts";
 import { encodeBody, encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { badMessage, decodeKey, decodeWireRecord } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 
-export const TREE_PULL = messageKind(35, "treePull", "nothing-stored");
+export const TREE_PULL = dataMessage({
+  id: 35,
+  name: "treePull",
+  onDiskFull: "nothing-stored",
+  layout: "same-version",
+  showsRows: true,
+  expires: true,
+  request: { encode: (pull: PullMessage) => encodePull(pull, pull.keys), decode: decodePull },
+  response: {
+    encode: encodePullResponse,
+    decode: (fields, { keys }: PullMessage, hasher, from) =>
+      decodePullResponse(hasher, fields, from, keys.length),
+  },
+});
+
 /** The response counts the records that fitted on the disk. It is `disk_full` only if none did. */
-export const TREE_PUSH = messageKind(36, "treePush", "nothing-stored");
+export const TREE_PUSH = dataMessage({
+  id: 36,
+  name: "treePush",
+  onDiskFull: "nothing-stored",
+  layout: "same-version",
+  showsRows: true,
+  expires: true,
+  request: { encode: (push: PushMessage) => encodePush(push, push.records), decode: decodePush },
+  response: single("stored", unusedNumber),
+});
+
 const KEY_ID_CHARS_MAX = 32;
 
 export interface ExchangeHead {
@@ -42,8 +69,14 @@ export function encodePull(head: ExchangeHead, keys: readonly Key[]): WireFields
   return [...headFields(head), keys.flatMap((key) => [key.namespace, key.text])];
 }
 
-export function decodePull(hasher: Hasher, fields: WireFields, keysMax: number): Key[] {
-  return readKeys(hasher, readArray(fields, 2, "keys", keysMax * 2));
+export interface PullMessage extends ExchangeHead {
+  readonly keys: readonly Key[];
+}
+
+function decodePull(fields: WireFields, hasher: Hasher): PullMessage {
+  const keys = readKeys(hasher, readArray(fields, 2, "keys", ANTI_ENTROPY_ROWS_PER_MESSAGE * 2));
+  if (keys.length === 0) throw badMessage("keys: none");
+  return { ...decodeExchangeHead(fields), keys };
 }
 
 /** The records of a prefix of the requested keys. Null for a row that is absent or unreadable. */
@@ -80,16 +113,16 @@ export function encodePush(head: ExchangeHead, records: readonly PushedRecord[])
   return [...headFields(head), list];
 }
 
-export function decodePush(
-  hasher: Hasher,
-  fields: WireFields,
-  from: NodeId,
-  recordsMax: number,
-): readonly PushedRecord[] {
-  return readArray(fields, 2, "records", recordsMax).map((value) => {
+export interface PushMessage extends ExchangeHead {
+  readonly records: readonly PushedRecord[];
+}
+
+function decodePush(fields: WireFields, hasher: Hasher, from: NodeId): PushMessage {
+  const records = readArray(fields, 2, "records", ANTI_ENTROPY_ROWS_PER_MESSAGE).map((value) => {
     const each = asFields(value, "record", 4);
     return { key: decodeKey(hasher, each, 0), record: readRecord(hasher, each, 2, from) };
   });
+  return { ...decodeExchangeHead(fields), records };
 }
 
 export function readKeys(hasher: Hasher, fields: WireFields): Key[] {

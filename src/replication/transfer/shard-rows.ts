@@ -6,7 +6,7 @@
  *     unitRows   [version, keyId, [[policy, partition, after, sums] ..], [rowsMax, bytesMax, [wantsBodies ..]]]
  *                -> [[counts, next, [ns, key, head, ns, key, head, ..], [body ..]] ..]    for the first shards
  */
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
 import {
   asFields,
   badField,
@@ -27,8 +27,21 @@ import {
   SHARDS_PER_MESSAGE,
 } from "../../core/base/limits.ts";
 import type { PositionCursor } from "../../env/disk.ts";
+import { dataMessage } from "../messages/declaration.ts";
 
-export const SHARD_ROWS = messageKind(37, "unitRows", "nothing-stored");
+export const SHARD_ROWS = dataMessage({
+  id: 37,
+  name: "unitRows",
+  onDiskFull: "nothing-stored",
+  layout: "same-version",
+  showsRows: true,
+  request: { encode: encodeShardsRequest, decode: decodeShardsRequest },
+  response: {
+    encode: encodeShardPages,
+    decode: (fields, { shards }: ShardsRequest) => decodeShardPages(fields, shards.length),
+  },
+});
+
 const NAME_CHARS_MAX = 64;
 /** No real namespace has this id. */
 export const NAMESPACE_MAX = 0xffff_ffff;
@@ -84,7 +97,7 @@ export function encodeShardsRequest(request: ShardsRequest): WireFields {
 }
 
 /** @throws BadMessageError */
-export function decodeShardsRequest(fields: WireFields): ShardsRequest {
+function decodeShardsRequest(fields: WireFields): ShardsRequest {
   const bodies = fields[3] === undefined ? NO_BODIES : asFields(fields[3], "bodies");
   const wanted = readArray(bodies, 2, "bodies.wanted", SHARDS_PER_MESSAGE);
   return {
@@ -105,7 +118,7 @@ export function decodeShardsRequest(fields: WireFields): ShardsRequest {
   };
 }
 
-export function encodeShardPages(pages: readonly ShardPage[]): WireFields {
+function encodeShardPages(pages: readonly ShardPage[]): WireFields {
   return pages.map(({ counts, next, rows }): WireValue => {
     const flat = rows.flatMap(({ namespace, keyBytes, head }) => [namespace, keyBytes, head]);
     const page = [counts, encodeCursor(next), flat];

@@ -1,5 +1,4 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
-import type { NodeId } from "../../core/base/ids.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import type { Throttle } from "../replica/throttle.ts";
@@ -29,6 +28,3 @@ export interface TransferParts {
 export function refuseIfStopping({ isStopping }: Pick<TransferParts, "isStopping">): void {
   if (isStopping()) throw new PeerError("refused", "overloaded", "This node is stopping");
 }
-
-/** Resolves once this node holds the sender's layout. @throws PeerError refused */
-export type LayoutCheck = (layoutVersion: number, from: NodeId) => Promise<void> | null;

@@ -3,11 +3,11 @@ import {
   type MessageContext,
   type MessageHandlers,
   type MessageKind,
-  messageKind,
   PeerError,
   type WireFields,
 } from "../../cluster/peers/peer-channel.ts";
-import { badField, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import { readBytes } from "../../cluster/peers/wire-read.ts";
+import { exactBytes, flag, int, mapped, wireStruct } from "../../cluster/peers/wire-struct.ts";
 import { bytesToHex, hexToBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import {
@@ -21,12 +21,12 @@ import type { LargeValue } from "../../core/records/version.ts";
 import { OpenFilesError } from "../../env/files.ts";
 import { DamagedValueError } from "../../storage/contract/large-values.ts";
 import { badMessage } from "../messages/data-messages.ts";
+import { dataMessage, type Guard } from "../messages/declaration.ts";
 import { travelMs } from "../messages/travel-time.ts";
 import type { Needs } from "../replica/context.ts";
 
 type Deps = Needs<"channel" | "env" | "membership" | "store" | "underWay">;
 
-export const PIECE = messageKind(9, "piece", "nothing-stored");
 /** The file is gone or damaged. Another node may have the value. */
 const VALUE_GONE = "value_gone";
 /** The transfers that usually share a link: those to the other two owners. */
@@ -43,6 +43,36 @@ export interface Piece {
   readonly keepMs: number;
 }
 
+interface PieceRequest extends Omit<Piece, "node" | "value"> {
+  readonly name: string;
+  /** Asks for null instead if the holder has pushed the piece. */
+  readonly unlessPushed: boolean;
+}
+
+/** The name of a value's file. */
+export const valueName = mapped(exactBytes(LARGE_NAME_BYTES), bytesToHex, hexToBytes);
+
+export const PIECE = dataMessage({
+  id: 9,
+  name: "piece",
+  onDiskFull: "nothing-stored",
+  // A peer knows a file's name only from a record or a piece that this node has sent.
+  layout: "none",
+  showsRows: false,
+  request: wireStruct<PieceRequest>({
+    name: valueName,
+    at: int(0, VALUE_BYTES_MAX),
+    length: int(1, PIECE_BYTES),
+    keepMs: int(0, READ_VALUE_KEPT_MAX_MS),
+    unlessPushed: flag,
+  }),
+  response: {
+    encode: (piece: Uint8Array | null) => [piece],
+    decode: (fields, asked: PieceRequest) =>
+      asked.unlessPushed ? bytesUnlessPushed(fields, asked) : bytesOf(fields, asked),
+  },
+});
+
 /** The caller owns the bytes and may free them. @throws PeerError, refused VALUE_GONE when the file is gone. */
 export async function askPiece(r: Deps, piece: Piece, endMs: number): Promise<Uint8Array> {
   return bytesOf(await ask(r, piece, endMs, false), piece);
@@ -54,8 +84,7 @@ export async function askUnlessPushed(
   piece: Piece,
   endMs: number,
 ): Promise<Uint8Array | null> {
-  const response = await ask(r, piece, endMs, true);
-  return response[0] === null ? null : bytesOf(response, piece);
+  return bytesUnlessPushed(await ask(r, piece, endMs, true), piece);
 }
 
 function ask(r: Deps, piece: Piece, endMs: number, unlessPushed: boolean): Promise<WireFields> {
@@ -64,12 +93,16 @@ function ask(r: Deps, piece: Piece, endMs: number, unlessPushed: boolean): Promi
     const timeoutMs = Math.min(pieceTimeoutMs(r, node), endMs - r.env.clock.monotonicMs());
     if (timeoutMs <= 0)
       throw new PeerError("unreachable", "expired", "No time is left to fetch it");
-    const fields = [hexToBytes(value.name), at, length, keepMs, unlessPushed];
+    const fields = PIECE.request.encode({ name: value.name, at, length, keepMs, unlessPushed });
     return await sendInWindow(r, node, PIECE, fields, timeoutMs);
   });
 }
 
-function bytesOf(response: WireFields, { length }: Piece): Uint8Array {
+function bytesUnlessPushed(response: WireFields, piece: Pick<Piece, "length">): Uint8Array | null {
+  return response[0] === null ? null : bytesOf(response, piece);
+}
+
+function bytesOf(response: WireFields, { length }: Pick<Piece, "length">): Uint8Array {
   const bytes = readBytes(response, 0, "piece", length);
   if (bytes.length !== length) throw badMessage("a piece that is too short");
   return bytes;
@@ -104,36 +137,25 @@ export async function sendInWindow(
   }
 }
 
-/** The name of a value's file, in the first field. @throws PeerError refused `bad_message` */
-export function readValueName(fields: WireFields): string {
-  const name = readBytes(fields, 0, "name", LARGE_NAME_BYTES);
-  if (name.length !== LARGE_NAME_BYTES) throw badField("name", `${LARGE_NAME_BYTES} bytes`);
-  return bytesToHex(name);
-}
-
-/** No layout check is needed: a peer knows a file's name only from a record or a piece that this node has sent. */
-export function pieceHandlers(r: Deps): MessageHandlers {
-  return [[PIECE, (fields, context) => givePiece(r, fields, context)]];
+export function pieceHandlers(r: Deps, guard: Guard): MessageHandlers {
+  return [guard.serve(PIECE, (request, context) => givePiece(r, request, context))];
 }
 
 async function givePiece(
   r: Deps,
-  fields: WireFields,
+  { name, at, length, keepMs, unlessPushed }: PieceRequest,
   { from, whenEncoded }: MessageContext,
-): Promise<WireFields> {
-  const value: LargeValue = { name: readValueName(fields), node: null };
-  const at = readInt(fields, 1, "at", 0, VALUE_BYTES_MAX);
-  const length = readInt(fields, 2, "length", 1, PIECE_BYTES);
-  const keepMs = readInt(fields, 3, "keepMs", 0, READ_VALUE_KEPT_MAX_MS);
+): Promise<Uint8Array | null> {
+  const value: LargeValue = { name, node: null };
   r.underWay.noteFetch(from, value, r.env.clock.monotonicMs(), keepMs);
   // A record is small, and overtakes the pieces that were pushed before it. They must not cross the link twice.
-  const pushed = fields[4] === true ? r.underWay.pushedTo(from, value) : undefined;
+  const pushed = unlessPushed ? r.underWay.pushedTo(from, value) : undefined;
   const accepted = pushed?.pieces[at / PIECE_BYTES];
-  if (accepted !== undefined && (await accepted)) return [null];
+  if (accepted !== undefined && (await accepted)) return null;
   try {
     const piece = r.underWay.recent.take(value, at, length);
     whenEncoded?.(piece.release);
-    return [await piece.bytes];
+    return await piece.bytes;
   } catch (error) {
     throw asGone("refused", error);
   }

@@ -1,34 +1,31 @@
 /** Receives the pieces that a peer pushes ahead of a put's record. No row is written until the record arrives. */
-import type {
-  MessageContext,
-  MessageHandlers,
-  WireFields,
-} from "../../cluster/peers/peer-channel.ts";
+
+import { serve } from "../../cluster/peers/control-message.ts";
+import type { MessageContext, MessageHandlers } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { PIECE_WINDOW_MAX } from "../../core/base/limits.ts";
+import type { Guard } from "../messages/declaration.ts";
 import type { Receiving } from "../replica/values-under-way.ts";
 import { routeOf } from "../routing/route.ts";
 import { IncomingValue } from "./incoming-value.ts";
-import { readValueName } from "./piece-messages.ts";
-import { decodePush, PUSH, PUSH_ABORT, type Push, pushRefused } from "./push-messages.ts";
+import { PUSH, PUSH_ABORT, type Push, pushRefused } from "./push-messages.ts";
 import { beginRelay, type PushDeps } from "./pushing-writer.ts";
 
-export function pushHandlers(r: PushDeps): MessageHandlers {
+export function pushHandlers(r: PushDeps, guard: Guard): MessageHandlers {
   return [
-    [PUSH, (fields, context) => takePush(r, fields, context)],
-    [PUSH_ABORT, (fields, { from }) => takeAbort(r, fields, from)],
+    guard.serve(PUSH, (push, context) => takePush(r, push, context)),
+    serve(PUSH_ABORT, (name, { from }) => r.underWay.abortReceiving(from, name)),
   ];
 }
 
 async function takePush(
   r: PushDeps,
-  fields: WireFields,
+  push: Push,
   { from, timeoutMs }: MessageContext,
-): Promise<WireFields> {
-  const push = decodePush(r.env.hasher, fields);
+): Promise<boolean> {
   const incoming = r.underWay.receiving(from, push.name) ?? begin(r, from, push);
   // A push is the only message in its request, so the piece may keep the request's bytes, and free them.
-  return [await incoming.push(push.number, push.bytes, timeoutMs / 2)];
+  return await incoming.push(push.number, push.bytes, timeoutMs / 2);
 }
 
 /** Any piece of the first window may arrive first. */
@@ -45,9 +42,4 @@ function begin(r: PushDeps, from: NodeId, { name, key, relays, number }: Push): 
   const incoming = new IncomingValue(r, from, name, writer);
   underWay.beginReceiving(from, name, incoming);
   return incoming;
-}
-
-function takeAbort(r: PushDeps, fields: WireFields, from: NodeId): WireFields {
-  r.underWay.abortReceiving(from, readValueName(fields));
-  return [];
 }

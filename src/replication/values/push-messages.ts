@@ -1,15 +1,36 @@
 /** The peer messages that send a large value ahead of its record (docs/internals/protocol/data-messages.md). */
-import { messageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+
+import { controlMessage } from "../../cluster/peers/control-message.ts";
+import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
 import { badField, readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
-import { hexToBytes } from "../../core/base/bytes.ts";
+import { flag, noFields, single } from "../../cluster/peers/wire-struct.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
 import { PIECE_BYTES, VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { decodeKey } from "../messages/data-messages.ts";
-import { readValueName } from "./piece-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
+import { valueName } from "./piece-messages.ts";
 
-export const PUSH = messageKind(64, "push", "nothing-stored");
-export const PUSH_ABORT = messageKind(65, "pushAbort", "nothing-stored");
+/** False if the receiver falls behind, and the sender is to stop pushing. */
+export const PUSH_RESPONSE = single("keepsUp", flag);
+
+export const PUSH = dataMessage({
+  id: 64,
+  name: "push",
+  onDiskFull: "nothing-stored",
+  layout: "none",
+  showsRows: false,
+  request: { encode: encodePush, decode: decodePush },
+  response: PUSH_RESPONSE,
+});
+
+export const PUSH_ABORT = controlMessage({
+  id: 65,
+  name: "pushAbort",
+  onDiskFull: "nothing-stored",
+  request: single("name", valueName),
+  response: noFields,
+});
 
 export interface Push {
   /** Of the sender's file. */
@@ -23,18 +44,18 @@ export interface Push {
 }
 
 export function encodePush({ name, key, relays, number, bytes }: Push): WireFields {
-  return [hexToBytes(name), key.namespace, key.text, relays, number, bytes];
+  return [valueName.write(name), key.namespace, key.text, relays, number, bytes];
 }
 
 /** The bytes are a view of the request. @throws PeerError refused `bad_message` */
-export function decodePush(hasher: Hasher, fields: WireFields): Push {
+function decodePush(fields: WireFields, hasher: Hasher): Push {
   const number = readInt(fields, 4, "number", 0, VALUE_BYTES_MAX / PIECE_BYTES - 1);
   const bytes = readBytes(fields, 5, "bytes", PIECE_BYTES);
   if (bytes.length < (number === 0 ? PIECE_BYTES : 1)) {
     throw badField("bytes", "a piece of a large value");
   }
   return {
-    name: readValueName(fields),
+    name: valueName.read(fields, 0, "name"),
     key: decodeKey(hasher, fields, 1),
     relays: readBoolean(fields, 3, "relays"),
     number,

@@ -2,8 +2,9 @@
  * Writes the value of a put, and meanwhile pushes its pieces to the nodes that will need them. Pushing only saves time:
  * a node fetches whatever it lacks when the record arrives, so no failure here fails the put.
  */
+
+import { call } from "../../cluster/peers/control-message.ts";
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
-import { hexToBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { PIECE_BYTES, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
@@ -13,7 +14,7 @@ import type { PieceLease } from "../replica/piece-window.ts";
 import type { Pushed } from "../replica/values-under-way.ts";
 import { nearestFirst, routeOf } from "../routing/route.ts";
 import { sendInWindow, windowOf } from "./piece-messages.ts";
-import { encodePush, PUSH, PUSH_ABORT } from "./push-messages.ts";
+import { encodePush, PUSH, PUSH_ABORT, PUSH_RESPONSE } from "./push-messages.ts";
 
 export type PushDeps = RecordSend & Needs<"counters" | "isSilent" | "region" | "self">;
 
@@ -142,7 +143,7 @@ class PushingWriter implements ValueWriter {
       target.isStopped = true;
       if (this.#isWanted || target.pushed.pieces.length === 0) continue;
       // If this is lost, the copy expires.
-      channel.send(target.node, PUSH_ABORT, [hexToBytes(value.name)], options).catch(() => null);
+      call(channel, target.node, PUSH_ABORT, value.name, options).catch(() => null);
     }
   }
 
@@ -168,9 +169,9 @@ class PushingWriter implements ValueWriter {
       if (this.#isClosed && !this.#isWanted) return false;
       const push = { name: value.name, key: this.#key, relays: this.#relays, number };
       const fields = encodePush({ ...push, bytes });
-      const [keepsUp] = await sendInWindow(this.#r, target.node, PUSH, fields);
+      const keepsUp = PUSH_RESPONSE.decode(await sendInWindow(this.#r, target.node, PUSH, fields));
       target.pushed.acceptedMs = env.clock.monotonicMs();
-      target.isStopped ||= keepsUp !== true;
+      target.isStopped ||= !keepsUp;
       counters.piecesPushed++;
       return true;
     } catch (error) {

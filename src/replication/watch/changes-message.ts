@@ -1,15 +1,20 @@
 /** The peer message `changes` (docs/internals/protocol/watch-messages.md): which keys have changed at one node. */
-import { messageKind, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
-import { bytesFromByteString, compareBytes } from "../../core/base/bytes.ts";
-import type { Hasher } from "../../core/base/hasher.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
+import { readArray, readBoolean, readInt } from "../../cluster/peers/wire-read.ts";
 import {
-  type ActorId,
-  actorIdFromBytes,
-  type NamespaceId,
-  type NodeId,
-  parseNamespaceId,
-} from "../../core/base/ids.ts";
+  bytes,
+  checked,
+  count,
+  flat,
+  int,
+  mapped,
+  nullable,
+  struct,
+  wireStruct,
+} from "../../cluster/peers/wire-struct.ts";
+import { compareBytes } from "../../core/base/bytes.ts";
+import type { Hasher } from "../../core/base/hasher.ts";
+import { type ActorId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { KeyRange } from "../../core/base/key-range.ts";
 import {
@@ -23,10 +28,9 @@ import { withoutValues } from "../../core/records/record.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
-import { badMessage, decodeKey, readHead } from "../messages/data-messages.ts";
+import { actorId, badMessage, decodeKey, readHead } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 import { decodeHeldRow, encodeHeldRow, type HeldRow } from "./confirm-message.ts";
-
-export const CHANGES = messageKind(77, "changes", "nothing-stored");
 
 /** A point in the history of one database. */
 export interface SourcePosition {
@@ -90,36 +94,50 @@ const MAX = Number.MAX_SAFE_INTEGER;
 const BOUND_BYTES_MAX = 1024;
 const SMALL_VALUES = { bodyBytesMax: DIGEST_INLINE_BYTES, known: null, sibling: null } as const;
 
-export function encodeChanges(question: ChangesQuestion): WireFields {
-  const { after, afterKey, interval } = question;
-  return [
-    question.layoutVersion,
-    question.ranges.flatMap(({ namespace, start, end }) => [namespace, start, end]),
-    after === null || after === "now" ? after : encodePosition(after),
-    encodeName(afterKey),
-    interval === null ? null : [wholeMs(interval.fromMs), wholeMs(interval.toMs)],
-    Math.floor(question.waitMs),
-    question.limit,
-  ];
-}
+const namespaceId = mapped(int(1, 0xffff_ffff), parseNamespaceId, (id) => id);
+const bound = bytes(BOUND_BYTES_MAX);
+const rowName = nullable(struct<RowName>({ namespace: namespaceId, bytes: bound }, 2));
+const position = struct<SourcePosition>({ database: actorId, sequence: count }, 2);
+const wallMs = mapped(
+  count,
+  (ms) => ms,
+  (ms) => Math.min(MAX, Math.max(0, Math.floor(ms))),
+);
 
-/** @throws PeerError refused `bad_message` */
-export function decodeChanges(fields: WireFields): ChangesQuestion {
-  const after = fields[2];
-  const interval = fields[4] === null ? null : readArray(fields, 4, "interval", 2);
-  return {
-    layoutVersion: readInt(fields, 0, "layoutVersion", 1, MAX),
-    ranges: readRanges(readArray(fields, 1, "ranges", 3 * CHANGES_RANGES_MAX)),
-    after: after === null || after === "now" ? after : readPosition(fields, 2),
-    afterKey: readName(fields, 3),
-    interval: interval && {
-      fromMs: readInt(interval, 0, "fromMs", 0, MAX),
-      toMs: readInt(interval, 1, "toMs", 0, MAX),
-    },
-    waitMs: readInt(fields, 5, "waitMs", 0, CHANGES_WAIT_MAX_MS),
-    limit: readInt(fields, 6, "limit", 1, CHANGES_PAGE_ROWS_MAX),
-  };
-}
+export const CHANGES_QUESTION = wireStruct<ChangesQuestion>({
+  layoutVersion: int(1),
+  ranges: checked(
+    flat<KeyRange>(
+      { namespace: namespaceId, start: bound, end: nullable(bound) },
+      CHANGES_RANGES_MAX,
+    ),
+    (ranges) => ranges.length > 0,
+    "at least one range",
+  ),
+  after: nullable({
+    read: (fields, at, name) => (fields[at] === "now" ? "now" : position.read(fields, at, name)),
+    write: (after: SourcePosition | "now") => (after === "now" ? after : position.write(after)),
+  }),
+  afterKey: rowName,
+  interval: nullable(struct({ fromMs: wallMs, toMs: wallMs }, 2)),
+  waitMs: mapped(int(0, CHANGES_WAIT_MAX_MS), (ms) => ms, Math.floor),
+  limit: int(1, CHANGES_PAGE_ROWS_MAX),
+});
+
+export const CHANGES = dataMessage({
+  id: 77,
+  name: "changes",
+  onDiskFull: "nothing-stored",
+  // This node also asks itself, without a message.
+  layout: "in-handler",
+  showsRows: true,
+  request: CHANGES_QUESTION,
+  response: {
+    encode: encodeChangesPage,
+    decode: (fields, question: ChangesQuestion, hasher, source) =>
+      decodeChangesPage(hasher, fields, question, source),
+  },
+});
 
 export function encodeChangesPage(page: ChangesPage): WireFields {
   const flat: WireValue[] = [];
@@ -128,12 +146,12 @@ export function encodeChangesPage(page: ChangesPage): WireFields {
     flat.push(key.namespace, key.text, row);
   }
   return [
-    encodePosition(page),
+    position.write(page),
     page.isWhole,
     page.isRebuilding,
     page.waitedMs,
     flat,
-    encodeName(page.last),
+    rowName.write(page.last),
     Number.isFinite(page.nextExpiryMs) ? page.nextExpiryMs : null,
   ];
 }
@@ -148,13 +166,13 @@ export function decodeChangesPage(
   const flat = readArray(fields, 4, "rows", 3 * limit);
   const rows: ChangedRow[] = [];
   for (let at = 0; at < flat.length; at += 3) rows.push(readRow(hasher, flat, at, source));
-  const last = readName(fields, 5);
+  const last = rowName.read(fields, 5, "last");
   // The asker would request the same page for ever.
   if (last !== null && afterKey !== null && compareNames(last, afterKey) <= 0) {
     throw badMessage("a page of changes that ends before it begins");
   }
   return {
-    ...readPosition(fields, 0),
+    ...position.read(fields, 0, "position"),
     isWhole: readBoolean(fields, 1, "isWhole"),
     isRebuilding: readBoolean(fields, 2, "isRebuilding"),
     waitedMs: readInt(fields, 3, "waitedMs", 0, MAX),
@@ -173,51 +191,4 @@ function readRow(hasher: Hasher, flat: WireFields, at: number, node: NodeId): Ch
   const held = decodeHeldRow(hasher, row, { node, owners, known: null });
   if (held.record === null) throw badMessage("a changed row without a record");
   return { key, head: withoutValues(held.record), held };
-}
-
-function wholeMs(ms: number): number {
-  return Math.min(MAX, Math.max(0, Math.floor(ms)));
-}
-
-function readRanges(flat: WireFields): KeyRange[] {
-  if (flat.length === 0) throw badMessage("a question for changes without a range");
-  const ranges: KeyRange[] = [];
-  for (let at = 0; at < flat.length; at += 3) {
-    ranges.push({
-      namespace: readNamespace(flat, at),
-      start: readBound(flat, at + 1),
-      end: flat[at + 2] === null ? null : readBound(flat, at + 2),
-    });
-  }
-  return ranges;
-}
-
-function encodePosition({ database, sequence }: SourcePosition): WireValue {
-  return [bytesFromByteString(database), sequence];
-}
-
-function readPosition(fields: WireFields, at: number): SourcePosition {
-  const pair = readArray(fields, at, "position", 2);
-  const database = readBytes(pair, 0, "database", 16);
-  if (database.length !== 16) throw badMessage("the id of a database");
-  return { database: actorIdFromBytes(database), sequence: readInt(pair, 1, "sequence", 0, MAX) };
-}
-
-function encodeName(name: RowName | null): WireValue {
-  return name === null ? null : [name.namespace, name.bytes];
-}
-
-function readName(fields: WireFields, at: number): RowName | null {
-  if (fields[at] === null) return null;
-  const pair = readArray(fields, at, "key", 2);
-  return { namespace: readNamespace(pair, 0), bytes: readBound(pair, 1) };
-}
-
-function readNamespace(fields: WireFields, at: number): NamespaceId {
-  return parseNamespaceId(readInt(fields, at, "namespace", 1, 0xffff_ffff));
-}
-
-/** A copy, because a long poll outlives the buffer of its request. */
-function readBound(fields: WireFields, at: number): Uint8Array {
-  return readBytes(fields, at, "bound", BOUND_BYTES_MAX).slice();
 }

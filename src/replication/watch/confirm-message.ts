@@ -1,5 +1,5 @@
 /** The peer message `confirm`: a read of an owner's own row, whose response counts like an ack. */
-import { messageKind, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../cluster/peers/peer-channel.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -9,11 +9,27 @@ import {
   decodeReadResponse,
   encodeAck,
   encodeReadResponse,
+  type Known,
+  type OwnerCount,
+  READ,
   type ReadTerms,
 } from "../messages/data-messages.ts";
+import { dataMessage } from "../messages/declaration.ts";
 
 /** Its fields are those of `read`. */
-export const CONFIRM = messageKind(78, "confirm", "nothing-stored");
+export const CONFIRM = dataMessage({
+  id: 78,
+  name: "confirm",
+  onDiskFull: "nothing-stored",
+  layout: "key-owners",
+  showsRows: true,
+  request: READ.request,
+  response: {
+    encode: encodeHeldRow,
+    decode: (fields, { owners, knownRecord }: OwnerCount & Known, hasher, node) =>
+      decodeHeldRow(hasher, fields, { node, owners, known: knownRecord }),
+  },
+});
 
 /** A durable row. Hints are left out, because they do not stay with the owner. */
 export type HeldRow = Pick<Vote, "record" | "counts" | "generations">;

@@ -9,11 +9,12 @@ import { equalRecords, isLive } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { ownRow, showRow } from "../atomic/vote.ts";
 import { mergeResponses } from "../get/merge-responses.ts";
-import { encodeRead } from "../messages/data-messages.ts";
+import { askOrError } from "../messages/ask.ts";
+import { identityOf } from "../messages/data-messages.ts";
 import { AckedActors } from "../replica/acked-actors.ts";
 import type { Replication } from "../replica/context.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
-import { CONFIRM, decodeHeldRow, type HeldRow } from "./confirm-message.ts";
+import { CONFIRM, type HeldRow } from "./confirm-message.ts";
 
 export interface RoundQuestion {
   readonly key: Key;
@@ -103,19 +104,19 @@ class ConfirmRound {
     const { key, route, timeoutMs } = this.#question;
     const r = this.#r;
     if (node === r.self) return r.may.showRows ? showRow(r, key, route) : null;
-    const fields = encodeRead(route.layout.version, key, bodyBytesMax, known);
-    try {
-      const response = await r.channel.send(node, CONFIRM, fields, { timeoutMs, lane: "batch" });
-      const owners = route.owners.all.length;
-      return decodeHeldRow(r.env.hasher, response, { node, owners, known });
-    } catch (error) {
-      if (!(error instanceof PeerError)) throw error;
-      if (error.code === "stale_layout") {
-        r.adoptRefusal(error.detail);
-        this.#finish(null);
-      }
-      return null;
-    }
+    const question = {
+      layoutVersion: route.layout.version,
+      key,
+      bodyBytesMax,
+      known: known && identityOf(known),
+      sibling: null,
+      knownRecord: known,
+      owners: route.owners.all.length,
+    };
+    const row = await askOrError(r, node, CONFIRM, question, { timeoutMs, lane: "batch" });
+    if (!(row instanceof PeerError)) return row;
+    if (row.code === "stale_layout") this.#finish(null);
+    return null;
   }
 
   heard(node: NodeId, row: HeldRow | null): void {

@@ -4,6 +4,7 @@ import {
   type AccessParts,
   AccessStore,
   OPENNESS_META,
+  TOKENS,
 } from "../../../src/cluster/access/access-store.ts";
 import { AccessTokens, type AccessTokensParts } from "../../../src/cluster/access/access-tokens.ts";
 import { encodeContent } from "../../../src/cluster/access/token-row.ts";
@@ -27,12 +28,16 @@ class Member {
   store: AccessStore;
   /** Later requests are lost. */
   requestsLeft = Number.POSITIVE_INFINITY;
-  respond = (fields: WireFields): WireFields => this.store.respond(fields);
+  respond = (fields: WireFields): WireFields => this.serve(fields);
 
   constructor(members: Map<NodeId, Member>) {
     this.id = String(members.size).repeat(32) as NodeId;
     this.#members = members.set(this.id, this);
     this.store = this.restart();
+  }
+
+  serve(fields: WireFields): WireFields {
+    return TOKENS.response.encode(this.store.respond(TOKENS.request.decode(fields)));
   }
 
   restart(): AccessStore {
@@ -124,7 +129,7 @@ test("the data and the responses of version 0.2.0 count as complete", async () =
   const { founder, added, blank } = await afterBrokenSync();
   blank.disk.set(OPENNESS_META, Uint8Array.of(2));
   expect([blank.restart().openness(), blank.store.isIncomplete]).toEqual(["closed", false]);
-  founder.respond = (fields) => founder.store.respond(fields).slice(0, 3);
+  founder.respond = (fields) => founder.serve(fields).slice(0, 3);
   await added.gossipWith(founder);
   expect(added.store.isIncomplete).toBe(false);
 });

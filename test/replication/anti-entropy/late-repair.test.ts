@@ -8,6 +8,7 @@ import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { Coordinator } from "../../../src/replication/coordinator.ts";
+import { DataGuard } from "../../../src/replication/data-guard.ts";
 import { encodeWrite } from "../../../src/replication/messages/data-messages.ts";
 import { encodeHint } from "../../../src/replication/messages/hint-messages.ts";
 import { PeerService } from "../../../src/replication/peer-service.ts";
@@ -100,7 +101,7 @@ describe("a record that waited here for a layout", () => {
           }),
       };
       const { handlers } = at;
-      const service = new PeerService(r, new Coordinator(r), () => null);
+      const service = new PeerService(r, new Coordinator(r), new DataGuard(r, () => null));
       Object.assign(handlers, byName(service.handlers()));
       const send = (text: string) => {
         const key = c.key("k");

@@ -6,6 +6,7 @@ import { describe, expect, test } from "bun:test";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import { Coordinator } from "../../../src/replication/coordinator.ts";
+import { DataGuard } from "../../../src/replication/data-guard.ts";
 import { encodeForward } from "../../../src/replication/messages/forward-message.ts";
 import { PeerService } from "../../../src/replication/peer-service.ts";
 import { byName } from "../../support/peer-messages.ts";
@@ -72,7 +73,9 @@ test("a forwarded put that waits for a layout until its deadline is not started"
         });
       }),
   };
-  const { forward } = byName(new PeerService(r, new Coordinator(r), () => null).handlers());
+  const { forward } = byName(
+    new PeerService(r, new Coordinator(r), new DataGuard(r, () => null)).handlers(),
+  );
   const fields = encodeForward(new Uint8Array(16), next.version, c.putRequest("k", "v"), false);
   const context = { from: id, timeoutMs: 500, diesMs: Number.POSITIVE_INFINITY };
   const refusal = await c.failure(forward?.(fields, context));

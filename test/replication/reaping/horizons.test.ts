@@ -5,7 +5,7 @@ import { REAP_KEYS_MAX } from "../../../src/core/base/limits.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { syncHorizons } from "../../../src/replication/reaping/horizon-exchange.ts";
 import { Horizons } from "../../../src/replication/reaping/horizons.ts";
-import { encodeHorizons } from "../../../src/replication/reaping/reap-messages.ts";
+import { HORIZONS } from "../../../src/replication/reaping/reap-messages.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
 import { dotOf, tombstoneOf } from "../../support/arbitraries.ts";
@@ -183,12 +183,16 @@ test("a peer's horizon for an unknown policy is dropped, whatever its name", asy
   const [shard] = SHARDS as [(typeof SHARDS)[0]];
   const told = ["constructor", "toString", "none"].map((policy) => ({ ...shard, policy }));
   const outside = { ...shard, partition: PARTITIONS as PartitionId };
-  const message = encodeHorizons(version, [...told, outside, shard]);
+  const message = HORIZONS.request.encode({
+    layoutVersion: version,
+    horizons: [...told, outside, shard],
+  });
   const context = { from: second.node.id, timeoutMs: 1_000, diesMs: 60_000 };
   await first.node.handlers.horizons?.(message, context);
   expect(first.reaping.horizons.all()).toEqual([shard]);
   // The same holds for a response.
-  second.node.handlers.horizons = () => encodeHorizons(version, [...told, outside]);
+  second.node.handlers.horizons = () =>
+    HORIZONS.request.encode({ layoutVersion: version, horizons: [...told, outside] });
   await c.pass(QUIET_MS);
   expect(first.reaping.horizons.all()).toEqual([shard]);
 });

@@ -5,11 +5,12 @@ import type { Clock } from "../../../src/env/clock.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import type { MetaValues } from "../../../src/env/meta-store.ts";
 import { localRead } from "../../../src/replication/get/local-read.ts";
-import { decodeHeldResponse, encodeHeldRequest } from "../../../src/replication/handoff/held.ts";
+import { HELD } from "../../../src/replication/handoff/held.ts";
 import {
+  decodeAck,
   decodeReadResponse,
   encodeRead,
-  encodeScan,
+  SCAN,
 } from "../../../src/replication/messages/data-messages.ts";
 import { ActorsSeen } from "../../../src/replication/recovery/actors-seen.ts";
 import { CopyCheck } from "../../../src/replication/recovery/copy-check.ts";
@@ -462,7 +463,7 @@ describe("a node that has just started", () => {
     const key = c.key("k");
     const version = node.replication.membership.layout()?.version ?? 0;
     const read = encodeRead(version, key, Number.MAX_SAFE_INTEGER);
-    const scan = encodeScan({
+    const scan = SCAN.request.encode({
       ...{ layoutVersion: version, namespace: key.namespace, start: new Uint8Array(0), end: null },
       ...{ reverse: false, limit: 10 },
     });
@@ -474,14 +475,14 @@ describe("a node that has just started", () => {
     expect(await c.failure(scanning)).toMatchObject({ code: "not_ready" });
     const own = node.store.read(key);
     if (own.state !== "record") throw new Error("the key was put");
-    const held = encodeHeldRequest(version, key, own.record);
+    const held = HELD.request.encode({ layoutVersion: version, key, record: own.record });
     const holding = channel.send(node.id, MESSAGES.held, held, options);
     expect(await c.failure(holding)).toMatchObject({ code: "not_ready" });
     c.unsure.delete(node.id);
     const later = await c.settle(channel.send(node.id, MESSAGES.read, read, options));
     expect(decodeReadResponse(c.node(1).replication.env.hasher, later, node.id).counts).toBe(true);
     const isHeld = await c.settle(channel.send(node.id, MESSAGES.held, held, options));
-    expect(decodeHeldResponse(isHeld, 3)).not.toBeNull();
+    expect(decodeAck(isHeld, 3)).toHaveLength(3);
   });
 
   test("waits for its peers no less when its wall clock is set meanwhile", async () => {

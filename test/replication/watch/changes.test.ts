@@ -7,9 +7,9 @@ import {
   CHANGES_SCAN_SLICE_ROWS,
 } from "../../../src/core/base/limits.ts";
 import {
+  CHANGES_QUESTION,
   type ChangesPage,
   type ChangesQuestion,
-  decodeChanges,
   decodeChangesPage,
   encodeChangesPage,
 } from "../../../src/replication/watch/changes-message.ts";
@@ -229,7 +229,7 @@ test("a source that rebuilds a single row says so for the ranges with that key",
 
 test("a malformed question is refused", () => {
   const good = [1, [1, new Uint8Array(0), null], null, null, null, 0, 1];
-  expect(decodeChanges(good).limit).toBe(1);
+  expect(CHANGES_QUESTION.decode(good).limit).toBe(1);
   const faults = [
     [1, []],
     [1, [1]],
@@ -241,7 +241,7 @@ test("a malformed question is refused", () => {
     [6, 0],
   ] as const;
   for (const [at, field] of faults) {
-    expect(() => decodeChanges(good.with(at, field as never))).toThrow("Cannot read");
+    expect(() => CHANGES_QUESTION.decode(good.with(at, field as never))).toThrow("Cannot read");
   }
 });
 
@@ -251,7 +251,15 @@ test("a page with a malformed row is refused", async () => {
   await put("a");
   const page = encodeChangesPage(await s.page(0, { after, waitMs: 1 }));
   const [namespace, key, good] = page[4] as [number, string, WireFields];
-  const question = decodeChanges([1, [1, new Uint8Array(0), null], null, null, null, 1, 1]);
+  const question = CHANGES_QUESTION.decode([
+    1,
+    [1, new Uint8Array(0), null],
+    null,
+    null,
+    null,
+    1,
+    1,
+  ]);
   const { id, replication } = c.node(0);
   const decode = (row: WireFields): ChangesPage =>
     decodeChangesPage(replication.env.hasher, page.with(4, [namespace, key, row]), question, id);

@@ -10,8 +10,8 @@ import { compareBytes, equalBytes } from "../../../src/core/base/bytes.ts";
 import { LIST_LIMIT_MAX } from "../../../src/core/base/limits.ts";
 import type { PeerRequest, PeerResponse } from "../../../src/env/transport.ts";
 import {
-  decodeScan,
   decodeScanResponse,
+  SCAN_REQUEST,
   type ScanMessage,
   type ScanResponse,
 } from "../../../src/replication/messages/data-messages.ts";
@@ -61,7 +61,7 @@ function takenScans(
   const { flat } = decodeRequest(body);
   for (let message = 0; 3 * message < flat.length; message++) {
     if (flat[3 * message] !== MESSAGES.scan.id) continue;
-    const scan = decodeScan(flat[3 * message + 2] as WireFields);
+    const scan = SCAN_REQUEST.decode(flat[3 * message + 2] as WireFields);
     const rows = new Map<KeyState, number>();
     for (const key of keys) {
       const row = key.namespace === scan.namespace ? node.rowOf(key) : undefined;

@@ -1,7 +1,7 @@
 /** Schedules about cluster backups. */
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { makeKey, positionOf } from "../../../src/core/base/key.ts";
-import { decodeWindow } from "../../../src/replication/backup/backup-messages.ts";
+import { WINDOW_REQUEST } from "../../../src/replication/backup/backup-messages.ts";
 import { isHintSideTable } from "../holdings.ts";
 import { Backups } from "../workload/backups.ts";
 import { A, C, type Schedule, Z } from "./schedule.ts";
@@ -45,7 +45,7 @@ async function writeToFallbacks(stage: Stage): Promise<Rule> {
 
 function asksForHintsOfKey({ world, key }: Stage, { kind, fields }: Message): boolean {
   if (kind !== "window") return false;
-  const { owned, after, to } = decodeWindow(fields);
+  const { owned, after, to } = WINDOW_REQUEST.decode(fields);
   const position = positionOf(
     makeKey(world.hasher, parseNamespaceId(key.namespace), key.name).hash,
   );

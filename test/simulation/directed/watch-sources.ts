@@ -1,5 +1,6 @@
 /** Schedules about the sources of changes and the confirmed read (rules 1 to 6 of docs/internals/watch.md). */
-import { decodeChanges } from "../../../src/replication/watch/changes-message.ts";
+
+import { CHANGES_QUESTION } from "../../../src/replication/watch/changes-message.ts";
 import { STRICT_READ } from "../terms.ts";
 import { hideRows, rebuild } from "./atomic.ts";
 import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
@@ -86,7 +87,8 @@ export const WATCH_SOURCE_SCHEDULES = [
       const silent = watch.silence(...OWNERS);
       await watch.writeKeys(0, 1);
       const laterPages = stage.traffic.hold(
-        ({ kind, fields }) => kind === "changes" && decodeChanges(fields).afterKey !== null,
+        ({ kind, fields }) =>
+          kind === "changes" && CHANGES_QUESTION.decode(fields).afterKey !== null,
       );
       silent.lift();
       await stage.until("each source is asked for more", () => laterPages.met() >= OWNERS.length);
