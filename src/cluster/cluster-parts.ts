@@ -14,7 +14,6 @@ import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
 import { AccessStore } from "./access/access-store.ts";
 import { AccessTokens } from "./access/access-tokens.ts";
-import { announce } from "./announce.ts";
 import { gossipSync } from "./gossip-sync.ts";
 import { Acceptor } from "./layout/acceptor.ts";
 import { Admission, type Waiting } from "./layout/admission.ts";
@@ -23,6 +22,7 @@ import type { ConsensusParts } from "./layout/consensus-parts.ts";
 import { Freezer } from "./layout/freezer.ts";
 import { layoutMember } from "./layout/join-terms.ts";
 import { Joining } from "./layout/joining.ts";
+import { DECIDED } from "./layout/layout-codec.ts";
 import { type AdoptedLayout, BELONGS, LayoutStore } from "./layout/layout-store.ts";
 import { Newcomers } from "./layout/newcomers.ts";
 import { LayoutProposer } from "./layout/proposer.ts";
@@ -31,6 +31,7 @@ import { Serial } from "./layout/serial.ts";
 import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
 import { ClockMonitor } from "./members/clock-monitor.ts";
+import { VOTER_REQUEST } from "./members/cluster-limits.ts";
 import { FirstContact } from "./members/first-contact.ts";
 import { Gossip } from "./members/gossip.ts";
 import { ProcessIdentity } from "./members/identity.ts";
@@ -386,4 +387,30 @@ function ownEntry({ options, identity, layouts, clocks, leaving }: OwnState): Me
     knowsTokens: true,
     isOpenAnyway: config.open,
   };
+}
+
+interface Announcing extends Pick<ClusterOptions, "channel" | "self" | "env"> {
+  readonly members: MemberList;
+  readonly own: () => MemberEntry;
+}
+
+/**
+ * Sends a decided layout to its members and to all other known nodes. The members' addresses go with it, because a node
+ * that adopts the layout may need them at once.
+ */
+function announce(
+  { channel, self, env, members, own }: Announcing,
+  { document, encoded }: AdoptedLayout,
+): void {
+  const to = new Set<NodeId>(document.members.map((member) => member.id));
+  for (const { entry } of members.others()) to.add(entry.id);
+  to.delete(self);
+  const present = document.members.map((member) => members.get(member.id)?.entry);
+  const entries = [own(), ...present.filter((entry) => entry !== undefined)];
+  const news = DECIDED.request.encode({ layout: encoded, members: entries });
+  for (const node of to) {
+    channel.send(node, DECIDED, news, VOTER_REQUEST).catch((error: unknown) => {
+      env.logger.debug("announcement-failed", { node, error: String(error) });
+    });
+  }
 }

@@ -12,7 +12,8 @@ import type { JobOutcome } from "./atomic/job.ts";
 import { PASS, type PassMessage } from "./atomic/pass-message.ts";
 import { castVote, durableVote, showRow, type Voter } from "./atomic/vote.ts";
 import { encodeVote, VOTE, type VoteMessage } from "./atomic/vote-message.ts";
-import { type DataGuard, notFormed, notReady, tooOld } from "./data-guard.ts";
+import type { DataGuard } from "./data-guard.ts";
+import { notFormed, notReady, tooOld } from "./messages/refusals.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
 

@@ -15,6 +15,7 @@ import type { Key } from "../core/base/key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { firstOwnerFor } from "../core/layout/fallbacks.ts";
 import type { Checks, DataMessage, Guard } from "./messages/declaration.ts";
+import { hintsFull, namespaceNotFound, notReady, tooOld } from "./messages/refusals.ts";
 import type { Needs } from "./replica/context.ts";
 import { type Route, routeOf } from "./routing/route.ts";
 
@@ -196,34 +197,10 @@ function isSameRing(
   return held.namespaceById(namespace) !== undefined;
 }
 
-export function tooOld(): PeerError {
-  return new PeerError("refused", "expired", "The message is too old");
-}
-
 export function notOwner(route: Route): PeerError {
   return new PeerError(
     "refused",
     "not_home",
     `This node is no owner of partition ${route.partition}`,
   );
-}
-
-export function hintsFull(): PeerError {
-  return new PeerError("refused", "overloaded", "This node's budget for hints is used up");
-}
-
-export function notReady(reason: string): PeerError {
-  return new PeerError("refused", "not_ready", `Cannot do that yet: ${reason}`);
-}
-
-export function notFormed(): PeerError {
-  return new PeerError(
-    "refused",
-    "not_formed",
-    "This node accepts no writes until its layout is final",
-  );
-}
-
-export function namespaceNotFound(): PeerError {
-  return new PeerError("refused", "namespace_not_found", "This node knows no such namespace");
 }

@@ -18,14 +18,7 @@ import type { TakenValue } from "../storage/contract/large-values.ts";
 import { AtomicService } from "./atomic-service.ts";
 import { handleReadSlice, READ_SLICE } from "./bulk/read-slice-message.ts";
 import type { Coordinator } from "./coordinator.ts";
-import {
-  type DataGuard,
-  hintsFull,
-  namespaceNotFound,
-  notFormed,
-  notOwner,
-  tooOld,
-} from "./data-guard.ts";
+import { type DataGuard, notOwner } from "./data-guard.ts";
 import { fallbackRead, localRead } from "./get/local-read.ts";
 import { scanLocal } from "./get/scan-local.ts";
 import { HELD } from "./handoff/held.ts";
@@ -41,6 +34,7 @@ import {
 import type { Checks } from "./messages/declaration.ts";
 import { encodeOutcome, FORWARD, type ForwardMessage } from "./messages/forward-message.ts";
 import { HINT, HINTS, type HintMessage } from "./messages/hint-messages.ts";
+import { hintsFull, namespaceNotFound, notFormed, tooOld } from "./messages/refusals.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import { diskFull } from "./put/put-outcomes.ts";
 import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";

@@ -21,6 +21,7 @@ import { digestToBytes } from "../../storage/contract/row-digest.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { badMessage } from "../messages/data-messages.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
+import { tooOld } from "../messages/refusals.ts";
 import { committed, keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import {
@@ -259,7 +260,7 @@ export class ExchangeResponder {
         refuseIfStopping(this.#parts);
         // While the slice waited, its keys may have been reaped, or have moved to other owners.
         if (this.#r.env.clock.monotonicMs() > diesMs) {
-          throw new PeerError("refused", "expired", "The message is too old");
+          throw tooOld();
         }
         this.#mayMerge(slice, this.#r.membership.layout() ?? layout);
         stored += await this.#merge(slice);

@@ -15,8 +15,14 @@ import { NO_POSITION } from "../../core/base/roster.ts";
 import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts";
 import { QuorumTally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
 import type { Timer } from "../../env/clock.ts";
-import type { ReadResponse } from "../messages/data-messages.ts";
+import {
+  decodeReadResponse,
+  encodeRead,
+  READ,
+  type ReadResponse,
+} from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RowJudge } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
 import { Fallbacks, fallbackHealth } from "../routing/fallbacks.ts";
@@ -24,7 +30,6 @@ import type { Plan } from "../routing/plan.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { fallbackRead, localRead, ownReadOr } from "./local-read.ts";
 import { mergeResponses } from "./merge-responses.ts";
-import { remoteRead } from "./remote-read.ts";
 import type { SpareBudget } from "./spare-budget.ts";
 
 type Deps = LocalRead &
@@ -439,4 +444,27 @@ class SpareTimer {
   #choose(unasked: readonly NodeId[], tally: QuorumTally): NodeId | undefined {
     return unasked.find((node) => tally.needs(node) && fallbackHealth(this.#r, node) === "up");
   }
+}
+
+interface RemoteRead {
+  readonly version: number;
+  readonly key: Key;
+  /** Larger values come as checksums only. */
+  readonly bodyBytesMax: number;
+  /** This node's record. A peer with the same one says only that. */
+  readonly known: CausalRecord | null;
+  readonly timeoutMs: number;
+}
+
+/** Reads a key from a peer. The reads of one event-loop turn share an HTTP request. @throws PeerError */
+function remoteRead(
+  r: Needs<"channel" | "env">,
+  node: NodeId,
+  read: RemoteRead,
+): Promise<ReadResponse> {
+  const { version, key, bodyBytesMax, known, timeoutMs } = read;
+  const fields = encodeRead(version, key, bodyBytesMax, known);
+  return r.channel
+    .send(node, READ, fields, { timeoutMs, lane: "batch", gather: "turn" })
+    .then((response) => decodeReadResponse(r.env.hasher, response, node, known));
 }

@@ -14,6 +14,7 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { nextTurn } from "../../env/worker.ts";
 import type { WriteListener } from "../../storage/contract/record-store.ts";
+import { notReady } from "../messages/refusals.ts";
 import { committed } from "../replica/rows.ts";
 import type { ChangesPage, ChangesQuestion, SourcePosition } from "./changes-message.ts";
 import { ChangesRing } from "./changes-ring.ts";
@@ -106,7 +107,7 @@ export class ChangeSource {
         isRebuilding ||= this.#isRebuilding(question, spans);
       });
     }
-    if (store.databaseId !== now.database) throw notReady("its database has been replaced");
+    if (store.databaseId !== now.database) throw notReady("the database has been replaced");
     const { database, sequence, waitedMs, found } = page;
     const { rows, last, nextExpiryMs } = found;
     const isWhole = after === 0;
@@ -170,7 +171,7 @@ export class ChangeSource {
   }
 
   #refuseIfClosed(): void {
-    if (this.#isClosed) throw notReady("it is stopping");
+    if (this.#isClosed) throw notReady("this node is stopping");
   }
 }
 
@@ -185,8 +186,4 @@ function sequenceAfter(asked: ChangesQuestion["after"], now: SourcePosition): nu
 function isOnlyConsensus(before: CausalRecord | null, record: CausalRecord): boolean {
   if (!isAtomicRecord(record)) return false;
   return hasNoRevision(record) || isSameRevision(valueSiblingOf(before), valueSiblingOf(record));
-}
-
-function notReady(reason: string): PeerError {
-  return new PeerError("refused", "not_ready", `This node cannot list changes: ${reason}`);
 }
