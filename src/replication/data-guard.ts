@@ -52,7 +52,7 @@ export class DataGuard implements Guard {
     const { hasher } = this.#r.env;
     const handler: MessageHandler = (fields, context) => {
       if (layout === "same-version" || layout === "own-version") {
-        // These requests can be large, so one that is refused is not decoded.
+        // These requests can be large, so they are decoded only after these checks.
         const act = () => handle(codec.decode(fields, hasher, context.from), context);
         return this.#checkShards(message, versionOf(fields), undefined, context, act);
       }

@@ -32,7 +32,7 @@ export function controlMessage<Request, Response, const Name extends string>(
   return { ...declaration, layout: "none", showsRows: false };
 }
 
-/** Refuses like a MessageHandler. */
+/** Refuses by throwing a PeerError, as a MessageHandler does. */
 export type Handler<Request, Response> = (
   request: Request,
   context: MessageContext,

@@ -82,7 +82,7 @@ export function number(min: number, max: number = Number.MAX_SAFE_INTEGER): Wire
   return plain((fields, index, name) => readNumber(fields, index, name, min, max));
 }
 
-/** A number that is sent but that no receiver uses, and so never a reason to refuse. */
+/** A number that is sent but that no receiver uses. Any other value, or none, is read as 0. */
 export const unusedNumber = plain((fields, index) => {
   const value = fields[index];
   return typeof value === "number" ? value : 0;
@@ -188,7 +188,7 @@ export function coded<T>(
   return { read: (fields, index) => decode(fields[index]), write };
 }
 
-/** A list of fields inside a message. With `fieldsMax`, no later version can append more than that. */
+/** A list of fields inside a message. A list longer than `fieldsMax` is refused, which limits later additions. */
 export function nested<T>({ encode, decode }: WireCodec<T>, fieldsMax?: number): WireField<T> {
   return {
     read: (fields, index, name) => decode(asFields(fields[index], name, fieldsMax)),

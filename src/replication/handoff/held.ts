@@ -1,3 +1,8 @@
+/**
+ * `held` asks whether an owner's row covers a hint (docs/internals/protocol/data-messages.md). A read would not do: it
+ * includes the hints that the owner keeps for others, and does not identify the database that responds.
+ */
+
 import { wireStruct } from "../../cluster/peers/wire-struct.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";

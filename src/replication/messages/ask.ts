@@ -1,4 +1,4 @@
-/** Sends a declared message to a peer and decodes its response. The rounds of puts and gets save this promise. */
+/** Sends a declared message and decodes its response. Puts and gets use the channel directly, to save a promise. */
 
 import { PeerError, type SendOptions } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";

@@ -17,7 +17,7 @@ import type { Needs } from "../replica/context.ts";
  * - `same-version`: both have the same layout.
  * - `own-version`: the same, but the receiver neither fetches a newer layout nor sends its own. It refuses with
  *   `not_ready`.
- * - `in-handler`: the handler makes this check and that for `showsRows` itself. The declaration says why.
+ * - `in-handler`: the handler checks the layout and `showsRows` itself. A comment in the declaration says why.
  * - `none`: the request has no version.
  *
  * With the first three, the receiver fetches a newer layout from the sender, and refuses an outdated one with
@@ -38,8 +38,9 @@ export interface Checks {
   /** Repeats the checks after the handler, because a shard may move away while it reads. Not with `key-owners`. */
   readonly recheck?: true;
   /**
-   * Refuses with `expired` if the message has outlived MESSAGE_LIFE_MS, as it may while a layout is fetched. Every
-   * message that changes rows needs this, because its keys may have been reaped since.
+   * Refuses with `expired` if the message has outlived MESSAGE_LIFE_MS, as it may while a layout is fetched. A
+   * message that changes rows needs this, because its keys may have been reaped since. With `key-owners` it is checked
+   * only after such a fetch, and with `in-handler` the handler checks it.
    */
   readonly expires?: true;
 }

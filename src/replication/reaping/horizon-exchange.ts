@@ -1,3 +1,5 @@
+/** Owners exchange their reap horizons, so that a shard's new owner knows what was reaped before it arrived. */
+
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";

@@ -25,7 +25,7 @@ export const RESTORED = dataMessage({
   id: 51,
   name: "restored",
   onDiskFull: "nothing-stored",
-  // It has one refusal for another layout, for a copy, and for a restore that has not ended.
+  // The handler gives one refusal if the layouts differ, the database may be a copy, or a restore has not ended.
   layout: "in-handler",
   showsRows: true,
   request: { encode: encodeRestored, decode: decodeRestored },

@@ -1,3 +1,10 @@
+/**
+ * Detects that this database is a stale copy: a rolled-back virtual machine or directory, or a clone that runs beside
+ * the original. A copy lacks later acknowledged writes and may hold values that were deleted and reaped since. Its own
+ * files cannot reveal that, so peers remember each database's newest sequence and a number that rises with each start.
+ * A database is a copy if a peer has seen higher numbers than its own, or has seen its node go on with another one.
+ */
+
 import { bytesFromByteString } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import {

@@ -1,3 +1,7 @@
+/**
+ * The messages with which the nodes of a restored cluster compare their backups (docs/internals/protocol/reaping.md).
+ */
+
 import { controlMessage } from "../../cluster/peers/control-message.ts";
 import {
   boolean,

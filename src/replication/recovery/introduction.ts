@@ -1,3 +1,10 @@
+/**
+ * With `introduce`, a database that may have lost data announces its current actor and generation to another owner
+ * before it requests what it lacks. The peer stores them durably before it responds. From then on, the peer's acks
+ * invalidate the requester's earlier acks. The response lists the shards that the peer is itself rebuilding, and all
+ * actors that it knows, so that this knowledge survives the loss of a disk.
+ */
+
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import { flag, int, list, nodeId, struct, wireStruct } from "../../cluster/peers/wire-struct.ts";
 import type { NodeId } from "../../core/base/ids.ts";
