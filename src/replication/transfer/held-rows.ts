@@ -5,8 +5,8 @@
  *     manyHeldRows   the same, for more rows than released versions accept
  */
 import { type MessageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
-import type { Hasher } from "../../core/base/hasher.ts";
+import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
+import { int, plain, wireStruct } from "../../cluster/peers/wire-struct.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -19,13 +19,17 @@ import { refuseIfStopping, type TransferParts } from "./transfer-parts.ts";
 
 export interface HeldRowsRequest {
   readonly layoutVersion: number;
-  readonly rows: readonly RowHead[];
+  /** Namespace, key and head of each row. The handler decodes them in slices, so that requests can run in between. */
+  readonly flat: WireFields;
 }
 
 const DECLARATION = {
   layout: "same-version",
   showsRows: true,
-  request: { encode: encodeRequest, decode: decodeRequest },
+  request: wireStruct<HeldRowsRequest>({
+    layoutVersion: int(1),
+    flat: plain((fields, at) => readArray(fields, at, "rows", 3 * ORPHANED_ROWS_AT_ONCE)),
+  }),
   response: { encode: (lacking: readonly number[]) => lacking, decode: decodeLacking },
 } as const;
 
@@ -79,50 +83,36 @@ async function ask<Row extends RowHead>(
   kind: MessageKind,
   rows: readonly Row[],
 ): Promise<readonly Row[]> {
-  const request = { layoutVersion: owner.head.layoutVersion, rows };
-  const response = await owner.ask(kind, encodeRequest(request));
+  const flat = rows.flatMap(({ key, head }) => [key.namespace, key.text, head]);
+  const request = { layoutVersion: owner.head.layoutVersion, flat };
+  const response = await owner.ask(kind, DECLARATION.request.encode(request));
   return decodeLacking(response, request).map((index) => rows[index] as Row);
 }
 
-function encodeRequest({ layoutVersion, rows }: HeldRowsRequest): WireFields {
-  return [layoutVersion, rows.flatMap(({ key, head }) => [key.namespace, key.text, head])];
-}
-
-/** The handler decodes the heads, in slices. */
-function decodeRequest(fields: WireFields, hasher: Hasher): HeldRowsRequest {
-  const flat = readArray(fields, 1, "rows", 3 * ORPHANED_ROWS_AT_ONCE);
-  const rows: RowHead[] = [];
-  for (let at = 0; at < flat.length; at += 3) {
-    rows.push({
-      key: decodeKey(hasher, flat, at),
-      head: readBytes(flat, at + 2, "head", Number.MAX_SAFE_INTEGER),
-    });
-  }
-  return { layoutVersion: readInt(fields, 0, "layoutVersion", 1, Number.MAX_SAFE_INTEGER), rows };
-}
-
-function decodeLacking(fields: WireFields, { rows }: HeldRowsRequest): readonly number[] {
-  return fields.map((_, at) => readInt(fields, at, "lacking", 0, rows.length - 1));
+function decodeLacking(fields: WireFields, { flat }: HeldRowsRequest): readonly number[] {
+  return fields.map((_, at) => readInt(fields, at, "lacking", 0, flat.length / 3 - 1));
 }
 
 /** REQUIRES: this node holds the requester's layout. @throws PeerError, BadMessageError */
 export async function handleHeldRows(
   { r, isStopping }: TransferParts,
-  { rows }: HeldRowsRequest,
+  { flat }: HeldRowsRequest,
   layout: ActiveLayout,
 ): Promise<readonly number[]> {
+  const indexes = Array.from({ length: Math.ceil(flat.length / 3) }, (_, index) => index);
   const lacking: number[] = [];
-  await r.threadShare.inSlices([...rows.entries()], (slice) => {
+  await r.threadShare.inSlices(indexes, (slice) => {
     refuseIfStopping({ isStopping });
     // If shards have moved while the slice waited, this node may be about to drop the rows itself.
     if (r.membership.layout()?.moved !== layout.moved) {
       throw new PeerError("refused", "not_ready", "The owners of the rows may have changed");
     }
-    for (const [index, { key, head }] of slice) {
+    for (const index of slice) {
+      const key = decodeKey(r.env.hasher, flat, 3 * index);
       if (routeOf(layout, key)?.owners.all.includes(r.self) !== true) {
         throw new PeerError("refused", "not_home", "This node does not own a requested row");
       }
-      if (!holdsDurably(r, key, readHead([head], 0))) lacking.push(index);
+      if (!holdsDurably(r, key, readHead(flat, 3 * index + 2))) lacking.push(index);
     }
   });
   return lacking;
