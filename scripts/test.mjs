@@ -9,12 +9,13 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { COMPILED, ensureEdgeRuntimes, ensureInstalled } from "./ensure.mjs";
+import { createMemoryFolder } from "./memory-folder.mjs";
 import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports.mjs";
 
 /**
  * @typedef {import("./test-reports.mjs").Counts} Counts
  * @typedef {import("./test-reports.mjs").Ran} Ran
- * @typedef {{ report?: string, env?: Record<string, string>, install?: () => void }} StepOptions
+ * @typedef {{ report?: string, env?: Record<string, string>, install?: () => void, onDisk?: boolean }} StepOptions
  * @typedef {{ command: string[], count: (step: Ran) => Counts | null } & StepOptions} Step
  * @typedef {{ name: string, seconds: number } & Counts} Result
  */
@@ -34,6 +35,21 @@ const DENO = ["deno", "run", "-A"];
 const ADAPTER_TESTS = ["test/contract/", "test/runtime/"];
 /** Also one file that Bun skips. The dashboard's browser tests, which Bun skips too, are left to `full`. */
 const QUICK_ON_NODE = [...ADAPTER_TESTS, "test/released/public-names.test.ts"];
+/** Exhaustive or long unit tests, which take a third of the time of all. `quick` leaves them out. */
+const SLOW = [
+  "test/cli/bulk/long-values.test.ts",
+  "test/cluster/layout/layout-decisions.test.ts",
+  "test/cluster/members/membership-chaos.test.ts",
+  "test/cluster/rebalance/stalls.test.ts",
+  "test/deploy/deploy.test.ts",
+  "test/fuzz/fuzz.test.ts",
+  "test/released/released-data.test.ts",
+  "test/replication/bulk/large-batches.test.ts",
+  "test/storage/directory/crash-points.test.ts",
+  "test/storage/kill.test.ts",
+  "test/storage/repair/key-order.test.ts",
+];
+const COVERAGE = ["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`];
 /** The remaining folders use no platform API. They run on Deno only with `npm run test:deno`. */
 const FULL_ON_DENO = [
   ...["test/cli/", "test/client/", "test/dashboard/"],
@@ -47,34 +63,36 @@ const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
 /** Hundreds of processes start in these steps, so they run a bundle (test/e2e/bundled-program.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 
+/** These steps keep their temporary files on the real disk. The others keep them in memory, where there is room. */
+const ON_DISK = { onDisk: true };
+const SIMULATE = ["node", "test/simulation/main.ts", "--smoke", "--part"];
+
 /** @type {Record<string, Step>} */
 const STEPS = {
   types: { command: ["tsc", "-b"], count: oneCheck },
   lint: { command: ["biome", "check", "--error-on-warnings"], count: oneCheck },
   "dead-code": { command: ["knip"], count: oneCheck },
-  bun: {
-    command: [
-      ...["bun", "test", "--only-failures", "--path-ignore-patterns=test/e2e/**", "./test"],
-      // A process for each core, which loads the modules once for all its files.
-      ...["--parallel", "--no-isolate"],
-      // As in vitest.config.ts.
-      ...["--timeout=60000", "--preload=./test/support/property-seed.ts"],
-      ...["--reporter=junit", `--reporter-outfile=${REPORTS}/bun.xml`],
-      ...["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`],
-    ],
-    report: `${REPORTS}/bun.xml`,
-    count: countJunit,
-  },
+  bun: bun("bun", ["./test"]),
+  "bun-quick": bun(
+    "bun-quick",
+    ["./test", ...SLOW.map((path) => `--path-ignore-patterns=${path}`)],
+    COVERAGE,
+  ),
+  "bun-slow": bun(
+    "bun-slow",
+    SLOW.map((path) => `./${path}`),
+  ),
   coverage: { command: ["node", "scripts/coverage.ts"], count: oneCheck },
   node: vitest("node", NODE, "unit"),
   "node-quick": vitest("node-quick", NODE, "unit", QUICK_ON_NODE),
   "node-rest": vitest("node-rest", NODE, "unit", without(QUICK_ON_NODE)),
   deno: vitest("deno", DENO, "unit"),
-  "deno-quick": vitest("deno-quick", DENO, "unit", ADAPTER_TESTS),
+  "deno-adapters": { ...vitest("deno-adapters", DENO, "unit", ADAPTER_TESTS), ...ON_DISK },
   "deno-rest": vitest("deno-rest", DENO, "unit", FULL_ON_DENO),
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
-  sim: { command: ["node", "test/simulation/main.ts", "--smoke"], count: countLastLine },
-  "e2e-quick": vitest("e2e-quick", NODE, "e2e", QUICK_E2E),
+  sim: { command: [...SIMULATE, "schedules"], count: countLastLine },
+  "sim-seeds": { command: [...SIMULATE, "seeds"], count: countLastLine },
+  "e2e-quick": { ...vitest("e2e-quick", NODE, "e2e", QUICK_E2E), ...ON_DISK },
   "e2e-client": {
     ...vitest("e2e-client", NODE, "e2e", CLIENT_E2E),
     ...BUNDLED,
@@ -85,16 +103,23 @@ const STEPS = {
     ...BUNDLED,
   },
   "e2e-upgrade": { ...vitest("e2e-upgrade", NODE, "e2e", UPGRADE_E2E), ...BUNDLED },
-  conformance: { command: ["node", "scripts/conformance.mjs"], count: countLastLine, ...BUNDLED },
+  conformance: {
+    command: ["node", "scripts/conformance.mjs", "--short"],
+    count: countLastLine,
+    ...BUNDLED,
+  },
 };
 
 const STATIC_CHECKS = ["types", "lint", "dead-code"];
 
 /** @type {Record<string, string[]>} */
 const GROUPS = {
-  quick: [...STATIC_CHECKS, "bun", "coverage", "node-quick", "deno-quick", "sim", "e2e-quick"],
-  full: ["walls", "node-rest", "deno-rest", "e2e-client", "e2e-rest", "e2e-upgrade", "conformance"],
-  ok: [...STATIC_CHECKS, "bun", "sim"],
+  quick: [...STATIC_CHECKS, "bun-quick", "coverage", "node-quick", "sim", "e2e-quick"],
+  full: [
+    ...["walls", "bun-slow", "node-rest", "deno-adapters", "deno-rest", "sim-seeds"],
+    ...["e2e-client", "e2e-rest", "e2e-upgrade", "conformance"],
+  ],
+  ok: [...STATIC_CHECKS, "bun-quick", "sim"],
   e2e: ["e2e-quick", "e2e-client", "e2e-rest", "e2e-upgrade"],
 };
 
@@ -146,14 +171,16 @@ function run(name, step, env) {
   }
   const [command = "", ...args] = step.command;
   const keep = step.count === countLastLine;
+  const temporary = step.onDisk ? null : createMemoryFolder();
   const done = spawnSync(command, args, {
-    env: { ...env, ...step.env },
+    env: { ...env, ...step.env, ...(temporary === null ? {} : { TMPDIR: temporary }) },
     encoding: "utf8",
     maxBuffer: 1 << 30,
     stdio: ["ignore", keep ? "pipe" : "inherit", "inherit"],
     timeout: STEP_TIMEOUT_MS,
     killSignal: "SIGKILL",
   });
+  if (temporary !== null) rmSync(temporary, { recursive: true, force: true, maxRetries: 3 });
   if (keep) process.stdout.write(done.stdout ?? "");
   if (done.error) console.error(String(done.error));
   return { seconds: (Date.now() - started) / 1000, ...judge(step, done) };
@@ -234,6 +261,28 @@ function report(results, notRun) {
  */
 function without(paths) {
   return paths.map((path) => `--exclude=${path.endsWith("/") ? `${path}**` : path}`);
+}
+
+/**
+ * @param {string} name
+ * @param {string[]} files the arguments that select files
+ * @param {string[]} flags
+ * @returns {Step}
+ */
+function bun(name, files, flags = []) {
+  const report = `${REPORTS}/${name}.xml`;
+  return {
+    command: [
+      ...["bun", "test", "--only-failures", "--path-ignore-patterns=test/e2e/**", ...files],
+      // A process for each core, which loads the modules once for all its files.
+      ...["--parallel", "--no-isolate"],
+      // As in vitest.config.ts.
+      ...["--timeout=60000", "--preload=./test/support/property-seed.ts"],
+      ...["--reporter=junit", `--reporter-outfile=${report}`, ...flags],
+    ],
+    report,
+    count: countJunit,
+  };
 }
 
 /**

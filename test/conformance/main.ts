@@ -25,6 +25,7 @@ const values = await readCommandLine({
       description: "The nodes' runtimes",
     },
     nodes: { type: "choices", of: ["3", "2"], default: "3,2", description: "How many are up" },
+    short: { type: "flag", description: "Three nodes on the first runtime, and two on the others" },
     operations: { type: "count", default: 300, description: "How many to compare with Miniflare" },
     seed: { type: "count", default: 1, description: "The seed of those operations" },
     verbose: { type: "flag", description: "Also print the checks that pass" },
@@ -86,7 +87,8 @@ async function createAdminToken(cluster: ServeCluster): Promise<string> {
   return stdout.trim();
 }
 
-async function runOn(runtime: Runtime): Promise<void> {
+async function runOn(runtime: Runtime, index: number): Promise<void> {
+  const passes = values.short ? [index === 0 ? "3" : "2"] : values.nodes.toSorted().reverse();
   // A saturated machine must not turn into a failed quorum.
   const flags = ["--request-timeout-ms", "30000"];
   const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags });
@@ -99,14 +101,15 @@ async function runOn(runtime: Runtime): Promise<void> {
       COMPARISON_OPERATIONS: String(values.operations),
       COMPARISON_SEED: String(values.seed),
     };
-    for (const up of values.nodes.toSorted().reverse()) {
+    for (const up of passes) {
       if (up === "2") {
         cluster.node(2).signal("SIGKILL");
         await cluster.node(2).ended;
         env["GYRE_DOWN_URL"] = cluster.node(2).url;
       }
       for (const path of programs) {
-        if (path.endsWith(".once.check.ts") && started.has(path)) continue;
+        const isTaken = started.has(path) || (values.short && index > 0);
+        if (path.endsWith(".once.check.ts") && isTaken) continue;
         started.add(path);
         await runProgram(path, `${up} nodes on ${runtime}`, env);
       }

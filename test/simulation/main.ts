@@ -5,6 +5,7 @@
  * npm run sim -- --seeds N --table FILE             the same, added to the totals in FILE; skips seeds already in it
  * npm run sim -- --table FILE                       prints the totals in FILE
  * npm run sim -- --smoke                            regression seeds, fresh seeds, directed schedules and a canary
+ * npm run sim -- --smoke --part seeds|schedules     one part of that; the canary runs with the schedules
  * npm run sim -- ... --profile smoke                small worlds with the commonest faults (default: `full`)
  *
  * Exit code 1 on any violation. A failing seed replays exactly, on any of the three runtimes.
@@ -145,27 +146,27 @@ function withFresh(found: readonly number[], count: number): number[] {
   return seeds;
 }
 
-async function smoke(jobs: number): Promise<void> {
+async function smoke(parts: readonly ("seeds" | "schedules")[], jobs: number): Promise<void> {
   const foundIn = (profile: Profile): number[] =>
     onceFailing.filter((entry) => (entry.profile ?? "full") === profile).map((entry) => entry.seed);
   let ran = 0;
   let failed = 0;
-  for (const profile of PROFILES) {
+  for (const profile of parts.includes("seeds") ? PROFILES : []) {
     const seeds = withFresh(foundIn(profile), SMOKE_SEEDS[profile] ?? 0);
     ran += seeds.length;
     failed += await many(seeds, profile, jobs);
   }
-  failed += await runSchedulesInChildren(
-    SCHEDULES.map(({ name }) => name),
-    jobs,
-  );
-  const canary = await runCanary();
-  print(canary.text);
-  const bad = failed + (canary.caught ? 0 : 1);
+  if (parts.includes("schedules")) {
+    const names = SCHEDULES.map(({ name }) => name);
+    failed += await runSchedulesInChildren(names, jobs);
+    const canary = await runCanary();
+    print(canary.text);
+    if (!canary.caught) failed++;
+    ran += names.length + 1;
+  }
   // scripts/test.mjs parses the last line.
-  const all = ran + SCHEDULES.length + 1;
-  print(`${all - bad} passed, ${bad} failed`);
-  process.exitCode = bad === 0 ? 0 : 1;
+  print(`${ran - failed} passed, ${failed} failed`);
+  process.exitCode = failed === 0 ? 0 : 1;
 }
 
 const COMMAND_LINE = {
@@ -194,6 +195,12 @@ const COMMAND_LINE = {
       description: "Add to the totals in FILE, skipping its seeds; without --seeds, print them",
     },
     smoke: { type: "flag", description: "Regression and fresh seeds, schedules, a canary" },
+    part: {
+      type: "choices",
+      of: ["seeds", "schedules"],
+      default: "seeds,schedules",
+      description: "With --smoke: what to run. The canary runs with the schedules",
+    },
     serve: { type: "flag", hidden: true, description: "Run the seeds read from standard input" },
   },
 } as const;
@@ -202,7 +209,7 @@ async function main(): Promise<void> {
   const values = await readCommandLine(COMMAND_LINE);
   const { jobs, profile, first } = values;
   if (values.serve) return serveSeeds(profile);
-  if (values.smoke) return smoke(jobs);
+  if (values.smoke) return smoke(values.part, jobs);
   if (values.seed !== undefined) {
     const ok = await one(values.seed, profile, values.trace, values.hash);
     process.exitCode = ok ? 0 : 1;
