@@ -11,7 +11,7 @@ type Row = readonly [label: string, description: string];
 
 export function overview(commands: readonly (Command | Group)[]): string {
   return sections([
-    ["Gyre: a self-hosted, multi-region, always-writable key-value store"],
+    ["Gyre: a self-hosted, multi-region key-value store"],
     ["USAGE  gyre <command> [options]"],
     rows(commands.map(({ name, description }) => [name, description])),
     examples([

@@ -268,8 +268,7 @@ export function openApiDocument(version: string): Json {
     info: {
       title: "Gyre",
       version,
-      summary:
-        "A self-hosted, multi-region, always-writable key-value store for edge applications.",
+      summary: "A self-hosted, multi-region key-value store for edge applications.",
       description:
         "Unknown or malformed options are refused with 400, never ignored. " +
         "Errors are application/problem+json (RFC 9457) with a stable `code`, except on Cloudflare's routes.",
