@@ -81,15 +81,15 @@ export function unsynced(workspace: Workspace, port: number): Store {
 }
 
 /** @throws CliError without git's history. */
-export function released(workspace: Workspace, port: number): Store {
-  const program = takeReleased();
-  if (program === null) throw new CliError("The released program is not in git's history here");
+export function released(workspace: Workspace, port: number, commit: string): Store {
+  const program = takeReleased(commit);
+  if (program === null) throw new CliError(`Commit ${commit} is not in git's history here`);
   process.once("exit", () => program.remove());
   const servers = workspace.cluster("node", "released", port, {
     logLevel: "error",
     root: program.root,
   });
-  return { ...OURS, title: "Gyre 0.1.0 on Node", servers };
+  return { ...OURS, title: `Gyre ${commit} on Node`, servers };
 }
 
 /** The minimal store (least.ts) as an upper bound. Runs on Bun, where it is faster. */

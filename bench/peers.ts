@@ -10,6 +10,7 @@
  */
 import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";
+import { RELEASE_0_1 } from "../test/e2e/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { Processors } from "../test/support/processors.ts";
 import { Load, type LoadOptions, type LoadResult } from "./load.ts";
@@ -37,7 +38,13 @@ const values = await readCommandLine({
       of: ["node", "bun", "unsynced", "released", "least", "etcd", "nats"],
       default: "node,bun,etcd,nats",
       description:
-        "node and bun: Gyre on that runtime; unsynced: --durability process; released: 0.1.0; least: bench/least.ts",
+        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit; least: bench/least.ts",
+    },
+    commit: {
+      type: "text",
+      hint: "COMMIT",
+      default: RELEASE_0_1,
+      description: "What `released` runs",
     },
     seconds: { type: "count", default: 1, description: "Length of each measurement" },
     rounds: { type: "count", default: 11, description: "Measurements of each" },
@@ -79,7 +86,7 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
     if (stores.includes(runtime)) found.push(gyre(workspace, runtime, port + 10 * i));
   });
   if (stores.includes("unsynced")) found.push(unsynced(workspace, port + 110));
-  if (stores.includes("released")) found.push(released(workspace, port + 5));
+  if (stores.includes("released")) found.push(released(workspace, port + 5, values.commit));
   if (stores.includes("least")) found.push(least(workspace, port + 15));
   if (etcdPath !== null) {
     const overGrpc = await etcd(workspace, etcdPath, port + 20);
