@@ -33,8 +33,10 @@ const DENO = ["deno", "run", "-A"];
 
 /** Unit tests of the adapters, which differ from one runtime to the next. */
 const ADAPTER_TESTS = ["test/contract/", "test/runtime/"];
-/** Also one file that Bun skips. The dashboard's browser tests, which Bun skips too, are left to `full`. */
-const QUICK_ON_NODE = [...ADAPTER_TESTS, "test/released/public-names.test.ts"];
+/** The storage drivers, and one file that Bun skips. The browser tests, which Bun skips too, are left to `full`. */
+const QUICK_ON_NODE = ["test/contract/", "test/released/public-names.test.ts"];
+/** These use no platform API, and the simulator runs their code on Node. Only `npm run test:node` runs them there. */
+const ONLY_ON_BUN = ["test/cluster/", "test/replication/"];
 /** Exhaustive or long unit tests, which take a third of the time of all. `quick` leaves them out. */
 const SLOW = [
   "test/cli/bulk/long-values.test.ts",
@@ -55,7 +57,7 @@ const FULL_ON_DENO = [
   ...["test/cli/", "test/client/", "test/dashboard/"],
   ...["test/http/", "test/released/", "test/service/", "test/storage/"],
 ];
-const QUICK_E2E = ["test/e2e/dev.test.ts", "test/e2e/restart.test.ts"];
+const QUICK_E2E = ["test/e2e/dev.test.ts"];
 /** A step of its own, because it installs more runtimes. */
 const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts"];
 /** A step of its own, because it takes three clusters through an upgrade, one after another. */
@@ -85,7 +87,7 @@ const STEPS = {
   coverage: { command: ["node", "scripts/coverage.ts"], count: oneCheck },
   node: vitest("node", NODE, "unit"),
   "node-quick": vitest("node-quick", NODE, "unit", QUICK_ON_NODE),
-  "node-rest": vitest("node-rest", NODE, "unit", without(QUICK_ON_NODE)),
+  "node-rest": vitest("node-rest", NODE, "unit", without([...QUICK_ON_NODE, ...ONLY_ON_BUN])),
   deno: vitest("deno", DENO, "unit"),
   "deno-adapters": { ...vitest("deno-adapters", DENO, "unit", ADAPTER_TESTS), ...ON_DISK },
   "deno-rest": vitest("deno-rest", DENO, "unit", FULL_ON_DENO),
