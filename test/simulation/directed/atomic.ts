@@ -44,7 +44,7 @@ export const COUNTER_WORLD: Partial<SimOptions> = {
 };
 
 /** A round waits four times as long as the slowest recent response took, but at most twenty times the fast ones. */
-const SLOW_RESPONSES_MS = [...Array.from({ length: 240 }, () => 600), 4_500];
+const SLOW_RESPONSES_MS = [...Array.from({ length: 240 }, () => 1_500), 4_500];
 
 /** Votes that `asker` requests of these owners, and their responses. */
 export function votes(asker: number, ...owners: number[]): Match {
@@ -86,6 +86,13 @@ export async function rebuild(stage: Stage, node: number): Promise<void> {
   await stage.until("the rebuild ends", () => stage.world.losses.isCounting(node, stage.key));
 }
 
+/** Fails if the round that waits for the held message ends meanwhile, because the schedule would then test nothing. */
+async function whileRoundWaits(held: Rule, meanwhile: () => Promise<void>): Promise<void> {
+  const before = held.met();
+  await meanwhile();
+  if (held.met() > before) throw new Error("the round was repeated: make its asker more patient");
+}
+
 /** Keeps the node's rows from a rebuilding owner. */
 export function hideRows(stage: Stage, node: number): Rule {
   return stage.traffic.lose(
@@ -103,7 +110,7 @@ async function overtake(stage: Stage, meanwhile: () => Promise<void>): Promise<v
   const slow = traffic.hold(responses(B, C));
   const added = stage.beginAtomic(B, { op: "add", by: 1 });
   await stage.until("C has promised", () => slow.met() > 0);
-  await meanwhile();
+  await whileRoundWaits(slow, meanwhile);
   traffic.lose(votes(A, B));
   await stage.tryWrite([A]);
   slow.lift();
@@ -240,7 +247,7 @@ export const ATOMIC_SCHEDULES = [
       await stage.allow(undefined, 100);
       traffic.lose(votes(A, B));
       hideRows(stage, A);
-      await rebuild(stage, B);
+      await whileRoundWaits(slow, () => rebuild(stage, B));
       slow.lift();
       await answered();
       traffic.lose(votes(D, A, C));
@@ -269,7 +276,7 @@ export const ATOMIC_SCHEDULES = [
       const get = traffic.hold(votes(D, C));
       const answered = stage.beginRead(D);
       await stage.allow(undefined, 100);
-      await rebuild(stage, B);
+      await whileRoundWaits(get, () => rebuild(stage, B));
       write.lift();
       await stage.allow(undefined, 100);
       get.lift();
