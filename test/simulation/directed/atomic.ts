@@ -62,7 +62,7 @@ export async function begin(stage: Stage): Promise<void> {
 }
 
 /** The same under a term that is ahead of all clocks. */
-async function beginAhead(stage: Stage): Promise<void> {
+export async function beginAhead(stage: Stage): Promise<void> {
   for (const node of stage.world.nodes) node.jump(60_000);
   await stage.allow();
   await begin(stage);

@@ -1,6 +1,6 @@
 /** Schedules about the watch of atomic keys (docs/internals/watch.md, "The confirmed read"). */
 import type { KeyRequest } from "../../support/linearizability.ts";
-import { ATOMIC_WORLD, begin, responses, votes } from "./atomic.ts";
+import { ATOMIC_WORLD, begin, beginAhead, responses, votes } from "./atomic.ts";
 import { A, B, C, type Schedule, Z } from "./schedule.ts";
 import { confirms, OWNERS, watchWorld, withReaders } from "./watch-stage.ts";
 
@@ -34,21 +34,19 @@ export const WATCH_ATOMIC_SCHEDULES = [
     }),
   },
   {
-    // A names a write that loses, and retries it. Its clock was set back, so the retry gets the same revision.
+    // A names a write that loses, and retries it. The key's revision is ahead of all clocks, so both get the next one.
     name: "watch-retried-write",
     owners: OWNERS,
     world: WORLD,
     play: withReaders(async (stage, watch) => {
-      const { traffic, world } = stage;
-      await begin(stage);
+      const { traffic } = stage;
+      await beginAhead(stage);
       await watch.open({}, C);
       watch.silence(B);
       const apart = [votes(A, C), votes(C, A)].map((match) => traffic.lose(match));
       const slow = traffic.hold(votes(A, B));
-      world.node(A).jump(4_000);
       const written = stage.beginWrite([A]);
       await watch.moment();
-      world.node(A).jump(-4_000);
       slow.lift();
       await written();
       await stage.allow();
