@@ -3,7 +3,7 @@ import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import type { Throttle } from "../replica/throttle.ts";
 
-/** What has crossed the network. Bytes are estimates. */
+/** Rows and bytes that a transfer has sent and received. The bytes are estimates. */
 export interface TransferFigures {
   rowsSent: number;
   rowsReceived: number;
