@@ -25,10 +25,11 @@ import { WakefulClock } from "./env/wakeful-clock.ts";
 import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
 import { KV_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
+import { FsyncTimes } from "./node/fsync-times.ts";
 import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
-import { nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
+import { diskMetrics, nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
 import { readiness } from "./node/node-readiness.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
@@ -134,6 +135,7 @@ export function createNode(options: NodeOptions): GyreNode {
     lifeMs,
     wakeful: { ...env, clock: new WakefulClock(env.clock) },
     keyring: new Keyring(env.crypto, config.secrets),
+    fsyncs: new FsyncTimes(env.clock),
     cluster: new Late(),
     dataPlane: new Late(),
     service: new Late(),
@@ -200,6 +202,7 @@ interface Base extends NodeOptions {
   /** Its clock runs on while the machine sleeps, so that a node never acts on a response from before a sleep. */
   readonly wakeful: DeadlineEnv;
   readonly keyring: Keyring;
+  readonly fsyncs: FsyncTimes;
   readonly cluster: Late<Cluster>;
   readonly dataPlane: Late<DataPlane>;
   readonly service: Late<Service>;
@@ -261,6 +264,7 @@ function createMembership(
         return { keys, bytes, hints: hintUsage(store) };
       },
       freeBytes: () => data.freeSpace?.().freeBytes ?? 0,
+      fsyncMs: () => base.fsyncs.typicalMs(0),
       hasRows: () => store.usage().rows > 0,
       actorIsNew: data.forgotten === true,
     },
@@ -312,6 +316,7 @@ function createHttpApp(
     config,
     counters: [
       nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance }),
+      () => diskMetrics(options.fsyncs, cluster.disk),
       () => antiEntropyMetrics(antiEntropy.figures, trees),
       () => peerTlsMetrics(options.tls),
       () => plane.hub.collect(),

@@ -25,7 +25,8 @@ function text(path: string): string {
 const SCRIPTS = Object.keys(JSON.parse(text("package.json")).scripts);
 
 /** The source spells some metric names in full, and builds others from a prefix and a subject. */
-function isMetric(name: string): boolean {
+function isMetric(series: string): boolean {
+  const name = series.replace(/_seconds_bucket$/, "_seconds");
   const subject = name.replace(/^gyre_(?:anti_entropy_|peer_)?/, "").replace(/_total$/, "");
   const whole = name.replace(/^gyre_/, "").replace(/_total$/, "");
   return [name, whole, subject].some((each) => SOURCE.includes(`"${each}"`));

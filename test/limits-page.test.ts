@@ -4,6 +4,9 @@ import { readFileSync } from "node:fs";
 import {
   CLOCK_OFFSET_ALARM_MS,
   DECISION_TIMEOUT_MS,
+  SLOW_DISK_ALWAYS_MS,
+  SLOW_DISK_FACTOR,
+  SLOW_DISK_MIN_MS,
 } from "../src/cluster/members/cluster-limits.ts";
 import * as core from "../src/core/base/limits.ts";
 import { TTL_SECONDS_MAX } from "../src/http/openapi/admin-bodies.ts";
@@ -137,6 +140,7 @@ const FIGURES: Readonly<Record<string, string>> = {
     core.BUSY_VALUE_BYTES_PER_SECOND,
   ),
   "anti-entropy traffic per second": bytes(core.ANTI_ENTROPY_BYTES_PER_SECOND),
+  "typical time of an fsync": `${SLOW_DISK_FACTOR} times the peers', but at least ${SLOW_DISK_MIN_MS} ms and at most ${SLOW_DISK_ALWAYS_MS} ms`,
   "clock offset from peers": time(CLOCK_OFFSET_ALARM_MS),
   "step of the clock": time(core.CLOCK_JUMP_MIN_MS),
   "lead of a timestamp over the clock": time(core.CLOCK_AHEAD_MAX_MS),

@@ -62,7 +62,8 @@ export class BackgroundTasks {
   }
 
   #gossip(): number {
-    const { clusterId, identity, gossip, options, layouts } = this.#parts;
+    const { clusterId, identity, gossip, options, layouts, disk, members } = this.#parts;
+    disk.check(options.fsyncMs(), members.others());
     const silent = clusterId === undefined || identity.superseded || layouts.isRemoved;
     return silent ? options.config.gossipIntervalMs : gossip.round();
   }

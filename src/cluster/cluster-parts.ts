@@ -32,6 +32,7 @@ import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
 import { ClockMonitor } from "./members/clock-monitor.ts";
 import { VOTER_REQUEST } from "./members/cluster-limits.ts";
+import { DiskMonitor } from "./members/disk-monitor.ts";
 import { FirstContact } from "./members/first-contact.ts";
 import { Gossip } from "./members/gossip.ts";
 import { ProcessIdentity } from "./members/identity.ts";
@@ -60,6 +61,7 @@ export class ClusterParts {
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
   readonly clocks: ClockMonitor;
+  readonly disk: DiskMonitor;
   readonly time: TimeSource;
   readonly gossip: Gossip;
   readonly acceptor: Acceptor;
@@ -89,6 +91,7 @@ export class ClusterParts {
       if (this.clusterId !== undefined) this.layouts.beginReunion();
       options.onReplaced();
     });
+    this.disk = new DiskMonitor(env.logger);
     this.firstContact = this.#makeFirstContact();
     this.layouts = this.#makeLayouts();
     this.clusterId = options.clusterId ?? this.layouts.clusterId();
@@ -348,11 +351,12 @@ interface OwnState {
   readonly identity: ProcessIdentity;
   readonly layouts: LayoutStore;
   readonly clocks: ClockMonitor;
+  readonly disk: DiskMonitor;
   readonly leaving: boolean;
 }
 
 /** The entry that this node gossips about itself. */
-function ownEntry({ options, identity, layouts, clocks, leaving }: OwnState): MemberEntry {
+function ownEntry({ options, identity, layouts, clocks, disk, leaving }: OwnState): MemberEntry {
   const { self, config, load } = options;
   const { keys, bytes, hints } = load();
   const known = layouts.known();
@@ -381,6 +385,7 @@ function ownEntry({ options, identity, layouts, clocks, leaving }: OwnState): Me
     replaces: asks ? replace : "",
     leaving,
     clockIsOff: clocks.isOff,
+    report: disk.report,
     takesPieces: true,
     knowsRebalance: true,
     knowsKinds: true,

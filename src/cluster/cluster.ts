@@ -14,6 +14,7 @@ import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
 import type { ClockMonitor } from "./members/clock-monitor.ts";
+import type { DiskReport } from "./members/member-report.ts";
 import type {
   CreateNamespaceOutcome,
   DeleteNamespaceOutcome,
@@ -154,6 +155,11 @@ export class Cluster implements Membership {
   /** This node's wall clock against the median of its peers'. */
   get clocks(): ClockMonitor {
     return this.#parts.clocks;
+  }
+
+  /** This node's fsync time against its peers', as of the latest gossip round. */
+  get disk(): DiskReport {
+    return this.#parts.disk.report.disk;
   }
 
   get time(): TimeSource {

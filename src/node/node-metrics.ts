@@ -1,6 +1,7 @@
 /** The figures of one node, as `/metrics` shows them. */
 
 import type { ClockMonitor } from "../cluster/members/clock-monitor.ts";
+import type { DiskReport } from "../cluster/members/member-report.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import type { RebalanceWork, RebalanceWorker } from "../cluster/rebalance/work.ts";
 import {
@@ -16,6 +17,7 @@ import { COUNTED } from "../replication/replica/counters.ts";
 import { hintUsage } from "../replication/replica/hint-rows.ts";
 import type { RebuildState } from "../replication/replica/rebuild-state.ts";
 import type { Store } from "../storage/store.ts";
+import type { FsyncTimes } from "./fsync-times.ts";
 
 export function nodeMetrics(parts: {
   readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild">;
@@ -54,6 +56,17 @@ export function peerTlsMetrics(tls: PeerTlsStatus | undefined): Metric[] {
       tls.isReloadRefused ? 1 : 0,
     ),
     counter("peer_tls_failures", "Failed TLS handshakes with peers.", tls.failedHandshakes),
+  ];
+}
+
+export function diskMetrics(fsyncs: FsyncTimes, { isSlow }: DiskReport): Metric[] {
+  return [
+    fsyncs.histogram(),
+    gauge(
+      "disk_is_slow",
+      "1 while this node's fsyncs are far slower than its peers', or very slow by themselves.",
+      isSlow ? 1 : 0,
+    ),
   ];
 }
 

@@ -357,6 +357,26 @@ describe("data commands", () => {
   });
 
   test.each([
+    ["An fsync takes 301 ms, and 0.42 ms on its peers", 0.42],
+    ["An fsync takes 301 ms", null],
+  ])("status names a slow disk, which passes --check: %s", async (text, peersFsyncMs) => {
+    const disk = { fsyncMs: 301.25, peersFsyncMs, isSlow: true };
+    world.otherMember = { state: "up", report: { sequence: 1, disk } };
+    expect(await platform.run("status", "--check")).toBe(0);
+    expect(platform.outText()).toMatch(/^us +z1 +up, slow disk /m);
+    expect(platform.outText()).toContain(`\nNode 00000000: slow disk. ${text}\n`);
+  });
+
+  test("status shows the figures of a healthy disk only with --json", async () => {
+    const disk = { fsyncMs: 0.5, peersFsyncMs: 0.4, isSlow: false };
+    world.otherMember = { state: "up", report: { sequence: 1, disk } };
+    await platform.run("status", "--json");
+    expect(JSON.parse(platform.outText())).toMatchObject({ nodes: [{}, { disk }] });
+    await platform.run("status");
+    expect(platform.outText()).not.toContain("slow disk");
+  });
+
+  test.each([
     ["all nodes are up", { state: "up" }, true, 0],
     ["a member is refused", { refused: "It is too old" }, true, 1],
     ["a member is suspected", { state: "suspect" }, true, 1],

@@ -35,6 +35,20 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     expect(await colour(".node.down .swatch")).not.toBe(before);
   });
 
+  test("names a slow disk in the header and on its node, until it has recovered", async () => {
+    const report = (fsyncMs: number, isSlow: boolean): void => {
+      const disk = { fsyncMs, peersFsyncMs: 0.42, isSlow };
+      site.world.otherMember = { state: "up", report: { sequence: 1, disk } };
+    };
+    report(301.25, true);
+    await site.open("/#/cluster");
+    await user.see("#summary.trouble", "2 of 2 nodes up; with a slow disk: 00000000 in us");
+    await user.see(".node .trouble", "slow disk: 301 ms, peers 0.42 ms");
+    report(0.57, false);
+    await user.see("#regions", "0.57 ms");
+    await user.gone("#summary.trouble, .node .trouble");
+  });
+
   test("shows a rebalance while it goes on, and asks for the ring again after a refusal", async () => {
     const { ring } = site.world;
     const copying = {

@@ -79,6 +79,7 @@ export interface TestNode {
   keys: number;
   bytes: number;
   freeBytes: number;
+  fsyncMs: number | null;
   /** Overrides the rebalance progress that #work would report. */
   work: Partial<RebalanceWork>;
   clock: NodeClock;
@@ -162,6 +163,7 @@ export class ClusterWorld {
       keys: 0,
       bytes: 0,
       freeBytes: 0,
+      fsyncMs: null,
       work: {},
       running: true,
       mayVote: true,
@@ -252,6 +254,7 @@ export class ClusterWorld {
         hints: { count: 0, bytes: 0 },
       }),
       freeBytes: () => live()?.freeBytes ?? 0,
+      fsyncMs: () => live()?.fsyncMs ?? null,
       hasRows: () => (live()?.keys ?? 0) > 0,
       actorIsNew,
       mayVote: () => live()?.mayVote !== false,

@@ -90,6 +90,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     "",
     table(["REGION", "ZONE", "STATE", "ROLE", "URL", "BOOTS", "KEYS", "BYTES", "ID"], rows),
     ...nodes.flatMap(troubleLines),
+    ...nodes.flatMap(diskLines),
     ...openLines(nodes),
     ...hintLines(nodes),
     ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
@@ -100,18 +101,27 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
   ].join("\n");
 }
 
-function stateText({ state, unreachable, refused, inLayout, clockIsOff }: NodeView): string {
+function stateText({ state, unreachable, refused, inLayout, clockIsOff, disk }: NodeView): string {
   const reach = unreachable === undefined ? state : "unreachable";
   return [
     refused === undefined ? reach : "refused",
     ...(inLayout === false ? ["not joined"] : []),
     ...(clockIsOff === true ? ["clock off"] : []),
+    ...(disk?.isSlow === true ? ["slow disk"] : []),
   ].join(", ");
 }
 
 function troubleLines({ id, unreachable, refused }: NodeView): string[] {
   const reason = refused ?? unreachable;
   return reason === undefined ? [] : [`Node ${id.slice(0, 8)}: ${reason}`];
+}
+
+function diskLines({ id, disk }: NodeView): string[] {
+  if (disk?.isSlow !== true || disk.fsyncMs === null) return [];
+  const duration = (ms: number): string => `${Number(ms.toPrecision(3))} ms`;
+  const peers =
+    disk.peersFsyncMs === null ? "" : `, and ${duration(disk.peersFsyncMs)} on its peers`;
+  return [`Node ${id.slice(0, 8)}: slow disk. An fsync takes ${duration(disk.fsyncMs)}${peers}`];
 }
 
 function changeNote(state: string, formed: boolean): string {

@@ -58,6 +58,8 @@ export interface ClusterOptions {
   readonly load: () => Pick<MemberEntry, "keys" | "bytes" | "hints">;
   /** Free space on the data directory's disk; 0 if unknown. */
   readonly freeBytes: () => number;
+  /** The typical duration of a recent fsync; null if there were too few. */
+  readonly fsyncMs: () => number | null;
   /** True also when the only rows are not committed yet. */
   readonly hasRows: () => boolean;
   /**

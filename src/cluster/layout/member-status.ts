@@ -20,7 +20,7 @@ export function memberStatuses(
   const statuses = new Map<NodeId, MemberStatus>();
   const add = (entry: MemberEntry, state: Liveness): void => {
     const { id, region, zone, role, url, peerUrl, incarnation, clockIsOff, isOpenAnyway } = entry;
-    const { keys, bytes, hints } = entry;
+    const { keys, bytes, hints, report } = entry;
     const inLayout = current?.active.member(id) !== undefined;
     const node = { id, region, zone, role, url, peerUrl, state, incarnation };
     const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, inLayout };
@@ -28,7 +28,8 @@ export function memberStatuses(
     const refused = refusalOf(entry, state, reachability, current);
     if (refused !== null) statuses.set(id, { ...status, state: "down", refused });
     else if (unreachable !== null) statuses.set(id, { ...status, state: "down", unreachable });
-    else statuses.set(id, status);
+    else if (state === "down" || report === undefined) statuses.set(id, status);
+    else statuses.set(id, { ...status, report });
   };
   add(own, "up");
   const removed = new Set(current?.document.removed);

@@ -24,11 +24,14 @@ export function loadAddressBook(env: Env, meta: MetaStore, members: MemberList):
   }
 }
 
-/** Omits joining nodes, which will ask again. On a full disk it keeps the older book and does not throw. */
+/**
+ * Omits joining nodes, which will ask again, and reports, which would be stale. On a full disk it keeps the older book
+ * and does not throw.
+ */
 export function saveAddressBook(env: Env, meta: MetaStore, members: MemberList): void {
   const entries = [...members.others()].map((m) => m.entry).filter((e) => !e.wantsToJoin);
   try {
-    meta.set(ADDRESS_BOOK, encode(entries.map(encodeEntry)));
+    meta.set(ADDRESS_BOOK, encode(entries.map(({ report: _, ...entry }) => encodeEntry(entry))));
   } catch (error) {
     if (!(error instanceof DiskFullError)) throw error;
     env.logger.warn("address-book-not-saved", { reason: error.message });

@@ -133,3 +133,10 @@ export const REBALANCE_ROUND_MS = 120_000;
 export const REBALANCE_ROUND_BYTES_PER_SECOND_MAX = 32 * 1024 * 1024;
 /** The most shards that one rebalance round moves. */
 export const REBALANCE_ROUND_SHARDS_MAX = 4_096;
+
+/** A node warns of a slow disk when its typical fsync takes this many times as long as its peers'. */
+export const SLOW_DISK_FACTOR = 5;
+/** Faster fsyncs raise no warning, whatever the peers report: healthy spinning and network disks stay below this. */
+export const SLOW_DISK_MIN_MS = 50;
+/** Slower fsyncs always raise it, also without peers or if their disks are as slow. */
+export const SLOW_DISK_ALWAYS_MS = 250;

@@ -20,6 +20,7 @@ import {
 } from "../peers/wire-read.ts";
 import { coded } from "../peers/wire-struct.ts";
 import { ADDRESS_CHARACTERS_MAX } from "./cluster-limits.ts";
+import { type MemberReport, memberReport } from "./member-report.ts";
 
 /**
  * A heartbeat, ordered by incarnation (a durable boot counter), then nonce (random at each start, so that two processes
@@ -78,6 +79,8 @@ export interface MemberEntry extends Liveliness, Abilities {
   readonly leaving: boolean;
   /** Its clock is far from its peers': puts should go to other owners first. */
   readonly clockIsOff: boolean;
+  /** Older nodes send none, and drop it when they relay an entry. */
+  readonly report?: MemberReport;
 }
 
 /** Positive if `a` is newer. */
@@ -128,8 +131,15 @@ export function encodeEntry(entry: MemberEntry): WireFields {
       (entry.knowsRebalance ? KNOWS_REBALANCE : 0) +
       (entry.joinsOnOrder ? JOINS_ON_ORDER : 0) +
       (entry.knowsKinds ? KNOWS_KINDS : 0),
-    ...(entry.replaces === "" ? [] : [entry.replaces]),
+    ...(entry.replaces === "" && entry.report === undefined ? [] : [entry.replaces]),
+    ...(entry.report === undefined ? [] : [memberReport.write(entry.report)]),
   ];
+}
+
+/** `entry` with the newer of the two reports. REQUIRES: both entries are of one process. */
+export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): MemberEntry {
+  const isNewer = report !== undefined && report.sequence > (entry.report?.sequence ?? -1);
+  return isNewer ? { ...entry, report } : entry;
 }
 
 /**
@@ -198,6 +208,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,
     replaces:
       fields.length > 16 ? readString(fields, 16, "member.replaces", ADDRESS_CHARACTERS_MAX) : "",
+    ...(fields.length > 17 && { report: memberReport.read(fields, 17, "member.report") }),
   };
 }
 

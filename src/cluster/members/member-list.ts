@@ -3,7 +3,12 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { FailureDetector } from "../../core/layout/failure-detector.ts";
 import { INCARNATION_JUMP_MAX, KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
-import { compareLiveliness, type MemberEntry, withAbilities } from "./member-entry.ts";
+import {
+  compareLiveliness,
+  type MemberEntry,
+  withAbilities,
+  withNewestReport,
+} from "./member-entry.ts";
 import type { Liveness } from "./membership.ts";
 
 /** Owned by the list; `state` and `suspectUntilMs` are set by Suspicion. */
@@ -25,6 +30,11 @@ export interface MemberListHooks {
   readonly onNewProcess: (node: NodeId) => void;
   /** Whether a member must be kept when the list is full. */
   readonly isKept: (node: NodeId) => boolean;
+}
+
+/** Restores what an older node dropped when it relayed `entry`, from another entry of the same process. */
+function completed(entry: MemberEntry, other: MemberEntry): MemberEntry {
+  return withNewestReport(withAbilities(entry, other), other);
 }
 
 export class MemberList {
@@ -64,7 +74,7 @@ export class MemberList {
     const isSameProcess =
       entry.incarnation === known.entry.incarnation && entry.nonce === known.entry.nonce;
     if (compareLiveliness(entry, known.entry) <= 0) {
-      if (isSameProcess) known.entry = withAbilities(known.entry, entry);
+      if (isSameProcess) known.entry = completed(known.entry, entry);
       return false;
     }
     if (entry.incarnation > known.entry.incarnation + INCARNATION_JUMP_MAX) return false;
@@ -76,7 +86,7 @@ export class MemberList {
     const moved = entry.peerUrl !== known.entry.peerUrl || entry.url !== known.entry.url;
     // The address book omits joining nodes, so save it again now.
     const hasJoined = known.entry.wantsToJoin && !entry.wantsToJoin;
-    known.entry = isSameProcess ? withAbilities(entry, known.entry) : entry;
+    known.entry = isSameProcess ? completed(entry, known.entry) : entry;
     this.revive(known, nowMs);
     if (entry.leaving) known.state = "down";
     if (moved || hasJoined || !isSameProcess) this.#hooks.onAddress();

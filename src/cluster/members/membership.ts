@@ -4,6 +4,7 @@ import type { NodeId, RegionId, ZoneId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
+import type { MemberReport } from "./member-report.ts";
 
 /** `unavailable`: why the outcome is unknown. */
 export type DeleteNamespaceOutcome =
@@ -34,6 +35,8 @@ export interface MemberStatus {
   readonly hints: { readonly count: number; readonly bytes: number };
   /** Its clock is more than 5 s from the median of its peers' (the clock-offset alarm). */
   readonly clockIsOff: boolean;
+  /** Absent if it is down, or too old to send one. */
+  readonly report?: MemberReport;
   /** It accepts requests without an access token, even in a closed cluster. */
   readonly isOpenAnyway: boolean;
   /** False for a node that only asks to join. */

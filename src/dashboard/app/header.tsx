@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { type Cluster, countUp } from "./cluster/members.ts";
+import { type Cluster, countUp, type Member } from "./cluster/members.ts";
 import { accessToken, setAccessToken, statusOf } from "./kit/api.ts";
 import { BASE_URL } from "./kit/browser.ts";
 import type { Resource } from "./kit/resource.ts";
@@ -12,6 +12,9 @@ interface Health {
   readonly trouble?: string;
 }
 
+const conditionOf = ({ state, disk }: Member): string =>
+  state === "up" && disk?.isSlow ? "with a slow disk" : state;
+
 function healthOf({ value, error }: Resource<Cluster>): Health {
   if (statusOf(error) === 401) return { text: "access token required" };
   if (statusOf(error) === 403) return { text: "" };
@@ -19,9 +22,7 @@ function healthOf({ value, error }: Resource<Cluster>): Health {
     return { text: "no response: this page is out of date", trouble: "no response" };
   if (value === undefined) return { text: "connecting" };
   if (value.nodes.length === 0) return { text: "not in a cluster yet" };
-  const ailing = [...Map.groupBy(value.nodes, ({ state }) => state)].filter(
-    ([state]) => state !== "up",
-  );
+  const ailing = [...Map.groupBy(value.nodes, conditionOf)].filter(([state]) => state !== "up");
   const named = ailing.map(
     ([state, nodes]) =>
       `${state}: ${nodes.map(({ id, region }) => `${shortId(id)} in ${region}`).join(", ")}`,

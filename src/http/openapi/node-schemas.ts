@@ -1,4 +1,4 @@
-/** The schemas of what one node has on its disk: backups, quarantined rows and the state of reaping. */
+/** The schemas of what one node has on its disk: backups, quarantined rows, reaping, and the disk's speed. */
 import { z } from "zod";
 import { list, optional, primitives } from "./primitives.ts";
 
@@ -44,6 +44,18 @@ export function nodeSchemas({ text, int, flag } = primitives()) {
 export function shardList({ text, int } = primitives()) {
   const partitions = z.record(z.string(), text).describe("By placement policy, such as 0-3,7.");
   return z.object({ count: int, partitions });
+}
+
+export function disk({ number, flag } = primitives()) {
+  return z
+    .object({
+      fsyncMs: number.nullable().describe("A typical recent fsync. Null if there were too few."),
+      peersFsyncMs: number
+        .nullable()
+        .describe("The median of its peers. Null if none has a figure."),
+      isSlow: flag.describe("Far slower than its peers' disks, or very slow by itself."),
+    })
+    .describe("Absent for a node that is down, or too old to report it.");
 }
 
 export function reaping({ text, int } = primitives()) {

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
 import * as admin from "./admin-bodies.ts";
 import { keySchemas, watchSchemas } from "./key-schemas.ts";
-import { nodeSchemas, reaping, shardList } from "./node-schemas.ts";
+import { disk, nodeSchemas, reaping, shardList } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
 
@@ -118,6 +118,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         openAnyway: flag,
         roundTripMs: number,
         hints: z.object({ count: int, bytes: int }),
+        disk: disk().optional(),
       }),
     }),
     Ring: z.object({

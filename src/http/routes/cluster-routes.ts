@@ -79,6 +79,7 @@ export class ClusterRoutes {
       openAnyway: member.isOpenAnyway,
       roundTripMs: isSelf ? 0 : Math.round(membership.roundTripMs(member.id) * 10) / 10,
       hints: member.hints,
+      ...(member.report !== undefined && { disk: member.report.disk }),
     };
   }
 

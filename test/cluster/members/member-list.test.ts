@@ -5,6 +5,7 @@ import {
   type MemberEntry,
 } from "../../../src/cluster/members/member-entry.ts";
 import { MemberList, type MemberListHooks } from "../../../src/cluster/members/member-list.ts";
+import type { MemberReport } from "../../../src/cluster/members/member-report.ts";
 import { parseNodeId, parseRegionId, parseZoneId } from "../../../src/core/base/ids.ts";
 import { FailureDetector } from "../../../src/core/layout/failure-detector.ts";
 
@@ -66,6 +67,30 @@ test("a node that goes back to the released program takes no pieces from then on
   members.merge(entryOf({}), 0);
   members.merge(passedOn(entryOf({ incarnation: 2, nonce: 9 })), 1);
   expect(members.get(NODE)?.entry.takesPieces).toBe(false);
+});
+
+function reportOf(sequence: number): MemberReport {
+  return { sequence, disk: { fsyncMs: 300.5, peersFsyncMs: null, isSlow: true } };
+}
+
+test("a report may have fields of a later version", () => {
+  const fields = encodeEntry(entryOf({ report: reportOf(1) }));
+  const later = [...fields.slice(0, -1), [1, [300.5, null, true, 1024], "9.9.9"]];
+  expect(decodeEntry(later)).toEqual(entryOf({ report: reportOf(1) }));
+});
+
+test("the newest report of a process is kept, in whichever entry it arrives", () => {
+  const members = listOf();
+  const sequenceAfter = (entry: MemberEntry) => {
+    members.merge(entry, 0);
+    return members.get(NODE)?.entry.report?.sequence;
+  };
+  expect(sequenceAfter(entryOf({ counter: 1, report: reportOf(1) }))).toBe(1);
+  expect(sequenceAfter(passedOn(entryOf({ counter: 3, report: reportOf(3) })))).toBe(1);
+  expect(sequenceAfter(entryOf({ counter: 2, report: reportOf(2) }))).toBe(2);
+  expect(sequenceAfter(entryOf({ counter: 4, report: reportOf(1) }))).toBe(2);
+  expect(sequenceAfter(passedOn(entryOf({ incarnation: 2 })))).toBeUndefined();
+  expect(sequenceAfter(entryOf({ counter: 5, report: reportOf(5) }))).toBeUndefined();
 });
 
 test("reports each restart of a member once, but not its first process", () => {

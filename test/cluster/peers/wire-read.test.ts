@@ -108,6 +108,14 @@ describe("member entries", () => {
     expect(refusalOf(() => decodeEntry(encoded.slice(1)))).toContain("bad_message");
   });
 
+  test("with a malformed report are refused", () => {
+    const reports: readonly WireValue[] = [null, [], [1, [-1, null, true]], [1, [1, null, 1]]];
+    for (const report of reports) {
+      const fields = [...encodeEntry(entry), "", report];
+      expect(refusalOf(() => decodeEntry(fields))).toContain("bad_message");
+    }
+  });
+
   test("carry only http and https addresses of bounded length", () => {
     for (const good of ["http://a", "https://a.b-c:1/x", "http://[fe80::1%25eth0]:7071"]) {
       expect(isAddress(good)).toBe(true);

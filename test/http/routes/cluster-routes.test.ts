@@ -48,6 +48,12 @@ describe("GET /v1/cluster", () => {
     expect(nodes[1]).toMatchObject({ id: NODE_B, state: "down", roundTripMs: 12.3 });
   });
 
+  test("has the disk of a member that reports it", async () => {
+    const disk = { fsyncMs: 301.5, peersFsyncMs: 0.4, isSlow: true };
+    world.otherMember = { state: "up", report: { sequence: 1, disk } };
+    expect(await json("/v1/cluster")).toMatchObject({ nodes: [{}, { disk }] });
+  });
+
   test("is changing until all shards are moved, and all leaving nodes have left", async () => {
     const { layout } = world;
     if (layout === undefined) throw new Error("No layout");

@@ -2,7 +2,7 @@ import { statusOf } from "../kit/api.ts";
 import { NodeName } from "../kit/node-name.tsx";
 import { Facts } from "../kit/parts.tsx";
 import type { Resource } from "../kit/resource.ts";
-import { bytes, counted, number } from "../model/format.ts";
+import { bytes, counted, number, rounded } from "../model/format.ts";
 import { type Cluster, countUp, type Member } from "./members.ts";
 import { Rebalance } from "./rebalance.tsx";
 import { Ring } from "./ring.tsx";
@@ -66,10 +66,19 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
           role: `${node.role} in zone ${node.zone}`,
           keys: `${number(node.keys)}, ${bytes(node.bytes)}`,
           hints: hints.count > 0 && `${number(hints.count)}, ${bytes(hints.bytes)}`,
+          fsync: <Fsync disk={node.disk} />,
           started: counted(node.incarnation, "time"),
           "round trip": isSelf || state === "down" ? "–" : `${node.roundTripMs} ms`,
         }}
       />
     </article>
   );
+}
+
+function Fsync({ disk }: { readonly disk: Member["disk"] }) {
+  if (disk === undefined || disk.fsyncMs === null) return <>–</>;
+  const own = `${rounded(disk.fsyncMs)} ms`;
+  if (!disk.isSlow) return <>{own}</>;
+  const peers = disk.peersFsyncMs === null ? "" : `, peers ${rounded(disk.peersFsyncMs)} ms`;
+  return <span class="trouble">{`slow disk: ${own}${peers}`}</span>;
 }
