@@ -5,7 +5,6 @@
  *     npm run bench:atomic [-- --only regions,hot,many,counter] [--stores gyre] [--runtime bun]
  */
 import process from "node:process";
-import { setTimeout as pause } from "node:timers/promises";
 import { CliError } from "../src/cli/kit/errors.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import type { LoadOptions } from "./load.ts";
@@ -13,7 +12,7 @@ import { etcd, findProgram, gyre } from "./peers-stores.ts";
 import { cell, NOT_MEASURED, rates } from "./rates.ts";
 import { etcdInRegions, gyreInRegions, isLeader } from "./regions/stores.ts";
 import { runLoad, type Server, Workspace } from "./servers.ts";
-import { loadOn, row } from "./usual.ts";
+import { createNamespace, loadOn, row } from "./usual.ts";
 
 const GROUPS = ["regions", "counter", "hot", "many"] as const;
 
@@ -40,25 +39,11 @@ const values = await readCommandLine({
 
 /** So many that no key is drawn twice. */
 const ENDLESS_KEYS = 1e12;
-const CREATE_TRIES = 40;
 const ADD = { method: "POST", bodyBytes: 0 } as const;
 
 const workspace = new Workspace();
 const wants = (group: (typeof GROUPS)[number]): boolean => values.only.includes(group);
 const hasGyre = values.stores.includes("gyre");
-
-/** Retries, because a kind is refused until gossip has shown that every member supports it. */
-async function createNamespace([server]: readonly Server[], name: string, kind: object) {
-  const url = `http://127.0.0.1:${server?.port}/v1/namespaces/${name}`;
-  for (let tried = 1; server !== undefined; tried++) {
-    const headers = { "content-type": "application/json" };
-    const response = await fetch(url, { method: "PUT", headers, body: JSON.stringify(kind) });
-    const text = await response.text();
-    if (response.ok) return;
-    if (tried === CREATE_TRIES) throw new Error(`Cannot create namespace ${name}: ${text}`);
-    await pause(250);
-  }
-}
 
 /** The median duration of one client's requests, in round trips. */
 async function roundTrips(server: Server | undefined, load: Partial<LoadOptions>): Promise<string> {

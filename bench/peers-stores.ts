@@ -35,6 +35,7 @@ const HINTS = {
   "nats-server": [
     "  Debian:      apt-get install nats-server (2.10 or later, which Debian 13 has, to sync each write)",
   ],
+  strace: ["  Debian:      apt-get install strace"],
 } as const;
 
 /** Debian installs some servers here, outside a normal user's PATH. */
@@ -54,8 +55,8 @@ export function findProgram(name: keyof typeof HINTS, given: string | undefined)
   });
   if (found !== undefined) return found;
   const where = given === undefined ? "not on the PATH" : `not at ${given}`;
-  const others = "Or leave it out of --stores.";
-  throw new CliError([`${name} is ${where}. To get it:`, ...HINTS[name], others].join("\n"));
+  const others = name === "strace" ? [] : ["Or leave it out of --stores."];
+  throw new CliError([`${name} is ${where}. To get it:`, ...HINTS[name], ...others].join("\n"));
 }
 
 /** "3.5.16" */
@@ -80,14 +81,18 @@ export function unsynced(workspace: Workspace, port: number): Store {
   return { ...OURS, title: "Gyre on Node, commits not synced", servers };
 }
 
-/** @throws CliError without git's history. */
-export function released(workspace: Workspace, port: number, commit: string): Store {
+/** Extracts a commit's sources until this process exits. @throws CliError without git's history. */
+export function releasedRoot(commit: string): string {
   const program = takeReleased(commit);
   if (program === null) throw new CliError(`Commit ${commit} is not in git's history here`);
   process.once("exit", () => program.remove());
+  return program.root;
+}
+
+export function released(workspace: Workspace, port: number, commit: string): Store {
   const servers = workspace.cluster("node", "released", port, {
     logLevel: "error",
-    root: program.root,
+    root: releasedRoot(commit),
   });
   return { ...OURS, title: `Gyre ${commit} on Node`, servers };
 }

@@ -1,7 +1,7 @@
 /** Starts and stops the measured servers. Each is a child process that never outlives this one. */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -80,6 +80,10 @@ export class Server {
   readonly port: number;
   /** Called for each event loop stall. Takes effect at the next start. */
   onStall: ((stall: LoopStall) => void) | null = null;
+  /** A command that the server's is appended to, and that must `exec` it. Takes effect at the next start. */
+  wrapper: readonly string[] = [];
+  /** Receives the server's stderr in place of ours. Takes effect at the next start. */
+  logFile: string | null = null;
   readonly #command: readonly string[];
   readonly #readyUrl: string;
   readonly #preload: string | null;
@@ -105,14 +109,19 @@ export class Server {
     const [program = "", ...args] = this.#command;
     const isWatched = this.onStall !== null && this.#preload !== null;
     const watch = isWatched ? [this.#preload, LOOP_WATCH] : [];
-    const child = spawn(program, [...watch, ...args], {
-      stdio: ["ignore", "ignore", "inherit", ...(isWatched ? ["ipc" as const] : [])],
+    const [first = "", ...rest] = [...this.wrapper, program, ...watch, ...args];
+    const log = this.logFile === null ? "inherit" : openSync(this.logFile, "a");
+    const child = spawn(first, rest, {
+      stdio: ["ignore", "ignore", log, ...(isWatched ? ["ipc" as const] : [])],
     });
+    if (log !== "inherit") closeSync(log);
     endWithThis(child);
     child.on("message", (stall) => this.onStall?.(stall as LoopStall));
     this.#child = child;
     child.once("exit", (code, signal) => {
-      if (this.#child === child) console.error(`server on ${this.port} ended: ${code ?? signal}`);
+      if (this.#child !== child) return;
+      console.error(`server on ${this.port} ended: ${code ?? signal}`);
+      if (this.logFile !== null) console.error(readFileSync(this.logFile, "utf8").slice(-2_000));
     });
     for (;;) {
       try {

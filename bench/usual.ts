@@ -1,4 +1,5 @@
 /** The default load of most benchmarks, and helpers for their reports. */
+import { setTimeout as pause } from "node:timers/promises";
 import type { LoadOptions } from "./load.ts";
 import type { Server } from "./servers.ts";
 
@@ -20,6 +21,21 @@ export function loadOn(
     keys: 10_000,
     bodyBytes: 100,
   };
+}
+
+const CREATE_TRIES = 40;
+
+/** Retries, because a kind is refused until gossip has shown that every member supports it. */
+export async function createNamespace([server]: readonly Server[], name: string, kind: object) {
+  const url = `http://127.0.0.1:${server?.port}/v1/namespaces/${name}`;
+  for (let tried = 1; server !== undefined; tried++) {
+    const headers = { "content-type": "application/json" };
+    const response = await fetch(url, { method: "PUT", headers, body: JSON.stringify(kind) });
+    const text = await response.text();
+    if (response.ok) return;
+    if (tried === CREATE_TRIES) throw new Error(`Cannot create namespace ${name}: ${text}`);
+    await pause(250);
+  }
 }
 
 /** Total CPU time of these servers so far. */

@@ -1,0 +1,160 @@
+/**
+ * Gyre and etcd on slow disks, three nodes each. strace delays the return of each fsync. Prints a Markdown table of the
+ * goals.
+ *
+ *     npm run bench:disk [-- --stores node,released] [--only all-slow,one-slow] [--seconds 6]
+ */
+import { RELEASE_KINDS } from "../test/e2e/released-program.ts";
+import { readCommandLine } from "../test/support/command-line.ts";
+import { Clients, type Sample } from "./overload/clients.ts";
+import { Cluster, findStore, STORES, type Store } from "./overload/cluster.ts";
+import { failures, quantileMs } from "./overload/figures.ts";
+import { type Column, type Finding, latency, type Note, runAndReport } from "./overload/report.ts";
+import { isGetOfMixed } from "./overload/workload.ts";
+import { findProgram } from "./peers-stores.ts";
+import { isLeader } from "./regions/stores.ts";
+
+const SCENARIOS = ["all-slow", "one-slow"] as const;
+
+const values = await readCommandLine({
+  name: "npm run bench:disk --",
+  description: "Gyre and etcd with slow fsyncs, three nodes each",
+  options: {
+    stores: {
+      type: "choices",
+      of: STORES,
+      default: "node,bun,etcd",
+      description: "node and bun: Gyre on that runtime; released: --commit",
+    },
+    only: {
+      type: "choices",
+      of: SCENARIOS,
+      default: SCENARIOS.join(),
+      description: "all-slow: 20 ms on all nodes, and a fast disk; one-slow: 300 ms on one node",
+    },
+    seconds: { type: "count", default: 8, description: "Length of each measurement" },
+    commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
+    etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
+    strace: { type: "text", hint: "PATH", description: "Path of strace, likewise" },
+    port: { type: "count", default: 7500, description: "First of the 100 ports used" },
+  },
+});
+
+const SLOW_MS = 20;
+const VERY_SLOW_MS = 300;
+const NODES = 3;
+/** Half gets and half puts. */
+const PER_SECOND = 180;
+const KEYS = 300;
+const WARMUP_SECONDS = 2;
+const PATIENCE_MS = 5_000;
+const GOALS = { getRatio: 1.5, putFsyncs: 2.5 } as const;
+
+interface Measured {
+  readonly column: Column;
+  readonly samples: readonly Sample[];
+  readonly warmup: readonly Sample[];
+  /** Whether the last node led etcd before the load. */
+  readonly isLastLeader: boolean;
+}
+
+/** The command to put in front of a server. */
+function withFsyncDelay(strace: string, delayMs: number): string[] {
+  const inject = delayMs === 0 ? [] : [`--inject=fsync,fdatasync:delay_exit=${delayMs * 1000}`];
+  return [
+    // With -D the server remains our child, and strace ends with it.
+    ...[strace, "-D", "-f", "-qq", "--seccomp-bpf", "-o", "/dev/null"],
+    // strace stops a new thread at every system call until it has made a traced one. Threads of glibc and Go begin with
+    // the last two.
+    "--trace=fsync,fdatasync,set_robust_list,sigaltstack",
+    ...inject,
+  ];
+}
+
+/** Measures a new cluster, with one delay for each node. */
+async function measure(store: Store, delaysMs: readonly number[]): Promise<Measured> {
+  const strace = findProgram("strace", values.strace);
+  const cluster = await Cluster.of(store, values.port);
+  const { servers, column } = cluster;
+  for (const [i, server] of servers.entries()) {
+    server.wrapper = withFsyncDelay(strace, delaysMs[i] ?? 0);
+  }
+  await cluster.start();
+  const filled = await cluster.fill("disk", KEYS, servers.slice(0, -1));
+  const ports = servers.map(({ port }) => port);
+  const isLastLeader = !column.isGyre && (await isLeader(ports.at(-1) ?? 0));
+  const clients = new Clients({ ...filled, ports, kind: "mixed" }, PATIENCE_MS);
+  const seconds = WARMUP_SECONDS + values.seconds;
+  const run = await clients.openLoop({ perSecond: PER_SECOND, seconds });
+  clients.close();
+  await cluster.remove();
+  const isWarmup = ({ dueMs }: Sample): boolean => dueMs < WARMUP_SECONDS * 1000;
+  const samples = run.samples.filter((sample) => !isWarmup(sample));
+  return { column, samples, warmup: run.samples.filter(isWarmup), isLastLeader };
+}
+
+const gets = (samples: readonly Sample[]) => samples.filter(({ n }) => isGetOfMixed(n));
+const puts = (samples: readonly Sample[]) => samples.filter(({ n }) => !isGetOfMixed(n));
+
+function getAndPut(samples: readonly Sample[], share: number): string {
+  return [gets(samples), puts(samples)].map((some) => latency(quantileMs(some, share))).join(", ");
+}
+
+async function allSlow(store: Store, note: Note): Promise<void> {
+  const fast = await measure(store, [0, 0, 0]);
+  const slow = await measure(store, [SLOW_MS, SLOW_MS, SLOW_MS]);
+  const getMs = quantileMs(gets(slow.samples), 0.5);
+  const putMs = quantileMs(puts(slow.samples), 0.5);
+  const fastGetMs = quantileMs(gets(fast.samples), 0.5);
+  const [ratio, fsyncs] = [getMs / fastGetMs, putMs / SLOW_MS];
+  const title = `fsync of ${SLOW_MS} ms`;
+  const findings: Finding[] = [
+    { title: "fast disk: median get, put", measured: getAndPut(fast.samples, 0.5) },
+    {
+      title: `${title}: median get`,
+      measured: `${latency(getMs)} (${ratio.toFixed(2)} times)`,
+      goal: {
+        text: `${GOALS.getRatio} times the fast disk's`,
+        isMet: Number.isFinite(fastGetMs) && ratio <= GOALS.getRatio,
+      },
+    },
+    {
+      title: `${title}: median put`,
+      measured: `${latency(putMs)} (${fsyncs.toFixed(2)} fsyncs)`,
+      goal: { text: `${GOALS.putFsyncs} fsyncs`, isMet: fsyncs <= GOALS.putFsyncs },
+    },
+    { title: `${title}: p99 of gets, puts`, measured: getAndPut(slow.samples, 0.99) },
+  ];
+  for (const finding of findings) note(slow.column, finding);
+}
+
+async function oneSlow(store: Store, note: Note): Promise<void> {
+  const { column, samples, warmup, isLastLeader } = await measure(store, [0, 0, VERY_SLOW_MS]);
+  const all = [...warmup, ...samples];
+  const failed = Array.from({ length: NODES }, (_, node) =>
+    failures(all.filter(({ n }) => n % NODES === node)),
+  );
+  const role = isLastLeader ? " (the leader)" : " (a follower)";
+  const title = `fsync of ${VERY_SLOW_MS} ms on the third node`;
+  note(column, {
+    title: `${title}: failures at each node, of ${all.length / NODES}`,
+    measured: `${failed.join(", ")}${column.isGyre ? "" : role}`,
+    goal: { text: "0", isMet: failures(all) === 0 },
+  });
+  const atSlow = samples.filter(({ n }) => n % NODES === NODES - 1);
+  const atOthers = samples.filter(({ n }) => n % NODES !== NODES - 1);
+  for (const [where, some] of [
+    ["that node", atSlow],
+    ["the others", atOthers],
+  ] as const) {
+    note(column, { title: `at ${where}: median get, put`, measured: getAndPut(some, 0.5) });
+    note(column, { title: `at ${where}: p99 of gets, puts`, measured: getAndPut(some, 0.99) });
+  }
+}
+
+await runAndReport(async (note) => {
+  for (const store of values.stores.map((name) => findStore(name, values))) {
+    if (values.only.includes("all-slow")) await allSlow(store, note);
+    if (values.only.includes("one-slow")) await oneSlow(store, note);
+  }
+});

@@ -1,0 +1,151 @@
+/**
+ * Gyre and etcd under more load than they can serve, three nodes each. Prints a Markdown table of the goals.
+ *
+ *     npm run bench:overload [-- --stores node,released] [--only puts-3x,list-500] [--seconds 6]
+ */
+import { RELEASE_KINDS } from "../../test/e2e/released-program.ts";
+import { readCommandLine } from "../../test/support/command-line.ts";
+import { whole } from "../bulk/comparison.ts";
+import { judgeOverload, measurePeak, overload } from "./beyond-peak.ts";
+import type { Run } from "./clients.ts";
+import { Cluster, findStore, STORES, USUAL_CLIENTS } from "./cluster.ts";
+import { quantileMs } from "./figures.ts";
+import { flood, judgeFlood } from "./floods.ts";
+import { type Finding, runAndReport } from "./report.ts";
+import type { Workload } from "./workload.ts";
+
+const OVERLOADS = [
+  { name: "puts-2x", kind: "put", times: 2 },
+  { name: "puts-3x", kind: "put", times: 3 },
+  { name: "gets-2x", kind: "get", times: 2 },
+  { name: "gets-3x", kind: "get", times: 3 },
+] as const;
+const USUAL_FLOOD = { name: "put-64", kind: "put", connections: USUAL_CLIENTS } as const;
+const FLOODS = [
+  USUAL_FLOOD,
+  { name: "put-3000", kind: "put", connections: 3_000 },
+  { name: "put-6000", kind: "put", connections: 6_000 },
+  { name: "list-48", kind: "list", connections: 48 },
+  { name: "list-500", kind: "list", connections: 500 },
+  { name: "batches", kind: "batch", connections: 16 },
+] as const;
+const SCENARIOS = [...OVERLOADS, ...FLOODS].map(({ name }) => name);
+
+const values = await readCommandLine({
+  name: "npm run bench:overload --",
+  description: "Gyre and etcd under overload and beside a loud tenant, three nodes each",
+  options: {
+    stores: {
+      type: "choices",
+      of: STORES,
+      default: "node,bun,etcd",
+      description: "node and bun: Gyre on that runtime; released: --commit",
+    },
+    only: { type: "choices", of: SCENARIOS, default: SCENARIOS.join(), description: "Scenarios" },
+    seconds: { type: "count", default: 6, min: 2, description: "Length of an overload or flood" },
+    flooded: {
+      type: "choice",
+      of: ["one", "all"],
+      default: "one",
+      description: "The nodes that the loud and the quiet namespace ask",
+    },
+    commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
+    etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
+    port: { type: "count", default: 7500, description: "First of the 100 ports used" },
+  },
+});
+
+const LOUD_KEYS = 5_000;
+const QUIET_KEYS = 100;
+
+const isWanted = ({ name }: { readonly name: string }): boolean =>
+  values.only.some((wanted) => wanted === name);
+
+/** A scenario's findings, and its runs for the count of problems. */
+interface Result {
+  readonly name: string;
+  readonly findings: readonly Finding[];
+  readonly runs: readonly Run[];
+}
+
+async function* overloads(loud: Workload): AsyncGenerator<Result> {
+  for (const kind of ["put", "get"] as const) {
+    const wanted = OVERLOADS.filter((each) => each.kind === kind && isWanted(each));
+    // The peak of puts is also the warm-up of the floods.
+    if (wanted.length === 0 && !(kind === "put" && FLOODS.some(isWanted))) continue;
+    const workload = { ...loud, kind };
+    const peak = await measurePeak(workload);
+    const findings = [{ title: `peak: ${kind}s a second`, measured: whole(peak) }];
+    yield { name: `peak of ${kind}s`, findings, runs: [] };
+    for (const { name, times } of wanted) {
+      const shape = { kind, peak, times, seconds: values.seconds };
+      const run = await overload(workload, shape);
+      yield { name, findings: judgeOverload(run, shape), runs: [run] };
+    }
+  }
+}
+
+async function* floods(cluster: Cluster, everywhere: Workload): AsyncGenerator<Result> {
+  if (!FLOODS.some(isWanted)) return;
+  const servers = values.flooded === "one" ? cluster.servers.slice(0, 1) : cluster.servers;
+  const quiet = await cluster.fill("quiet", QUIET_KEYS, servers);
+  const loud = { ...everywhere, ports: quiet.ports };
+  let usualP99Ms: number | null = null;
+  for (const each of FLOODS.filter((one) => one === USUAL_FLOOD || isWanted(one))) {
+    const flooded = await flood(each, { loud, quiet }, values.seconds);
+    const findings = judgeFlood(each, flooded, usualP99Ms);
+    usualP99Ms ??= quantileMs(flooded.quiet.samples, 0.99);
+    yield { name: each.name, findings, runs: [flooded.loud, flooded.quiet] };
+  }
+}
+
+const HARMS = {
+  indeterminate: "indeterminate puts",
+  notReady: "`not_ready`",
+  hints: "hints stored",
+  suspected: "members suspected",
+} as const;
+
+/** Runs the scenarios one after the other, and finally reports the harm that each did to Gyre. */
+async function* underLoad(cluster: Cluster): AsyncGenerator<Finding> {
+  const { isGyre } = cluster.column;
+  const loud = await cluster.fill("loud", LOUD_KEYS);
+  const harms: { name: string; counts: Record<keyof typeof HARMS, number> }[] = [];
+  let before = { hints: 0, suspected: 0 };
+  for (const scenarios of [overloads(loud), floods(cluster, loud)]) {
+    for await (const { name, findings, runs } of scenarios) {
+      yield* findings;
+      await cluster.settle();
+      if (!isGyre) continue;
+      const after = await cluster.distress();
+      const counts = {
+        indeterminate: runs.reduce((sum, { problems }) => sum + problems.indeterminate, 0),
+        notReady: runs.reduce((sum, { problems }) => sum + problems.notReady, 0),
+        hints: after.hints - before.hints,
+        suspected: after.suspected - before.suspected,
+      };
+      harms.push({ name, counts });
+      before = after;
+    }
+  }
+  if (!isGyre) return;
+  for (const harm of Object.keys(HARMS) as (keyof typeof HARMS)[]) {
+    const found = harms.filter(({ counts }) => counts[harm] > 0);
+    yield {
+      title: `${HARMS[harm]}, in any of these`,
+      measured:
+        found.map(({ name, counts }) => `${whole(counts[harm])} (${name})`).join(", ") || "0",
+      goal: { text: "0", isMet: found.length === 0 },
+    };
+  }
+}
+
+await runAndReport(async (note) => {
+  const stores = values.stores.map((name) => findStore(name, values));
+  for (const store of stores) {
+    const cluster = await Cluster.of(store, values.port);
+    await cluster.start();
+    for await (const finding of underLoad(cluster)) note(cluster.column, finding);
+    await cluster.remove();
+  }
+});

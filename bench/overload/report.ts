@@ -1,0 +1,69 @@
+/** Collects findings, and prints them as one Markdown table with a column per store. */
+import process from "node:process";
+import { CliError } from "../../src/cli/kit/errors.ts";
+import { ms } from "../table.ts";
+import { row } from "../usual.ts";
+
+export interface Finding {
+  readonly title: string;
+  readonly measured: string;
+  /** Absent for a figure that is only reported. */
+  readonly goal?: { readonly text: string; readonly isMet: boolean };
+}
+
+export interface Column {
+  readonly title: string;
+  /** Gyre's goals are not applied to etcd. */
+  readonly isGyre: boolean;
+}
+
+export const percent = (share: number): string => `${(100 * share).toFixed(0)} %`;
+
+/** For a quantile, which is infinite if it falls on a failed request. */
+export const latency = (timeMs: number): string =>
+  Number.isFinite(timeMs) ? ms(timeMs) : "failed";
+
+export class Report {
+  readonly #columns = new Set<string>();
+  readonly #rows = new Map<string, { goal: string; readonly cells: Map<string, string> }>();
+
+  /** Returns the finding's cell. */
+  add(column: Column, { title, measured, goal }: Finding): string {
+    const isJudged = column.isGyre && goal !== undefined;
+    const cell = isJudged ? `${measured}: ${goal.isMet ? "met" : "**missed**"}` : measured;
+    const found = this.#rows.get(title) ?? { goal: goal?.text ?? "", cells: new Map() };
+    found.cells.set(column.title, cell);
+    this.#rows.set(title, found);
+    this.#columns.add(column.title);
+    return cell;
+  }
+
+  print(): void {
+    const columns = [...this.#columns];
+    row("", "goal", ...columns);
+    row("---", "---", ...columns.map(() => "---"));
+    for (const [title, { goal, cells }] of this.#rows) {
+      row(title, goal, ...columns.map((column) => cells.get(column) ?? ""));
+    }
+  }
+}
+
+export type Note = (column: Column, finding: Finding) => void;
+
+/** Runs a benchmark, prints its table and exits. Each finding also goes to stderr at once, as progress. */
+export async function runAndReport(measure: (note: Note) => Promise<void>): Promise<never> {
+  const report = new Report();
+  try {
+    await measure((column, finding) =>
+      console.error(`${column.title}, ${finding.title}: ${report.add(column, finding)}`),
+    );
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    console.error(error.message);
+    process.exit(error.exitCode);
+  }
+  console.log("");
+  report.print();
+  // Also ends the servers and removes their data.
+  process.exit(0);
+}
