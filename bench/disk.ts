@@ -7,7 +7,7 @@
 import { RELEASE_KINDS } from "../test/e2e/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { Clients, type Sample } from "./overload/clients.ts";
-import { Cluster, findStore, STORES, type Store } from "./overload/cluster.ts";
+import { Cluster, findStore, STORES, type Store, USUAL_CLIENTS } from "./overload/cluster.ts";
 import { failures, quantileMs } from "./overload/figures.ts";
 import { type Column, type Finding, latency, type Note, runAndReport } from "./overload/report.ts";
 import { isGetOfMixed } from "./overload/workload.ts";
@@ -32,7 +32,7 @@ const values = await readCommandLine({
       default: SCENARIOS.join(),
       description: "all-slow: 20 ms on all nodes, and a fast disk; one-slow: 300 ms on one node",
     },
-    seconds: { type: "count", default: 8, description: "Length of each measurement" },
+    seconds: { type: "count", default: 6, description: "Length of each measurement" },
     commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
     strace: { type: "text", hint: "PATH", description: "Path of strace, likewise" },
@@ -82,6 +82,11 @@ async function measure(store: Store, delaysMs: readonly number[]): Promise<Measu
   await cluster.start();
   const filled = await cluster.fill("disk", KEYS, servers.slice(0, -1));
   const ports = servers.map(({ port }) => port);
+  // Cold code would slow the fast disk's gets too, and so flatter the ratio.
+  const readers = new Clients({ ...filled, ports, kind: "get" }, PATIENCE_MS);
+  await readers.closedLoop(USUAL_CLIENTS, WARMUP_SECONDS);
+  readers.close();
+  await cluster.settle();
   const isLastLeader = !column.isGyre && (await isLeader(ports.at(-1) ?? 0));
   const clients = new Clients({ ...filled, ports, kind: "mixed" }, PATIENCE_MS);
   const seconds = WARMUP_SECONDS + values.seconds;

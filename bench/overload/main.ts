@@ -6,9 +6,10 @@
 import { RELEASE_KINDS } from "../../test/e2e/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { whole } from "../bulk/comparison.ts";
+import { acrossRegions, processorTime } from "./against-release.ts";
 import { judgeOverload, measurePeak, overload } from "./beyond-peak.ts";
 import type { Run } from "./clients.ts";
-import { Cluster, findStore, STORES, USUAL_CLIENTS } from "./cluster.ts";
+import { Cluster, findStore, gyreColumn, releaseOf, STORES, USUAL_CLIENTS } from "./cluster.ts";
 import { quantileMs } from "./figures.ts";
 import { flood, judgeFlood } from "./floods.ts";
 import { type Finding, runAndReport } from "./report.ts";
@@ -29,7 +30,11 @@ const FLOODS = [
   { name: "list-500", kind: "list", connections: 500 },
   { name: "batches", kind: "batch", connections: 16 },
 ] as const;
-const SCENARIOS = [...OVERLOADS, ...FLOODS].map(({ name }) => name);
+const CONTESTS = [
+  { name: "cpu", run: processorTime },
+  { name: "regions", run: acrossRegions },
+] as const;
+const SCENARIOS = [...OVERLOADS, ...FLOODS, ...CONTESTS].map(({ name }) => name);
 
 const values = await readCommandLine({
   name: "npm run bench:overload --",
@@ -43,6 +48,7 @@ const values = await readCommandLine({
     },
     only: { type: "choices", of: SCENARIOS, default: SCENARIOS.join(), description: "Scenarios" },
     seconds: { type: "count", default: 6, min: 2, description: "Length of an overload or flood" },
+    rounds: { type: "count", default: 7, description: "Rounds of `cpu`" },
     flooded: {
       type: "choice",
       of: ["one", "all"],
@@ -51,7 +57,7 @@ const values = await readCommandLine({
     },
     commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
-    port: { type: "count", default: 7500, description: "First of the 100 ports used" },
+    port: { type: "count", default: 7500, description: "First of the 200 ports used" },
   },
 });
 
@@ -142,10 +148,23 @@ async function* underLoad(cluster: Cluster): AsyncGenerator<Finding> {
 
 await runAndReport(async (note) => {
   const stores = values.stores.map((name) => findStore(name, values));
-  for (const store of stores) {
+  const ours = stores.flatMap((store) =>
+    store.kind === "gyre" && store.release === null ? [store.runtime] : [],
+  );
+  const release = ours.length > 0 && CONTESTS.some(isWanted) ? releaseOf(values.commit) : null;
+  for (const store of [...OVERLOADS, ...FLOODS].some(isWanted) ? stores : []) {
     const cluster = await Cluster.of(store, values.port);
     await cluster.start();
     for await (const finding of underLoad(cluster)) note(cluster.column, finding);
     await cluster.remove();
+  }
+  if (release === null) return;
+  for (const { run } of CONTESTS.filter(isWanted)) {
+    for (const runtime of ours) {
+      // Relays keep their ports until the end, so each runtime has its own.
+      const port = values.port + (runtime === "bun" ? 100 : 0);
+      const findings = run({ runtime, release, port, rounds: values.rounds });
+      for await (const finding of findings) note(gyreColumn(runtime, null), finding);
+    }
   }
 });

@@ -1,6 +1,8 @@
 /** Collects findings, and prints them as one Markdown table with a column per store. */
 import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
 import { CliError } from "../../src/cli/kit/errors.ts";
+import { Processors } from "../../test/support/processors.ts";
 import { ms } from "../table.ts";
 import { row } from "../usual.ts";
 
@@ -53,6 +55,10 @@ export type Note = (column: Column, finding: Finding) => void;
 /** Runs a benchmark, prints its table and exits. Each finding also goes to stderr at once, as progress. */
 export async function runAndReport(measure: (note: Note) => Promise<void>): Promise<never> {
   const report = new Report();
+  // Other programs on the same cores make every figure meaningless.
+  const processors = new Processors();
+  await pause(500);
+  console.log(`Before the run: ${processors}`);
   try {
     await measure((column, finding) =>
       console.error(`${column.title}, ${finding.title}: ${report.add(column, finding)}`),

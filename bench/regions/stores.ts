@@ -35,16 +35,19 @@ const GYRE_NODES = 6;
 const RELAY_PORT = 20;
 const LIST_KEYS = 100;
 
+/** `root`: runs the sources in this directory instead. */
 export async function gyreInRegions(
   workspace: Workspace,
   runtime: Runtime,
   port: number,
   rttMs: number,
+  root?: string,
 ): Promise<Deployment> {
   const shape = { name: "regions", port, founders: GYRE_NODES };
+  const sources = root === undefined ? {} : { root };
   const servers = Array.from({ length: GYRE_NODES }, (_, i) => {
     const flags = ["--advertise-peer", `http://127.0.0.1:${port + RELAY_PORT + i}`];
-    return workspace.member(runtime, shape, i, { logLevel: "error", flags });
+    return workspace.member(runtime, shape, i, { logLevel: "error", flags, ...sources });
   });
   for (const i of servers.keys()) {
     const near = servers.filter((_, other) => (other - i) % REGIONS.length === 0);
