@@ -45,6 +45,7 @@ export async function exchange(
   if (signal?.aborted) throw signal.reason;
   const headers = headersOf({ ...attempt.headers, ...request.headers });
   const controller = new AbortController();
+  const upload = body instanceof Upload ? body : undefined;
   const abort = (reason: unknown): void => controller.abort(reason);
   const leftMs = Math.max(1, Math.ceil(attempt.leftMs));
   const waitMs = headerTimeoutMs(request, leftMs, attempt.othersLeft);
@@ -55,7 +56,7 @@ export async function exchange(
   if (hedge) hedge.cancel = abort;
   const failure = (error: unknown): unknown => {
     if (signal?.aborted) return signal.reason;
-    if (body instanceof Upload && body.failure) return body.failure.error;
+    if (upload?.failure) return upload.failure.error;
     // Next.js stops a prerender by throwing from fetch, and recognizes its error by the digest.
     if (typeof (error as { digest?: unknown } | null)?.digest === "string") return error;
     const { aborted, reason } = controller.signal;
@@ -68,15 +69,15 @@ export async function exchange(
       headers,
       redirect: "manual",
       signal: controller.signal,
-      ...cacheOptions(request.fresh === true, headers),
-      ...(body instanceof Upload
-        ? { body: await unlessAborted(body.open(abort), controller.signal), duplex: "half" }
-        : bodyOptions(body, request.isChange)),
+      ...cacheOptions(request.fresh, headers),
+      ...(upload
+        ? { body: await unlessAborted(upload.open(abort), controller.signal), duplex: "half" }
+        : bodyOptions(body as HttpRequest["body"], request.isChange)),
     });
     stopHeaderTimeout();
     stopHedge?.();
-    if (body instanceof Upload && body.failure) throw body.failure.error;
-    const { status, type } = response;
+    if (upload?.failure) throw upload.failure.error;
+    const { status } = response;
     if (request.streamed && status === 200 && response.body)
       stream = guarded(response.body, failure, stopSignal);
     return {
@@ -84,7 +85,7 @@ export async function exchange(
       headers: response.headers,
       body: new Uint8Array(stream ? [] : await response.arrayBuffer()),
       endpoint,
-      hidesHeaders: type === "cors",
+      hidesHeaders: response.type === "cors",
       ...(stream && { stream }),
     };
   } catch (error) {

@@ -9,7 +9,7 @@ import { mayBeExecuted, type Requester } from "./request.ts";
 import { readBatch, resultOf } from "./responses.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "./types.ts";
 import type { Outgoing } from "./upload.ts";
-import { JSON_TYPE, namespacePath, withQuery } from "./wire.ts";
+import { CONTENT_TYPE, JSON_TYPE, namespacePath, withQuery } from "./wire.ts";
 import { REDATES_MAX } from "./write-ids.ts";
 import { wireOperation } from "./writes.ts";
 
@@ -81,7 +81,7 @@ function batchRequest(
       namespacePath("batch", namespace),
       pick(options, "consistency", "conflict", "sloppy"),
     ),
-    headers: { "content-type": JSON_TYPE, accept: JSON_TYPE },
+    headers: { [CONTENT_TYPE]: JSON_TYPE, accept: JSON_TYPE },
     body: JSON.stringify({ ops: operations }),
     repeatable: isGet,
     isGet,

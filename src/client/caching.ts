@@ -23,7 +23,7 @@ export class WrittenKeys {
 let hasCacheModes: boolean | undefined;
 
 /** The fetch options for a request. May add to `headers`. */
-export function cacheOptions(isFresh: boolean, headers: Headers): object {
+export function cacheOptions(isFresh: boolean | undefined, headers: Headers): object {
   if (isFresh) {
     hasCacheModes ??= acceptsCacheModes();
     if (hasCacheModes) return { cache: "no-store" };

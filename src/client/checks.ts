@@ -100,7 +100,7 @@ export function fieldsOf(options: unknown, example: string): Readonly<Record<str
 function refuse(given: object, foreign: Foreign, harmless?: string): void {
   for (const [name, value] of Object.entries(given)) {
     const instead = foreign.find(([pattern]) => pattern.test(name))?.[1];
-    if (instead !== undefined && value && value !== harmless)
+    if (instead && value && value !== harmless)
       throw new TypeError(`Gyre has no option ${name}: use ${instead}`);
   }
 }

@@ -4,8 +4,12 @@ import { pick, withInherited } from "./inherited.ts";
 import type { BatchResult, GyreValue, Resolver } from "./types.ts";
 import { type Bytes, fromBase64, fromUtf8, toBytes } from "./wire.ts";
 
-abstract class Content {
+abstract class Content<Full> {
   abstract readonly bytes: Bytes;
+
+  constructor(fields: Fields<Full>) {
+    Object.assign(this, fields);
+  }
 
   text(): string {
     return fromUtf8(this.bytes);
@@ -18,36 +22,30 @@ abstract class Content {
 
 type Fields<T> = Omit<T, "text" | "json">;
 
-export class Value extends Content implements GyreValue {
+export class Value extends Content<GyreValue> implements GyreValue {
   declare readonly bytes: Bytes;
   declare readonly contentType: string;
   declare readonly metadata: unknown;
   declare readonly expires: number | null;
-
-  constructor(fields: Fields<GyreValue>) {
-    super();
-    Object.assign(this, fields);
-  }
 }
 
 type Origin = Pick<HttpResponse, "headers" | "endpoint">;
 
-export class Result extends Content implements BatchResult {
+export class Result extends Content<BatchResult> implements BatchResult {
   declare readonly status: number;
   declare readonly value?: string;
   declare readonly error?: Readonly<Record<string, unknown>>;
   readonly #origin: Origin;
 
   constructor(fields: Fields<BatchResult>, origin: Origin) {
-    super();
-    Object.assign(this, fields);
+    super(fields);
     this.#origin = pick(origin, "headers", "endpoint");
   }
 
   get bytes(): Bytes {
     const { value, status, error } = this;
     if (value !== undefined) return fromBase64(value);
-    if (error === undefined) throw new TypeError(`A result of status ${status} has no value`);
+    if (!error) throw new TypeError(`A result of status ${status} has no value`);
     // The problem document of a batch item has no `type`. Without one, a 404 would count as a wrong address.
     throw new GyreError({ ...this.#origin, status }, { type: "/docs#", ...error });
   }

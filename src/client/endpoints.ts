@@ -18,43 +18,31 @@ export interface Endpoints {
   succeeded(endpoint: string): void;
 }
 
-interface CoolDown {
-  readonly lengthMs: number;
-  readonly endMs: number;
-}
+type CoolDown = readonly [lengthMs: number, endMs: number];
 
 /** @throws TypeError if there is no address, or one is not an http(s) base URL. */
 export function createEndpoints(addresses: readonly string[], nowMs: () => number): Endpoints {
   const all = addresses.map(parseEndpoint);
   if (all.length === 0) throw new TypeError("Cannot create a client without endpoints, want a URL");
   const coolDowns = new Map<string, CoolDown>();
+  const coolDownOf = (endpoint: string): CoolDown => coolDowns.get(endpoint) ?? [0, nowMs()];
+  /** Leaves a cool-down that is running alone: when many requests fail together, only the first failure counts. */
   const begin = (endpoint: string, lengthMs: number): void => {
-    coolDowns.set(endpoint, { lengthMs, endMs: nowMs() + lengthMs });
+    if (lengthMs && coolDownOf(endpoint)[1] <= nowMs())
+      coolDowns.set(endpoint, [lengthMs, nowMs() + lengthMs]);
   };
   return {
     order: (repeatable) => {
-      if (coolDowns.size === 0) return all;
-      const now = nowMs();
-      const lengthOf = (endpoint: string): number => coolDowns.get(endpoint)?.lengthMs ?? 0;
-      const isCooling = (endpoint: string): boolean => {
-        const endMs = coolDowns.get(endpoint)?.endMs ?? now;
-        return now < endMs + (repeatable ? 0 : lengthOf(endpoint));
-      };
       // If all have failed, prefer a server that failed once to one that has been down for long.
-      const cooling = all.filter(isCooling).sort((a, b) => lengthOf(a) - lengthOf(b));
-      return [...all.filter((each) => !isCooling(each)), ...cooling];
+      const rankOf = (endpoint: string): number => {
+        const [lengthMs, endMs] = coolDownOf(endpoint);
+        return nowMs() < endMs + (repeatable ? 0 : lengthMs) ? lengthMs : 0;
+      };
+      return coolDowns.size ? [...all].sort((a, b) => rankOf(a) - rankOf(b)) : all;
     },
-    attempted: (endpoint) => {
-      const last = coolDowns.get(endpoint);
-      if (last !== undefined && last.endMs <= nowMs())
-        begin(endpoint, Math.min(COOL_DOWN_MAX_MS, last.lengthMs * 2));
-    },
-    failed: (endpoint) => {
-      const last = coolDowns.get(endpoint);
-      // When many requests fail together, only the first failure counts.
-      if (last === undefined || last.endMs <= nowMs())
-        begin(endpoint, last?.lengthMs ?? COOL_DOWN_MS);
-    },
+    attempted: (endpoint) =>
+      begin(endpoint, Math.min(COOL_DOWN_MAX_MS, coolDownOf(endpoint)[0] * 2)),
+    failed: (endpoint) => begin(endpoint, coolDownOf(endpoint)[0] || COOL_DOWN_MS),
     succeeded: (endpoint) => coolDowns.delete(endpoint),
   };
 }

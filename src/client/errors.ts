@@ -59,10 +59,14 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
     problem: Readonly<Record<string, unknown>>,
   ) {
     const code = typeof problem["code"] === "string" ? problem["code"] : `http_${status}`;
-    // An unexpected 2xx or 3xx response does not come from Gyre's API. The peer port responds with 405.
-    const wrongAddress =
-      status < 400 || ((status === 404 || status === 405) && !isKnownRoute(problem));
     const detail = problem["detail"] ?? problem["title"];
+    // Version 0.1.0 used `not_found` for unknown routes too.
+    const isKnownRoute =
+      isFromGyre(problem) &&
+      code !== "route_not_found" &&
+      !String(detail).startsWith("There is no such call");
+    // An unexpected 2xx or 3xx response does not come from Gyre's API. The peer port responds with 405.
+    const wrongAddress = status < 400 || ((status === 404 || status === 405) && !isKnownRoute);
     const summary = `The server answered ${status}${wrongAddress ? ", but not like Gyre: check its address" : ""}`;
     super(typeof detail === "string" ? detail : summary);
     this.status = status;
@@ -138,16 +142,6 @@ export function isFromGyre({ type }: GyreError["problem"]): boolean {
   return typeof type === "string" && type.startsWith("/docs#");
 }
 
-/** Whether a 404 or 405 comes from a Gyre route. Version 0.1.0 used `not_found` for unknown routes too. */
-function isKnownRoute(problem: GyreError["problem"]): boolean {
-  const { code, detail } = problem;
-  return (
-    isFromGyre(problem) &&
-    code !== "route_not_found" &&
-    !String(detail).startsWith("There is no such call")
-  );
-}
-
 /** An option has a value that is not valid in an HTTP header. Nothing was sent. */
 export class GyreHeaderError extends TypeError {
   override readonly name = "GyreHeaderError";
@@ -182,7 +176,7 @@ export class GyreConnectionError extends Error {
   constructor(endpoint: string, options: { readonly cause: unknown }) {
     super(`Cannot reach ${endpoint}: ${reasonOf(options.cause)}`, options);
     this.endpoint = endpoint;
-    this.maybeSent = !isCertainlyNotSent(options.cause);
+    this.maybeSent = !withCauses(options.cause).some(provesNotSent);
   }
 }
 
@@ -206,11 +200,8 @@ const NOT_CONNECTED_MESSAGES =
  * Only Node's errors prove it. Bun and Deno resend a request when a kept-alive connection dies, so their failure to
  * connect may be that of the second copy.
  */
-function isCertainlyNotSent(error: unknown): boolean {
-  return withCauses(error).some(
-    ({ syscall, code }) =>
-      syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT",
-  );
+function provesNotSent({ syscall, code }: Cause): boolean {
+  return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
 /** True if the last thing that the runtime tried was to connect. */
@@ -219,16 +210,19 @@ export function failedToConnect(error: unknown): boolean {
     error instanceof GyreConnectionError &&
     withCauses(error.cause).some(
       ({ code, message, syscall }) =>
-        syscall === undefined &&
+        !syscall &&
         (NOT_CONNECTED_CODES.includes(code) || NOT_CONNECTED_MESSAGES.test(String(message))),
     )
   );
 }
 
+export function isTimeout(cause: unknown): boolean {
+  return (cause as Cause | undefined)?.name === "TimeoutError";
+}
+
 function reasonOf(error: unknown): string {
-  const causes = withCauses(error);
-  if (causes[0]?.name === "TimeoutError") return "no answer in time";
-  const texts = causes.map(({ message, code }) => message || code);
+  if (isTimeout(error)) return "no answer in time";
+  const texts = withCauses(error).map(({ message, code }) => message || code);
   return String(texts.findLast((text) => typeof text === "string") ?? error);
 }
 

@@ -1,6 +1,7 @@
 import type { CallOptions } from "./types.ts";
+import type { Outgoing } from "./upload.ts";
 
-type Limits = Pick<CallOptions, "timeoutMs" | "signal">;
+type Limits = Pick<CallOptions, "timeoutMs" | "signal"> & Pick<Outgoing, "urgent">;
 
 /**
  * A copy of options that can be spread. A spread alone would lose those of a prototype, and the getters and methods of
@@ -23,7 +24,7 @@ export function pick<T, Name extends keyof T>(options: T, ...names: Name[]): Pic
   return Object.fromEntries(names.map((name) => [name, options[name]])) as Pick<T, Name>;
 }
 
-/** The options that end a request early. */
+/** The options that say how long a request may go on. */
 export function limitsOf(options: Limits): Limits {
-  return pick(options, "timeoutMs", "signal");
+  return pick(options, "timeoutMs", "signal", "urgent");
 }

@@ -51,7 +51,7 @@ import type {
   WriteOptions,
   WriteResult,
 } from "./types.ts";
-import { BYTES, json, type Updater, updateKey } from "./update.ts";
+import { BYTES, JSON_FORMAT, type Updater, updateKey } from "./update.ts";
 import { isStream, type Outgoing, Upload } from "./upload.ts";
 import { openMirror } from "./watch/mirror.ts";
 import type { MirrorOptions, OpenMirror, WatchEvent, WatchOptions } from "./watch/types.ts";
@@ -59,10 +59,12 @@ import { watch } from "./watch/watch.ts";
 import {
   type ByteStream,
   type Bytes,
+  CONTENT_TYPE,
   encodeMetadata,
   hasTag,
   JSON_TYPE,
   keyPath,
+  REVISION,
   toBytes,
   withQuery,
 } from "./wire.ts";
@@ -133,7 +135,7 @@ export class Client implements GyreClient {
   #get(
     key: string,
     options: ReadOptions,
-    { ifNoneMatch, streamed, forUpdate }: GetMode = {},
+    { ifNoneMatch, ...mode }: GetMode = {},
   ): Promise<HttpResponse> {
     const { resolve, fresh } = options;
     if (resolve) checkFunction("resolve", resolve);
@@ -152,8 +154,7 @@ export class Client implements GyreClient {
       isGet: true,
       accept: ifNoneMatch ? [200, 300, 304, 404] : [200, 300, 404],
       fresh: fresh || this.#defaults.written.has(this.#namespace(options), key),
-      streamed,
-      forUpdate,
+      ...mode,
     });
   }
 
@@ -178,7 +179,7 @@ export class Client implements GyreClient {
     const isDated = !fields.isGet && (options.issuedMs || options.idempotencyKey === undefined);
     const sent = isDated ? ids.send(this, namespace, request) : this.send(request);
     const response = await inNamespace(sent, kindOf(namespace, fields.isChange));
-    if (response.headers.has("gyre-revision")) ids.atomic.add(namespace);
+    if (response.headers.has(REVISION)) ids.atomic.add(namespace);
     else if (response.status === 204) ids.atomic.delete(namespace);
     return response;
   }
@@ -198,7 +199,7 @@ export class Client implements GyreClient {
   ): Promise<WriteResult> {
     checkWrite(options);
     const headers = writeHeaders(options);
-    if (typeof options.contentType === "string") headers["content-type"] = options.contentType;
+    if (typeof options.contentType === "string") headers[CONTENT_TYPE] = options.contentType;
     if (options.metadata !== undefined) headers["gyre-metadata"] = encodeMetadata(options.metadata);
     if (!isStream(value)) {
       const isBlob = value instanceof Blob || hasTag(value, "Blob") || hasTag(value, "File");
@@ -223,7 +224,7 @@ export class Client implements GyreClient {
 
   async delete(key: string, options: WriteOptions = {}): Promise<WriteResult> {
     checkDelete(options);
-    return await this.#write(key, options, writeHeaders(options), undefined);
+    return await this.#write(key, options, writeHeaders(options));
   }
 
   /** A delete has no body. */
@@ -231,11 +232,11 @@ export class Client implements GyreClient {
     key: string,
     options: PutOptions,
     headers: Record<string, string>,
-    body: Bytes | Blob | Upload | undefined,
+    body?: Bytes | Blob | Upload,
   ): Promise<WriteResult> {
     const query = pick(options, "consistency", "w", "sloppy", "conflict", "ttl", "expires");
     const response = await this.#onKey(key, options, query, {
-      method: body === undefined ? "DELETE" : "PUT",
+      method: body ? "PUT" : "DELETE",
       headers,
       accept: [204],
       timeoutMs: options.timeoutMs ?? (this.#defaults.hasTimeout ? undefined : longTimeoutMs(body)),
@@ -279,8 +280,7 @@ export class Client implements GyreClient {
   }
 
   async *list(options: ListOptions = {}): AsyncGenerator<ListedKey, void, void> {
-    const pages = pagesOf(options, (wanted) => this.listPage(wanted));
-    for await (const { keys } of pages) yield* keys;
+    for await (const { keys } of pagesOf(options, (wanted) => this.listPage(wanted))) yield* keys;
   }
 
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
@@ -311,7 +311,7 @@ export class Client implements GyreClient {
     change: (value: T | undefined) => Changed<T>,
     options: UpdateOptions = {},
   ): Promise<UpdateResult<T> | undefined> {
-    return updateKey(this.#updater(), json<T>(), key, change, options);
+    return updateKey<T | undefined, T>(this.#updater(), JSON_FORMAT, key, change, options);
   }
 
   #updater(): Updater {

@@ -5,7 +5,7 @@ import type { HttpResponse } from "./http.ts";
 import { limitsOf, withInherited } from "./inherited.ts";
 import { errorOf, jsonOf, type Pacer, type Requester } from "./request.ts";
 import type { CallOptions, Namespace, NamespaceOptions } from "./types.ts";
-import { fromUtf8, JSON_TYPE, namespacePath } from "./wire.ts";
+import { CONTENT_TYPE, fromUtf8, JSON_TYPE, namespacePath } from "./wire.ts";
 
 /** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
 export async function inNamespace(
@@ -68,7 +68,7 @@ export async function makeNamespace(
     const response = await sender.send({
       method: "PUT",
       target: namespacePath("namespaces", name),
-      headers: { "content-type": JSON_TYPE, "if-none-match": "*" },
+      headers: { [CONTENT_TYPE]: JSON_TYPE, "if-none-match": "*" },
       // Nodes up to version 0.2.0 refuse the field `kind`.
       body: JSON.stringify({ ...settings, kind: kind === "plain" ? undefined : kind }),
       repeatable: true,
@@ -81,7 +81,7 @@ export async function makeNamespace(
       adviseKind(found, kind, windowSeconds);
       throw new GyreError(response, { ...problem, detail: `${message}. ${found.message}` });
     }
-    ({ isRepeat } = response);
+    isRepeat = response.isRepeat;
     found = await look();
   }
   const { endpoint, ...namespace } = found;

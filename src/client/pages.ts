@@ -33,7 +33,7 @@ export async function* pagesOf(
       page = await fetchPage(wanted);
     } catch (error) {
       const isExpired = error instanceof GyreError && error.code === "invalid_cursor";
-      if (!isExpired || last === undefined) throw error;
+      if (!(isExpired && last)) throw error;
       const rest = options.reverse === true ? { end: last } : { start: last };
       wanted = { ...withInherited(options), ...rest, cursor: undefined };
       continue;

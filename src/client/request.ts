@@ -11,14 +11,15 @@ import {
   GyreConnectionError,
   GyreError,
   isClientError,
+  isTimeout,
   ownError,
   retryAfterMs,
 } from "./errors.ts";
 import { createRace, type Race } from "./hedge.ts";
 import type { ClientWorld, HttpResponse } from "./http.ts";
-import { createRetryBudget, type RetryBudget } from "./retry-budget.ts";
+import { type Allowance, createRetryBudget } from "./retry-budget.ts";
 import { unlessAborted } from "./signals.ts";
-import { type Outgoing, Upload } from "./upload.ts";
+import { canResend, type Outgoing, Upload } from "./upload.ts";
 import { fromUtf8, ISSUED } from "./wire.ts";
 
 export interface Requester {
@@ -47,17 +48,22 @@ export interface RequesterOptions {
 const BACKOFF_BASE_MS = 50;
 const BACKOFF_CAP_MS = 2_000;
 
-/** The request may succeed on another server, or later. */
-const RETRYABLE_STATUSES = [408, 429, 502, 503, 504, 507];
+/** The server is healthy, but the request may succeed on another one, or later. */
+const TRANSIENT_STATUSES = [408, 429, 507];
 
 /** The server or its proxy is unhealthy, so other requests should avoid it too. */
 const UNHEALTHY_STATUSES = [502, 503, 504];
 
-/** Coalescing substitutes its own `send`, which makes one attempt, and its own `budget`. */
+/** With a timeout, these are the signs of too much load. Another server may have as much. */
+const LOAD_STATUSES = [429, 503, 504];
+
+/** How often a call looks for a free token. With the backoff, that takes about as long as the default timeout. */
+const BORROW_ROUNDS_MAX = 14;
+
+/** Coalescing substitutes its own `send`, which makes one attempt. */
 export function createRequester(
   options: RequesterOptions,
   send: typeof exchange = exchange,
-  budget: RetryBudget = createRetryBudget(),
 ): Requester & Pacer {
   const { world } = options;
   const endpoints = createEndpoints(options.endpoints, world.nowMs);
@@ -65,11 +71,25 @@ export function createRequester(
     const endMs = world.nowMs() + (timeoutMs ?? options.timeoutMs);
     return () => endMs - world.nowMs();
   };
-  const context = { ...options, endpoints, budget, send, race: createRace(endpoints) };
+  const context = { ...options, endpoints, send, race: createRace(endpoints) };
+  const budget = createRetryBudget();
   return {
     send: async (request) => {
       checkCall(request);
-      return await sendWithRetries(request, context, countdown(request.timeoutMs));
+      const allowance = budget();
+      try {
+        const sent = await sendWithRetries(
+          request,
+          context,
+          countdown(request.timeoutMs),
+          allowance,
+        );
+        allowance.close(true);
+        return sent;
+      } catch (error) {
+        allowance.close(isClientError(error) && !isRetryable(error));
+        throw error;
+      }
     },
     countdown,
     pause: (attempt, signal) => unlessAborted(world.sleep(backoffMs(world, attempt)), signal),
@@ -78,7 +98,6 @@ export function createRequester(
 
 interface SendContext extends Omit<RequesterOptions, "endpoints"> {
   readonly endpoints: Endpoints;
-  readonly budget: RetryBudget;
   readonly send: typeof exchange;
   readonly race: Race;
 }
@@ -87,10 +106,10 @@ async function sendWithRetries(
   request: Outgoing,
   context: SendContext,
   leftMs: () => number,
+  allowance: Allowance,
 ): Promise<HttpResponse> {
-  const { world, budget, endpoints, headers, retries } = context;
-  const { confirmAtomic, signal } = request;
-  budget.deposit();
+  const { world, endpoints, headers, retries } = context;
+  const { confirmAtomic, signal, urgent } = request;
   /** The Retry-After of each server tried, in ms; least recently tried first. */
   const tried = new Map<string, number>();
   const leastBusy = (): readonly [string, number] =>
@@ -119,7 +138,8 @@ async function sendWithRetries(
       return uncertain ? { ...response, isRepeat: true } : response;
     } catch (error) {
       if (!isClientError(error)) throw error;
-      noteFailure(endpoints, endpoint, error);
+      if (isUnhealthy(error)) endpoints.failed(endpoint);
+      else endpoints.succeeded(endpoint);
       tried.delete(endpoint);
       tried.set(endpoint, retryAfterMs(error));
       if (request.method !== "GET" && mayBeExecuted(error)) uncertain = asIndeterminate(error);
@@ -138,7 +158,7 @@ async function sendWithRetries(
     const endpoint = untried()[0] ?? leastBusy()[0];
     try {
       return await (mayHedge && othersLeft() > 1
-        ? context.race(endpoint, send, askNext, isVerdict)
+        ? context.race(endpoint, send, askNext, isVerdict, urgent)
         : send(endpoint));
     } catch (thrown) {
       if (isVerdict(thrown)) throw thrown;
@@ -146,25 +166,56 @@ async function sendWithRetries(
       // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
       if (!isRetryable(error)) throw uncertain ? asIndeterminate(error) : error;
       const final = uncertain ?? error;
-      if (attempts > retries || !mayRetry(request, error)) throw final;
+      const isFailover = othersLeft() > 0;
+      // Leaving a server that is down adds no load.
+      const isFree = urgent || (isFailover && !isLoad(error));
+      if (
+        attempts > retries ||
+        !canResend(request) ||
+        !mayRetry(request.repeatable, error) ||
+        (!isFree && allowance.isSpent())
+      )
+        throw final;
       if (confirmAtomic && uncertain) {
         witness ??= await confirmAtomic(leftMs(), signal);
         if (signal?.aborted) throw signal.reason;
         // The caller's own idempotency key allows a repeat in a plain namespace too.
-        if (!witness && !mayRetry({ ...request, repeatable: !!request.headers?.[ISSUED] }, error))
-          throw final;
+        if (!witness && !mayRetry(!!request.headers?.[ISSUED], error)) throw final;
       }
-      // Failover costs neither backoff nor budget. Both only protect servers that were already tried.
-      const isFailover = othersLeft() > 0;
-      const pauseMs = isFailover ? 0 : Math.max(backoffMs(world, attempts - 1), leastBusy()[1]);
-      if (!(isFailover || budget.withdraw(request)) || pauseMs >= leftMs()) throw final;
-      if (pauseMs > 0) await unlessAborted(world.sleep(pauseMs), signal);
+      // Retry-After plus up to half as much, so that refused calls do not return together.
+      const askedMs = leastBusy()[1];
+      const jitterMs = (world.chance() * Math.min(askedMs, leftMs() - askedMs)) / 2;
+      const pauseMs = isFailover ? 0 : Math.max(backoffMs(world, attempts - 1), askedMs + jitterMs);
+      if (!(await awaitTurn(world, request, pauseMs, leftMs, !isFree && allowance))) throw final;
     }
   }
 }
 
-function mayRetry({ repeatable, body }: Outgoing, error: ClientError): boolean {
-  if (body instanceof Upload && !body.canReplay) return false;
+/** Waits for `pauseMs`, and then for a token if an allowance is given. False if the call must give up instead. */
+async function awaitTurn(
+  world: ClientWorld,
+  { urgent, signal }: Outgoing,
+  pauseMs: number,
+  leftMs: () => number,
+  allowance: Allowance | false,
+): Promise<boolean> {
+  let delayMs = urgent ? Math.min(pauseMs, leftMs() / 4) : pauseMs;
+  for (let round = 0; round < BORROW_ROUNDS_MAX && delayMs < leftMs(); round++) {
+    if (delayMs > 0) await unlessAborted(world.sleep(delayMs), signal);
+    if (!allowance || allowance.borrow()) return true;
+    if (allowance.isSpent()) break;
+    delayMs = backoffMs(world, round);
+  }
+  return false;
+}
+
+/** Whether the failure may come from too much load. A node that is starting or stopping is as good as down. */
+export function isLoad(error: ClientError): boolean {
+  if (error instanceof GyreConnectionError) return isTimeout(error.cause);
+  return LOAD_STATUSES.includes(error.status) && error.code !== "not_ready";
+}
+
+function mayRetry(repeatable: boolean, error: ClientError): boolean {
   // Bun and Deno may have sent a write before they report a refused connection. They had then already decided to send
   // it again, so trying another server adds no risk.
   return repeatable || !mayBeExecuted(error) || failedToConnect(error);
@@ -176,19 +227,19 @@ function asIndeterminate(error: ClientError): ClientError {
 
 /** If the endpoint is the URL of a key, every request path would become part of that key. @throws GyreError */
 function refuseKeyAddress(endpoint: string): void {
-  if (!`${endpoint}/`.includes("/v1/kv/")) return;
-  const detail = `Cannot use the endpoint ${endpoint}: want the address without /v1/kv`;
-  throw ownError(404, endpoint, { code: "route_not_found", detail });
+  if (`${endpoint}/`.includes("/v1/kv/"))
+    throw ownError(404, endpoint, {
+      code: "route_not_found",
+      detail: `Cannot use the endpoint ${endpoint}: want the address without /v1/kv`,
+    });
 }
 
-function noteFailure(endpoints: Endpoints, endpoint: string, error: ClientError): void {
-  if (error instanceof GyreConnectionError || UNHEALTHY_STATUSES.includes(error.status))
-    endpoints.failed(endpoint);
-  else endpoints.succeeded(endpoint);
+function isUnhealthy(error: ClientError): boolean {
+  return error instanceof GyreConnectionError || UNHEALTHY_STATUSES.includes(error.status);
 }
 
 function isRetryable(error: ClientError): boolean {
-  return error instanceof GyreConnectionError || RETRYABLE_STATUSES.includes(error.status);
+  return isUnhealthy(error) || TRANSIENT_STATUSES.includes((error as GyreError).status);
 }
 
 export function mayBeExecuted(error: ClientError): boolean {

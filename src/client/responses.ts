@@ -15,7 +15,14 @@ import type {
   Unchanged,
   WriteResult,
 } from "./types.ts";
-import { decodeEtag, decodeMetadata, fromBase64, fromUtf8 } from "./wire.ts";
+import {
+  CONTENT_TYPE,
+  decodeEtag,
+  decodeMetadata,
+  fromBase64,
+  fromUtf8,
+  REVISION,
+} from "./wire.ts";
 
 export function readGetResponse(
   response: HttpResponse,
@@ -24,7 +31,7 @@ export function readGetResponse(
 ): GetResult {
   const { headers, status } = response;
   const context = contextOf(response);
-  const contentType = headers.get("content-type") ?? "application/octet-stream";
+  const contentType = headers.get(CONTENT_TYPE) ?? "application/octet-stream";
   if (status === 404) {
     // A missing key is a result. A missing namespace, or a server that is not Gyre, is an error.
     const error = errorOf(response);
@@ -70,14 +77,14 @@ function numberOf({ headers }: HttpResponse, name: string): number | null {
 
 /** Results of other kinds of namespace lack the field. */
 function revisionOf(response: HttpResponse): { readonly revision?: number } {
-  const revision = numberOf(response, "gyre-revision");
+  const revision = numberOf(response, REVISION);
   return revision === null ? {} : { revision };
 }
 
 /** What the response to an add or a touch says of the key. */
 function readKeyState(response: HttpResponse): Omit<AddResult, "value"> {
   return {
-    revision: numberOf(response, "gyre-revision"),
+    revision: numberOf(response, REVISION),
     etag: etagOf(response),
     expires: numberOf(response, "gyre-expires"),
   };
@@ -145,8 +152,11 @@ export function resultOf(
   response: HttpResponse,
   isUncertain?: boolean,
 ): BatchResult {
-  const error = { ...fields.error, indeterminate: true };
-  return new Result(isUncertain && fields.error ? { ...fields, error } : fields, response);
+  const error = isUncertain && fields.error;
+  return new Result(
+    error ? { ...fields, error: { ...error, indeterminate: true } } : fields,
+    response,
+  );
 }
 
 interface WireSibling {

@@ -1,27 +1,51 @@
 /**
- * Limits retries to a tenth of the requests, because unlimited retries multiply the load on a struggling server.
- * Failover to another server is free. This is the token bucket of gRPC's retry throttling (gRFC A6).
+ * Limits failed retries to a tenth of the calls, because unlimited retries multiply the load on a struggling cluster
+ * (decision 82). It is a token bucket, like gRPC's retry throttling (gRFC A6), in which a retry only borrows its token.
  */
 export const TOKENS_MAX = 10;
-export const TOKENS_PER_REQUEST = 0.1;
+export const TOKENS_PER_CALL = 0.1;
 
-export interface RetryBudget {
-  /** Call once per request, not per attempt. */
-  deposit(): void;
-  /** Spends one retry of the request. False if the budget is empty. */
-  withdraw(request: object): boolean;
+/** One call's access to the budget of its client. */
+export interface Allowance {
+  /** Forfeits the token of the failed attempt, if it had one. True if none is left and retries have been failing. */
+  isSpent(): boolean;
+  /** False if no token is free. Unless the budget is spent, others may soon return theirs. */
+  borrow(): boolean;
+  /** Call once, at the end. A call that a server has served returns its token. */
+  close(isServed: boolean): void;
 }
 
-export function createRetryBudget(): RetryBudget {
+/** The result is called once for each call. */
+export function createRetryBudget(): () => Allowance {
   let tokens = TOKENS_MAX;
-  return {
-    deposit: () => {
-      tokens = Math.min(TOKENS_MAX, tokens + TOKENS_PER_REQUEST);
-    },
-    withdraw: () => {
-      if (tokens < 1) return false;
-      tokens -= 1;
-      return true;
-    },
+  let calls = 0;
+  /** Whether the last retry to end has failed. */
+  let isFailing = false;
+  return () => {
+    let hasToken = false;
+    const settle = (isServed: boolean): void => {
+      if (!hasToken) return;
+      hasToken = false;
+      isFailing = !isServed;
+      if (isServed) tokens++;
+    };
+    // The bucket grows with the open calls, so a burst brings its own tokens, and quiet hours save up none.
+    tokens = Math.min(TOKENS_MAX + calls++ * TOKENS_PER_CALL, tokens + TOKENS_PER_CALL);
+    isFailing &&= tokens < TOKENS_MAX;
+    return {
+      isSpent: () => {
+        settle(false);
+        return isFailing && tokens < 1;
+      },
+      borrow: () => {
+        hasToken = tokens >= 1;
+        if (hasToken) tokens--;
+        return hasToken;
+      },
+      close: (isServed) => {
+        calls--;
+        settle(isServed);
+      },
+    };
   };
 }

@@ -30,18 +30,16 @@ export class SessionRequester implements Requester {
 
   async send(request: Outgoing): Promise<HttpResponse> {
     checkCall(request);
-    const response = this.#last.then(() => this.#sendNow(request));
+    const response = this.#last.then(async () => {
+      const headers = { ...request.headers, [HEADER]: this.#token ?? BEGIN };
+      const sent = await this.#plain.send({ ...request, headers, fresh: true });
+      // A list does not advance the session, so its response has no token.
+      this.#token = sent.headers.get(HEADER) ?? this.#token;
+      return sent;
+    });
     // The next request is sent even if this one fails. The caller gets the rejection.
     this.#last = response.catch(() => undefined);
     // An aborted request leaves the queue unsent when it reaches the front.
     return await unlessAborted(response, request.signal);
-  }
-
-  async #sendNow(request: Outgoing): Promise<HttpResponse> {
-    const headers = { ...request.headers, [HEADER]: this.#token ?? BEGIN };
-    const response = await this.#plain.send({ ...request, headers, fresh: true });
-    // A list does not advance the session, so its response has no token.
-    this.#token = response.headers.get(HEADER) ?? this.#token;
-    return response;
   }
 }

@@ -1,9 +1,6 @@
 /** Abort handling without AbortSignal.any, which Next.js's edge runtime lacks. */
 
-interface Followers {
-  readonly all: Set<() => void>;
-  readonly listener: () => void;
-}
+type Followers = readonly [all: Set<() => void>, listener: () => void];
 
 /** One listener for each signal: Node warns of a leak when many concurrent calls each add their own. */
 const followers = new WeakMap<AbortSignal, Followers>();
@@ -16,7 +13,7 @@ export function onAbort(
   if (!signal) return () => undefined;
   const follower = (): void => act(signal.reason);
   if (signal.aborted) follower();
-  const { all, listener } = followers.get(signal) ?? follow(signal);
+  const [all, listener] = followers.get(signal) ?? follow(signal);
   if (all.add(follower).size === 1) signal.addEventListener("abort", listener);
   return () => {
     // Deno does not exit while a timeout's signal has a listener.
@@ -29,8 +26,8 @@ function follow(signal: AbortSignal): Followers {
   const listener = (): void => {
     for (const each of all) each();
   };
-  followers.set(signal, { all, listener });
-  return { all, listener };
+  followers.set(signal, [all, listener]);
+  return [all, listener];
 }
 
 /** Settles like `promise`, or rejects with the signal's reason as soon as it aborts. */

@@ -28,8 +28,8 @@ export interface ClientOptions {
    */
   readonly timeoutMs?: number;
   /**
-   * Attempts after the first, where a retry is safe. Default: 3. Retries on a server that was already tried honour its
-   * Retry-After and are limited to a tenth of all requests.
+   * Attempts after the first, where a retry is safe. Default: 3. A server that was already tried is asked again only
+   * after its Retry-After. Failed retries are limited to a tenth of all calls.
    */
   readonly retries?: number;
   /** An access token from `gyre token create`. It is sent with each request and never appears in errors. */

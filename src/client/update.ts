@@ -45,13 +45,11 @@ export const BYTES: Format<readonly GyreValue[], PutValue> = {
   encode: (next) => next,
 };
 
-export function json<T>(): Format<T | undefined, T> {
-  return {
-    contentType: JSON_TYPE,
-    decode: ([value]) => value?.json<T>(),
-    encode: (next) => JSON.stringify(next),
-  };
-}
+export const JSON_FORMAT = {
+  contentType: JSON_TYPE,
+  decode: <T>([value]: readonly GyreValue[]) => value?.json<T>(),
+  encode: (next: unknown) => JSON.stringify(next),
+};
 
 export async function updateKey<Given, Next>(
   updater: Updater,
@@ -77,7 +75,7 @@ export async function updateKey<Given, Next>(
   for (let attempt = 0; ; attempt++) {
     const [got, response] = await updater.read(key, { ...call(), resolve, conflict, fresh: true });
     const etag = got.status === "missing" ? undefined : got.etag;
-    if (refused !== undefined && refused.etag === etag) throw refused.error;
+    if (refused && refused.etag === etag) throw refused.error;
     const values = liveValues(got);
     const value = await change(format.decode(values));
     if (value === undefined) return undefined;
@@ -106,8 +104,7 @@ export async function updateKey<Given, Next>(
     } catch (error) {
       // After an attempt that may be stored, calling `change` again could apply it twice.
       if (!(error instanceof GyreError) || error.indeterminate) throw error;
-      if (error.status === 400 && expires !== undefined && etag !== undefined)
-        refused = { etag, error };
+      if (error.status === 400 && expires && etag !== undefined) refused = { etag, error };
       else if (mayLose && error.code === "precondition_failed") await pacer.pause(attempt, signal);
       else throw error;
       if (leftMs() <= 0) throw error;

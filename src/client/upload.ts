@@ -23,6 +23,8 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
   readonly isChange?: boolean;
   /** A get, or a batch of gets. It may be sent to several servers at once. */
   readonly isGet?: boolean;
+  /** The renewal of a lease. No budget limits it, and no pause takes more than a quarter of its remaining time. */
+  readonly urgent?: true | undefined;
   /**
    * Only for a dated write. Asked before it is hedged, or repeated after an attempt that may have been executed.
    * Resolves with a server that has just said that the namespace is atomic. Never rejects.
@@ -35,6 +37,10 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
 
 export function isStream(value: unknown): value is ByteStream {
   return isObject(value) && ("getReader" in value || Symbol.asyncIterator in value);
+}
+
+export function canResend({ body }: Outgoing): boolean {
+  return !(body instanceof Upload) || body.canReplay;
 }
 
 export class Upload {
@@ -61,7 +67,7 @@ export class Upload {
   }
 
   get canReplay(): boolean {
-    return this.#chunks !== undefined || this.#blob !== undefined;
+    return !!(this.#chunks ?? this.#blob);
   }
 
   /** The body of the next attempt. Calls `abort` if the source fails. REQUIRES: canReplay. */
@@ -89,8 +95,8 @@ export class Upload {
         abort(error);
         throw error;
       });
-      if (chunk === null) controller.close();
-      else controller.enqueue(chunk);
+      if (chunk) controller.enqueue(chunk);
+      else controller.close();
     };
     return new ReadableStream({ pull }, { highWaterMark: 0 });
   }

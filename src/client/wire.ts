@@ -8,6 +8,10 @@ export type Bytes = ReturnType<typeof Uint8Array.of>;
 /** The header with the caller's `issuedMs`. */
 export const ISSUED = "gyre-issued";
 
+/** Only the responses of atomic keys have this header. */
+export const REVISION = "gyre-revision";
+
+export const CONTENT_TYPE = "content-type";
 export const JSON_TYPE = "application/json";
 
 export type ByteStream = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array | string>;

@@ -7,7 +7,7 @@ import type { HttpResponse } from "./http.ts";
 import type { IssueClock } from "./issue-clock.ts";
 import { fetchNamespace } from "./namespaces.ts";
 import type { Pacer, Requester } from "./request.ts";
-import { IS_BROWSER, type Outgoing, Upload } from "./upload.ts";
+import { canResend, IS_BROWSER, type Outgoing } from "./upload.ts";
 import { ISSUED, randomId } from "./wire.ts";
 
 export const WRITE_ID = "gyre-write-id";
@@ -69,7 +69,10 @@ export class WriteIds {
             ...(repeatable && { repeatable, confirmAtomic }),
           });
         } catch (error) {
-          if (redated === REDATES_MAX || !mayRedate(request, error)) throw error;
+          // The key has refused the time on this client's clock, and no attempt has taken effect or is still open.
+          const isRefused =
+            error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
+          if (!isRefused || redated === REDATES_MAX || !canResend(request)) throw error;
           issuedMs = Number(error.horizonMs) + 1;
           this.clock.refused(error.problem);
           timeoutMs = leftMs();
@@ -80,10 +83,4 @@ export class WriteIds {
       this.#idle.push(lane);
     }
   }
-}
-
-/** True if the key refused the time on this client's clock, and no attempt has taken effect or is still open. */
-function mayRedate({ body }: Outgoing, error: unknown): error is GyreError {
-  if (body instanceof Upload && !body.canReplay) return false;
-  return error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
 }

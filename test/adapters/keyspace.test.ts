@@ -90,6 +90,24 @@ describe("a bulk call", () => {
     expect(await keysOf(keys)).toHaveLength(1_001);
   });
 
+  claim("offers a busy node no more operations than it has just served", async (cluster) => {
+    const client = cluster.client();
+    const keys = new Keyspace({ client }, adapter("slow:"));
+    const names = Array.from({ length: 100 }, (_, i) => `${i}`);
+    await keys.getTexts(["0"]);
+    let offered = 0;
+    client.intercept = async (_request, deliver) => {
+      const { results } = await (await deliver()).json();
+      offered += results.length;
+      return Response.json({
+        results: results.fill({ status: 503, error: { code: "overloaded" } }, 5),
+      });
+    };
+    expect(await keys.getTexts(names)).toEqual(names.map(() => undefined));
+    // All that are left each time would be 1,050.
+    expect(offered).toBeLessThan(220);
+  });
+
   claim(
     "resends what a busy node left out, but never takes a failure for a miss",
     async (cluster) => {

@@ -290,7 +290,7 @@ describe("retries", () => {
     const error = await rejection(client.get("k"));
     expect(error).toMatchObject({ retryAfterSeconds: 1 });
     expect(net.calls).toEqual([EU, US, EU, US]);
-    expect(net.sleptMs).toBe(2000);
+    expect(net.sleptMs).toBe(2500);
   });
 
   test("the timeout covers all attempts", async () => {
@@ -300,13 +300,13 @@ describe("retries", () => {
     expect(net.calls).toEqual([EU, US]);
   });
 
-  test("retries on the same server are a tenth of the requests once the budget is spent", async () => {
+  test("retries and failovers are a tenth of the requests once the budget is spent", async () => {
     net.servers.set(EU, refusal(503, "overloaded")).set(US, refusal(503, "overloaded"));
     for (let i = 0; i < 20; i++) await rejection(client.get("k"));
     net.calls.length = 0;
     for (let i = 0; i < 100; i++) await rejection(client.get("k"));
-    expect(net.calls.length).toBeGreaterThanOrEqual(208);
-    expect(net.calls.length).toBeLessThanOrEqual(212);
+    expect(net.calls.length).toBeGreaterThanOrEqual(109);
+    expect(net.calls.length).toBeLessThanOrEqual(111);
   });
 
   test("an abort rejects with the caller's reason and is not retried", async () => {

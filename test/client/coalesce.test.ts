@@ -209,12 +209,12 @@ describe("a caller that gives up", () => {
 });
 
 describe("a batch that fails", () => {
-  test("costs one retry of the budget, and its writes are not repeated", async () => {
+  test("has its gets retried, and its writes are not repeated", async () => {
     onNextRequest((deliver) => deliver().then(() => Promise.reject(new Error("Reset"))));
     const write = reasonOf(client.put("a", "1"));
-    await Promise.all(keys(100).map((key) => client.get(key)));
+    await Promise.all(keys(10).map((key) => client.get(key)));
     expect(await write).toMatchObject({ maybeSent: true });
-    expect([sent, world.store.puts.length]).toEqual([[101, 100], 1]);
+    expect([sent, world.store.puts.length]).toEqual([[11, 10], 1]);
   });
 
   test("because a proxy refuses it is replaced by single requests", async () => {

@@ -17,10 +17,15 @@ export async function runBatches(
 ): Promise<Map<string, BatchResult>> {
   const pending = new Map(operations.map((operation) => [operation.key, operation]));
   const done = new Map<string, BatchResult>();
+  let sizeMax = OPERATIONS_MAX;
   while (pending.size > 0) {
-    const batch = nextBatch(pending.values());
+    const batch = nextBatch(pending.values(), sizeMax);
     const results = await client.batch(batch, { namespace, conflict: "latest" });
-    const madeProgress = results.some((result) => !wasLeftOut(result));
+    const served = results.filter((result) => !wasLeftOut(result)).length;
+    const madeProgress = served > 0;
+    // Offer a busy node no more than it has just served, and grow again slowly.
+    sizeMax =
+      served < batch.length ? served : Math.min(OPERATIONS_MAX, sizeMax + Math.ceil(sizeMax / 8));
     for (const [index, { key }] of batch.entries()) {
       const result = results[index] as BatchResult;
       if (madeProgress && wasLeftOut(result)) continue;
@@ -33,13 +38,13 @@ export async function runBatches(
   return done;
 }
 
-function nextBatch(operations: Iterable<BatchOperation>): BatchOperation[] {
+function nextBatch(operations: Iterable<BatchOperation>, sizeMax: number): BatchOperation[] {
   const batch: BatchOperation[] = [];
   let valueBytes = 0;
   for (const operation of operations) {
     batch.push(operation);
     if (operation.op === "put") valueBytes += operation.value?.length ?? 0;
-    if (batch.length === OPERATIONS_MAX || valueBytes >= VALUE_BYTES_MAX) break;
+    if (batch.length === sizeMax || valueBytes >= VALUE_BYTES_MAX) break;
   }
   return batch;
 }

@@ -11,6 +11,7 @@ import { type Backoff, createBackoff } from "../kit/backoff.ts";
 import { connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
+import { Throttle } from "../kit/throttle.ts";
 import { connectAsAdmin } from "../operate/admin-key.ts";
 import type { Namespace } from "./backup-files.ts";
 
@@ -19,6 +20,9 @@ export const BACKUP_PATH = "/v1/cluster/backup";
 const TIMEOUT_DEFAULT_MS = 120_000;
 /** How often the state is saved. An interruption repeats this much work. */
 export const CHECKPOINT_INTERVAL_MS = 1_000;
+
+/** Fewer while the cluster is overloaded. */
+export const REQUESTS_AT_ONCE = 4;
 
 export const SESSION_ARGS = {
   "cluster-secret-file": {
@@ -76,6 +80,7 @@ export async function inSession<T>(
   const budgetMs = retryBudgetMsOf(given);
   let client = await connect(platform, flags());
   const stop = watchForStop(platform);
+  const throttle = new Throttle(platform.clock, REQUESTS_AT_ONCE);
   let cluster: string | undefined;
   const guard = (): TargetGuard => {
     assert(cluster !== undefined, "a session must read the catalog first");
@@ -105,8 +110,9 @@ export async function inSession<T>(
       cluster = catalog.clusterId;
       return catalog;
     },
-    backoff: () => createBackoff(platform, budgetMs),
-    retry: (request) => withRetries(session.backoff(), session, () => guard().run(request)),
+    backoff: () => createBackoff(platform, budgetMs, throttle),
+    retry: (request) =>
+      withRetries(session.backoff(), session, () => throttle.run(() => guard().run(request))),
     retryClosing: (request) =>
       withRetries(session.backoff(), session, () =>
         guard().confirm().catch(ignoreUnauthorized).then(request),

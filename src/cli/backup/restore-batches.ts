@@ -7,12 +7,11 @@ import {
 } from "../../core/records/backup-entry.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import { type Namespace, nextEntry } from "./backup-files.ts";
-import { BACKUP_PATH, type Session } from "./backup-session.ts";
+import { BACKUP_PATH, REQUESTS_AT_ONCE, type Session } from "./backup-session.ts";
 
 /** The limit of a batch of gets. */
 const BATCH_KEYS = 1000;
 const BATCH_BYTES = 2 * 1024 * 1024;
-const BATCHES_AT_ONCE = 4;
 
 /** A namespace of the cluster that is being restored into. */
 export type Destination = Pick<Namespace, "id" | "name"> & { readonly kind: Namespace["kind"] };
@@ -55,7 +54,7 @@ export async function readBatch(stream: ByteStream, destinations: Destinations):
 /** Bounds the requests in flight, and their memory. */
 export function isFull(inFlight: readonly { readonly batch: Batch }[]): boolean {
   const bytes = inFlight.reduce((sum, { batch }) => sum + batch.readBytes, 0);
-  return inFlight.length >= BATCHES_AT_ONCE || bytes > BATCHES_AT_ONCE * BATCH_BYTES;
+  return inFlight.length >= REQUESTS_AT_ONCE || bytes > REQUESTS_AT_ONCE * BATCH_BYTES;
 }
 
 /** Loading an item again under the same `restoreId` changes nothing. */

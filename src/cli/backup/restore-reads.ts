@@ -1,6 +1,7 @@
 /** Reads what the target of a restore holds under the keys of a backup. */
 import type { BatchResult } from "../../client/types.ts";
 import { fromBase64 } from "../../client/wire.ts";
+import { isOverload } from "../kit/throttle.ts";
 import type { Session } from "./backup-session.ts";
 
 /** Whatever the namespace's defaults are, these see all that a restore has written. */
@@ -13,6 +14,7 @@ export async function readValues(
   keys: readonly string[],
 ): Promise<ReadonlyMap<string, readonly Uint8Array[]>> {
   const found = new Map<string, readonly Uint8Array[]>();
+  const backoff = session.backoff();
   for (let open = keys; open.length > 0; open = open.filter((key) => !found.has(key))) {
     const before = found.size;
     const gets = open.map((key) => ({ op: "get", key }) as const);
@@ -23,7 +25,8 @@ export async function readValues(
       const values = valuesOf(results[index]);
       if (values !== null) found.set(key, values);
     }
-    if (found.size > before) continue;
+    const hasWaited = isOverload(results) && !session.isStopped() && (await backoff.pause(results));
+    if (hasWaited || found.size > before) continue;
     // A single get has no limit on its size, and either waits out a failure or reports it.
     const key = open[0] as string;
     found.set(key, await readOne(session, namespace, key));

@@ -1,10 +1,11 @@
 /** Writes a workload's records before it runs. This is not measured, so it uses batches and retries. */
-import type { GyreClient } from "../../client/client.ts";
+import type { BatchResult, GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/errors.ts";
 import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { startProgress } from "../kit/progress.ts";
+import { Throttle } from "../kit/throttle.ts";
 import type { Run } from "./measure.ts";
 import { keyOf } from "./workloads.ts";
 
@@ -18,6 +19,7 @@ export async function loadRecords(run: Run, client: GyreClient): Promise<void> {
   const { records, valueBytes } = run.workload.options;
   const items = Math.min(BATCH_ITEMS, Math.ceil(LARGE_VALUE_BYTES / valueBytes));
   const progress = startProgress(run.platform, "loading", records, run.isQuiet);
+  const throttle = new Throttle(run.platform.clock, BATCHES_IN_FLIGHT);
   const errors: unknown[] = [];
   const isOver = (): boolean => run.stop.aborted || errors.length > 0;
   let next = 0;
@@ -27,7 +29,7 @@ export async function loadRecords(run: Run, client: GyreClient): Promise<void> {
       const first = next;
       next = Math.min(records, next + items);
       const keys = Array.from({ length: next - first }, (_, i) => keyOf(first + i));
-      if (await putAll(run, client, keys, isOver)) done += keys.length;
+      if (await putAll(run, client, throttle, keys, isOver)) done += keys.length;
       progress.update(done, `${done} of ${records} records`);
     }
   };
@@ -42,28 +44,39 @@ export async function loadRecords(run: Run, client: GyreClient): Promise<void> {
 async function putAll(
   run: Run,
   client: GyreClient,
+  throttle: Throttle,
   keys: readonly string[],
   isOver: () => boolean,
 ): Promise<boolean> {
-  const backoff = createBackoff(run.platform, RETRY_MS);
+  const backoff = createBackoff(run.platform, RETRY_MS, throttle);
   for (let left = keys; !isOver(); ) {
-    const failed = await putOnce(run, client, left);
+    const failed = await putOnce(run, client, throttle, left);
     if (failed === null) return true;
-    if (!(await backoff.pause())) throw failed.error;
+    if (!(await backoff.pause(failed.results ?? failed.error))) throw failed.error;
     left = failed.keys;
   }
   return false;
+}
+
+interface Failed {
+  readonly keys: readonly string[];
+  readonly error: Error;
+  /** Undefined if the batch failed as a whole. */
+  readonly results?: readonly BatchResult[];
 }
 
 /** Null if all were stored, or else those that are worth a retry. @throws if a retry cannot help. */
 async function putOnce(
   { workload }: Run,
   client: GyreClient,
+  throttle: Throttle,
   keys: readonly string[],
-): Promise<{ readonly keys: readonly string[]; readonly error: Error } | null> {
+): Promise<Failed | null> {
   const puts = keys.map((key) => ({ op: "put", key, value: workload.value() }) as const);
   try {
-    const results = await client.batch(puts, { consistency: workload.options.consistency });
+    const results = await throttle.run(() =>
+      client.batch(puts, { consistency: workload.options.consistency }),
+    );
     const failures = results.filter(({ status }) => status !== 204);
     const worst = failures.find(({ status }) => !isTransient(status)) ?? failures[0];
     if (worst === undefined) return null;
@@ -72,6 +85,7 @@ async function putOnce(
     return {
       keys: keys.filter((_, i) => results[i]?.status !== 204),
       error: new CliError(message, { exitCode: EXIT.notReached }),
+      results,
     };
   } catch (error) {
     if (error instanceof GyreConnectionError) return { keys, error };

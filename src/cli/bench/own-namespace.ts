@@ -83,7 +83,7 @@ export class OwnNamespace {
       } catch (error) {
         if (isMissing(error)) return false;
         const mayPass = !(error instanceof GyreError) || isTransient(error.status);
-        if (mayPass && (await backoff.pause())) continue;
+        if (mayPass && (await backoff.pause(error))) continue;
         const why = explainClientError(error) ?? new CliError(String(error));
         throw new CliError(`${why.message}\n${this.leftBehind}`, {
           exitCode: why.exitCode,

@@ -13,6 +13,7 @@ import type {
 import { type Backoff, createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
+import { Throttle } from "../kit/throttle.ts";
 import { getInParts } from "../kit/value-parts.ts";
 import type { ExportedValue } from "./bulk-write.ts";
 import { withRetries } from "./resume.ts";
@@ -86,6 +87,7 @@ export async function runExport(
     limit: PAGE_KEYS,
     conflict: options.conflict,
   };
+  const throttle = new Throttle(world.clock, BATCHES_AHEAD + 1);
   let isFirst = true;
   const pages = pagesOf(wanted, async (page) => {
     // Do not retry the first page: a wrong address should fail at once, and nothing has been written yet.
@@ -100,7 +102,7 @@ export async function runExport(
     const batches = cut(keys);
     for (let next = 0; next < batches.length || fetching.length > 0; ) {
       while (next < batches.length && fetching.length <= BATCHES_AHEAD) {
-        fetching.push(fetch(world, options, batches[next++] ?? []));
+        fetching.push(fetch(world, throttle, options, batches[next++] ?? []));
       }
       const batch = (await fetching.shift()?.()) ?? [];
       let text = "";
@@ -140,13 +142,14 @@ function read<T>(backoff: Backoff, options: ExportOptions, request: () => Promis
 /** Starts a batch now, but a large value only on demand, so that at most one large value is in memory. */
 function fetch(
   world: World,
+  throttle: Throttle,
   options: ExportOptions,
   keys: readonly ListedKey[],
 ): () => Promise<Fetched> {
   const [first] = keys;
   if (first !== undefined && first.size > LONG_VALUE_BYTES)
     return () => fetchLong(world, options, first);
-  const fetched = fetchBatch(world, options, keys);
+  const fetched = fetchBatch(world, throttle, options, keys);
   // Batches after a failed one are abandoned, so their rejections are expected.
   fetched.catch(() => undefined);
   return () => fetched;
@@ -197,17 +200,20 @@ function cut(keys: readonly ListedKey[]): ListedKey[][] {
 /** Skips keys that were deleted or expired after they were listed. */
 async function fetchBatch(
   world: World,
+  throttle: Throttle,
   options: ExportOptions,
   keys: readonly ListedKey[],
 ): Promise<Fetched> {
   const results = new Map<ListedKey, BatchResult>();
-  const backoff = createBackoff(world, options.retryBudgetMs);
+  const backoff = createBackoff(world, options.retryBudgetMs, throttle);
   let open = keys;
   for (;;) {
     const gets = open.map(({ name }) => ({ op: "get", key: name }) as const);
     const { conflict, consistency } = options;
     const batchOptions = { conflict, consistency, timeoutMs: BATCH_TIMEOUT_MS };
-    const responses = await read(backoff, options, () => options.client.batch(gets, batchOptions));
+    const responses = await withRetries(backoff, options, () =>
+      throttle.run(() => options.guard.run(() => options.client.batch(gets, batchOptions))),
+    );
     const again: ListedKey[] = [];
     for (const [index, key] of open.entries()) {
       const response = responses[index];
@@ -218,7 +224,7 @@ async function fetchBatch(
     }
     if (again.length === 0) break;
     open = again;
-    if (!(await backoff.pause()))
+    if (!(await backoff.pause(responses)))
       throw notRead(
         again,
         responses.find((response) => response.status >= 500),

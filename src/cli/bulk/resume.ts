@@ -17,7 +17,7 @@ export async function withRetries<T>(
       return await request();
     } catch (error) {
       const mayTryAgain = isRetryable(error) || error instanceof ValueChangedError;
-      if (!mayTryAgain || isStopped() || !(await backoff.pause())) throw error;
+      if (!mayTryAgain || isStopped() || !(await backoff.pause(error))) throw error;
     }
   }
 }

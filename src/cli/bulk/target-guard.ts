@@ -5,7 +5,7 @@ import { CliError } from "../kit/errors.ts";
 import { type BulkTarget, findCluster, findTarget, isOtherCluster } from "./bulk-target.ts";
 
 /** Never retried. Whatever the command has done so far may be gone, so it must not report success. */
-export class TargetChangedError extends CliError {}
+class TargetChangedError extends CliError {}
 
 /** Each call makes one attempt, and throws TargetChangedError or the client's errors. Callers retry it as a whole. */
 export interface TargetGuard {

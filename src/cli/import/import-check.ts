@@ -10,6 +10,7 @@ import { isRetryable } from "../bulk/bulk-target.ts";
 import type { TargetGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import type { Platform } from "../kit/platform.ts";
+import type { Outcome } from "./import-put.ts";
 
 /** The sample fits one batch: its keys, and its values in base64. */
 const SAMPLE_KEYS_MAX = 1000;
@@ -91,36 +92,37 @@ export async function checkImported(
   const found = new Set<string>();
   for (;;) {
     const keys = sample.liveKeys(world.clock.wallMs()).filter((key) => !found.has(key));
-    let statuses: readonly number[];
+    let results: readonly Outcome[];
     try {
-      statuses = await guard.run(() => readStatuses(keys, options));
+      results = await guard.run(() => readKeys(keys, options));
     } catch (error) {
-      if (isRetryable(error) && !isStopped() && (await failures.pause())) continue;
+      if (isRetryable(error) && !isStopped() && (await failures.pause(error))) continue;
       throw error;
     }
+    const statuses = results.map(({ status }) => status);
     const sampled = found.size + keys.length;
     for (const [at, key] of keys.entries()) if (statuses[at] === 200) found.add(key);
     const missing = keys.filter((_, at) => statuses[at] === 404);
     const mayChange = async (): Promise<boolean> =>
       statuses.some(isTransient)
-        ? await failures.pause()
+        ? await failures.pause(results)
         : missing.length > 0 && (await lag.pause());
     if (isStopped() || !(await mayChange()))
       return { sampled, missing, unread: sampled - found.size - missing.length };
   }
 }
 
-async function readStatuses(
+async function readKeys(
   keys: readonly string[],
   { client, batchOptions }: CheckOptions,
-): Promise<number[]> {
+): Promise<readonly Outcome[]> {
   if (keys.length === 0) return [];
   const gets = keys.map((key) => ({ op: "get", key }) as const);
   try {
     const options = { ...batchOptions, timeoutMs: READ_TIMEOUT_MS, conflict: "latest" } as const;
-    return (await client.batch(gets, options)).map(({ status }) => status);
+    return await client.batch(gets, options);
   } catch (error) {
     if (!(error instanceof GyreError) || error.code !== "forbidden") throw error;
-    return keys.map(() => error.status);
+    return keys.map(() => ({ status: error.status }));
   }
 }

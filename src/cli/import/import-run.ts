@@ -6,6 +6,7 @@ import { isRetryable } from "../bulk/bulk-target.ts";
 import type { TargetGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import type { Platform } from "../kit/platform.ts";
+import { Throttle } from "../kit/throttle.ts";
 import type { KeySample } from "./import-check.ts";
 import { findStored } from "./import-compare.ts";
 import type { ImportJournal } from "./import-journal.ts";
@@ -45,6 +46,13 @@ export interface ImportCounts {
   failed: number;
 }
 
+interface Attempt {
+  readonly again: readonly BulkItem[];
+  readonly reason: string;
+  /** For the backoff: the error, or the results. */
+  readonly failure: unknown;
+}
+
 type World = Pick<Platform, "clock" | "random">;
 
 /**
@@ -62,6 +70,7 @@ export async function runImport(
 class ImportRun {
   readonly #world: World;
   readonly #options: ImportOptions;
+  readonly #throttle: Throttle;
   readonly #counts: ImportCounts = { imported: 0, resumed: 0, expired: 0, failed: 0 };
   readonly #inFlight = new Set<Promise<void>>();
   readonly #keysInFlight = new Set<string>();
@@ -82,6 +91,7 @@ class ImportRun {
   constructor(world: World, options: ImportOptions) {
     this.#world = world;
     this.#options = options;
+    this.#throttle = new Throttle(world.clock, options.concurrency);
   }
 
   async run(items: AsyncIterable<ParsedItem>): Promise<ImportCounts> {
@@ -192,12 +202,12 @@ class ImportRun {
     try {
       stored = await this.#findStored(batch);
       let open: readonly BulkItem[] = batch.filter((item) => !stored.has(item));
-      const backoff = createBackoff(this.#world, this.#options.retryBudgetMs);
+      const backoff = createBackoff(this.#world, this.#options.retryBudgetMs, this.#throttle);
       while (open.length > 0) {
         const outcome = await this.#attempt(open, acknowledged);
         open = outcome.again;
         if (open.length === 0) break;
-        const mayTryAgain = !this.#options.isStopped() && (await backoff.pause());
+        const mayTryAgain = !this.#options.isStopped() && (await backoff.pause(outcome.failure));
         if (mayTryAgain) continue;
         for (const item of open) this.#failItem(item, outcome.reason);
         break;
@@ -217,18 +227,15 @@ class ImportRun {
   }
 
   /** Retrying a put with an unknown outcome is safe: either attempt writes the same bytes to the same key. */
-  async #attempt(
-    items: readonly BulkItem[],
-    acknowledged: BulkItem[],
-  ): Promise<{ readonly again: readonly BulkItem[]; readonly reason: string }> {
+  async #attempt(items: readonly BulkItem[], acknowledged: BulkItem[]): Promise<Attempt> {
     const { client, guard, batchOptions } = this.#options;
     const options = { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions };
     let results: readonly Outcome[];
     try {
-      results = await guard.run(() => putItems(client, items, options));
+      results = await this.#throttle.run(() => guard.run(() => putItems(client, items, options)));
     } catch (error) {
       if (!isRetryable(error)) throw error;
-      return { again: items, reason: error.message };
+      return { again: items, reason: error.message, failure: error };
     }
     const again: BulkItem[] = [];
     let reason = "";
@@ -244,7 +251,7 @@ class ImportRun {
         this.#counts.expired += 1;
       } else this.#failItem(item, describe(result));
     }
-    return { again, reason };
+    return { again, reason, failure: results };
   }
 
   /** `done`: the items of the batch that are now in the store. */

@@ -157,7 +157,7 @@ async function waitForTarget(
         const seconds = settings.retryBudgetMs / 1000;
         await platform.stderr.write(`${error.message}; retrying for ${seconds} s\n`);
       }
-      if (!(await backoff.pause())) throw error;
+      if (!(await backoff.pause(error))) throw error;
     }
   }
 }

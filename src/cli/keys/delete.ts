@@ -1,18 +1,21 @@
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import type { ConsistencyName } from "../../client/types.ts";
-import { findTarget } from "../bulk/bulk-target.ts";
-import { guardTarget, TargetChangedError, type TargetGuard } from "../bulk/target-guard.ts";
+import type { BatchResult, ConsistencyName } from "../../client/types.ts";
+import { findTarget, isRetryable } from "../bulk/bulk-target.ts";
+import { guardTarget, type TargetGuard } from "../bulk/target-guard.ts";
+import { createBackoff } from "../kit/backoff.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, namespaceOf } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { withSession } from "../kit/session.ts";
+import { isOverload, Throttle } from "../kit/throttle.ts";
 import { siblingsNote, WRITE_ARGS, type WriteFlags, write } from "./write.ts";
 
 const DELETES_PER_BATCH = 1000;
 const BATCH_TIMEOUT_MS = 60_000;
+/** How long an overloaded cluster may refuse every delete. The default of `--retry-seconds` in other commands. */
+const OVERLOAD_RETRY_MS = 60_000;
 /** Flags that apply only to a single key. */
 const ONE_KEY_FLAGS = ["w", "context", "if-match", "if-none-match", "idempotency-key"] as const;
 
@@ -124,38 +127,43 @@ async function deletePrefix(
 }
 
 /**
- * Returns the number of unacknowledged deletes. Deletes are idempotent, so a failed batch is retried once. A slow or
- * busy node starts only a part of a batch within its timeout, and gets the rest again for as long as it makes progress.
+ * Returns the number of unacknowledged deletes. Deletes are idempotent, so a failed batch is retried once. What an
+ * overloaded node refuses is sent again after a pause, for as long as there is progress.
  */
 async function deleteBatch(
   platform: Platform,
   client: GyreClient,
   keys: readonly string[],
-  wanted: PrefixDelete,
+  { guard, consistency }: PrefixDelete,
 ): Promise<number> {
-  const { guard, consistency } = wanted;
-  const operations = keys.map((key) => ({ op: "delete", key }) as const);
-  const send = () =>
-    guard.run(() => client.batch(operations, { consistency, timeoutMs: BATCH_TIMEOUT_MS }));
-  const results = await send().catch((error: unknown) => {
-    if (error instanceof TargetChangedError) throw error;
-    if (error instanceof GyreError && error.status < 500) throw error;
-    return send();
-  });
-  const hasProgress = results.some(({ status }) => status === 204);
-  const rest: string[] = [];
+  const throttle = new Throttle(platform.clock, 1);
+  const backoff = createBackoff(platform, OVERLOAD_RETRY_MS, throttle);
+  let hasFailed = false;
   let failed = 0;
-  for (const [index, result] of results.entries()) {
-    if (result.status === 204) continue;
-    if (hasProgress && result.error?.["code"] === "overloaded") {
-      rest.push(keys[index] as string);
-      continue;
+  for (let open = keys; open.length > 0; ) {
+    const operations = open.map((key) => ({ op: "delete", key }) as const);
+    const send = () => client.batch(operations, { consistency, timeoutMs: BATCH_TIMEOUT_MS });
+    let results: readonly BatchResult[];
+    try {
+      results = await throttle.run(() => guard.run(send));
+    } catch (error) {
+      if (!isRetryable(error) || (hasFailed && !isOverload(error))) throw error;
+      hasFailed ||= !isOverload(error);
+      if (await backoff.pause(error)) continue;
+      throw error;
     }
-    failed += 1;
-    await platform.stderr.write(
-      `not deleted: ${JSON.stringify(keys[index])}: ${String(result.error?.["detail"] ?? result.status)}\n`,
-    );
+    const mayTryAgain = isOverload(results) && (await backoff.pause(results));
+    const rest: string[] = [];
+    for (const [index, { status, error }] of results.entries()) {
+      const key = open[index] as string;
+      if (mayTryAgain && error?.["code"] === "overloaded") rest.push(key);
+      else if (status !== 204) {
+        failed += 1;
+        const reason = String(error?.["detail"] ?? status);
+        await platform.stderr.write(`not deleted: ${JSON.stringify(key)}: ${reason}\n`);
+      }
+    }
+    open = rest;
   }
-  if (rest.length > 0) failed += await deleteBatch(platform, client, rest, wanted);
   return failed;
 }

@@ -1,9 +1,13 @@
 /** Backoff for the bulk commands, with full jitter (Brooker, "Exponential Backoff And Jitter", 2015). */
+import { isClientError, retryAfterMs } from "../../client/errors.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Platform } from "./platform.ts";
+import { isOverload, type Throttle } from "./throttle.ts";
 
 const BASE_MS = 100;
 const CAP_MS = 5_000;
+/** A refused item of a batch has no Retry-After. This is what the same refusal of a single request says. */
+const ITEM_RETRY_AFTER_MS = 1_000;
 
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
@@ -12,26 +16,38 @@ export function isTransient(status: number): boolean {
 }
 
 export interface Backoff {
-  /** Waits before the next attempt. Returns false at once if the wait would exceed the budget. */
-  pause(): Promise<boolean>;
+  /**
+   * Waits before the next attempt, at least as long as the server asks. Returns false at once if the wait would exceed
+   * the budget. `failure` is the error of the last attempt, or its results if it was a batch.
+   */
+  pause(failure?: unknown): Promise<boolean>;
 }
 
-/** `budgetMs` counts from the first failure. */
+/** `budgetMs` counts from the first failure. Under overload, it starts again whenever `throttle` sees progress. */
 export function createBackoff(
-  platform: Pick<Platform, "clock" | "random">,
+  { clock, random }: Pick<Platform, "clock" | "random">,
   budgetMs: number,
+  throttle?: Throttle,
 ): Backoff {
   let attempt = 0;
-  let deadlineMs: number | null = null;
+  let startMs: number | null = null;
   return {
-    pause: async () => {
-      deadlineMs ??= platform.clock.monotonicMs() + budgetMs;
-      const limitMs = Math.min(CAP_MS, BASE_MS * 2 ** attempt);
+    pause: async (failure) => {
+      startMs ??= clock.monotonicMs();
+      if (throttle !== undefined && isOverload(failure))
+        startMs = Math.max(startMs, throttle.progressMs);
+      const askedMs = askedWaitMs(failure);
+      const limitMs = Math.min(CAP_MS, Math.max(Math.ceil(askedMs / 2), BASE_MS * 2 ** attempt));
       attempt += 1;
-      const pauseMs = platform.random.below(limitMs) + 1;
-      if (platform.clock.monotonicMs() + pauseMs > deadlineMs) return false;
-      await sleep(platform.clock, pauseMs);
+      const pauseMs = askedMs + random.below(limitMs) + 1;
+      if (clock.monotonicMs() + pauseMs > startMs + budgetMs) return false;
+      await sleep(clock, pauseMs);
       return true;
     },
   };
+}
+
+function askedWaitMs(failure: unknown): number {
+  if (isClientError(failure)) return retryAfterMs(failure);
+  return isOverload(failure) ? ITEM_RETRY_AFTER_MS : 0;
 }

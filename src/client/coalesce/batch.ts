@@ -6,7 +6,7 @@ import type { Outgoing } from "../upload.ts";
 import { randomId } from "../wire.ts";
 import { WRITE_ID } from "../write-ids.ts";
 import type { Operation } from "./operation.ts";
-import { itemsOf, responseOf, sharesFailure } from "./results.ts";
+import { itemsOf, responseOf, sharesFailure, wasLeftOut } from "./results.ts";
 
 /** A node of version 0.2.0 runs 32 operations at a time within one timeout, which a larger batch could use up. */
 const OPERATIONS_MAX = 256;
@@ -18,6 +18,8 @@ export interface Member {
   readonly request: Outgoing;
   readonly operation: Operation;
   readonly attempt: Attempt;
+  /** False if the client never retries. */
+  readonly hasRetries: boolean;
   /** Set when the member is sent. */
   batch?: Batch;
   /** Null sends the request alone. Only the first `resolve` or `reject` counts. */
@@ -42,8 +44,6 @@ export function batchesOf(members: Iterable<Member>): readonly Batch[] {
 export class Batch {
   /** True once the response headers have arrived. */
   hasResponded = false;
-  /** True if the request failed, as opposed to some of its operations. */
-  hasFailed = false;
   /** Resolves when the request is over. */
   ended: Promise<void> | undefined;
   readonly #first: Member;
@@ -94,7 +94,6 @@ export class Batch {
     try {
       response = await this.#exchange(world);
     } catch (error) {
-      this.hasFailed = true;
       // Other errors come before anything is sent. Alone, each call gets its own, as Next.js needs to stop a prerender.
       for (const member of this.#waiting.keys()) {
         if (error instanceof GyreConnectionError) member.reject(error);
@@ -103,12 +102,13 @@ export class Batch {
       return;
     }
     const items = itemsOf(response, this.#operations.size);
-    this.hasFailed = items === null;
-    for (const [{ request, resolve, reject }, index] of this.#waiting) {
+    for (const [{ request, hasRetries, resolve, reject }, index] of this.#waiting) {
       const item = items?.[index];
       try {
-        if (item !== undefined) resolve(responseOf(request, item, response));
-        else resolve(sharesFailure(request, response) ? response : null);
+        if (item === undefined) resolve(sharesFailure(request, response) ? response : null);
+        // Coalescing must not fail a call. But a retry is better, because it waits and keeps to the budget.
+        else if (!hasRetries && wasLeftOut(item)) resolve(null);
+        else resolve(responseOf(request, item, response));
       } catch (cause) {
         reject(new GyreConnectionError(response.endpoint, { cause }));
       }

@@ -8,7 +8,6 @@ import { createEndpoints } from "../endpoints.ts";
 import { GyreConnectionError } from "../errors.ts";
 import type { HttpResponse } from "../http.ts";
 import { createRequester, type Pacer, type Requester, type RequesterOptions } from "../request.ts";
-import { createRetryBudget, type RetryBudget } from "../retry-budget.ts";
 import { onAbort } from "../signals.ts";
 import { type Outgoing, Upload } from "../upload.ts";
 import { type Batch, batchesOf, type Member } from "./batch.ts";
@@ -47,7 +46,7 @@ export class CoalescingRequester implements Requester, Pacer {
 
   constructor(options: RequesterOptions, tickEnd: TickEnd) {
     const attempt: typeof exchange = (_world, call, each) => this.#attempt(call, each);
-    const retrying = createRequester(options, attempt, batchBudget());
+    const retrying = createRequester(options, attempt);
     this.countdown = retrying.countdown;
     this.pause = retrying.pause;
     this.#options = options;
@@ -112,7 +111,8 @@ export class CoalescingRequester implements Requester, Pacer {
   async #inBatch(call: Call, operation: Operation, attempt: Attempt): Promise<HttpResponse | null> {
     const { members } = this.#currentTick();
     const { promise, resolve, reject } = withResolvers<HttpResponse | null>();
-    const member: Member = { request: call, operation, attempt, resolve, reject };
+    const hasRetries = this.#options.retries > 0;
+    const member: Member = { request: call, operation, attempt, hasRetries, resolve, reject };
     members.add(member);
     const leave = (error: unknown): void => {
       reject(error);
@@ -171,22 +171,6 @@ export class CoalescingRequester implements Requester, Pacer {
     this.#tickEnd(end, () => tick.activity);
     return tick;
   }
-}
-
-/** A failed batch costs one retry for all its calls. Otherwise one broken connection would empty the budget. */
-function batchBudget(): RetryBudget {
-  const budget = createRetryBudget();
-  const granted = new WeakMap<Batch, boolean>();
-  return {
-    deposit: budget.deposit,
-    withdraw: (call: Pick<Call, "batch">) => {
-      const { batch } = call;
-      if (!batch?.hasFailed) return budget.withdraw(call);
-      const isGranted = granted.get(batch) ?? budget.withdraw(call);
-      granted.set(batch, isGranted);
-      return isGranted;
-    },
-  };
 }
 
 /** Promise.withResolvers, which older browsers lack. */

@@ -82,14 +82,17 @@ export function responseOf(
   return { status, headers, body, endpoint: batch.endpoint, hidesHeaders: batch.hidesHeaders };
 }
 
+/** Whether the batch ran out of time before this operation started. Alone, it might have been served. */
+export function wasLeftOut({ error }: Item): boolean {
+  return error?.code === "overloaded" && error.detail.includes("batch");
+}
+
 function isConclusive({ subject }: Outgoing, item: Item): boolean {
   const { status, error } = item;
   if (status === 200) {
     if (subject?.forUpdate && item.expires !== undefined) return false;
     return isPlainHeader(item.contentType) && isExact(item.metadata);
   }
-  // The batch ran out of time or memory before this operation started.
-  if (error?.code === "overloaded") return !error.detail.includes("batch");
   // An item with siblings lacks their ETag. Other refusals are rare, and may be worded for a batch or caused by it.
   return status === 204 || status === 412 || status >= 500 || error?.code === "not_found";
 }

@@ -176,7 +176,7 @@ class Lease {
   async #renew(): Promise<void> {
     const { client, clock, namespace, key, leaseMs } = this.#claim;
     const sentMs = clock.nowMs();
-    const call = { namespace, signal: this.signal, timeoutMs: this.#endMs - sentMs };
+    const call = { namespace, signal: this.signal, timeoutMs: this.#endMs - sentMs, urgent: true };
     this.#isEtagUncertain = true;
     try {
       const touched = await unlessConflict(

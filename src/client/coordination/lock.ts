@@ -1,6 +1,6 @@
 /** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
 import { checkCall, checkFunction } from "../checks.ts";
-import { GyreConnectionError, GyreError } from "../errors.ts";
+import { GyreConnectionError, GyreError, retryAfterMs } from "../errors.ts";
 import { unlessAborted } from "../signals.ts";
 import type { CallOptions, GyreClient } from "../types.ts";
 import { Contender, holderOf } from "./contender.ts";
@@ -174,17 +174,19 @@ async function poll(
   const endMs = clock.nowMs() + waitMs;
   const leftMs = (): number => endMs - clock.nowMs();
   for (let attempt = 0; ; attempt++) {
+    let askedMs = 0;
     try {
       const timeoutMs = Math.min(REQUEST_MS_MAX, Math.max(REQUEST_MS_MIN, leftMs()));
       const lease = await contender.attempt(timeoutMs, leftMs() > 0);
       if (lease !== undefined) return lease;
     } catch (error) {
       if (leftMs() <= 0 || !isOutage(error)) throw error;
+      askedMs = retryAfterMs(error) * (1 + Math.random() / 2);
     }
     if (leftMs() <= 0) throw await timeoutOf(contender, waitMs, signal);
     const capMs = contender.reservation.isOurs ? NEXT_POLL_CAP_MS : POLL_CAP_MS;
     const backoffMs = Math.min(capMs, POLL_BASE_MS * 2 ** attempt) * (0.5 + Math.random() / 2);
-    await sleep(clock, Math.min(backoffMs, leftMs()), signal);
+    await sleep(clock, Math.min(Math.max(backoffMs, askedMs), leftMs()), signal);
   }
 }
 
@@ -231,7 +233,7 @@ async function orGiveUp<T>(contender: Contender, acquired: Promise<T>): Promise<
   }
 }
 
-function isOutage(error: unknown): boolean {
+function isOutage(error: unknown): error is GyreConnectionError | GyreError {
   if (error instanceof GyreConnectionError) return true;
   return (
     error instanceof GyreError &&

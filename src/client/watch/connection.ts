@@ -6,7 +6,7 @@ import { GyreConnectionError, GyreError, isClientError } from "../errors.ts";
 import type { ClientWorld, HttpResponse } from "../http.ts";
 import { errorOf, type RequesterOptions } from "../request.ts";
 import { onAbort } from "../signals.ts";
-import { fromBase64 } from "../wire.ts";
+import { CONTENT_TYPE, fromBase64 } from "../wire.ts";
 import { createEventParser, type EventFields } from "./event-parser.ts";
 import type { WatchEvent, WatchPut } from "./types.ts";
 
@@ -45,7 +45,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
   // The fetch of an embedded node does not end a body when its request is aborted.
   const stopSignal = onAbort(signal, cancel);
   try {
-    if (!(reader && response.headers.get("content-type")?.startsWith(headers.accept)))
+    if (!(reader && response.headers.get(CONTENT_TYPE)?.startsWith(headers.accept)))
       throw errorOf(response);
     const parse = createEventParser();
     for (;;) {

@@ -19,8 +19,8 @@ export function createEventParser(): (chunk: Uint8Array) => EventFields[] {
     if (partial.length > LINE_CHARS_MAX) throw new RangeError("a line of the stream is too long");
     for (const line of lines) {
       const [, name, value = ""] = /^(event|data|id): ?([^\r]*)/.exec(line) ?? [];
-      if (name !== undefined) fields.set(name, value);
-      else if (fields.size > 0 && (line === "" || line === "\r")) {
+      if (name) fields.set(name, value);
+      else if (fields.size && (!line || line === "\r")) {
         events.push(fields);
         fields = new Map();
       }

@@ -121,7 +121,7 @@ class Mirror implements GyreMirror {
   get(key: string): GyreValue | undefined {
     this.#checkUsable();
     const entry = this.#entries.get(key);
-    if (entry === undefined) {
+    if (!entry) {
       checkString("a key", key);
       if (key.startsWith(this.#prefix)) return undefined;
       throw this.#error("outside_prefix", `does not cover the key ${JSON.stringify(key)}`);
@@ -228,7 +228,7 @@ class Mirror implements GyreMirror {
   #entryOf({ key, etag, value, expiration, metadata }: WatchPut): Entry | undefined {
     const expiresMs = expiration === undefined ? undefined : expiration * 1000;
     const known = this.#entries.get(key);
-    if (known && known.etag === etag && known.expiresMs === expiresMs) return known;
+    if (known?.etag === etag && known.expiresMs === expiresMs) return known;
     const textBytes = 2 * (key.length + (JSON.stringify(metadata)?.length ?? 0));
     const bytes = ENTRY_OVERHEAD_BYTES + textBytes + (value?.bytes.length ?? 0);
     const entry = { value: value && new MirroredValue(value), etag, expiresMs, bytes };

@@ -101,6 +101,7 @@ async function* reconnecting(
   let attemptsLeft = Math.max(endpoints.length, (options.retries ?? context.retries) + 1);
   let { lastEventId } = options;
   let hasYielded = false;
+  let hasSynced = false;
   /** The servers that failed in this round, and the number of rounds, since the last progress. */
   const failed = new Map<string, Failure>();
   let rounds = 0;
@@ -108,7 +109,8 @@ async function* reconnecting(
   const noteFailure = (endpoint: string, error: Failure): number => {
     failed.set(endpoint, error);
     const failures = [...failed.values()];
-    if (--attemptsLeft <= 0 && failed.size === endpoints.length) throw finalError(failures);
+    if (!hasSynced && --attemptsLeft <= 0 && failed.size === endpoints.length)
+      throw finalError(failures);
     options.onRetry?.(error);
     if (failed.size < endpoints.length) return 0;
     failed.clear();
@@ -143,7 +145,7 @@ async function* reconnecting(
         if (event.type === "reset") lastEventId = undefined;
         if (event.type === "sync") {
           lastEventId = event.id;
-          attemptsLeft = Number.POSITIVE_INFINITY;
+          hasSynced = true;
           // A node that is cut off can only name a time before the request.
           hasProgressed ||= event.monotonicMs >= sentMs;
         }
