@@ -42,6 +42,7 @@ import { setApart } from "./replication/recovery/set-apart.ts";
 import type { Counters } from "./replication/replica/counters.ts";
 import { hintUsage } from "./replication/replica/hint-rows.ts";
 import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
+import type { AdmissionSignals } from "./service/admission/admission.ts";
 import { Service } from "./service/service.ts";
 import { Store } from "./storage/store.ts";
 
@@ -180,6 +181,7 @@ export function createNode(options: NodeOptions): GyreNode {
     endWatches: () => plane.hub.stop(),
     stop: async () => {
       stopping = true;
+      base.service.get().admission.clear();
       plane.hub.stop();
       plane.antiEntropy.stop();
       await plane.watchSources.close();
@@ -278,6 +280,10 @@ function createMembership(
   return cluster;
 }
 
+function admissionSignals(coordinator: DataPlane["coordinator"]): AdmissionSignals {
+  return { distanceMs: () => coordinator.farthestMs(), syncMs: () => 0, isBacklogged: () => false };
+}
+
 function createHttpApp(
   options: Base,
   store: Store,
@@ -303,6 +309,8 @@ function createHttpApp(
     watches: plane.hub,
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
+    windowUnits: config.windowUnits,
+    signals: admissionSignals(coordinator),
     confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
     nowForStartMs: (seen) => replication.clock.nowForStartMs(seen),
     isClockUnsure: () => cluster.clocks.isUnsure,
@@ -320,6 +328,7 @@ function createHttpApp(
       () => antiEntropyMetrics(antiEntropy.figures, trees),
       () => peerTlsMetrics(options.tls),
       () => plane.hub.collect(),
+      () => service.admission.collect(),
     ],
     nodeInfo: () => ({
       version: VERSION,

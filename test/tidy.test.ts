@@ -76,6 +76,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     reaping: [...DATA_PATH, "recovery"],
     rebalance: [...DATA_PATH, "transfer"],
   },
+  "src/service": { admission: [] },
   "src/http": {
     message: [],
     auth: ["message"],

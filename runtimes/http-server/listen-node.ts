@@ -68,6 +68,7 @@ export async function listenClient(
       statusLine: outgoing,
       // The adapter would write a stream's error to stderr.
       breakOff: () => incoming.socket.destroy(),
+      isGone: () => !incoming.socket.writable,
       // Readable.toWeb copies each chunk.
       isBodyOurs: true,
     });

@@ -35,6 +35,7 @@ export interface PeerListenOptions {
  * `respond`: creates a response faster than `new Response` with a plain object of headers.
  * `respondLive`: sends a long-lived body with status 200, and enforces LIVE_BODY_END_MS.
  * `breakOff`: closes the connection in mid-response, where a failing stream would have side effects.
+ * `isGone`: whether the client has closed its connection. Without it, the request's signal tells.
  * `isBodyOurs`: the handler owns the chunks of a streamed body.
  * `isHost`: the request comes from the embedding application, not from a client.
  * `isDirect`: the embedding application has passed the request on, so it has not waited in a socket of the node.
@@ -55,6 +56,7 @@ export type ClientFetch = (
       | undefined;
     readonly statusLine?: { statusMessage: string } | undefined;
     readonly breakOff?: () => void;
+    readonly isGone?: () => boolean;
     readonly isBodyOurs?: true;
     readonly isHost?: true;
     readonly isDirect?: true;

@@ -249,6 +249,7 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
       respondLive: info?.respondLive,
       env,
       breakOff: info?.breakOff ?? null,
+      isGone: info?.isGone,
       isBodyOurs: info?.isBodyOurs === true,
       wireBody: info?.wireBody ?? null,
       statusLine: info?.statusLine,

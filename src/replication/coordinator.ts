@@ -54,7 +54,7 @@ export class Coordinator implements ReplicatedStore {
     this.atomic = new AtomicKeys(r, this.#bulk.r);
     this.#slices = new SliceScheduler(r.env.clock, {
       mustYield: () => this.singles.areServed,
-      distanceMs: () => this.#farthestMs(),
+      distanceMs: () => this.farthestMs(),
     });
   }
 
@@ -66,7 +66,8 @@ export class Coordinator implements ReplicatedStore {
     this.singles.note();
   }
 
-  #farthestMs(): number {
+  /** The round trip to the farthest member, without queueing. */
+  farthestMs(): number {
     const members = this.#r.membership.layout()?.document.members ?? [];
     return members.reduce((mostMs, { id }) => Math.max(mostMs, this.#r.distanceMs(id)), 0);
   }

@@ -5,6 +5,7 @@ import { concatBytes } from "../core/base/bytes.ts";
 import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { Session } from "../core/records/session.ts";
 import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
+import type { Patience } from "./admission/admission.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
 import type { ServiceParts } from "./deps.ts";
 import type { Running } from "./entry.ts";
@@ -17,7 +18,7 @@ import type {
   ValueFields,
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
-import type { KeyOperation } from "./operation.ts";
+import type { KeyOperation, Sender } from "./operation.ts";
 import {
   type Changed,
   changeOutcome,
@@ -43,7 +44,7 @@ import { contextOf, PutDraft, timeoutForBytesMs, tombstone } from "./writes.ts";
 
 export type ItemOutcome = ReadOutcome | WriteOutcome | Changed;
 
-export interface BatchInput<Result> extends NamespaceInput {
+export interface BatchInput<Result> extends NamespaceInput, Sender {
   /** Called once the permit and the session have passed. */
   open(): BatchSource<Result>;
 }
@@ -86,26 +87,39 @@ interface Batch<Result> {
   readonly session: Session | null;
   /** Monotonic. No operation starts after it, because the client has given up by then. */
   readonly deadlineMs: number;
+  /** Of each item. */
+  readonly client: Required<Patience>;
 }
 
-/** Each item passes the entry as a part of `parent`. @throws Refusal when the batch as a whole is refused. */
+/**
+ * Each item passes the entry as a part of `parent`. `waitedMs` counts against the timeout.
+ * @throws Refusal when the batch as a whole is refused.
+ */
 export async function runBatch<Result>(
   parts: ServiceParts,
   parent: Running,
   permit: Permit,
   input: BatchInput<Result>,
+  waitedMs = 0,
 ): Promise<BatchDone<Result>> {
   const session = sessionOf(parts, input);
   const source = input.open();
   const view = await findNamespace(parts, input.namespace);
   const reads = termsOf(source.reads, view, "r");
   const writes = termsOf(source.writes, view, "w");
+  parent.receiving();
   const { operations, bytes } = await source.receive();
+  parent.received();
   const { requestTimeoutMs, env } = parts;
   const timeoutMs =
     bytes > LARGE_VALUE_BYTES ? timeoutForBytesMs(requestTimeoutMs, bytes) : requestTimeoutMs;
-  const deadlineMs = env.clock.monotonicMs() + timeoutMs;
-  const batch = { parent, permit, source, view, reads, writes, session, deadlineMs };
+  const deadlineMs = env.clock.monotonicMs() + timeoutMs - waitedMs;
+  const startByMs = deadlineMs - (1 - START_SHARE) * timeoutMs;
+  const client = {
+    isGone: () => input.isGone?.() === true,
+    waitMaxMs: () => startByMs - env.clock.monotonicMs(),
+  };
+  const batch = { parent, permit, source, view, reads, writes, session, deadlineMs, client };
   const run = new BatchRun(parts, batch);
   if (view.entry.kind === undefined) refuseDuplicates(operations);
   return await run.run(operations);
@@ -131,6 +145,7 @@ class BatchRun<Result> {
   /** The gets that have returned. */
   #reads = 0;
   #isBulk = false;
+  #skippedResult: Result | undefined;
   /** Includes the operations that have ended. */
   #session: Session | null;
   /** Unless the namespace is plain: by key, the last operation that was started, which the next one waits for. */
@@ -159,16 +174,14 @@ class BatchRun<Result> {
     const start = this.#batch.view.entry.kind === undefined ? startNow : startInOrder;
     this.#isBulk = operations.length > BATCH_UNSLICED_OPS_MAX;
     if (this.#isBulk) {
-      const { source, deadlineMs } = this.#batch;
-      let skipped: Result | undefined;
+      const { client } = this.#batch;
       await this.#parts.store.inSlices({
         count: operations.length,
-        timeoutMs: START_SHARE * Math.max(0, deadlineMs - this.#parts.env.clock.monotonicMs()),
+        timeoutMs: Math.max(0, client.waitMaxMs()),
         bytesOf: (index) => this.#bytesOf(operations[index] as BatchItemInput),
         start,
         skip: (index) => {
-          skipped ??= source.render(notStarted());
-          results[index] = skipped;
+          results[index] = this.#skipped();
         },
       });
     } else {
@@ -182,6 +195,11 @@ class BatchRun<Result> {
     return { kind: "batch", results, session: this.#session };
   }
 
+  #skipped(): Result {
+    this.#skippedResult ??= this.#batch.source.render(notStarted());
+    return this.#skippedResult;
+  }
+
   /** An operation without a value is taken to return as much as the gets of this batch have so far. */
   #bytesOf({ valueBytes = 0 }: BatchItemInput): number {
     if (valueBytes > 0) return valueBytes;
@@ -189,15 +207,17 @@ class BatchRun<Result> {
   }
 
   async #execute(item: BatchItemInput): Promise<Result> {
-    const { parent, permit, view, source } = this.#batch;
+    const { parent, permit, view, source, client } = this.#batch;
+    // Slices start one after another, so the client may leave in between.
+    if (this.#isBulk && client.isGone()) return this.#skipped();
     try {
-      const { kind, key } = item;
+      const { kind, key, valueBytes = 0 } = item;
       if (key === null) throw invalid('Cannot read "key": want a string');
-      const operation = { kind, permit, namespace: view.entry.name, key };
-      const done = this.#parts.entry.run(operation, parent, (running) =>
+      const operation = { kind, permit, namespace: view.entry.name, key, client, valueBytes };
+      const done = await this.#parts.entry.run(operation, parent, (running) =>
         this.#start(running, item),
       );
-      return done instanceof Refusal ? source.render(done) : await done;
+      return done instanceof Refusal ? source.render(done) : done;
     } catch (error) {
       const refusal = refusalOf(error);
       if (refusal !== null) return source.render(refusal);

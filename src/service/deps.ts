@@ -6,6 +6,7 @@ import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
 import type { Watches } from "../replication/watch/events.ts";
+import type { AdmissionSignals } from "./admission/admission.ts";
 import type { Entry } from "./entry.ts";
 import type { ResentAdds } from "./resent-adds.ts";
 import type { Sealer, TokenKeys } from "./sealer.ts";
@@ -19,6 +20,9 @@ export interface ServiceDeps {
   readonly settings: Pick<NamespaceSettingsStore, "get">;
   readonly keyring: TokenKeys;
   readonly requestTimeoutMs: number;
+  readonly signals: AdmissionSignals;
+  /** Replaces ADMISSION_WINDOW_UNITS. */
+  readonly windowUnits?: number | undefined;
   readonly staleCacheBytes: number;
   /** This node's wall clock; null until it is known to be close to the clocks of its peers. */
   readonly confirmedWallMs: () => number | null;

@@ -3,9 +3,12 @@
  * here (docs/decisions/0079-one-entry.md).
  */
 import { assert } from "../core/base/assert.ts";
+import type { Admission, Demand } from "./admission/admission.ts";
+import type { Ticket } from "./admission/window.ts";
+import { demandOf } from "./demand.ts";
 import type { Operation } from "./operation.ts";
 import { authorize } from "./permissions.ts";
-import { type Refusal, refused } from "./refusal.ts";
+import { NOT_ADMITTED, type Refusal, refused } from "./refusal.ts";
 
 interface Resource {
   /** Must not throw. */
@@ -15,11 +18,33 @@ interface Resource {
 /** An operation that has passed the entry. Only this file can make one, and the service reaches no key without one. */
 class Running<Op extends Operation = Operation> {
   readonly operation: Op;
+  /** Null for an operation that admission control does not count. */
+  readonly #ticket: Ticket | null;
   #resource: Resource | null = null;
   #hasEnded = false;
 
-  constructor(operation: Op) {
+  constructor(operation: Op, ticket: Ticket | null) {
     this.operation = operation;
+    this.#ticket = ticket;
+  }
+
+  /** The time in the queue, which the work must subtract from its timeout. */
+  get waitedMs(): number {
+    return this.#ticket?.waitedMs ?? 0;
+  }
+
+  /** From here until `received`, the operation waits for its client, and does not keep others from starting. */
+  receiving(): void {
+    this.#ticket?.receiving();
+  }
+
+  received(): void {
+    this.#ticket?.received();
+  }
+
+  /** For a scan: how full its page was, from 0 to 1. It sets the price of the caller's next ones. */
+  noteFill(fill: number): void {
+    this.#ticket?.tenant.noteFill(fill);
   }
 
   assertRunning(): void {
@@ -35,6 +60,7 @@ class Running<Op extends Operation = Operation> {
 
   end(): void {
     this.#hasEnded = true;
+    this.#ticket?.release();
     this.#resource?.close();
   }
 }
@@ -42,33 +68,75 @@ class Running<Op extends Operation = Operation> {
 export type { Running };
 
 export class Entry {
+  readonly #admission: Pick<Admission, "enter">;
+
+  constructor(admission: Pick<Admission, "enter">) {
+    this.#admission = admission;
+  }
+
   /**
-   * Authorizes the operation, and runs its work. The operation ends when `work` returns or throws, or when the promise
-   * that it returns settles. `parent` is the batch or the administrative operation that this one is a part of.
+   * Authorizes the operation, waits until it is admitted, and runs its work. The operation ends when `work` returns or
+   * throws, or when the promise that it returns settles. `parent` is the batch or the administrative operation that this
+   * one is a part of.
    *
-   * Returns what `work` returns, so work that does not wait needs no promise. A Refusal that is thrown at once is
-   * returned too.
+   * Unless the operation had to wait, returns what `work` returns, so work that does not wait needs no promise. A Refusal
+   * that is thrown at once is returned too.
    */
   run<Op extends Operation, Result>(
     operation: Op,
     parent: Running | null,
     work: (running: Running<Op>) => Result,
-  ): Result | Refusal {
+  ): Result | Refusal | Promise<Awaited<Result> | Refusal> {
     parent?.assertRunning();
-    const running = new Running(operation);
-    let result: Result;
     try {
       authorize(operation);
-      result = work(running);
     } catch (error) {
-      running.end();
       return refused(error);
     }
-    if (result instanceof Promise) {
-      // The caller gets the promise of the work itself, because a derived one would settle a microtask later.
-      const end = (): void => running.end();
-      result.then(end, end);
-    } else running.end();
-    return result;
+    const demand = demandOf(operation, parent?.operation ?? null);
+    const ticket = demand === null ? null : this.#admission.enter(demand);
+    if (!(ticket instanceof Promise)) return begin(new Running(operation, ticket), work);
+    const later = ticket.then((late) =>
+      late === null ? NOT_ADMITTED : begin(new Running(operation, late), work),
+    );
+    return later as Promise<Awaited<Result> | Refusal>;
   }
+
+  /**
+   * Runs a step of a response that is streamed after its operation has ended, when the step is admitted. Such a step
+   * cannot be refused: if its client has gone or the node stops, it runs without a ticket and finds that out itself.
+   */
+  async pace<Result>(
+    demand: Omit<Demand, "isPart" | "client">,
+    isGone: () => boolean,
+    step: (ticket: Ticket | null) => Promise<Result>,
+  ): Promise<Result> {
+    const client = { isGone, waitMaxMs: () => Number.POSITIVE_INFINITY };
+    const entered = this.#admission.enter({ ...demand, isPart: true, client });
+    const ticket = entered instanceof Promise ? await entered : entered;
+    try {
+      return await step(ticket);
+    } finally {
+      ticket?.release();
+    }
+  }
+}
+
+function begin<Op extends Operation, Result>(
+  running: Running<Op>,
+  work: (running: Running<Op>) => Result,
+): Result | Refusal {
+  let result: Result;
+  try {
+    result = work(running);
+  } catch (error) {
+    running.end();
+    return refused(error);
+  }
+  if (result instanceof Promise) {
+    // The caller gets the promise of the work itself, because a derived one would settle a microtask later.
+    const end = (): void => running.end();
+    result.then(end, end);
+  } else running.end();
+  return result;
 }

@@ -8,6 +8,8 @@
 import type { ConsistencyLevel } from "../core/layout/consistency.ts";
 import type { ConflictPolicy } from "../core/records/conflict.ts";
 import type { EntityTags } from "../replication/replica/requests.ts";
+import type { Client } from "./admission/tenant.ts";
+import type { Sender } from "./operation.ts";
 import type { WriteId } from "./resent-adds.ts";
 import type { ReceivedValue, ValueIntake } from "./value-intake.ts";
 
@@ -20,7 +22,7 @@ export interface Options {
   readonly staleSeconds?: number | null;
 }
 
-export interface NamespaceInput {
+export interface NamespaceInput extends Client {
   readonly namespace: string;
   /** A sealed session, or "new" to begin one. */
   readonly session?: string | null;
@@ -62,12 +64,10 @@ export interface ValueFields extends WriteFields {
 
 export interface DeleteInput extends KeyInput, WriteFields {}
 
-export interface PutInput extends KeyInput, ValueFields {
-  /** The value's length, if it is known in advance. */
-  readonly announcedBytes?: number;
+export interface PutInput extends KeyInput, ValueFields, Sender {
   /**
-   * For a request whose fields may follow its value: receives all of it, before any field of the write is read.
-   * `bytesMax` is the namespace's limit for a value.
+   * For a request whose fields may follow its value: receives all of it, before any field of the write is read,
+   * `announcedBytes` included. `bytesMax` is the namespace's limit for a value.
    */
   buffer?(bytesMax: number): Promise<void>;
   /** Feeds the value into the intake. */
@@ -109,7 +109,7 @@ export interface ListInput extends NamespaceInput {
   wantsMore?(keys: number, cursor: string): boolean;
 }
 
-export interface WatchInput {
+export interface WatchInput extends Client {
   readonly namespace: string;
   /** At most one of these two. With neither, the whole namespace is watched. */
   readonly prefix?: string | null;

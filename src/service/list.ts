@@ -27,16 +27,28 @@ const FIRST = new Uint8Array(0);
 
 /** @throws Refusal */
 export function listOperation(permit: Permit, input: ListInput): ListOperation {
-  return { kind: "list", permit, namespace: input.namespace, key: null, ...boundsOf(input) };
+  const { namespace } = input;
+  const limit = likelyLimit(input);
+  return { kind: "list", permit, namespace, key: null, client: input, limit, ...boundsOf(input) };
+}
+
+/** A bad limit is refused later, in its place among the checks. */
+function likelyLimit(input: ListInput): number {
+  try {
+    const limit = input.limit ?? LIST_LIMIT_MAX;
+    return limit >= 1 && limit <= LIST_LIMIT_MAX ? limit : 1;
+  } catch {
+    return 1;
+  }
 }
 
 /** @throws Refusal */
 export async function listPage(
   parts: ServiceParts,
-  { operation }: Running<ListOperation>,
+  running: Running<ListOperation>,
   input: ListInput,
 ): Promise<Page> {
-  const { permit, namespace, start, end } = operation;
+  const { permit, namespace, start, end } = running.operation;
   const session = sessionOf(parts, input);
   const { entry, settings } = await findNamespace(parts, namespace);
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
@@ -60,11 +72,12 @@ export async function listPage(
       limit: limit - keys.length,
       level,
       conflict,
-      timeoutMs: parts.requestTimeoutMs,
+      timeoutMs: parts.requestTimeoutMs - running.waitedMs,
       session,
     });
     if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);
     for (const key of outcome.keys) keys.push(visibleKey(permit, entry, key));
+    running.noteFill(outcome.complete ? keys.length / limit : 1);
     if (outcome.complete) break;
     lastKey = outcome.lastKey ?? lastKey;
     const next = parts.sealer.ofCursor(range, lastKey);

@@ -1,5 +1,13 @@
 /** What the service's entry knows of an operation before it runs. */
 import type { KeyRight, Permit } from "../core/access/permit.ts";
+import type { Patience } from "./admission/admission.ts";
+import type { Client } from "./admission/tenant.ts";
+
+/** A client that sends a body. */
+export interface Sender extends Client {
+  /** The length of the value or the batch, if it is known in advance. Must not throw. */
+  readonly announcedBytes?: number | undefined;
+}
 
 interface Described<Kind, Key> {
   readonly kind: Kind;
@@ -8,18 +16,26 @@ interface Described<Kind, Key> {
   /** As the caller named it: it may be malformed, or not exist. */
   readonly namespace: string;
   readonly key: Key;
+  /** Asked only if the operation has to wait. */
+  readonly client: Patience;
 }
 
 /** `change` is a request that does not say whether it is an add, a touch or a take. It ends in a refusal. */
-export type KeyOperation = Described<
-  "get" | "put" | "delete" | "add" | "touch" | "take" | "change" | "explain",
-  string
->;
+export interface KeyOperation
+  extends Described<
+    "get" | "put" | "delete" | "add" | "touch" | "take" | "change" | "explain",
+    string
+  > {
+  /** Of a put, as far as it is known in advance; otherwise 0. */
+  readonly valueBytes: number;
+}
 
 export interface ListOperation extends Described<"list", null> {
   /** `start` is inclusive and `end` exclusive. A null `end` is unbounded. */
   readonly start: Uint8Array;
   readonly end: Uint8Array | null;
+  /** The most keys that it may return. */
+  readonly limit: number;
 }
 
 /** The start of a watch, of `key` or else of `prefix`. The stream that follows is not part of the operation. */
@@ -32,10 +48,12 @@ export interface WatchOperation extends Described<"watch", string | null> {
 export interface BatchOperation extends Described<"batch", null> {
   /** The caller needs one of them for some key of the namespace. */
   readonly rights: readonly KeyRight[];
+  /** Infinite if it is not known in advance. */
+  readonly bodyBytes: number;
 }
 
 /** Reads or changes the state of the cluster, its namespaces or its tokens, or backs up or restores its data. */
-export interface AdminOperation extends Omit<Described<"admin", null>, "namespace"> {
+export interface AdminOperation extends Omit<Described<"admin", null>, "namespace" | "client"> {
   /** The method and the path of the route, such as `DELETE /v1/namespaces/{ns}`. */
   readonly action: string;
   /** Null unless the path names one. */
@@ -53,8 +71,10 @@ export function batchOperation(
   permit: Permit,
   namespace: string,
   rights: readonly KeyRight[],
+  sender: Sender,
 ): BatchOperation {
-  return { kind: "batch", permit, namespace, key: null, rights };
+  const bodyBytes = sender.announcedBytes ?? Number.POSITIVE_INFINITY;
+  return { kind: "batch", permit, namespace, key: null, rights, bodyBytes, client: sender };
 }
 
 export function adminOperation(

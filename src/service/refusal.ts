@@ -85,6 +85,11 @@ export function overloaded(message: string): Refusal {
   return new Refusal("overloaded", message, { indeterminate: false });
 }
 
+/** The refusal of admission control. It is shared, because making an error costs more than serving a get. */
+export const NOT_ADMITTED = overloaded(
+  "The node is too busy to finish this request in time. Nothing was done; retry after the time in Retry-After",
+);
+
 /** REQUIRES: it is certain that nothing was done. */
 export function notReady(message: string): Refusal {
   return new Refusal("not_ready", message, { indeterminate: false });

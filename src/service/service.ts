@@ -7,12 +7,14 @@ import type { Permit } from "../core/access/permit.ts";
 import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import { bytesOfValue, largeValueOf } from "../core/records/large-value.ts";
 import type { Sibling } from "../core/records/version.ts";
+import { WakefulClock } from "../env/wakeful-clock.ts";
 import type {
   Explanation,
   GetRequest,
   PutContent,
   ValueReader,
 } from "../replication/replica/requests.ts";
+import { Admission } from "./admission/admission.ts";
 import { type BatchDone, type BatchInput, runBatch } from "./batch.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
 import type { ServiceDeps, ServiceParts } from "./deps.ts";
@@ -46,6 +48,7 @@ import {
   type Written,
   writeOutcome,
 } from "./outcomes.ts";
+import { pacedReader } from "./paced-reader.ts";
 import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
@@ -82,12 +85,22 @@ export class Service {
   readonly metrics: OperationMetrics;
   /** An interface that writes keys without the service, as a restore does, must clear it. */
   readonly staleCache: Pick<StaleCache, "clear" | "collect">;
+  /** The node must clear it before it stops. */
+  readonly admission: Pick<Admission, "clear" | "collect">;
 
   constructor(deps: ServiceDeps) {
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
     const staleCache = new StaleCache(deps);
     const resentAdds = new ResentAdds(deps.store);
-    this.#parts = { ...deps, entry: new Entry(), sealer, staleCache, resentAdds };
+    const admission = new Admission({
+      ...deps.signals,
+      clock: new WakefulClock(deps.env.clock),
+      requestTimeoutMs: deps.requestTimeoutMs,
+      hasNamespace: (name) => deps.membership.layout()?.namespaceByName(name) !== undefined,
+      windowUnits: deps.windowUnits,
+    });
+    this.admission = admission;
+    this.#parts = { ...deps, entry: new Entry(admission), sealer, staleCache, resentAdds };
     this.sealer = sealer;
     this.staleCache = staleCache;
     this.metrics = new OperationMetrics(deps.env.clock);
@@ -107,16 +120,17 @@ export class Service {
     return parts.entry.run(keyOperation("get", permit, input), parent, (running) => {
       const located = locateKey(parts, running, input);
       parts.store.noteSingleRequest();
-      if (!(located instanceof Promise)) return this.#read(located, input);
-      return located.then((target) => this.#read(target, input)).catch(refused);
+      const timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+      if (!(located instanceof Promise)) return this.#read(located, input, timeoutMs);
+      return located.then((target) => this.#read(target, input, timeoutMs)).catch(refused);
     });
   }
 
-  #read(target: KeyTarget, input: KeyInput): ReadOutcome | Promise<ReadOutcome> {
+  #read(target: KeyTarget, input: KeyInput, timeoutMs: number): ReadOutcome | Promise<ReadOutcome> {
     const parts = this.#parts;
     const { options } = input;
     const terms = termsOf(options, target, "r");
-    const request = keyRequest(target, terms, parts.requestTimeoutMs);
+    const request = keyRequest(target, terms, timeoutMs);
     const staleSeconds = staleSecondsOf(options);
     // A session may have seen more than the cache, through another node.
     if (staleSeconds !== null && target.session === null) {
@@ -146,7 +160,9 @@ export class Service {
   }
 
   #put(permit: Permit, input: PutInput, parent: Running | null): Promise<WriteOutcome> {
-    const outcome = this.#parts.entry.run(keyOperation("put", permit, input), parent, (running) =>
+    const valueBytes = input.buffer === undefined ? (input.announcedBytes ?? 0) : LARGE_VALUE_BYTES;
+    const operation = keyOperation("put", permit, input, valueBytes);
+    const outcome = this.#parts.entry.run(operation, parent, (running) =>
       input.buffer === undefined
         ? this.#write(running, input, input)
         : this.#putBuffered(running, input),
@@ -156,6 +172,7 @@ export class Service {
 
   async #putBuffered(running: Running<KeyOperation>, input: PutInput): Promise<WriteOutcome> {
     try {
+      running.receiving();
       await input.buffer?.(valueBytesMaxOf(await findNamespace(this.#parts, input.namespace)));
     } catch (error) {
       return refused(error);
@@ -189,7 +206,7 @@ export class Service {
       checkWrite(target, put === null ? "delete" : "put", input);
       const context = contextOf(parts, target, input);
       const { ifMatch = null, ifNoneMatch = null } = input;
-      let timeoutMs = parts.requestTimeoutMs;
+      let timeoutMs = parts.requestTimeoutMs - running.waitedMs;
       let content: PutContent;
       if (put === null) content = tombstone(parts.env, input);
       else {
@@ -200,7 +217,9 @@ export class Service {
         if (isLarge && parts.membership.refusesWrites()) throw notFormed();
         const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
         const intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
+        running.receiving();
         content = draft.complete(await put.receive(running.hold(intake)));
+        running.received();
         const { value } = content;
         if (!(value instanceof Uint8Array))
           timeoutMs = timeoutForBytesMs(timeoutMs, value.valueBytes);
@@ -233,7 +252,8 @@ export class Service {
       parts.store.noteSingleRequest();
       const target = located instanceof Promise ? await located : located;
       demandChanges(target);
-      const head = keyRequest(target, termsOf(input.options, target, "w"), parts.requestTimeoutMs);
+      const timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+      const head = keyRequest(target, termsOf(input.options, target, "w"), timeoutMs);
       const request = changeRequest(parts, permit, target, head, input);
       const finished = input.finish?.();
       if (finished !== undefined) await finished;
@@ -277,10 +297,10 @@ export class Service {
     input: BatchInput<Result>,
   ): Promise<BatchDone<Result> | Refusal> {
     const parts = this.#parts;
-    const operation = batchOperation(permit, input.namespace, ["read", "write"]);
+    const operation = batchOperation(permit, input.namespace, ["read", "write"], input);
     try {
       return await parts.entry.run(operation, null, (running) =>
-        runBatch(parts, running, permit, input),
+        runBatch(parts, running, permit, input, running.waitedMs),
       );
     } catch (error) {
       return refusedBatch(error);
@@ -291,11 +311,11 @@ export class Service {
    * Runs an operation whose steps an interface chooses: administration, or the batch of another protocol. It ends with
    * `work`. @throws Refusal, and whatever `work` throws.
    */
-  compound<Result>(
+  async compound<Result>(
     operation: AdminOperation | BatchOperation,
-    work: (steps: Steps) => Result,
-  ): Result {
-    const result = this.#parts.entry.run(operation, null, (running) =>
+    work: (steps: Steps) => Result | Promise<Result>,
+  ): Promise<Result> {
+    const result = await this.#parts.entry.run(operation, null, (running) =>
       work(this.#stepsOf(running)),
     );
     if (result instanceof Refusal) throw result;
@@ -315,8 +335,9 @@ export class Service {
   /** REQUIRES: the read returned the sibling in this turn of the event loop. The caller must close a reader. */
   openValue({ target }: Read, sibling: Sibling): ValueSource {
     if (largeValueOf(sibling) === null) return bytesOfValue(sibling);
-    const { store, requestTimeoutMs } = this.#parts;
-    return store.openValue(target.key, target.entry, sibling, requestTimeoutMs);
+    const { store, entry, requestTimeoutMs } = this.#parts;
+    const reader = store.openValue(target.key, target.entry, sibling, requestTimeoutMs);
+    return pacedReader(entry, target.operation, reader);
   }
 
   /** What each owner holds of a key, for operators. @throws Refusal */
@@ -324,20 +345,21 @@ export class Service {
     const parts = this.#parts;
     const explain = async (running: Running<KeyOperation>): Promise<Explanation> => {
       const target = await locateKey(parts, running, { namespace: input.namespace });
-      return await parts.store.explain(target.key, parts.requestTimeoutMs);
+      return await parts.store.explain(target.key, parts.requestTimeoutMs - running.waitedMs);
     };
-    const explained = parts.entry.run(keyOperation("explain", permit, input), null, explain);
+    const explained = await parts.entry.run(keyOperation("explain", permit, input), null, explain);
     if (explained instanceof Refusal) throw explained;
-    return await explained;
+    return explained;
   }
 }
 
 function keyOperation(
   kind: KeyOperation["kind"],
   permit: Permit,
-  { namespace, key }: KeyInput,
+  input: KeyInput,
+  valueBytes = 0,
 ): KeyOperation {
-  return { kind, permit, namespace, key };
+  return { kind, permit, namespace: input.namespace, key: input.key, client: input, valueBytes };
 }
 
 function refusedBatch(error: unknown): Refusal {

@@ -20,6 +20,7 @@ export interface NamespaceView {
 }
 
 export interface KeyTarget extends NamespaceView {
+  readonly operation: KeyOperation;
   readonly key: Key;
   /** The session as the request brought it. */
   readonly session: Session | null;
@@ -52,7 +53,7 @@ export function keyTarget(
   { operation }: Running<KeyOperation>,
   session: Session | null,
 ): KeyTarget {
-  return { key: makeKey(env.hasher, entry.id, operation.key), entry, settings, session };
+  return { operation, key: makeKey(env.hasher, entry.id, operation.key), entry, settings, session };
 }
 
 /** Asks peers before it refuses an unknown name, which another node may have just created. @throws Refusal */

@@ -2,12 +2,14 @@
 import type { Permit } from "../core/access/permit.ts";
 import { isKeyTooLong } from "../core/base/key-rules.ts";
 import {
+  CHANGES_PAGE_ROWS_MAX,
   KEY_BYTES_MAX,
   WATCH_BEAT_SECONDS_DEFAULT,
   WATCH_BEAT_SECONDS_MAX,
 } from "../core/base/limits.ts";
 import type { WatchEnd, WatchHandle, WatchRequest } from "../replication/watch/events.ts";
 import { decodeId, type WatchId } from "../replication/watch/position.ts";
+import { scanCost } from "./admission/lanes.ts";
 import type { ServiceParts } from "./deps.ts";
 import type { Running } from "./entry.ts";
 import { visibleEvent } from "./hidden-totals.ts";
@@ -36,7 +38,7 @@ export function watchOperation(permit: Permit, input: WatchInput): WatchOperatio
     throw invalid(`Cannot take prefix=: it is longer than a key, ${KEY_BYTES_MAX} bytes`);
   }
   const withValues = input.values ?? false;
-  return { kind: "watch", permit, namespace, key, prefix: prefix ?? "", withValues };
+  return { kind: "watch", permit, namespace, key, prefix: prefix ?? "", withValues, client: input };
 }
 
 /** @throws Refusal */
@@ -58,7 +60,8 @@ export async function prepareWatch(
   const { entry } = await findNamespace(parts, namespace);
   if (parts.membership.layout()?.document.formed !== true) throw notFormed();
   const beatMs = beatSeconds * 1000;
-  const request = { namespace: entry, subject, withValues, beatMs, startedMs, ...options };
+  const pace = pacerOf(parts, operation);
+  const request = { namespace: entry, subject, withValues, beatMs, startedMs, pace, ...options };
   let allowed = permit;
   return {
     kind: "watch",
@@ -76,6 +79,19 @@ export async function prepareWatch(
       };
     },
   };
+}
+
+function pacerOf(
+  { entry }: ServiceParts,
+  { namespace, permit, key }: WatchOperation,
+): NonNullable<WatchRequest["pace"]> {
+  const rows = key === null ? CHANGES_PAGE_ROWS_MAX : 1;
+  const demand = { lane: "scan", cost: scanCost(rows), namespace, tokenId: permit.id } as const;
+  return (isVoid, page) =>
+    entry.pace(demand, isVoid, async (ticket) => {
+      const keys = await page();
+      if (key === null) ticket?.tenant.noteFill(keys / rows);
+    });
 }
 
 function open(

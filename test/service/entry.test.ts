@@ -4,9 +4,22 @@ import { AssertionError } from "../../src/core/base/assert.ts";
 import { Entry, type Running } from "../../src/service/entry.ts";
 import { adminOperation, type KeyOperation } from "../../src/service/operation.ts";
 import { invalid } from "../../src/service/refusal.ts";
+import { createAdmission } from "../support/admission.ts";
 import { createHttpWorld } from "../support/http-world.ts";
+import { VirtualClock } from "../support/virtual-clock.ts";
 
-const PUT: KeyOperation = { kind: "put", permit: EVERYTHING, namespace: "default", key: "k" };
+const PUT: KeyOperation = {
+  kind: "put",
+  permit: EVERYTHING,
+  namespace: "default",
+  key: "k",
+  client: {},
+  valueBytes: 0,
+};
+
+function createEntry(): Entry {
+  return new Entry(createAdmission(new VirtualClock()));
+}
 
 /** Work that holds a resource, and then does `rest`. */
 function holding<T>(rest: () => T) {
@@ -15,13 +28,13 @@ function holding<T>(rest: () => T) {
     running.hold(resource);
     return rest();
   };
-  return { resource, run: () => new Entry().run(PUT, null, work) };
+  return { resource, run: () => createEntry().run(PUT, null, work) };
 }
 
 describe("an operation", () => {
   test("without the right is refused before its work begins", () => {
     const operation = { ...PUT, permit: permitOf("id", []) };
-    const outcome = new Entry().run(operation, null, () => "worked");
+    const outcome = createEntry().run(operation, null, () => "worked");
     expect(outcome).toMatchObject({ code: "forbidden" });
   });
 
@@ -59,7 +72,10 @@ describe("an operation", () => {
 
   test("cannot take steps after its end", async () => {
     const { service, store } = await createHttpWorld();
-    const steps = service.compound(adminOperation(EVERYTHING, "GET /", null), (given) => given);
+    const steps = await service.compound(
+      adminOperation(EVERYTHING, "GET /", null),
+      (given) => given,
+    );
     expect(() => steps.get(EVERYTHING, PUT)).toThrow(AssertionError);
     expect(store.gets).toEqual([]);
   });

@@ -35,6 +35,7 @@ import { createApp, type HttpApp } from "../../src/http/app.ts";
 import type { RequestInfo } from "../../src/http/message/http-request.ts";
 import type { QuarantinedRow } from "../../src/replication/reaping/quarantine.ts";
 import { Service } from "../../src/service/service.ts";
+import { NO_WAITS } from "./admission.ts";
 import { FakeAccess } from "./fake-access.ts";
 import { FakeReplicatedStore } from "./fake-replicated-store.ts";
 import { FakeRing } from "./fake-ring.ts";
@@ -107,6 +108,7 @@ export interface WorldOptions {
   readonly url?: string;
   readonly corsOrigins?: readonly string[];
   readonly staleCacheBytes?: number;
+  readonly windowUnits?: number;
   readonly durability?: "power" | "process";
   readonly backup?: () => Promise<{ readonly path: string; readonly manifest: object }>;
 }
@@ -197,7 +199,17 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
   const limits = { requestTimeoutMs: 5000, staleCacheBytes: options.staleCacheBytes ?? 2 ** 24 };
   const ignore = (): void => undefined;
   const watches = { open: () => ({ whenReady: ignore, take: () => [], close: ignore }) };
-  const service = new Service({ ...shared, store, watches, ...limits, ...clocks });
+  // This clock stands still and has no turns, so by default nothing queues.
+  const { windowUnits = 2 ** 40 } = options;
+  const service = new Service({
+    ...shared,
+    store,
+    watches,
+    ...limits,
+    ...clocks,
+    signals: NO_WAITS,
+    windowUnits,
+  });
   const app = createApp({
     ...shared,
     service,

@@ -91,6 +91,8 @@ export class PlainConnection {
     this.#socket.destroy();
   };
 
+  readonly #isGone = (): boolean => !this.#socket.writable;
+
   #read(received: Buffer): void {
     const request = readPlainRequest(received);
     const missing = request === null ? 0 : request.headBytes + request.bodyBytes - received.length;
@@ -125,6 +127,7 @@ export class PlainConnection {
         respond: this.#respond,
         respondLive: this.#respondLive,
         breakOff: this.#breakOff,
+        isGone: this.#isGone,
       });
     } catch {
       response = problemResponse(FAILED);

@@ -17,6 +17,12 @@ export const CATCH_UP_MAX_MS = 1_500;
 const LONG_PAUSE_MS = 1_000;
 
 /**
+ * Requests show that the process runs although its timers are late. That counts for this long after the last timer: a
+ * process that never yields does not hear its peers either.
+ */
+const BUSY_MAX_MS = 5_000;
+
+/**
  * Detects that this process or its machine was paused, and fetches the missed decisions before the next request is
  * served. A namespace may have been deleted and recreated, and writes under its old id would be lost. The time before
  * startup counts as a pause.
@@ -26,6 +32,7 @@ export class PauseDetector implements Worker {
   readonly #clock: Clock;
   readonly #refresh: (all: boolean) => Promise<void>;
   #dueMs = Number.NEGATIVE_INFINITY;
+  #steppedMs = Number.NEGATIVE_INFINITY;
   #catchingUp: Promise<void> | null = null;
   #refreshes = 0;
 
@@ -40,7 +47,8 @@ export class PauseDetector implements Worker {
 
   step(): Promise<number> {
     void this.catchingUp();
-    this.#dueMs = this.#clock.monotonicMs() + SUSPICION_TICK_MS;
+    this.#steppedMs = this.#clock.monotonicMs();
+    this.#dueMs = this.#steppedMs + SUSPICION_TICK_MS;
     return Promise.resolve(SUSPICION_TICK_MS);
   }
 
@@ -61,9 +69,12 @@ export class PauseDetector implements Worker {
   catchingUp(): Promise<void> | null {
     const nowMs = this.#clock.monotonicMs();
     const lateMs = stallMs(this.#dueMs, nowMs);
-    if (lateMs > 0) {
-      this.#dueMs = nowMs + SUSPICION_TICK_MS;
-      const isLong = lateMs > LONG_PAUSE_MS;
+    const isDeaf = nowMs - this.#steppedMs > BUSY_MAX_MS;
+    // A busy process is not a paused one: a pause is a gap between two signs of life.
+    this.#dueMs = nowMs + SUSPICION_TICK_MS;
+    if (lateMs > 0 || isDeaf) {
+      this.#steppedMs = nowMs;
+      const isLong = lateMs > LONG_PAUSE_MS || isDeaf;
       if (isLong) this.#refreshes++;
       const refreshing = this.#refresh(lateMs === Number.POSITIVE_INFINITY).then(() => {
         if (isLong) this.#refreshes--;

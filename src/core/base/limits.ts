@@ -379,6 +379,21 @@ export const SCRUB_ROWS_PER_SECOND = 2000;
 /** Fallbacks that one read asks. The ring may have hundreds, but a hint is nearly always on the first. */
 export const FALLBACK_READS_MAX = 8;
 
+// ---- admission control -------------------------------------------------------------------------------------------
+
+/** Work of one kind that is in flight between nearby nodes, or starts in one turn, in small puts. More: it queues. */
+export const ADMISSION_WINDOW_UNITS = 128;
+/** A queue whose oldest request has waited longer is served newest first. */
+export const ADMISSION_FIFO_MS = 100;
+/** The share of its timeout that a request keeps for its work, besides three round trips. Then: 503 overloaded. */
+export const ADMISSION_FINISH_PERCENT = 30;
+/** The share that it may spend in the queue, however far the peers are. */
+export const ADMISSION_WAIT_MIN_PERCENT = 20;
+/** Requests of one kind that wait, divided among their tenants. More: a tenant's oldest get 503 overloaded. */
+export const ADMISSION_WAITING_MAX = 65_536;
+/** Namespaces that have their own label in the metrics of admission. Further ones share a label. */
+export const ADMISSION_LABELS_MAX = 100;
+
 // ---- slices of batches -------------------------------------------------------------------------------------------
 
 /** A batch of at most this many operations starts at once, like single requests. A larger one runs in slices. */

@@ -10,7 +10,7 @@ import { batchOperation } from "../../service/operation.ts";
 import type { Steps } from "../../service/service.ts";
 import { TimeSlice } from "../../service/time-slice.ts";
 import { readBody } from "../body/body.ts";
-import { plainHeaders, segmentsResponse } from "../message/http-request.ts";
+import { plainHeaders, segmentsResponse, senderOf } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
 import { closeSegments, type Segment, totalBytes, type ValueSegment } from "../message/segments.ts";
 import { type BulkGet, parseBulkGet } from "./bulk-bodies.ts";
@@ -31,7 +31,7 @@ type Found = Map<string, ValueSegment & { readonly sibling: Sibling }>;
 
 /** Fails as a whole if one key cannot be read: null would claim that it has no value. @throws HttpProblem, Refusal */
 export function bulkGetResponse(call: Call, frame: Frame): Promise<Response> {
-  const operation = batchOperation(call.permit, call.namespace, ["read"]);
+  const operation = batchOperation(call.permit, call.namespace, ["read"], senderOf(call.req));
   return call.deps.service.compound(operation, (steps) => readAll(call, steps, frame));
 }
 

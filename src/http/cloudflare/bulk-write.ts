@@ -14,7 +14,7 @@ import type { Steps } from "../../service/service.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import { TimeSlice } from "../../service/time-slice.ts";
 import { feedBody } from "../body/feed-body.ts";
-import { mayPredatePause } from "../message/http-request.ts";
+import { isGone, mayPredatePause, senderOf } from "../message/http-request.ts";
 import { inItem, KeysParser, PairsParser } from "./bulk-bodies.ts";
 import type { Call } from "./call.ts";
 import { CallOptions } from "./keys.ts";
@@ -33,7 +33,7 @@ export interface BulkOutcome {
 
 /** @throws HttpProblem or Refusal, and then nothing was written. */
 export function bulkWrite(call: Call, kind: "put" | "delete"): Promise<BulkOutcome> {
-  const operation = batchOperation(call.permit, call.namespace, ["write"]);
+  const operation = batchOperation(call.permit, call.namespace, ["write"], senderOf(call.req));
   return call.deps.service.compound(operation, (steps) => receiveAndWrite(call, steps, kind));
 }
 
@@ -84,11 +84,10 @@ async function checkedWrites(
 
 /** A busy node completes only part of a batch. The rest is sent again for as long as each batch makes progress. */
 async function writeAll(call: Call, steps: Steps, writes: readonly Write[]) {
-  const { signal } = call.req.raw;
   let left = writes;
   while (left.length > 0) {
     // A client that gave up may have written newer values since.
-    if (signal.aborted) return { left, cause: invalid("The client has disconnected") };
+    if (isGone(call.req)) return { left, cause: invalid("The client has disconnected") };
     const results = await writeSome(call, steps, left);
     left = left.filter((_, index) => results[index] !== null);
     const refusals = results.filter((result) => result !== null);
@@ -114,6 +113,7 @@ async function writeSome(
   }
   const done = await steps.batch(call.permit, {
     namespace: call.namespace,
+    isGone: () => isGone(call.req),
     open: () => ({
       writes: new CallOptions(call),
       mayEndLate: true,

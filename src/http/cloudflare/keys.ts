@@ -18,6 +18,7 @@ import { feedBody } from "../body/feed-body.ts";
 import { readValue } from "../body/value-body.ts";
 import {
   type HeaderRecord,
+  isGone,
   mayPredatePause,
   plainHeaders,
   segmentsResponse,
@@ -55,7 +56,13 @@ export class CallOptions implements Options {
 export function keyInput(call: Call, staleSeconds: number | null = null): KeyInput {
   const { namespace, key, req } = call;
   const options = new CallOptions(call, staleSeconds);
-  return { namespace, key, options, mayPredatePause: () => mayPredatePause(req) };
+  return {
+    namespace,
+    key,
+    options,
+    isGone: () => isGone(req),
+    mayPredatePause: () => mayPredatePause(req),
+  };
 }
 
 export async function readKey(call: Call, staleSeconds: number | null): Promise<Read> {
@@ -146,13 +153,14 @@ export async function listKeys(call: Call, limit: number): Promise<Page> {
     prefix,
     cursor: query.get("cursor") ?? null,
     limit,
+    isGone: () => isGone(req),
     get conflict() {
       return conflictOf(call);
     },
     wantsMore: (keys, cursor) => {
       const spentMs = deps.env.clock.monotonicMs() - req.startedMs;
       if (spentMs >= CLOUDFLARE_LIST_FILL_MS && keys > 0) return false;
-      if (spentMs < CLOUDFLARE_LIST_SEARCH_MS && !req.raw.signal.aborted) return true;
+      if (spentMs < CLOUDFLARE_LIST_SEARCH_MS && !isGone(req)) return true;
       throw unavailable(
         `The listing found only deleted keys in ${CLOUDFLARE_LIST_SEARCH_MS / 1000} s: use a longer prefix, or continue with cursor=${cursor}`,
       );

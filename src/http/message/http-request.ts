@@ -4,6 +4,7 @@ import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import type { Env } from "../../env/env.ts";
 import type { LiveBody } from "../../env/live-body.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
+import type { Sender } from "../../service/operation.ts";
 import { type Refusal, refusalOf } from "../../service/refusal.ts";
 import type { HeaderReader, WireHeaders } from "./header-reader.ts";
 import type { PauseBacklog } from "./pause-backlog.ts";
@@ -35,6 +36,8 @@ export interface RequestInfo {
   readonly respondLive?: ((headers: HeaderRecord, body: LiveBody) => Response) | undefined;
   /** Closes the connection in mid-response, where failing the stream would have side effects (Node, Deno). */
   readonly breakOff?: () => void;
+  /** Whether the client has closed its connection, where that is cheaper to ask than the request's signal (Node, Deno). */
+  readonly isGone?: () => boolean;
   /** Takes the reason phrase, which no runtime copies from a Response (Node, Deno). */
   readonly statusLine?: { statusMessage: string } | undefined;
   /** Each chunk of a streamed body has its own unshared buffer, which may be freed after reading. */
@@ -82,10 +85,11 @@ export interface HttpRequest {
   /** Null for a direct call. */
   readonly backlog: PauseBacklog | null;
   readonly respond: Respond;
-  /** These five are described in RequestInfo. */
+  /** These six are described in RequestInfo. */
   readonly respondLive?: RequestInfo["respondLive"];
   readonly statusLine?: RequestInfo["statusLine"];
   readonly breakOff: (() => void) | null;
+  readonly isGone?: RequestInfo["isGone"];
   readonly isBodyOurs: boolean;
   readonly wireBody: Uint8Array | null;
   /** A body that is refused halfway stays open for `drainBody`. */
@@ -102,6 +106,21 @@ export interface HttpRequest {
 /** See Arrival in src/service/inputs.ts. */
 export function mayPredatePause({ backlog, startedMs }: HttpRequest): boolean {
   return backlog?.includes(startedMs) === true;
+}
+
+/** Whether nobody waits for the response any more. */
+export function isGone(req: HttpRequest): boolean {
+  return req.isGone?.() ?? req.raw.signal.aborted;
+}
+
+/** The request as admission control sees it. A malformed length is refused when the body is read. */
+export function senderOf(req: HttpRequest): Required<Sender> {
+  return { isGone: () => isGone(req), announcedBytes: lengthOf(req) };
+}
+
+export function lengthOf({ headers }: HttpRequest): number | undefined {
+  const bytes = Number(headers.get("content-length") ?? Number.NaN);
+  return bytes >= 0 ? bytes : undefined;
 }
 
 export type HeaderRecord = Record<string, string>;

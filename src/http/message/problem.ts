@@ -2,7 +2,7 @@
  * Errors of the client API as RFC 9457 problem details. Clients branch on the codes, so a code may be added but never
  * renamed (api.md, "Errors").
  */
-import type { Refusal } from "../../service/refusal.ts";
+import { NOT_ADMITTED, type Refusal } from "../../service/refusal.ts";
 
 /** The source of status and title for responses, /docs and /openapi.json. */
 export const PROBLEM_CODES = {
@@ -112,9 +112,15 @@ function creationAdvice(namespace: string, neededFor: Refusal["neededFor"]): str
   return `: create it with \`${command} --kind atomic\` or ${request} {"kind":"atomic"}${note}`;
 }
 
+const NOT_ADMITTED_PROBLEM = translate(NOT_ADMITTED);
+
 /** Translates a refusal of the service. */
 export function problemOf(cause: HttpProblem | Refusal): HttpProblem {
   if (cause instanceof HttpProblem) return cause;
+  return cause === NOT_ADMITTED ? NOT_ADMITTED_PROBLEM : translate(cause);
+}
+
+function translate(cause: Refusal): HttpProblem {
   const { code, message, extra, isTransient, namespace } = cause;
   // The service forbids only what a token does not allow.
   if (code === "forbidden")

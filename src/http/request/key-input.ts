@@ -10,7 +10,7 @@ import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import { metadataTooLong } from "../../service/writes.ts";
 import { announcedBytes, BodyStream } from "../body/body-stream.ts";
 import { readValue } from "../body/value-body.ts";
-import { type HttpRequest, mayPredatePause } from "../message/http-request.ts";
+import { type HttpRequest, isGone, lengthOf, mayPredatePause } from "../message/http-request.ts";
 import { parseIfMatch, parseIfNoneMatch } from "./entity-tags.ts";
 import { isEncodedLonger, type KeyPath } from "./key-path.ts";
 import { parseExpiry, parseInteger, QueryOptions } from "./options.ts";
@@ -35,6 +35,10 @@ export class HttpKeyInput implements KeyInput {
 
   get options(): Options | null {
     return this.query.size === 0 ? null : new QueryOptions(this.query, "r");
+  }
+
+  isGone(): boolean {
+    return isGone(this.req);
   }
 }
 
@@ -98,8 +102,8 @@ export class HttpWriteInput extends HttpKeyInput implements PutInput {
     return parseExpiry(this.query.get("ttl"), this.query.get("expires"));
   }
 
-  get announcedBytes(): number {
-    return Number(this.req.headers.get("content-length"));
+  get announcedBytes(): number | undefined {
+    return lengthOf(this.req);
   }
 
   mayPredatePause(): boolean {

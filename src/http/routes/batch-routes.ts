@@ -14,6 +14,7 @@ import {
   plainHeaders,
   problemResponse,
   segmentsResponse,
+  senderOf,
 } from "../message/http-request.ts";
 import { BATCH_PREFIX } from "../message/paths.ts";
 import { HttpProblem, problemOf } from "../message/problem.ts";
@@ -39,6 +40,7 @@ async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise
   const { service } = parts.deps;
   const formOf = () => batchFormOf(req.headers.get("content-type"));
   const done = await service.batch(permit, {
+    ...senderOf(req),
     namespace: pathTail(req, BATCH_PREFIX),
     session: req.headers.get(SESSION_HEADER),
     open: () => {

@@ -3,7 +3,12 @@ import { LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import type { ListedKey } from "../../replication/replica/requests.ts";
 import type { ListInput } from "../../service/inputs.ts";
 import { invalid } from "../../service/refusal.ts";
-import { type HttpRequest, jsonResponse, problemResponse } from "../message/http-request.ts";
+import {
+  type HttpRequest,
+  isGone,
+  jsonResponse,
+  problemResponse,
+} from "../message/http-request.ts";
 import { KEYS_PREFIX } from "../message/paths.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseBoolean, parseConflict, parseLevel } from "../request/options.ts";
@@ -40,6 +45,7 @@ function listInput(req: HttpRequest): ListInput {
   return {
     namespace: pathTail(req, KEYS_PREFIX),
     session: req.headers.get(SESSION_HEADER),
+    isGone: () => isGone(req),
     prefix: query.get("prefix") ?? null,
     start: query.get("start") ?? null,
     end: query.get("end") ?? null,

@@ -7,6 +7,7 @@ import type { Watch } from "../../service/watch.ts";
 import type { Auth } from "../auth/auth.ts";
 import {
   type HttpRequest,
+  isGone,
   liveResponse,
   plainHeaders,
   problemDocument,
@@ -50,6 +51,7 @@ function watchInput(req: HttpRequest): WatchInput {
     beatSeconds: parseInteger("beat", query.get("beat")),
     lastEventId: req.headers.get("last-event-id"),
     startedMs: req.startedMs,
+    isGone: () => isGone(req),
   };
 }
 

@@ -1,6 +1,7 @@
 /** One watcher's own pass, at the pace of its reader (rule 11 of docs/internals/watch.md). */
 
 import type { Dispatcher, Listener } from "./dispatcher.ts";
+import type { WatchRequest } from "./events.ts";
 import type { HubParts } from "./hub-parts.ts";
 import type { Outbox } from "./outbox.ts";
 import type { NamedKey, Pass } from "./pass.ts";
@@ -18,26 +19,31 @@ export interface CatchUp {
   readonly pass: Pass;
   /** The watcher was closed or reset. */
   readonly isVoid: () => boolean;
+  readonly pace: WatchRequest["pace"];
 }
 
 /** Resolves with an estimate of how long the sources have worked on its pages. */
 export async function catchUp(run: CatchUp): Promise<number> {
   const { hub, outbox, pass } = run;
   let busyMs = 0;
-  const page = async (): Promise<void> => {
-    if (run.isVoid()) return;
+  const page = async (): Promise<number> => {
+    if (run.isVoid()) return 0;
     const [startMs, scans] = [hub.clock.monotonicMs(), pass.scans.length];
     const keys = await pass.nextPage();
     const tookMs = hub.clock.monotonicMs() - startMs;
     if (pass.scans.length === scans) busyMs += Math.min(tookMs, PAGE_WORK_MAX_MS);
+    const { length } = keys;
     await tellPage(run, keys);
+    return length;
   };
-  while (!pass.isDone && !run.isVoid()) {
-    await outbox.untilSpace();
-    await hub.inTurn(
+  const pageInTurn = (): Promise<number> =>
+    hub.inTurn(
       pass.scans.map(({ source }) => source),
       page,
     );
+  while (!pass.isDone && !run.isVoid()) {
+    await outbox.untilSpace();
+    await (run.pace?.(run.isVoid, pageInTurn) ?? pageInTurn());
   }
   return busyMs;
 }

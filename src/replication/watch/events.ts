@@ -14,6 +14,11 @@ export interface WatchRequest {
   readonly resumeFrom: WatchId | null;
   /** When the request arrived, by the machine's monotonic clock. Marks count from here. */
   readonly startedMs: number;
+  /**
+   * Runs a page of the watcher's first pass, when the node has time for it. `page` resolves with the number of its keys.
+   * Later passes do not wait.
+   */
+  readonly pace?: (isVoid: () => boolean, page: () => Promise<number>) => Promise<void>;
 }
 
 /** A put or a delete. Watchers share the object, so an interface can encode it once. */

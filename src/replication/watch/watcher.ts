@@ -245,7 +245,8 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const progress = this.#progress;
     const isDue = this.#untilExpiryPassMs() <= 0;
     const interval = isDue ? this.#expiries.beginInterval(hub.r.clock.nowForExpiryMs()) : null;
-    const asksAll = isDue || this.#firstPassAtMs !== null;
+    const isFirst = this.#firstPassAtMs !== null;
+    const asksAll = isDue || isFirst;
     this.#firstPassAtMs = null;
     const followers = hub
       .followersOf(this.#coverage)
@@ -265,6 +266,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       outbox: this.#outbox,
       pass,
       isVoid,
+      pace: isFirst ? this.request.pace : undefined,
     });
     if (isVoid()) return;
     if (scans.some(isFromTheFuture)) return this.#reset();

@@ -1,0 +1,166 @@
+/** Admission control: decides when the work of clients starts (docs/decisions/0081-admission-control.md). */
+import {
+  ADMISSION_FINISH_PERCENT,
+  ADMISSION_WAIT_MIN_PERCENT,
+  ADMISSION_WINDOW_UNITS,
+} from "../../core/base/limits.ts";
+import type { Metric } from "../../core/base/metrics.ts";
+import type { DeadlineClock } from "../../env/clock.ts";
+import { AdmissionMetrics, OTHER } from "./admission-metrics.ts";
+import { LANES, type Lane } from "./lanes.ts";
+import { type Client, NamespaceLoad, Tenant } from "./tenant.ts";
+import { type Ticket, Window } from "./window.ts";
+
+/** A shorter wait is the work of the peers or of the disk, which the smallest window covers. */
+const NEAR_MS = 2;
+/** A put with a condition takes up to three round trips: to its coordinator, to read, and to write. */
+const ROUND_TRIPS = 3;
+/** Idle tenants are forgotten whenever this many new ones have been seen. */
+const TENANTS_PER_SWEEP = 4096;
+
+/** What the node knows of the time that operations spend without using the processor. */
+export interface AdmissionSignals {
+  /** The round trip to the farthest peer, without queueing. */
+  readonly distanceMs: () => number;
+  /** How long an fsync takes here. */
+  readonly syncMs: () => number;
+  /** Writes have outrun the disk. */
+  readonly isBacklogged: () => boolean;
+}
+
+export interface AdmissionOptions extends AdmissionSignals {
+  readonly clock: DeadlineClock;
+  readonly requestTimeoutMs: number;
+  readonly hasNamespace: (name: string) => boolean;
+  /** ADMISSION_WINDOW_UNITS unless given. */
+  readonly windowUnits?: number | undefined;
+}
+
+export interface Demand {
+  readonly lane: Lane;
+  readonly cost: number;
+  /** As the caller named it. */
+  readonly namespace: string;
+  /** Null without a token. */
+  readonly tokenId: string | null;
+  /** It continues work that has started. */
+  readonly isPart: boolean;
+  readonly client: Patience;
+}
+
+export interface Patience extends Client {
+  /** How long from now the work may still start. Absent for a request, which has the node's timeout. */
+  waitMaxMs?(): number;
+}
+
+/** All that admission knows of one namespace. */
+type Account = Readonly<Record<Lane, NamespaceLoad<Ticket>>>;
+
+export class Admission {
+  readonly #options: AdmissionOptions;
+  readonly #metrics = new AdmissionMetrics();
+  readonly #windows: Readonly<Record<Lane, Window>>;
+  readonly #accounts = new Map<string, Account>();
+  #newTenants = 0;
+
+  constructor(options: AdmissionOptions) {
+    this.#options = options;
+    this.#windows = byLane((lane) => this.#createWindow(lane));
+  }
+
+  /** A promise only if the work must wait. Null refuses it. The caller must release the ticket. */
+  enter(demand: Demand): Ticket | Promise<Ticket | null> {
+    const { lane, cost, client, isPart } = demand;
+    const window = this.#windows[lane];
+    const tenant = this.#tenantOf(demand);
+    const ticket = window.tryStart(tenant, cost);
+    if (ticket !== null) return ticket;
+    const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(lane);
+    return window.wait(tenant, cost, { client, isPart, waitMaxMs });
+  }
+
+  /** Refuses all that wait, so that none starts on a node that has stopped. */
+  clear(): void {
+    for (const window of Object.values(this.#windows)) window.clear();
+  }
+
+  collect(): readonly Metric[] {
+    const waiting = Object.entries(this.#windows).map(
+      ([lane, { waiters }]): Metric => ({
+        name: "gyre_admission_waiting",
+        help: "Operations that wait to start.",
+        type: "gauge",
+        labels: { lane },
+        value: waiters,
+      }),
+    );
+    return [...waiting, ...this.#metrics.collect()];
+  }
+
+  #createWindow(lane: Lane): Window {
+    const { clock, isBacklogged, windowUnits: units = ADMISSION_WINDOW_UNITS } = this.#options;
+    const { unitsPerMs, unitsMax, stuckMs } = LANES[lane];
+    const scale = units / ADMISSION_WINDOW_UNITS;
+    return new Window({
+      clock,
+      units,
+      measure: () => {
+        const idleMs = this.#idleMs(lane);
+        return {
+          units: Math.min(scale * unitsMax, units + scale * unitsPerMs * idleMs),
+          stuckMs: stuckMs + ROUND_TRIPS * idleMs,
+        };
+      },
+      isHeldBack: lane === "write" ? isBacklogged : () => false,
+      onWaited: (namespace, outcome, ms) => this.#metrics.note(namespace, outcome, ms),
+    });
+  }
+
+  /** How long one round of an operation only waits. A write may have to wait for a running fsync, and then for its own. */
+  #idleMs(lane: Lane): number {
+    const { distanceMs, syncMs } = this.#options;
+    const diskMs = LANES[lane].syncs ? 2 * Math.max(0, syncMs() - NEAR_MS) : 0;
+    return Math.max(0, distanceMs() - NEAR_MS) + diskMs;
+  }
+
+  /** A write that started with less time left would risk an unknown outcome. */
+  #waitMaxMs(lane: Lane): number {
+    const timeoutMs = this.#options.requestTimeoutMs;
+    const finishMs =
+      (timeoutMs * ADMISSION_FINISH_PERCENT) / 100 + ROUND_TRIPS * this.#idleMs(lane);
+    return Math.max(timeoutMs - finishMs, (timeoutMs * ADMISSION_WAIT_MIN_PERCENT) / 100);
+  }
+
+  #tenantOf({ namespace, lane, tokenId }: Demand): Tenant<Ticket> {
+    const known = this.#accounts.get(namespace)?.[lane].tenants.get(tokenId);
+    if (known !== undefined) return known;
+    if (this.#newTenants >= TENANTS_PER_SWEEP) this.#forgetIdle();
+    // Otherwise a client could get any number of shares by making up names.
+    const name = this.#options.hasNamespace(namespace) ? namespace : OTHER;
+    const account = this.#accounts.get(name) ?? byLane(() => new NamespaceLoad<Ticket>(name));
+    this.#accounts.set(name, account);
+    const { tenants } = account[lane];
+    const tenant = tenants.get(tokenId) ?? new Tenant(account[lane]);
+    if (!tenants.has(tokenId)) this.#newTenants++;
+    tenants.set(tokenId, tenant);
+    return tenant;
+  }
+
+  #forgetIdle(): void {
+    this.#newTenants = 0;
+    for (const [name, account] of this.#accounts) {
+      const loads = Object.values(account);
+      for (const { tenants } of loads) {
+        for (const [id, { held, queue }] of tenants) {
+          if (held === 0 && queue.length === 0) tenants.delete(id);
+        }
+      }
+      if (loads.every(({ tenants }) => tenants.size === 0)) this.#accounts.delete(name);
+    }
+  }
+}
+
+function byLane<Value>(make: (lane: Lane) => Value): Record<Lane, Value> {
+  const lanes = Object.keys(LANES) as Lane[];
+  return Object.fromEntries(lanes.map((lane) => [lane, make(lane)])) as Record<Lane, Value>;
+}

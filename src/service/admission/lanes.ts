@@ -1,0 +1,53 @@
+/**
+ * Each kind of work has a window of its own, so that a get waits neither for the disk behind puts, nor behind a listing.
+ * Costs are in units, of which one is about the processor time of a small put.
+ */
+import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
+
+export interface LaneShape {
+  /** The window grows by this for each ms that its operations only wait, up to `unitsMax`. */
+  readonly unitsPerMs: number;
+  readonly unitsMax: number;
+  /** An operation leaves the window after this time, besides three times what it is expected to wait. */
+  readonly stuckMs: number;
+  /** Its operations wait for the disk too. */
+  readonly syncs: boolean;
+}
+
+/** `unitsPerMs` of keys is what a fast node can serve. Their `unitsMax` fits the queue to one peer. */
+export const LANES = {
+  read: { unitsPerMs: 32, unitsMax: 4096, stuckMs: 250, syncs: false },
+  write: { unitsPerMs: 32, unitsMax: 4096, stuckMs: 250, syncs: true },
+  /** Batches as a whole. Their items are reads and writes. */
+  batch: { unitsPerMs: 4, unitsMax: 2048, stuckMs: 1_000, syncs: true },
+  /** Pages of listings, and of the state that a watch starts with. */
+  scan: { unitsPerMs: 4, unitsMax: 1024, stuckMs: 500, syncs: false },
+  /** Pieces of large values on their way to clients. */
+  stream: { unitsPerMs: 4, unitsMax: 1024, stuckMs: 250, syncs: false },
+} as const satisfies Record<string, LaneShape>;
+
+export type Lane = keyof typeof LANES;
+
+const VALUE_BYTES_PER_UNIT = 16 * 1024;
+const BATCH_BYTES_PER_UNIT = 4 * 1024;
+const ROWS_PER_UNIT = 16;
+/** Eight of the largest batches run at once, which keeps the slices full. */
+const BATCH_COST_MAX = 16;
+/** An item of a batch shares its request, its commit and its messages with others. */
+const ITEM_COST = 1 / 4;
+
+export const PIECE_COST = 8;
+
+/** A large value is written piece by piece, so its cost in flight does not grow further. */
+export function keyCost(valueBytes: number, isItem: boolean): number {
+  const counted = Math.min(valueBytes, LARGE_VALUE_BYTES);
+  return (isItem ? ITEM_COST : 1) + Math.floor(counted / VALUE_BYTES_PER_UNIT);
+}
+
+export function batchCost(bodyBytes: number): number {
+  return Math.min(BATCH_COST_MAX, 1 + Math.floor(bodyBytes / BATCH_BYTES_PER_UNIT));
+}
+
+export function scanCost(rows: number): number {
+  return 1 + Math.floor(rows / ROWS_PER_UNIT);
+}

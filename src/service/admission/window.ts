@@ -1,0 +1,304 @@
+/**
+ * Bounds the work of one kind that is in flight, and that starts in one turn of the event loop. The first bound protects
+ * the peers and the disk. The second keeps turns short, which is what lets peers and quiet tenants through.
+ */
+import { ADMISSION_WAITING_MAX } from "../../core/base/limits.ts";
+import type { Clock } from "../../env/clock.ts";
+import { type Linked, LinkedList } from "./linked-list.ts";
+import { type Client, lightest, type NamespaceLoad, type Tenant, type Waiter } from "./tenant.ts";
+
+/** Tenants below their fair share may fill the window, and a turn, this many times over. */
+const LIGHT_FACTOR = 3;
+/** While operations wait: how often to look for expired and stuck ones, if nothing else happens. */
+const POLL_MS = 20;
+/** Each refusal is a response to write, so a mass of them is spread over turns. */
+const REFUSALS_PER_TURN = 256;
+
+export type WaitOutcome = "started" | "expired" | "gone";
+
+export interface WindowTerms {
+  readonly clock: Clock;
+  /** The units that may start in a turn. The window is never smaller. */
+  readonly units: number;
+  /** The present size of the window, and the age at which an operation leaves it. */
+  readonly measure: () => { readonly units: number; readonly stuckMs: number };
+  /** Nothing starts while this is true. */
+  readonly isHeldBack: () => boolean;
+  readonly onWaited: (namespace: string, outcome: WaitOutcome, waitedMs: number) => void;
+}
+
+export interface Wait {
+  readonly client: Client;
+  readonly isPart: boolean;
+  /** Then the operation is refused. */
+  readonly waitMaxMs: number;
+}
+
+/** An operation's place in the window. */
+export class Ticket implements Linked<Ticket> {
+  readonly tenant: Tenant<Ticket>;
+  readonly units: number;
+  /** How long the operation has queued. */
+  readonly waitedMs: number;
+  isReceiving = false;
+  /** Monotonic; null while the ticket is outside the window. */
+  heldSinceMs: number | null = null;
+  older: Ticket | null = null;
+  newer: Ticket | null = null;
+  readonly #window: Window;
+
+  constructor(window: Window, tenant: Tenant<Ticket>, units: number, waitedMs: number) {
+    this.#window = window;
+    this.tenant = tenant;
+    this.units = units;
+    this.waitedMs = waitedMs;
+  }
+
+  /** The operation waits for its client, so it leaves the window at the end of the turn if others need the space. */
+  receiving(): void {
+    this.isReceiving = true;
+    this.#window.wake();
+  }
+
+  /** The request has arrived whole. It counts again, but does not wait again. */
+  received(): void {
+    this.isReceiving = false;
+    if (this.heldSinceMs === null) this.#window.hold(this);
+  }
+
+  /** Idempotent. */
+  release(): void {
+    if (this.heldSinceMs !== null) this.#window.release(this);
+  }
+}
+
+export class Window {
+  readonly #terms: WindowTerms;
+  readonly #tickets = new LinkedList<Ticket>();
+  /** The namespaces that have a queue, least recently served first. */
+  readonly #waiting = new Set<NamespaceLoad<Ticket>>();
+  #size: number;
+  #turn = 0;
+  #startedUnits = 0;
+  #isScheduled = false;
+  #isPolling = false;
+  held = 0;
+  waiters = 0;
+
+  constructor(terms: WindowTerms) {
+    this.#terms = terms;
+    this.#size = terms.units;
+  }
+
+  /** Null if the operation must wait. */
+  tryStart(tenant: Tenant<Ticket>, cost: number): Ticket | null {
+    if (tenant.queue.length > 0 || this.#terms.isHeldBack()) return null;
+    const units = tenant.priceOf(cost);
+    const mayStart = (this.waiters === 0 && this.#hasSpace(1)) || this.#isLight(tenant, units);
+    return mayStart ? this.#start(tenant, units, 0) : null;
+  }
+
+  /** Resolves with null if the time is up or the client has gone. Never rejects. */
+  wait(tenant: Tenant<Ticket>, cost: number, wait: Wait): Promise<Ticket | null> {
+    const { client, isPart, waitMaxMs } = wait;
+    return new Promise((settle) => {
+      // Some runtimes begin to follow a connection only when they are first asked about it.
+      client.isGone?.();
+      const arrivedMs = this.#terms.clock.monotonicMs();
+      const expiresMs = arrivedMs + waitMaxMs;
+      tenant.queue.add({
+        cost,
+        client,
+        isPart,
+        arrivedMs,
+        expiresMs,
+        settle,
+        older: null,
+        newer: null,
+      });
+      tenant.namespace.waiting.add(tenant);
+      this.#waiting.add(tenant.namespace);
+      this.waiters++;
+      this.#schedule();
+    });
+  }
+
+  /** Refuses all that wait. */
+  clear(): void {
+    const nowMs = this.#terms.clock.monotonicMs();
+    for (const tenant of this.#waitingTenants()) {
+      for (let next = tenant.queue.next(nowMs); next !== null; next = tenant.queue.next(nowMs)) {
+        this.#settle(tenant, next, "expired", nowMs);
+      }
+    }
+  }
+
+  /** For Ticket. */
+  hold(ticket: Ticket): void {
+    ticket.heldSinceMs = this.#terms.clock.monotonicMs();
+    this.#tickets.add(ticket);
+    this.#count(ticket.tenant, ticket.units);
+  }
+
+  /** For Ticket. */
+  release(ticket: Ticket): void {
+    this.#drop(ticket);
+    this.wake();
+  }
+
+  /** There may be space for a waiting operation. */
+  wake(): void {
+    if (this.waiters > 0) this.#schedule();
+  }
+
+  #drop(ticket: Ticket): void {
+    ticket.heldSinceMs = null;
+    this.#tickets.remove(ticket);
+    this.#count(ticket.tenant, -ticket.units);
+  }
+
+  #count(tenant: Tenant<Ticket>, units: number): void {
+    this.held += units;
+    tenant.held += units;
+    tenant.namespace.held += units;
+  }
+
+  /** An operation that is larger than the free space still starts, or a large one would wait for ever. */
+  #hasSpace(factor: number): boolean {
+    const { units } = this.#terms;
+    return this.held < this.#size + (factor - 1) * units && this.#startedUnits < factor * units;
+  }
+
+  /** The window is divided among the namespaces that want it, and a namespace's share among its tokens. */
+  #isLight(tenant: Tenant<Ticket>, units: number): boolean {
+    const { namespace } = tenant;
+    const share = this.#terms.units / (this.#waiting.size + (namespace.waiting.size > 0 ? 0 : 1));
+    const tenantShare = share / (namespace.waiting.size + (tenant.queue.length > 0 ? 0 : 1));
+    return (
+      tenant.unitsIn(this.#turn) + units <= tenantShare &&
+      namespace.unitsIn(this.#turn) + units <= LIGHT_FACTOR * share &&
+      this.#hasSpace(LIGHT_FACTOR)
+    );
+  }
+
+  #start(tenant: Tenant<Ticket>, units: number, waitedMs: number): Ticket {
+    const ticket = new Ticket(this, tenant, units, waitedMs);
+    this.hold(ticket);
+    tenant.noteStart(this.#turn, units);
+    tenant.namespace.noteStart(this.#turn, units);
+    this.#startedUnits += units;
+    // A callback at the end of every turn would cost a lone request too much. Until one is due, turns count as one.
+    if (4 * this.#startedUnits >= this.#terms.units) this.#schedule();
+    return ticket;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#terms.clock.endOfTurn(this.#step);
+  }
+
+  readonly #poll = (): void => {
+    this.#isPolling = false;
+    // Not at once: the sockets are read first, and may show that a client has gone.
+    this.wake();
+  };
+
+  /** Operations that start here together also share a commit. */
+  readonly #step = (): void => {
+    const { clock, measure, isHeldBack } = this.#terms;
+    this.#isScheduled = false;
+    this.#turn++;
+    this.#startedUnits = 0;
+    if (this.waiters === 0 && this.#size === this.#terms.units) return;
+    const { units, stuckMs } = measure();
+    this.#size = units;
+    if (this.waiters === 0) return;
+    const nowMs = clock.monotonicMs();
+    this.#dropIdle(nowMs - stuckMs);
+    this.#refuseOldest(nowMs);
+    if (!isHeldBack()) this.#startWaiting(nowMs);
+    if (this.waiters === 0 || this.#isPolling) return;
+    this.#isPolling = true;
+    clock.after(POLL_MS, this.#poll);
+  };
+
+  /** Operations that wait for a silent owner or a slow client use no processor, and must not block the others. */
+  #dropIdle(stuckBeforeMs: number): void {
+    let ticket = this.#tickets.oldest;
+    while (ticket !== null) {
+      const { newer, isReceiving, heldSinceMs } = ticket;
+      if (isReceiving || (heldSinceMs ?? 0) <= stuckBeforeMs) this.#drop(ticket);
+      ticket = newer;
+    }
+  }
+
+  #refuseOldest(nowMs: number): void {
+    let left = REFUSALS_PER_TURN;
+    const tenants = this.#waitingTenants();
+    const lengthMax = ADMISSION_WAITING_MAX / tenants.length;
+    for (const tenant of tenants) {
+      const { queue } = tenant;
+      for (const list of [queue.requests, queue.parts]) {
+        for (let oldest = list.oldest; oldest !== null; oldest = list.oldest) {
+          const isExcess = !oldest.isPart && queue.length > lengthMax;
+          const why = isExcess ? "expired" : left > 0 ? whyUseless(oldest, nowMs) : null;
+          if (why === null) break;
+          this.#settle(tenant, oldest, why, nowMs);
+          left--;
+        }
+      }
+    }
+    if (left <= 0) this.#schedule();
+  }
+
+  #startWaiting(nowMs: number): void {
+    let left = REFUSALS_PER_TURN;
+    for (;;) {
+      const namespace = lightest(this.#waiting, this.#turn);
+      const tenant = namespace === null ? null : lightest(namespace.waiting, this.#turn);
+      const waiter = tenant?.queue.next(nowMs) ?? null;
+      if (tenant === null || waiter === null) return;
+      if (!this.#hasSpace(1) && !this.#isLight(tenant, tenant.priceOf(waiter.cost))) return;
+      const why = whyUseless(waiter, nowMs);
+      this.#settle(tenant, waiter, why ?? "started", nowMs);
+      if (why !== null && --left === 0) break;
+    }
+    this.#schedule();
+  }
+
+  #settle(
+    tenant: Tenant<Ticket>,
+    waiter: Waiter<Ticket>,
+    outcome: WaitOutcome,
+    nowMs: number,
+  ): void {
+    const { queue, namespace } = tenant;
+    if (outcome === "started") queue.started(waiter);
+    else if (outcome === "expired") queue.expired(waiter, nowMs);
+    else queue.remove(waiter);
+    this.waiters--;
+    requeue(namespace.waiting, tenant, queue.length > 0, outcome === "started");
+    requeue(this.#waiting, namespace, namespace.waiting.size > 0, outcome === "started");
+    const waitedMs = nowMs - waiter.arrivedMs;
+    this.#terms.onWaited(namespace.name, outcome, waitedMs);
+    if (outcome !== "started") waiter.settle(null);
+    else waiter.settle(this.#start(tenant, tenant.priceOf(waiter.cost), waitedMs));
+  }
+
+  #waitingTenants(): Tenant<Ticket>[] {
+    return [...this.#waiting].flatMap(({ waiting }) => [...waiting]);
+  }
+}
+
+/** One that was served goes to the end, which breaks ties round robin. */
+function requeue<Item>(items: Set<Item>, item: Item, hasMore: boolean, wasServed: boolean): void {
+  if (hasMore && (!wasServed || items.size === 1)) return;
+  items.delete(item);
+  if (hasMore) items.add(item);
+}
+
+function whyUseless(waiter: Waiter<Ticket>, nowMs: number): "gone" | "expired" | null {
+  if (waiter.client.isGone?.() === true) return "gone";
+  return nowMs >= waiter.expiresMs ? "expired" : null;
+}

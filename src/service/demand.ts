@@ -1,0 +1,42 @@
+/** What each operation asks of admission control. */
+import type { Demand } from "./admission/admission.ts";
+import { batchCost, keyCost, type Lane, scanCost } from "./admission/lanes.ts";
+import type { AdminOperation, Operation } from "./operation.ts";
+
+/** Null for administration and its parts, which never wait: an operator must be able to act on an overloaded node. */
+export function demandOf(operation: Operation, parent: Operation | null): Demand | null {
+  if (operation.kind === "admin" || parent?.kind === "admin") return null;
+  const { namespace, permit, client } = operation;
+  const isPart = parent !== null;
+  const cost = costOf(operation, isPart);
+  return { lane: laneOf(operation), cost, namespace, tokenId: permit.id, isPart, client };
+}
+
+type ClientOperation = Exclude<Operation, AdminOperation>;
+
+function laneOf({ kind }: ClientOperation): Lane {
+  switch (kind) {
+    case "get":
+    case "explain":
+      return "read";
+    case "put":
+    case "delete":
+    case "add":
+    case "touch":
+    case "take":
+    case "change":
+      return "write";
+    case "list":
+    case "watch":
+      return "scan";
+    case "batch":
+      return "batch";
+  }
+}
+
+function costOf(operation: ClientOperation, isPart: boolean): number {
+  if (operation.kind === "list") return scanCost(operation.limit);
+  if (operation.kind === "batch") return batchCost(operation.bodyBytes);
+  // The pages of a watch pay for themselves.
+  return operation.kind === "watch" ? 1 : keyCost(operation.valueBytes, isPart);
+}
