@@ -280,8 +280,12 @@ function createMembership(
   return cluster;
 }
 
-function admissionSignals(coordinator: DataPlane["coordinator"]): AdmissionSignals {
-  return { distanceMs: () => coordinator.farthestMs(), syncMs: () => 0, isBacklogged: () => false };
+function admissionSignals({ fsyncs }: Base, { coordinator }: DataPlane): AdmissionSignals {
+  return {
+    distanceMs: () => coordinator.farthestMs(),
+    syncMs: () => fsyncs.leastMs,
+    isBacklogged: () => false,
+  };
 }
 
 function createHttpApp(
@@ -310,7 +314,7 @@ function createHttpApp(
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
     windowUnits: config.windowUnits,
-    signals: admissionSignals(coordinator),
+    signals: admissionSignals(options, plane),
     confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
     nowForStartMs: (seen) => replication.clock.nowForStartMs(seen),
     isClockUnsure: () => cluster.clocks.isUnsure,

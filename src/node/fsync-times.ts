@@ -17,6 +17,8 @@ const SLOTS_MIN = 5;
 const SLOTS_PER_FSYNC_MAX = 2;
 /** Older slots do not count, so a node that has gone idle keeps no figure. */
 const SLOT_LIFE_MS = 60_000;
+/** `leastMs` looks at this many fsyncs. */
+const LATEST = 8;
 
 interface Slot {
   readonly startMs: number;
@@ -28,6 +30,7 @@ export class FsyncTimes {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #counts = new Array<number>(BOUNDS_SECONDS.length + 1).fill(0);
   #seconds = 0;
+  readonly #latestMs: number[] = [];
   /** Oldest first. */
   #slots: Slot[] = [];
 
@@ -42,6 +45,7 @@ export class FsyncTimes {
     const bucket = within < 0 ? BOUNDS_SECONDS.length : within;
     this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
     this.#seconds += seconds;
+    if (this.#latestMs.push(durationMs) > LATEST) this.#latestMs.shift();
 
     const nowMs = this.#clock.monotonicMs();
     const last = this.#slots.at(-1);
@@ -52,6 +56,11 @@ export class FsyncTimes {
       const spanned = Math.max(1, Math.floor(durationMs / SLOT_MS));
       this.#slots = this.#with(Math.min(spanned, SLOTS_PER_FSYNC_MAX), durationMs, nowMs);
     }
+  }
+
+  /** The shortest of the latest fsyncs, which has waited least for a busy event loop. 0 before the first. */
+  get leastMs(): number {
+    return this.#latestMs.length === 0 ? 0 : Math.min(...this.#latestMs);
   }
 
   /**
