@@ -22,7 +22,7 @@ export interface ServiceDeps {
   readonly requestTimeoutMs: number;
   readonly signals: AdmissionSignals;
   /** Replaces ADMISSION_WINDOW_UNITS. */
-  readonly windowUnits?: number | undefined;
+  readonly windowUnits?: (() => number) | undefined;
   readonly staleCacheBytes: number;
   /** This node's wall clock; null until it is known to be close to the clocks of its peers. */
   readonly confirmedWallMs: () => number | null;

@@ -200,7 +200,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
   const ignore = (): void => undefined;
   const watches = { open: () => ({ whenReady: ignore, take: () => [], close: ignore }) };
   // This clock stands still and has no turns, so by default nothing queues.
-  const { windowUnits = 2 ** 40 } = options;
+  const windowUnits = () => options.windowUnits ?? 2 ** 40;
   const service = new Service({
     ...shared,
     store,

@@ -33,7 +33,7 @@ export interface AdmissionOptions extends AdmissionSignals {
   readonly requestTimeoutMs: number;
   readonly hasNamespace: (name: string) => boolean;
   /** ADMISSION_WINDOW_UNITS unless given. */
-  readonly windowUnits?: number | undefined;
+  readonly windowUnits?: (() => number) | undefined;
 }
 
 export interface Demand {
@@ -98,16 +98,20 @@ export class Admission {
   }
 
   #createWindow(lane: Lane): Window {
-    const { clock, isBacklogged, windowUnits: units = ADMISSION_WINDOW_UNITS } = this.#options;
+    const {
+      clock,
+      isBacklogged,
+      windowUnits: units = () => ADMISSION_WINDOW_UNITS,
+    } = this.#options;
     const { unitsPerMs, unitsMax, stuckMs } = LANES[lane];
-    const scale = units / ADMISSION_WINDOW_UNITS;
     return new Window({
       clock,
       units,
       measure: () => {
         const idleMs = this.#idleMs(lane);
+        const extraUnits = Math.min(unitsMax - ADMISSION_WINDOW_UNITS, unitsPerMs * idleMs);
         return {
-          units: Math.min(scale * unitsMax, units + scale * unitsPerMs * idleMs),
+          extraUnits: (extraUnits * units()) / ADMISSION_WINDOW_UNITS,
           stuckMs: stuckMs + ROUND_TRIPS * idleMs,
         };
       },

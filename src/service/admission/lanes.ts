@@ -30,7 +30,8 @@ export type Lane = keyof typeof LANES;
 
 const VALUE_BYTES_PER_UNIT = 16 * 1024;
 const BATCH_BYTES_PER_UNIT = 4 * 1024;
-const ROWS_PER_UNIT = 16;
+/** A full page fills the window. Two at once would double the turns that others wait for, and gain little. */
+const ROWS_PER_UNIT = 7;
 /** Eight of the largest batches run at once, which keeps the slices full. */
 const BATCH_COST_MAX = 16;
 /** An item of a batch shares its request, its commit and its messages with others. */

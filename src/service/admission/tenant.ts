@@ -2,7 +2,7 @@
 import { type Queued, WaitQueue } from "./wait-queue.ts";
 
 /** An estimate never drops below this share of the full cost, which bounds the harm when it is wrong. */
-const FILL_MIN = 1 / 8;
+const FILL_MIN = 1 / 16;
 /** How fast the estimate follows smaller results. It follows a larger one at once. */
 const FILL_DECAY = 7 / 8;
 

@@ -19,9 +19,9 @@ export type WaitOutcome = "started" | "expired" | "gone";
 export interface WindowTerms {
   readonly clock: Clock;
   /** The units that may start in a turn. The window is never smaller. */
-  readonly units: number;
-  /** The present size of the window, and the age at which an operation leaves it. */
-  readonly measure: () => { readonly units: number; readonly stuckMs: number };
+  readonly units: () => number;
+  /** How much larger the window is at present, and the age at which an operation leaves it. */
+  readonly measure: () => { readonly extraUnits: number; readonly stuckMs: number };
   /** Nothing starts while this is true. */
   readonly isHeldBack: () => boolean;
   readonly onWaited: (namespace: string, outcome: WaitOutcome, waitedMs: number) => void;
@@ -77,7 +77,7 @@ export class Window {
   readonly #tickets = new LinkedList<Ticket>();
   /** The namespaces that have a queue, least recently served first. */
   readonly #waiting = new Set<NamespaceLoad<Ticket>>();
-  #size: number;
+  #extraUnits = 0;
   #turn = 0;
   #startedUnits = 0;
   #isScheduled = false;
@@ -87,7 +87,6 @@ export class Window {
 
   constructor(terms: WindowTerms) {
     this.#terms = terms;
-    this.#size = terms.units;
   }
 
   /** Null if the operation must wait. */
@@ -165,14 +164,14 @@ export class Window {
 
   /** An operation that is larger than the free space still starts, or a large one would wait for ever. */
   #hasSpace(factor: number): boolean {
-    const { units } = this.#terms;
-    return this.held < this.#size + (factor - 1) * units && this.#startedUnits < factor * units;
+    const units = factor * this.#terms.units();
+    return this.held < units + this.#extraUnits && this.#startedUnits < units;
   }
 
   /** The window is divided among the namespaces that want it, and a namespace's share among its tokens. */
   #isLight(tenant: Tenant<Ticket>, units: number): boolean {
     const { namespace } = tenant;
-    const share = this.#terms.units / (this.#waiting.size + (namespace.waiting.size > 0 ? 0 : 1));
+    const share = this.#terms.units() / (this.#waiting.size + (namespace.waiting.size > 0 ? 0 : 1));
     const tenantShare = share / (namespace.waiting.size + (tenant.queue.length > 0 ? 0 : 1));
     return (
       tenant.unitsIn(this.#turn) + units <= tenantShare &&
@@ -188,7 +187,7 @@ export class Window {
     tenant.namespace.noteStart(this.#turn, units);
     this.#startedUnits += units;
     // A callback at the end of every turn would cost a lone request too much. Until one is due, turns count as one.
-    if (4 * this.#startedUnits >= this.#terms.units) this.#schedule();
+    if (4 * this.#startedUnits >= this.#terms.units()) this.#schedule();
     return ticket;
   }
 
@@ -210,9 +209,9 @@ export class Window {
     this.#isScheduled = false;
     this.#turn++;
     this.#startedUnits = 0;
-    if (this.waiters === 0 && this.#size === this.#terms.units) return;
-    const { units, stuckMs } = measure();
-    this.#size = units;
+    if (this.waiters === 0 && this.#extraUnits === 0) return;
+    const { extraUnits, stuckMs } = measure();
+    this.#extraUnits = extraUnits;
     if (this.waiters === 0) return;
     const nowMs = clock.monotonicMs();
     this.#dropIdle(nowMs - stuckMs);
