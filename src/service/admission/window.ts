@@ -241,8 +241,8 @@ export class Window {
       for (const list of [queue.requests, queue.parts]) {
         for (let oldest = list.oldest; oldest !== null; oldest = list.oldest) {
           const isExcess = !oldest.isPart && queue.length > lengthMax;
-          const why = isExcess ? "expired" : left > 0 ? whyUseless(oldest, nowMs) : null;
-          if (why === null) break;
+          const why = isExcess ? "expired" : whyUseless(oldest, nowMs);
+          if (why === null || (left <= 0 && !isExcess)) break;
           this.#settle(tenant, oldest, why, nowMs);
           left--;
         }
