@@ -222,6 +222,7 @@ function openStore({ config, env, data, keyring, cluster }: Base): Store {
     isHeldElsewhere: () => isHeldElsewhere(cluster.get().layout(), data.nodeId),
     cacheBytes: config.cacheBytes,
     digestKey: keyring.active("row-digest").key,
+    ...(config.batchRecordsMax !== undefined && { maxBatchRecords: config.batchRecordsMax }),
   });
 }
 

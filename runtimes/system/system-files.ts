@@ -25,6 +25,7 @@ import { type Files, LockedError } from "../../src/env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../src/env/sqlite.ts";
 import { makeDirectory, syncDirectory } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
+import { isFdatasyncDurable, openSyncedFile } from "./synced-file.ts";
 import { openValueFiles } from "./value-files.ts";
 
 const OWNER_FILE = 0o600;
@@ -54,6 +55,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     list: (path) => (existsSync(path) ? readdirSync(path).sort() : []),
     sync: syncFile,
     syncAsync,
+    ...(isFdatasyncDurable() && { openSynced: openSyncedFile }),
     closeToOthers,
     sha256: sha256Of,
     copySync: (from, to) =>

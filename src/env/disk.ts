@@ -93,11 +93,23 @@ export class DiskFullError extends Error {
 /** The row to be replaced is damaged. Handled like a full disk; the next write to the key replaces the row. */
 export class DamagedRowError extends DiskFullError {}
 
+/** Lets the caller fsync commits while the event loop goes on. */
+export interface BackgroundSync {
+  /** Like Disk.begin, but the commit only reaches the page cache. It is durable after a later sync or `full` commit. */
+  begin(): void;
+  /** Syncs the commits made so far. `done` is called later, with null or the error: durability is then unknown. */
+  sync(done: (error: unknown) => void): void;
+  /** The same, but it blocks and throws. */
+  syncNow(): void;
+}
+
 export interface Disk {
   /** The previous process did not close the database: it was killed, or the power failed. */
   readonly uncleanStop?: boolean;
   /** `durability=process`: a power cut may lose the newest commits, back to the last `full` one. */
   readonly isLazy?: boolean;
+  /** Absent if commits need no fsync, or if it can only be done by `commit`. */
+  readonly background?: BackgroundSync | undefined;
   /**
    * Opens the single write transaction. `full` forces an fsync on commit in any durability mode, because votes and
    * promises must survive a power cut.
@@ -156,6 +168,8 @@ export interface Disk {
   metaNames(prefix: string): string[];
   /** The write-ahead log has grown enough to make `maintain` worthwhile. */
   readonly maintenanceDue: boolean;
+  /** The log is within its limits, so a checkpoint that is due may be put off. */
+  readonly mayDeferMaintenance?: boolean;
   /**
    * Checkpoints the write-ahead log. The work is bounded and outside any commit, so no response waits for it. REQUIRES
    * no open transaction. Throws like `commit`, but never DiskFullError.

@@ -1,5 +1,14 @@
 import type { ValueFiles } from "./value-files.ts";
 
+/** A descriptor for syncing a file that others write. */
+export interface SyncedFile {
+  /** Fsyncs on another thread. `done` gets null or the error. */
+  sync(done: (error: unknown) => void): void;
+  syncNow(): void;
+  /** An fsync that is under way still ends. Idempotent. */
+  close(): void;
+}
+
 /** The file operations that a data directory needs. Those that run only at start and stop are synchronous. */
 export interface Files {
   /**
@@ -32,6 +41,11 @@ export interface Files {
   sync(path: string): void;
   /** Like `sync`, without blocking the event loop. */
   syncAsync(path: string): Promise<void>;
+  /**
+   * Opens an existing file, and makes its name durable. Absent if the runtime's fsync is weaker than SQLite's.
+   * REQUIRES: this process holds no lock on the file, because closing any descriptor drops it.
+   */
+  readonly openSynced?: (path: string) => SyncedFile;
   /**
    * Restricts a world-readable file or directory to its owner. Skips one that is shared with a group or is not ours.
    */

@@ -41,6 +41,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly receipts?: ReceiptLimits;
   /** Replaces CHANGES_RING_KEYS, so that a test can overflow the ring. */
   readonly changesRingKeys?: number;
+  /** Replaces COMMIT_BATCH_RECORDS_MAX, so that the simulator's few writes fill a batch. */
+  readonly batchRecordsMax?: number;
   /** The size of the data directory's disk, which bounds the hint budget. 0 or absent when unknown. */
   readonly diskBytes?: number;
   /** Replaces some of WATCH_LIMITS. Only tests and the simulator lower them. */

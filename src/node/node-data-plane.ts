@@ -95,7 +95,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...watchSources.handlers(),
     ...reaping.handlers(guard),
     ...gapCheck.handlers(),
-    ...new ActorsSeen(store.meta, awakeClock).handlers(),
+    ...new ActorsSeen(store, awakeClock).handlers(),
     ...antiEntropy.handlers(guard),
     ...transfer.handlers(guard),
     ...windowHandlers(r, guard),

@@ -19,7 +19,7 @@ export function spaceWorker(
   return {
     name: "space",
     step: () => {
-      // Keep the commit's fsync out of the measurement, or a busy node would always take the smallest steps.
+      // Keep the commit out of the measurement, or a busy node would always take the smallest steps.
       store.commitNow();
       const startMs = clock.monotonicMs();
       const isMore = store.tidy(pages);

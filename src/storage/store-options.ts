@@ -20,6 +20,8 @@ export interface StoreOptions {
   readonly cacheBytes: number;
   /** The key for row digests: the same on all nodes of a cluster, and unknown to clients. */
   readonly digestKey: Uint8Array;
+  /** Called after each fsync of the log. A busy event loop notices its end late, which adds to the duration. */
+  readonly onSync?: (durationMs: number) => void;
   readonly maxBatchRecords?: number;
   readonly maxBatchBytes?: number;
 }
@@ -30,7 +32,7 @@ export interface StoreCounters {
   readonly cacheMisses: number;
   readonly commits: number;
   readonly rollbacks: number;
-  /** Time spent committing batches, in ms. */
+  /** Time spent committing and syncing batches, in ms. */
   readonly commitMs: number;
   readonly rowsWritten: number;
   readonly bytesWritten: number;

@@ -77,6 +77,7 @@ export class Store implements RecordStore {
       failStop: pages.failStop,
       maxRecords: options.maxBatchRecords ?? COMMIT_BATCH_RECORDS_MAX,
       maxBytes: options.maxBatchBytes ?? COMMIT_BATCH_BYTES_MAX,
+      onSync: options.onSync,
       onCommit: () => {
         this.#cache.committed();
         this.#changes.committed();
@@ -261,6 +262,21 @@ export class Store implements RecordStore {
 
   lastSequence = (): number => this.#batch.last;
 
+  lastDurable = (): number => this.#batch.lastDurable;
+
+  setMetaSoon(name: string, value: Uint8Array): void {
+    if (this.isTight) {
+      this.meta.set(name, value);
+      return;
+    }
+    this.#batch.begin();
+    try {
+      this.#disk.setMeta(name, value);
+    } catch (error) {
+      throw this.#batch.failed(error);
+    }
+  }
+
   digestOf(key: Key): Uint8Array | null {
     const found = this.#found(key);
     return found.state === "record" ? digestToBytes(this.#changes.digestOf(key, found)) : null;
@@ -288,6 +304,17 @@ export class Store implements RecordStore {
     return this.#disk.isTight === true;
   }
 
+  get isBacklogged(): boolean {
+    return this.#batch.isBacklogged;
+  }
+
+  /** The age of the fsync that is under way, or 0. */
+  get syncPendingMs(): number {
+    return this.#batch.syncPendingMs;
+  }
+
+  isRolledBack: RecordStore["isRolledBack"] = (sequence) => this.#batch.isRolledBack(sequence);
+
   beforeCommit: RecordStore["beforeCommit"] = () => this.#batch.beforeCommit();
 
   isOpen: RecordStore["isOpen"] = (sequence) => this.#batch.isOpen(sequence);
@@ -298,7 +325,7 @@ export class Store implements RecordStore {
 
   whenAllDurable: RecordStore["whenAllDurable"] = (all) => this.#batch.whenAllDurable(all);
 
-  /** Commits the open batch immediately. */
+  /** Commits the open batch immediately. It may not be durable yet. */
   commitNow(): void {
     this.#batch.end();
   }
@@ -351,9 +378,9 @@ export class Store implements RecordStore {
     this.#keeper.replaced(key, before);
   };
 
-  /** Keeps a record for the cache to restore after a rollback. Only durable records survive one. */
+  /** Keeps a record for the cache to restore after a rollback. Only committed records survive one. */
   readonly #remember = (id: string, found: FoundRecord): void => {
-    if (this.#batch.isDurable(found.sequence)) this.#cache.remember(id, found);
+    if (!this.#batch.isOpen(found.sequence)) this.#cache.remember(id, found);
   };
 }
 

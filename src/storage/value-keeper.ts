@@ -45,13 +45,12 @@ export class ValueKeeper {
     const rows = {
       isRestoring: () => parts.isRestoring(),
       named: (key: Key) => {
-        // Commit first: uncommitted rows may still be rolled back.
-        batch.end();
         const own = parts.read(key);
         if (own.state === "absent" && mayBeHidden(parts, key)) return null;
         return namesInAll([own, ...parts.sideRowsOf(key)]);
       },
-      sync: () => {
+      whenDurable: () => batch.whenDurable(batch.last),
+      syncIfLazy: () => {
         if (disk.isLazy === true) batch.commitAlone(() => undefined);
       },
     };

@@ -3,9 +3,10 @@
  * undone before they restart. With `durability=power` every acknowledged write must survive. With `--durability
  * process` the campaign shows what is lost.
  *
- *     npm run campaign:power -- [--cuts 200] [--nodes 1|3] [--durability power|process] [--renewal] [--large] [--seed N] [--totals FILE]
+ *     npm run campaign:power -- [--cuts 200] [--nodes 1|3] [--durability power|process] [--runtime node|bun]
+ *         [--fsync-ms N] [--renewal] [--large] [--seed N] [--totals FILE]
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -25,6 +26,9 @@ export interface PowerCutOptions {
   readonly nodes: 1 | 3;
   readonly durability: "power" | "process";
   readonly seed: number;
+  readonly runtime?: "node" | "bun";
+  /** Added to each fsync, so that most cuts interrupt one. */
+  readonly fsyncMs?: number;
   /** Cut while the nodes compact old-style databases, or while the copies replace them. */
   readonly renewal?: boolean;
   /** Some values are large. */
@@ -55,13 +59,13 @@ export async function powerCuts(options: PowerCutOptions): Promise<PowerCutFigur
   const cluster = new ServeCluster({
     nodes: options.nodes,
     regions: options.nodes === 1 ? ["eu"] : ["eu", "us", "ap"],
-    // Only Node: Bun and Deno make some system calls directly, which bypasses the shim.
-    runtime: "node",
+    runtime: options.runtime ?? "node",
     flags: ["--durability", options.durability],
     environment: {
       LD_PRELOAD: library,
       GYRE_POWER_DATA: "{data}",
       GYRE_POWER_LOG: "{data}.unsynced",
+      GYRE_POWER_SYNC_US: String(1000 * (options.fsyncMs ?? 0)),
     },
   });
   const totals = new Totals(options.totals, FIGURES);
@@ -133,6 +137,7 @@ class PowerCuts {
     const { unsynced, lost } = this.#dropUnsynced(cut);
     await Promise.all(this.#cluster.nodes.map((_, index) => this.#cluster.restart(index)));
     await this.#cluster.untilAllUp();
+    if (durability === "power") this.#checkUndamaged();
     const acknowledged = load.acknowledged.length - acknowledgedBefore;
     // Verify all rounds: a cut may undo a write that survived an earlier one.
     await load.verify(load.acknowledged);
@@ -149,6 +154,16 @@ class PowerCuts {
     say?.(
       `cut ${round} (${cut}): ${acknowledged} writes acknowledged, ${lost} of ${unsynced} un-synced file writes lost, ${missing} missing`,
     );
+  }
+
+  /** A node that mistakes a torn log for damage loses nothing, but rebuilds for no reason. It keeps the evidence. */
+  #checkUndamaged(): void {
+    for (const index of this.#cluster.nodes.keys()) {
+      const names = readdirSync(this.#cluster.dataOf(index));
+      const evidence = names.find((name) => name.includes(".damaged-"));
+      if (evidence !== undefined)
+        throw new Error(`Node ${index} took a cut for damage: ${evidence}`);
+    }
   }
 
   async #makeOld(): Promise<void> {
@@ -196,6 +211,13 @@ async function main(): Promise<number> {
         default: "power",
         description: "Durability of the nodes; process loses writes",
       },
+      runtime: {
+        type: "choice",
+        of: ["node", "bun"],
+        default: "node",
+        description: "Runtime of the nodes",
+      },
+      "fsync-ms": { type: "count", default: 5, description: "Time added to each fsync" },
       renewal: {
         type: "flag",
         description: "Cut while nodes copy databases of the first releases into smaller ones",
@@ -212,6 +234,8 @@ async function main(): Promise<number> {
     nodes: values.nodes === "3" ? 3 : 1,
     durability,
     seed: values.seed,
+    runtime: values.runtime,
+    fsyncMs: values["fsync-ms"],
     renewal: values.renewal,
     large: values.large,
     say,

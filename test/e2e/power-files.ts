@@ -21,11 +21,13 @@ import { fileURLToPath } from "node:url";
 export const CUTS = ["none", "prefix", "subset", "torn"] as const;
 export type Cut = (typeof CUTS)[number];
 
-const HEADER_BYTES = 32;
+const HEADER_BYTES = 40;
 const SECTOR_BYTES = 512;
 const TRUNCATE = 1n;
+const SYNCED = 2n;
 
 interface Unsynced {
+  readonly atNs: bigint;
   readonly isTruncate: boolean;
   readonly offset: number;
   readonly sizeBefore: number;
@@ -38,7 +40,7 @@ export function buildShim(directory: string): string {
   const source = fileURLToPath(new URL("power-shim.c", import.meta.url));
   const library = join(directory, "power-shim.so");
   try {
-    execFileSync("cc", ["-shared", "-fPIC", "-O1", "-o", library, source, "-ldl"]);
+    execFileSync("cc", ["-shared", "-fPIC", "-O1", "-o", library, source, "-ldl", "-lpthread"]);
   } catch (cause) {
     const advice = "a C compiler is needed, such as from: apt-get install -y gcc libc6-dev";
     throw new Error(`Cannot build power-shim.c: ${advice}`, { cause });
@@ -72,8 +74,16 @@ export function cutPower(
 
 function decode(bytes: Buffer): Unsynced[] {
   const writes: Unsynced[] = [];
+  let syncedNs = 0n;
   for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
-    const isTruncate = bytes.readBigUInt64LE(at) === TRUNCATE;
+    const type = bytes.readBigUInt64LE(at);
+    const atNs = bytes.readBigUInt64LE(at + 32);
+    if (type === SYNCED) {
+      if (atNs > syncedNs) syncedNs = atNs;
+      at += HEADER_BYTES;
+      continue;
+    }
+    const isTruncate = type === TRUNCATE;
     const [offset, length, sizeBefore] = [8, 16, 24].map((field) =>
       Number(bytes.readBigUInt64LE(at + field)),
     ) as [number, number, number];
@@ -82,13 +92,13 @@ function decode(bytes: Buffer): Unsynced[] {
     // The process was killed while recording, so the write itself had not started.
     if (end > bytes.length) break;
     writes.push({
-      ...{ isTruncate, offset, sizeBefore },
+      ...{ atNs, isTruncate, offset, sizeBefore },
       before: bytes.subarray(body, body + length),
       written: isTruncate ? Buffer.alloc(0) : bytes.subarray(body + length, end),
     });
     at = end;
   }
-  return writes;
+  return writes.filter(({ atNs }) => atNs >= syncedNs);
 }
 
 function survivors(

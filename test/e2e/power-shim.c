@@ -1,7 +1,8 @@
 /*
  * Simulates power cuts through LD_PRELOAD. Records every unsynced write to a file below $GYRE_POWER_DATA in
- * $GYRE_POWER_LOG/<inode>, with the old and the new bytes. An fsync clears the file's record. After the process is
- * killed, power-files.ts undoes some or all of the recorded writes.
+ * $GYRE_POWER_LOG/<inode>, with the old and the new bytes. An fsync that has ended clears what was recorded before it
+ * began, and takes $GYRE_POWER_SYNC_US microseconds longer. After the process is killed, power-files.ts undoes some or
+ * all of the recorded writes.
  *
  * Directory operations (create, rename, unlink) count as durable at once. Only the functions that Node, libuv and
  * SQLite call are interposed.
@@ -9,6 +10,7 @@
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -17,13 +19,17 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 #define FDS_MAX 65536
-enum { WRITE = 0, TRUNCATE = 1 };
+enum { WRITE = 0, TRUNCATE = 1, SYNCED = 2 };
 
 static char tracked[FDS_MAX];
 static const char *data_dir, *log_dir;
+static useconds_t sync_us;
+/* Held from recording an operation until it is done, because fsyncs run on other threads. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static int (*real_open)(const char *, int, ...);
 static int (*real_openat)(int, const char *, int, ...);
 static ssize_t (*real_pwrite)(int, const void *, size_t, off_t);
@@ -50,6 +56,7 @@ __attribute__((constructor)) static void init(void) {
   real_rename = dlsym(RTLD_NEXT, "rename");
   data_dir = getenv("GYRE_POWER_DATA");
   log_dir = getenv("GYRE_POWER_LOG");
+  if (getenv("GYRE_POWER_SYNC_US") != NULL) sync_us = atoi(getenv("GYRE_POWER_SYNC_US"));
   if (log_dir != NULL) mkdir(log_dir, 0700);
   real_open = dlsym(RTLD_NEXT, "open64");
 }
@@ -63,6 +70,12 @@ static void log_path(char *out, size_t size, ino_t inode) {
   snprintf(out, size, "%s/%llu", log_dir, (unsigned long long)inode);
 }
 
+static uint64_t now_ns(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC, &now);
+  return now.tv_sec * 1000000000ull + now.tv_nsec;
+}
+
 /* Records an operation before it happens, with the bytes that it replaces. */
 static void record(int fd, uint64_t type, off_t offset, const void *bytes, size_t length) {
   struct stat st;
@@ -71,7 +84,7 @@ static void record(int fd, uint64_t type, off_t offset, const void *bytes, size_
   log_path(path, sizeof path, st.st_ino);
   int log = real_open(path, O_CREAT | O_WRONLY | O_APPEND, 0600);
   if (log < 0) return;
-  uint64_t head[4] = {type, (uint64_t)offset, length, (uint64_t)st.st_size};
+  uint64_t head[5] = {type, (uint64_t)offset, length, (uint64_t)st.st_size, now_ns()};
   size_t total = sizeof head + length + (type == WRITE ? length : 0);
   char *buffer = calloc(1, total);
   memcpy(buffer, head, sizeof head);
@@ -89,7 +102,11 @@ static void record(int fd, uint64_t type, off_t offset, const void *bytes, size_
   real_close(log);
 }
 
+/* How often a record was cleared. */
+static _Atomic uint64_t clearings;
+
 static void forget(ino_t inode) {
+  clearings++;
   char path[4096];
   log_path(path, sizeof path, inode);
   real_unlink(path);
@@ -150,8 +167,12 @@ int openat64(int directory, const char *path, int flags, ...) {
 
 ssize_t pwrite64(int fd, const void *bytes, size_t length, off_t offset) {
   init();
-  if (is_tracked(fd)) record(fd, WRITE, offset, bytes, length);
-  return real_pwrite(fd, bytes, length, offset);
+  if (!is_tracked(fd)) return real_pwrite(fd, bytes, length, offset);
+  pthread_mutex_lock(&lock);
+  record(fd, WRITE, offset, bytes, length);
+  ssize_t written = real_pwrite(fd, bytes, length, offset);
+  pthread_mutex_unlock(&lock);
+  return written;
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t length, off_t offset) {
@@ -160,8 +181,12 @@ ssize_t pwrite(int fd, const void *bytes, size_t length, off_t offset) {
 
 ssize_t write(int fd, const void *bytes, size_t length) {
   init();
-  if (is_tracked(fd)) record(fd, WRITE, lseek(fd, 0, SEEK_CUR), bytes, length);
-  return real_write(fd, bytes, length);
+  if (!is_tracked(fd)) return real_write(fd, bytes, length);
+  pthread_mutex_lock(&lock);
+  record(fd, WRITE, lseek(fd, 0, SEEK_CUR), bytes, length);
+  ssize_t written = real_write(fd, bytes, length);
+  pthread_mutex_unlock(&lock);
+  return written;
 }
 
 ssize_t writev(int fd, const struct iovec *parts, int count) {
@@ -179,29 +204,52 @@ ssize_t writev(int fd, const struct iovec *parts, int count) {
 int ftruncate64(int fd, off_t size) {
   init();
   struct stat st;
-  if (is_tracked(fd) && fstat(fd, &st) == 0)
-    record(fd, TRUNCATE, size, NULL, size < st.st_size ? (size_t)(st.st_size - size) : 0);
-  return real_ftruncate(fd, size);
+  if (!is_tracked(fd) || fstat(fd, &st) != 0) return real_ftruncate(fd, size);
+  pthread_mutex_lock(&lock);
+  record(fd, TRUNCATE, size, NULL, size < st.st_size ? (size_t)(st.st_size - size) : 0);
+  int result = real_ftruncate(fd, size);
+  pthread_mutex_unlock(&lock);
+  return result;
 }
 
 int ftruncate(int fd, off_t size) {
   return ftruncate64(fd, size);
 }
 
-static int synced(int fd, int result) {
-  struct stat st;
-  if (result == 0 && is_tracked(fd) && fstat(fd, &st) == 0) forget(st.st_ino);
+/* Any descriptor of the file will do, also one whose opening was not seen. */
+static int sync_by(int fd, int (*real_sync)(int)) {
+  struct stat st, before, after;
+  if (log_dir == NULL || fstat(fd, &st) != 0) return real_sync(fd);
+  char path[4096];
+  log_path(path, sizeof path, st.st_ino);
+  pthread_mutex_lock(&lock);
+  uint64_t began = now_ns();
+  int is_recorded = stat(path, &before) == 0;
+  uint64_t cleared = clearings;
+  pthread_mutex_unlock(&lock);
+  if (sync_us > 0) usleep(sync_us);
+  int result = real_sync(fd);
+  if (result != 0 || !is_recorded) return result;
+  pthread_mutex_lock(&lock);
+  if (cleared == clearings && stat(path, &after) == 0 && after.st_size == before.st_size) forget(st.st_ino);
+  else {
+    uint64_t head[5] = {SYNCED, 0, 0, 0, began};
+    int log = real_open(path, O_WRONLY | O_APPEND);
+    if (log >= 0 && real_write(log, head, sizeof head) < 0) abort();
+    if (log >= 0) real_close(log);
+  }
+  pthread_mutex_unlock(&lock);
   return result;
 }
 
 int fsync(int fd) {
   init();
-  return synced(fd, real_fsync(fd));
+  return sync_by(fd, real_fsync);
 }
 
 int fdatasync(int fd) {
   init();
-  return synced(fd, real_fdatasync(fd));
+  return sync_by(fd, real_fdatasync);
 }
 
 int close(int fd) {

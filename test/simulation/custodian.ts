@@ -67,8 +67,8 @@ export class Custodian {
   /** Called when `owner` sends a response to `to`. */
   leaves(owner: number, to: number, request: PeerRequest, response: PeerResponse): void {
     if (response.status !== 200 || !MESSAGES.test(request.path)) return;
-    // Without an open transaction, a row is either committed or was never written. The final state shows the latter.
-    const isOpen = this.#ledger.hasUncommitted(owner, "row");
+    // Otherwise a row is either durable or was never written. The final state shows the latter.
+    const isOpen = this.#ledger.hasUndurable(owner);
     const hasChanged = this.#changes.has(owner);
     if (!isOpen && !hasChanged) return;
     const acks = acksIn(this.#ledger, request.body, response.body);

@@ -71,6 +71,8 @@ export class FaultAtlas {
 
   mayForgetRow(node: number, key: KeyState): boolean {
     if (this.#ledger.rotten.has(`${node}/${key.name}`)) return false;
+    // A row that is not durable is only in memory yet.
+    if (this.#nodes[node]?.rowOf(key) !== this.#nodes[node]?.durableRowOf(key)) return false;
     const voters = this.#voters();
     if (voters !== null && !this.#mayLoseMember(node, voters)) return false;
     return this.#survivable(node, key);
@@ -258,10 +260,10 @@ export class FaultAtlas {
   #contextsAt(node: number, key: KeyState): Context[] {
     const contexts: Context[] = [];
     const one = this.#nodes[node];
-    const row = this.#ledger.rotten.has(`${node}/${key.name}`) ? undefined : one?.rowOf(key);
-    const isWhole = row !== undefined && one?.lacksValue(row) !== true;
+    const row = this.#ledger.rotten.has(`${node}/${key.name}`) ? undefined : one?.durableRowOf(key);
+    const isWhole = row !== undefined && !this.#rottenRows.has(row) && !one?.lacksValue(row);
     if (isWhole && key.owners.includes(node)) contexts.push(decodeHead(row.head).context);
-    for (const side of one?.disk.sideRows() ?? []) {
+    for (const side of one?.disk.durableSideRows() ?? []) {
       if (!isHintSideTable(side.sideTable) || one?.lacksValue(side) === true) continue;
       if (this.#ledger.keyOf(side) === key) {
         contexts.push(decodeHead(side.head).context);

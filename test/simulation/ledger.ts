@@ -57,7 +57,7 @@ export class Ledger {
   readonly keys = new Map<string, KeyState>();
   /** Rows that were made unreadable: `node/key`. */
   readonly rotten = new Set<string>();
-  /** Called for each committed row. */
+  /** Called for each row, once it is durable. */
   readonly onCommitted: ((
     node: number,
     key: KeyState,
@@ -67,7 +67,7 @@ export class Ledger {
   ) => void)[] = [];
   /** Called for each new dot, before its past is recorded. */
   onMinted: (op: Op, key: KeyState, minted: Minted) => void = () => undefined;
-  /** Called for each committed record of a key that is not plain. `minted` is the node's own last dot. */
+  /** Called for each durable record of a key that is not plain. `minted` is the node's own last dot. */
   onKindCommitted: (
     node: number,
     key: KeyState,
@@ -90,6 +90,8 @@ export class Ledger {
   readonly #report: Report;
   readonly #count: (state: string) => void;
   readonly #pending = new Map<number, Pending>();
+  /** By node: the commits that wait for their fsync, oldest first. Undefined for one that has no row of a key. */
+  readonly #syncing = new Map<number, (Pending | undefined)[]>();
   readonly #byDigest = new Map<string, number>();
   readonly #byValue = new Map<string, number>();
 
@@ -137,6 +139,11 @@ export class Ledger {
     return what === "row" || pending.mints.length + pending.kindRows.length > 0;
   }
 
+  /** True while this node has written a row that is not durable. */
+  hasUndurable(node: number): boolean {
+    return this.#pending.has(node) || this.#syncingOf(node).some((one) => one !== undefined);
+  }
+
   observerFor(node: number): DiskObserver {
     return {
       wrote: (row, old) => this.#wrote(node, row, old),
@@ -144,14 +151,36 @@ export class Ledger {
       deleted: (row) => this.#deleted(node, row),
       deletedSideRow: (row) => this.onHintDropped(node, row),
       noted: (name) => this.onNoted(node, name),
-      committed: () => this.#committed(node),
+      committed: (isDurable = true) => {
+        const pending = this.#pending.get(node);
+        this.#pending.delete(node);
+        if (isDurable) this.#durable(node, pending);
+        else this.#syncingOf(node).push(pending);
+      },
       rolledBack: () => this.rolledBack(node),
     };
   }
 
   /** Discards the node's open transaction, after a full disk or a crash. */
   rolledBack(node: number): void {
-    for (const { key, mint } of this.#pending.get(node)?.mints ?? []) {
+    this.#undo(node, this.#pending.get(node));
+    this.#pending.delete(node);
+  }
+
+  /** The node's oldest commits that waited for an fsync are durable. */
+  synced(node: number, commits: number): void {
+    for (const pending of this.#syncingOf(node).splice(0, commits)) this.#durable(node, pending);
+  }
+
+  /** A power cut has undone the node's newest commits, which waited for an fsync. */
+  lost(node: number, commits: number): void {
+    for (let i = 0; i < commits; i++) this.#undo(node, this.#syncingOf(node).pop());
+  }
+
+  #undo(node: number, pending: Pending | undefined): void {
+    const kept = this.#syncingOf(node).flatMap((one) => one?.mints ?? []);
+    for (const { key, mint } of pending?.mints ?? []) {
+      if (kept.some((other) => other.mint === mint)) continue;
       mint.writtenAt.delete(node);
       if (mint.durable || mint.writtenAt.size > 0) continue;
       key.dots.takeBack(mint);
@@ -160,8 +189,7 @@ export class Ledger {
       else key.mintsOf.delete(mint.op);
       this.op(mint.op).past = pastOfAll(others);
     }
-    for (const copyId of this.#pending.get(node)?.healed ?? []) this.rotten.add(copyId);
-    this.#pending.delete(node);
+    for (const copyId of pending?.healed ?? []) this.rotten.add(copyId);
   }
 
   /** The id of the write behind a sibling, or -1 if there is none. */
@@ -381,10 +409,8 @@ export class Ledger {
     return past;
   }
 
-  #committed(node: number): void {
-    const pending = this.#pending.get(node);
+  #durable(node: number, pending: Pending | undefined): void {
     if (pending === undefined) return;
-    this.#pending.delete(node);
     for (const judge of pending.kindRows) judge();
     for (const { key, mint } of pending.mints) {
       key.dots.committed(mint);
@@ -398,6 +424,12 @@ export class Ledger {
       key.dots.show(context);
       for (const listener of this.onCommitted) listener(node, key, context, sideTable, note);
     }
+  }
+
+  #syncingOf(node: number): (Pending | undefined)[] {
+    const syncing = this.#syncing.get(node) ?? [];
+    this.#syncing.set(node, syncing);
+    return syncing;
   }
 
   #pendingOf(node: number): Pending {

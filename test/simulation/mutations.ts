@@ -9,6 +9,7 @@ import { RESTART_MUTATIONS } from "./mutations-restart.ts";
 import { RING_MUTATIONS } from "./mutations-ring.ts";
 import { SHARD_COPY_MUTATIONS } from "./mutations-shard-copy.ts";
 import { SLICE_MUTATIONS } from "./mutations-slices.ts";
+import { SYNC_MUTATIONS } from "./mutations-syncs.ts";
 import { TIME_MUTATIONS } from "./mutations-time.ts";
 import { VALUE_MUTATIONS } from "./mutations-values.ts";
 import { WATCH_MUTATIONS } from "./mutations-watch.ts";
@@ -191,6 +192,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   ...REPAIR_MUTATIONS,
   ...RESTART_MUTATIONS,
+  ...SYNC_MUTATIONS,
   ...RESPONSE_MUTATIONS,
   ...VALUE_MUTATIONS,
   ...SLICE_MUTATIONS,

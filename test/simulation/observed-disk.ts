@@ -10,7 +10,8 @@ export interface DiskObserver {
   deletedSideRow(row: SideRow): void;
   /** A meta row was set. */
   noted(name: string): void;
-  committed(): void;
+  /** `isDurable` is false if the commit waits for its fsync. */
+  committed(isDurable?: boolean): void;
   rolledBack(): void;
 }
 
@@ -20,15 +21,27 @@ export function observedDisk(
   observer: DiskObserver,
   beforeCommit: () => void,
 ): SimDiskHandle {
+  const { background } = disk;
+  let isSynced = true;
   return {
     uncleanStop: disk.uncleanStop,
     isLazy: disk.isLazy === true,
     maintenanceDue: disk.maintenanceDue,
-    begin: (full) => disk.begin(full),
+    background: background && {
+      ...background,
+      begin: () => {
+        isSynced = false;
+        background.begin();
+      },
+    },
+    begin: (full) => {
+      isSynced = true;
+      disk.begin(full);
+    },
     commit: () => {
       beforeCommit();
       disk.commit();
-      observer.committed();
+      observer.committed(isSynced);
     },
     rollback: () => {
       disk.rollback();

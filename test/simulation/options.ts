@@ -71,6 +71,18 @@ export interface ClockOptions {
   readonly besideDead: number;
 }
 
+/** Fsyncs take time, and a crash may be a power cut that undoes the commits that wait for one. */
+export interface SyncOptions {
+  /** The longest fsync of a healthy disk. */
+  readonly syncMs: number;
+  /** Mean virtual ms until the next disk becomes slow; 0 for never. */
+  readonly slowDiskMs: number;
+  /** Mean virtual ms between two power cuts of several nodes at once; 0 for never. */
+  readonly blackoutMs: number;
+  /** Shrunk in some worlds, so that a few writes fill a commit batch. */
+  readonly batchRecords?: number;
+}
+
 export interface WorkloadOptions {
   readonly operations: number;
   readonly keys: number;
@@ -197,6 +209,8 @@ export interface SimOptions {
   readonly kinds?: KindOptions;
   readonly watch?: WatchOptions;
   readonly late?: LateOptions;
+  /** By default an fsync ends in the next turn. */
+  readonly syncs?: SyncOptions;
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
   /** Null: no rebalancing. */

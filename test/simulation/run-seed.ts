@@ -7,6 +7,7 @@ import type { Violation } from "./checkers/report.ts";
 import { judgeStartCounts } from "./checkers/start-counts.ts";
 import { judgeValueFiles } from "./checkers/value-files.ts";
 import { Faults } from "./faults/faults.ts";
+import { withSyncs } from "./faults/slow-disks.ts";
 import { formCluster } from "./forming.ts";
 import { converge, heal } from "./healing.ts";
 import { judgeKinds } from "./kinds/judge-kinds.ts";
@@ -39,7 +40,7 @@ export async function runSeed(
   profile: Profile = "full",
   keepTrace = false,
 ): Promise<SeedResult> {
-  const world = new World(withLateness(drawWorld(seed, profile)), hasher, keepTrace);
+  const world = new World(withSyncs(withLateness(drawWorld(seed, profile))), hasher, keepTrace);
   try {
     await run(world);
   } catch (error) {

@@ -35,6 +35,9 @@ const SALTS = {
   "clients of kinds": 0x6c8e9cf5,
   "options of watch": 0x72e2a4d3,
   readers: 0x4be98135,
+  "options of fsyncs": 0x923f82a5,
+  fsyncs: 0xab1c5ed5,
+  "slow disks": 0xd807aa99,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

@@ -1,7 +1,14 @@
-import { type Disk, DiskFullError, type DiskRow, type SideRow } from "../../src/env/disk.ts";
+import { UNSYNCED_COMMITS_MAX } from "../../src/core/base/limits.ts";
+import {
+  type BackgroundSync,
+  type Disk,
+  DiskFullError,
+  type DiskRow,
+  type SideRow,
+} from "../../src/env/disk.ts";
 import { RESTORED_MARK, RESTORED_META } from "../../src/storage/contract/meta-names.ts";
 import { SimRestored } from "./sim-restored.ts";
-import { SimRows } from "./sim-rows.ts";
+import { rowId, SimRows } from "./sim-rows.ts";
 import { SimSideTables } from "./sim-side-tables.ts";
 
 /** A process's view of the disk: the Disk port, and whether the previous process stopped cleanly. */
@@ -15,6 +22,16 @@ interface Undo {
   readonly sequence: number;
   /** The commit is to be synced whatever the durability. */
   readonly full: boolean;
+  /** Only if the commit will not be synced: the state that a power cut may bring back. */
+  readonly before: DiskImage | null;
+}
+
+/** The time that a process's fsyncs take. */
+export interface SyncTime {
+  /** Calls `done` when an fsync that begins now has ended. */
+  after(done: () => void): void;
+  /** An fsync blocks the process. */
+  block(): void;
 }
 
 /** A snapshot of the disk. Rows are immutable, so copying the maps is enough. */
@@ -47,6 +64,10 @@ export class SimDisk {
   readonly #lazy: boolean;
   /** The states since the last sync, oldest first. */
   #unsynced: DiskImage[] = [];
+  /** The state before each commit that waits for its fsync, oldest first. */
+  #syncing: DiskImage[] = [];
+  /** Called when the oldest commits that waited have become durable. */
+  onSynced: (commits: number) => void = () => undefined;
 
   readonly #rows = new SimRows();
   readonly #side = new SimSideTables();
@@ -57,9 +78,9 @@ export class SimDisk {
   #undo: Undo | null = null;
   #handle: SimDiskHandle | null = null;
 
-  /** A transaction is open. */
-  get isWriting(): boolean {
-    return this.#undo !== null;
+  /** How many commits wait for their fsync. */
+  get syncing(): number {
+    return this.#syncing.length;
   }
 
   constructor(lazy = false) {
@@ -71,34 +92,44 @@ export class SimDisk {
     return this.#rows.size === 0 && this.#side.empty && this.#meta.size === 0;
   }
 
-  /** A process opens the disk. @throws Error while another handle is open. */
-  open(): SimDiskHandle {
+  /** A process opens the disk. Without `time`, each commit syncs at once. @throws Error if it is open already. */
+  open(time?: SyncTime): SimDiskHandle {
     if (this.#handle !== null) throw new Error("Cannot open a simulated disk twice: it is locked");
     if (this.#meta.get(RESTORED_META)?.[0] === RESTORED_MARK) this.holdRestored();
-    const handle = this.#makeHandle(!this.#clean);
+    const handle = this.#makeHandle(!this.#clean, time);
     this.#handle = handle;
     return handle;
   }
 
-  /** Discards the open transaction and fences the handle. */
-  crash(): void {
+  /**
+   * Discards the open transaction, and the newest `lost` of the commits that wait for their fsync. The next start would
+   * sync the others before it serves them. Fences the handle.
+   */
+  crash(lost = 0): void {
     if (this.#undo !== null) this.#rollback();
     this.#handle = null;
+    const [image] = this.#syncing.splice(this.syncing - lost);
+    this.#synced(this.syncing);
+    if (image !== undefined) this.putBack(image);
   }
 
   /**
    * Flips one bit in byte `at` of a row's part, counted from the end and wrapping around. Returns false if the row is
-   * missing or the part is empty. Flipping the same bit twice repairs the row.
+   * missing or not yet durable, or the part is empty. Flipping the same bit twice repairs the row.
    */
   rot(namespace: number, key: Uint8Array, at: number, part: RowPart): boolean {
     const row = this.#rows.get(namespace, key);
-    if (row === undefined) return false;
+    if (row === undefined || row !== this.durableRow(namespace, key)) return false;
     const name = part === "sum" ? "headSum" : part;
     const bytes = row[name].slice();
     if (bytes.length === 0) return false;
     const index = bytes.length - 1 - (at % bytes.length);
     bytes[index] = (bytes[index] ?? 0) ^ 0x40;
-    this.#rows.damage({ ...row, [name]: bytes });
+    const damaged = { ...row, [name]: bytes };
+    this.#rows.damage(damaged);
+    for (const { rows } of this.#earlier) {
+      (rows as Map<string, DiskRow>).set(rowId(namespace, key), damaged);
+    }
     // Bit rot affects old data, so treat everything as synced.
     this.#unsynced = [];
     return true;
@@ -109,8 +140,30 @@ export class SimDisk {
     return this.rot(namespace, key, at, "head");
   }
 
+  /** The states that a power cut may bring back, oldest first. */
+  get #earlier(): readonly DiskImage[] {
+    const before = this.#undo?.before ?? null;
+    return before === null ? this.#syncing : [...this.#syncing, before];
+  }
+
+  /** The row that any crash leaves, or a later one. */
+  durableRow(namespace: number, key: Uint8Array): DiskRow | undefined {
+    const [image] = this.#earlier;
+    return image === undefined ? this.row(namespace, key) : image.rows.get(rowId(namespace, key));
+  }
+
+  durableSideRows(): readonly SideRow[] {
+    const [image] = this.#earlier;
+    return image === undefined ? this.sideRows() : [...image.side.values()];
+  }
+
   /** What a backup taken now would hold. */
   image(): DiskImage {
+    const [image] = this.#earlier;
+    return image === undefined ? this.#snapshot() : { ...image, rows: new Map(image.rows) };
+  }
+
+  #snapshot(): DiskImage {
     return {
       rows: this.#rows.image(),
       side: this.#side.image(),
@@ -188,7 +241,7 @@ export class SimDisk {
     return this.#meta.get(name);
   }
 
-  #makeHandle(uncleanStop: boolean): SimDiskHandle {
+  #makeHandle(uncleanStop: boolean, time: SyncTime | undefined): SimDiskHandle {
     const mine = (): void => {
       if (this.#handle !== handle)
         throw new Error("Cannot use a simulated disk after the crash or the close");
@@ -196,19 +249,17 @@ export class SimDisk {
     const handle: SimDiskHandle = {
       uncleanStop,
       isLazy: this.#lazy,
+      background: time === undefined || this.#lazy ? undefined : this.#background(time, mine),
       maintenanceDue: false,
       begin: (full) => {
         mine();
-        if (this.#undo !== null) throw new Error("Cannot begin: a transaction is open");
-        this.#undo = {
-          meta: new Map(),
-          sequence: this.#sequence,
-          full: full === true,
-        };
+        this.#begin(full === true, null);
       },
       commit: () => {
         mine();
+        const isBlocking = this.#undo?.full === true;
         this.#commit();
+        if (isBlocking) time?.block();
       },
       rollback: () => {
         mine();
@@ -293,11 +344,45 @@ export class SimDisk {
       close: () => {
         if (this.#handle !== handle) return;
         if (this.#undo !== null) throw new Error("Cannot close: a transaction is open");
+        this.#synced(this.syncing);
         this.#clean = true;
         this.#handle = null;
       },
     };
     return handle;
+  }
+
+  #background(time: SyncTime, mine: () => void): BackgroundSync {
+    return {
+      begin: () => {
+        mine();
+        this.#begin(false, this.#snapshot());
+      },
+      sync: (done) => {
+        mine();
+        const newest = this.#syncing.at(-1);
+        time.after(() => {
+          if (newest !== undefined) this.#synced(this.#syncing.indexOf(newest) + 1);
+          done(null);
+        });
+      },
+      syncNow: () => {
+        mine();
+        this.#synced(this.syncing);
+        time.block();
+      },
+    };
+  }
+
+  #begin(full: boolean, before: DiskImage | null): void {
+    if (this.#undo !== null) throw new Error("Cannot begin: a transaction is open");
+    this.#undo = { meta: new Map(), sequence: this.#sequence, full, before };
+  }
+
+  #synced(commits: number): void {
+    if (commits === 0) return;
+    this.#syncing.splice(0, commits);
+    this.onSynced(commits);
   }
 
   #commit(): void {
@@ -306,8 +391,13 @@ export class SimDisk {
       this.fullCommits = Math.max(0, this.fullCommits - 1);
       throw new DiskFullError("the simulated disk is full");
     }
+    // After a power cut the next start would take so many torn commits for damage.
+    if (this.syncing >= UNSYNCED_COMMITS_MAX)
+      throw new Error("Cannot commit: too many are unsynced");
     this.commits++;
-    const { full } = this.#undo;
+    const { full, before } = this.#undo;
+    if (before === null) this.#synced(this.syncing);
+    else this.#syncing.push(before);
     this.#undo = null;
     this.#rows.committed();
     this.#side.committed();
@@ -315,7 +405,7 @@ export class SimDisk {
     this.#clean = false;
     if (!this.#lazy) return;
     if (full) this.#unsynced = [];
-    this.#unsynced.push(this.image());
+    this.#unsynced.push(this.#snapshot());
     if (this.#unsynced.length > UNSYNCED_MAX + 1) this.#unsynced.shift();
   }
 

@@ -52,6 +52,8 @@ export class SimNode {
   /** The largest error that jumps have ever caused in its wall clock. */
   farthestMs = 0;
   rowsWritten = 0;
+  /** While its disk is slow, how long an fsync takes at most. */
+  slowSyncMs = 0;
   onJump: () => void = () => undefined;
   #jumpedMs = 0;
 
@@ -113,5 +115,9 @@ export class SimNode {
 
   rowOf(key: { readonly namespace: number; readonly bytes: Uint8Array }): DiskRow | undefined {
     return this.disk.row(key.namespace, key.bytes);
+  }
+
+  durableRowOf(key: Parameters<SimNode["rowOf"]>[0]): DiskRow | undefined {
+    return this.disk.durableRow(key.namespace, key.bytes);
   }
 }

@@ -126,7 +126,7 @@ export class SimRows {
   }
 }
 
-function rowId(namespace: number, key: Uint8Array): string {
+export function rowId(namespace: number, key: Uint8Array): string {
   return `${namespace}/${byteString(key)}`;
 }
 

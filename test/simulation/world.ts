@@ -32,7 +32,7 @@ import { LAYOUT_META, RingBook } from "./ring/ring-book.ts";
 import { SeededRandom, streamOf } from "./seeded-random.ts";
 import { SetBacks } from "./set-backs.ts";
 import { simCrypto } from "./sim-crypto.ts";
-import type { SimDiskHandle } from "./sim-disk.ts";
+import type { SimDiskHandle, SyncTime } from "./sim-disk.ts";
 import { peerUrlOf, SimNetwork } from "./sim-network.ts";
 import { SimNode } from "./sim-node.ts";
 import { type CrashPoint, SimProcess } from "./sim-process.ts";
@@ -72,6 +72,7 @@ export class World {
   readonly #random: SeededRandom;
   readonly #turns: SeededRandom;
   readonly #fileTimes: SeededRandom;
+  readonly #syncs: SeededRandom;
 
   constructor(options: SimOptions, hasher: Hasher, keepTrace: boolean) {
     this.options = options;
@@ -80,6 +81,7 @@ export class World {
     this.#random = new SeededRandom(Math.imul(options.seed + 7, 0x85ebca6b));
     this.#turns = this.#random.fork();
     this.#fileTimes = streamOf(options.seed, "time of file calls");
+    this.#syncs = streamOf(options.seed, "fsyncs");
     const count = (event: string): void => this.count(event);
     const report = (checker: string, text: string): void => this.violate(checker, text);
     this.ledger = new Ledger({ report, count });
@@ -94,9 +96,10 @@ export class World {
     this.ledger.lacksValue = (index, row) => this.node(index).lacksValue(row);
     for (let index = 0; index < options.nodes + options.gateways; index++) {
       const role = index < options.nodes ? "storage" : "gateway";
-      this.nodes.push(
-        new SimNode(index, index % options.regions, role, options.durability === "process"),
-      );
+      const isLazy = options.durability === "process";
+      const node = new SimNode(index, index % options.regions, role, isLazy);
+      node.disk.onSynced = (commits) => this.ledger.synced(index, commits);
+      this.nodes.push(node);
     }
     this.clocks = new ClockBook(this);
     this.#reaps = new ReapBook({
@@ -254,7 +257,8 @@ export class World {
     this.ring?.refresh(index);
     this.trace.add(this.nowMs, `boot ${index} ${node.incarnation} ${forgotten}`);
     let commitsLeft = diesAtCommit;
-    const disk = observedDisk(node.disk.open(), this.#reaps.observerFor(index), () => {
+    const handle = node.disk.open(this.#syncTimeOf(node, process));
+    const disk = observedDisk(handle, this.#reaps.observerFor(index), () => {
       if (commitsLeft === null || commitsLeft-- > 0) return;
       this.crash(index);
       throw new Error("simulated: killed while it started");
@@ -275,6 +279,17 @@ export class World {
       // `diesAtCommit` applies only during the start.
       commitsLeft = null;
     }
+  }
+
+  #syncTimeOf(node: SimNode, process: SimProcess): SyncTime {
+    const drawMs = (): number =>
+      this.#syncs.between(0, Math.max(node.slowSyncMs, this.options.syncs?.syncMs ?? 0));
+    return {
+      after: (done) => void process.clock.after(drawMs(), done),
+      block: () => {
+        if (node.slowSyncMs > 0) process.stall(drawMs());
+      },
+    };
   }
 
   #createNode(process: SimProcess, disk: SimDiskHandle, forgotten: boolean): GyreNode {
@@ -310,7 +325,7 @@ export class World {
     this.node(process.index).part = "gone";
   }
 
-  /** kill -9 and, for what was not committed, a power cut. */
+  /** kill -9, or a power cut that undoes any suffix of the commits that are not durable. */
   crash(index: number): void {
     const node = this.node(index);
     if (!node.alive) return;
@@ -318,9 +333,14 @@ export class World {
     this.countStates(index);
     node.process?.kill();
     this.clocks.crashed(node);
-    node.disk.crash();
-    node.valueFiles.crash();
+    const { syncing } = node.disk;
+    const lost = syncing === 0 || this.#syncs.chance(0.5) ? syncing : this.#syncs.below(syncing);
+    if (lost > 0) this.count(`power cut undid ${lost} of ${syncing} unsynced commits`);
+    else if (syncing > 0) this.count("unsynced commits survived a crash");
     this.ledger.rolledBack(index);
+    this.ledger.lost(index, lost);
+    node.disk.crash(lost);
+    node.valueFiles.crash();
   }
 
   /** Adds the node's own counters to the counts. Called once for each process, when it ends. */
@@ -371,6 +391,7 @@ export class World {
       }),
       ...ringConfig(options),
       diskBytes: options.diskBytes,
+      ...(options.syncs?.batchRecords && { batchRecordsMax: options.syncs.batchRecords }),
       ...(options.hintAgeMs > 0 ? { hintAgeMs: options.hintAgeMs } : {}),
     };
   }

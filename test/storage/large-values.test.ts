@@ -5,6 +5,7 @@ import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../src/core/base/limits.ts";
 import { largeNamesIn, largeValueOf } from "../../src/core/records/large-value.ts";
 import type { CausalRecord, LargeValue } from "../../src/core/records/version.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
+import type { Worker } from "../../src/env/worker.ts";
 import { DamagedValueError, type TakenValue } from "../../src/storage/contract/large-values.ts";
 import { SeededRandom } from "../simulation/seeded-random.ts";
 import { SimDisk } from "../simulation/sim-disk.ts";
@@ -76,7 +77,14 @@ function largeOf(key: string): LargeValue {
 
 /** Runs several worker steps, because a full sweep only queues the files to check. */
 async function sweep(): Promise<void> {
-  for (let i = 0; i < 6; i++) for (const worker of bench.store.workers) await worker.step();
+  for (let i = 0; i < 6; i++) for (const worker of bench.store.workers) await stepOf(worker);
+}
+
+/** A step may wait for the commit at the end of its turn. */
+function stepOf(worker: Worker): Promise<number> {
+  const step = worker.step();
+  bench.clock.endTurn();
+  return step;
 }
 
 async function readsBack(key: string, value: Uint8Array = VALUE): Promise<boolean> {
@@ -231,7 +239,7 @@ describe("unreferenced files are removed:", () => {
     const [worker] = bench.store.workers.filter(({ name }) => name === "sweep-values");
     let left = files.names.length;
     while (left > 0) {
-      await worker?.step();
+      await stepOf(worker as Worker);
       expect(left - files.names.length).toBeGreaterThan(0);
       expect(left - files.names.length).toBeLessThan(5);
       left = files.names.length;

@@ -159,6 +159,21 @@ export class FakeStore implements RecordStore {
     return Promise.resolve();
   }
 
+  isBacklogged = false;
+
+  setMetaSoon(name: string, value: Uint8Array): void {
+    this.meta.set(name, value);
+  }
+
+  lastDurable(): number {
+    return this.#durable;
+  }
+
+  /** The fake forgets a rollback once it has refused its waiters. */
+  isRolledBack(): boolean {
+    return false;
+  }
+
   isOpen(sequence: number): boolean {
     return !this.isDurable(sequence);
   }

@@ -11,6 +11,7 @@ import type { Clock, Timer } from "../../src/env/clock.ts";
 import type { Disk } from "../../src/env/disk.ts";
 import type { LogFields, Logger } from "../../src/env/logger.ts";
 import type { Random } from "../../src/env/random.ts";
+import { SqliteDisk } from "../../src/storage/sqlite/sqlite-disk.ts";
 import { Store } from "../../src/storage/store.ts";
 import type { StoreOptions } from "../../src/storage/store-options.ts";
 import { SimValueFiles } from "../simulation/sim-value-files.ts";
@@ -96,6 +97,15 @@ export interface StoreBench {
 const NAMESPACE = parseNamespaceId(1);
 const random = countingRandom();
 
+/** A real fsync would end after the test's turn. */
+function syncAtOnce({ background }: Disk): void {
+  if (background === undefined) return;
+  background.sync = (done) => {
+    background.syncNow();
+    done(null);
+  };
+}
+
 export function storeOver(
   hasher: Hasher,
   disk: Disk,
@@ -103,6 +113,7 @@ export function storeOver(
 ): StoreBench {
   const clock = new TurnClock();
   const logger = recordingLogger();
+  if (disk instanceof SqliteDisk && options.clock === undefined) syncAtOnce(disk);
   const store = Store.open({
     disk,
     valueFiles: new SimValueFiles().open(),

@@ -309,8 +309,9 @@ export class ExchangeResponder {
       await store.whenAllDurable(sequences);
     } catch (error) {
       // A large batch, or one with deletes, spans several commits, and some of them may have succeeded.
-      const stored = changes.filter((sequence) => store.isDurable(sequence));
+      const stored = changes.filter((sequence) => !store.isRolledBack(sequence));
       if (!(error instanceof DiskFullError) || stored.length === 0) throw error;
+      await store.whenAllDurable(stored);
       return stored.length;
     }
     return records.length;

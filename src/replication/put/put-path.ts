@@ -96,7 +96,7 @@ export class PutPath {
     const sequence = isWritten ? written.sequence : store.lastSequence();
     if (isWritten && keptFor === null && this.#maySendBeforeSync(written, plan.route)) {
       await store.beforeCommit();
-      if (store.isOpen(sequence)) {
+      if (!store.isDurable(sequence) && !store.isRolledBack(sequence)) {
         const durable = store.whenDurable(sequence);
         return this.#spread(request, plan, written, { keptFor, deadlineMs, durable });
       }
@@ -173,7 +173,7 @@ export class PutPath {
   ): boolean {
     const { store } = this.#r;
     if (!restsOnDurable || sibling.deleted || isAlone(this.#r, route)) return false;
-    return !hasLargeValue(record) && !store.isTight && store.isOpen(sequence);
+    return !hasLargeValue(record) && !store.isTight && !store.isDurable(sequence);
   }
 
   /** A delete may have shared its commit with puts. It gets a second try alone, in the space reserved for deletes. */

@@ -70,8 +70,8 @@ export class Retention {
     for (const [shard, atMs] of this.#shardChangedMs) {
       if (atMs > nowMs) this.#shardChangedMs.set(shard, nowMs);
     }
-    // A sequence that is rolled back may be issued again after a restart.
-    if (store.isDurable(store.lastSequence())) this.#rows.sample(nowMs, store.lastSequence());
+    // A sequence that is not durable may be issued again after a restart.
+    this.#rows.sample(nowMs, store.lastDurable());
     // A process that ends sooner cannot agree to any reaping either.
     if (env.clock.monotonicMs() - this.#storedAtMs >= QUIET_LIVES * lifeMs) this.#store(layout);
   }

@@ -10,8 +10,8 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { ACTORS_SEEN_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
 import { DATABASE_OF_META, DATABASE_SEEN_META } from "../../storage/contract/meta-names.ts";
+import type { RecordStore } from "../../storage/contract/record-store.ts";
 
 const DATABASE_BYTES = 16;
 /** A stored value is the epoch end and the newest sequence, 8 bytes each, big-endian. */
@@ -42,23 +42,20 @@ export const ACTOR_SEEN = controlMessage({
 /** Stored for a database that its node has replaced. Every snapshot of it is behind this, even its last state. */
 const RETIRED: Seen = { epochEnd: Number.MAX_SAFE_INTEGER, sequence: Number.MAX_SAFE_INTEGER };
 
-interface Remembered extends Seen {
-  /** False if the disk was full and still holds an older sequence. */
-  readonly isStored: boolean;
-}
+type Store = Pick<RecordStore, "meta" | "setMetaSoon">;
 
 export class ActorsSeen {
-  readonly #meta: MetaStore;
+  readonly #store: Store;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  /** By the name of the meta row. */
-  readonly #seen = new BoundedMap<string, Remembered>(ACTORS_SEEN_MAX);
+  /** By the name of the meta row. A full disk may still hold an older sequence. */
+  readonly #seen = new BoundedMap<string, Seen>(ACTORS_SEEN_MAX);
   /** The latest process of each node that has reported. No message outlives this process, so memory is enough. */
   readonly #incarnations = new Map<NodeId, number>();
   /** The disk is assumed to be full until then. */
   #fullUntilMs = 0;
 
-  constructor(meta: MetaStore, clock: Pick<Clock, "monotonicMs">) {
-    this.#meta = meta;
+  constructor(store: Store, clock: Pick<Clock, "monotonicMs">) {
+    this.#store = store;
     this.#clock = clock;
   }
 
@@ -76,19 +73,20 @@ export class ActorsSeen {
 
   /** Returns what was known before. @throws DiskFullError */
   #learn(name: string, received: Seen): Seen {
-    const known = this.#seen.get(name) ?? { ...decode(this.#meta.get(name)), isStored: true };
+    const stored = decode(this.#store.meta.get(name));
+    const known = this.#seen.get(name) ?? stored;
     const seen = {
       epochEnd: Math.max(received.epochEnd, known.epochEnd),
       sequence: Math.max(received.sequence, known.sequence),
     };
-    // Store before responding. A busy database reports twice a second, and only an increase costs a commit.
-    let isStored = known.isStored && seen.sequence === known.sequence;
-    if (seen.epochEnd > known.epochEnd) {
-      this.#meta.set(name, encode(seen));
-      isStored = true;
-    } else if (!isStored) isStored = this.#setIfSpace(new Map([[name, encode(seen)]]));
+    // A new start is durable before the response. A busy database reports twice a second, and must not cost an fsync
+    // on the event loop each time.
+    if (seen.epochEnd > known.epochEnd) this.#store.meta.set(name, encode(seen));
+    else if (seen.sequence > stored.sequence) {
+      this.#ifSpace(() => this.#store.setMetaSoon(name, encode(seen)));
+    }
     this.#seen.delete(name);
-    this.#seen.set(name, { ...seen, isStored });
+    this.#seen.set(name, seen);
     return known;
   }
 
@@ -97,11 +95,11 @@ export class ActorsSeen {
     // A late message of an earlier process must not retire the database of the running one.
     if (incarnation < (this.#incarnations.get(node) ?? 0)) return;
     this.#incarnations.set(node, incarnation);
-    const former = this.#meta.get(DATABASE_OF_META + node);
+    const former = this.#store.meta.get(DATABASE_OF_META + node);
     if (former !== undefined && compareBytes(former, database) === 0) return;
     const values = new Map<string, Uint8Array>([[DATABASE_OF_META + node, database.slice()]]);
     if (former !== undefined) values.set(metaNameOf(former), encode(RETIRED));
-    if (!this.#setIfSpace(values)) return;
+    if (!this.#ifSpace(() => this.#store.meta.setAll(values))) return;
     for (const name of values.keys()) this.#seen.delete(name);
   }
 
@@ -109,11 +107,11 @@ export class ActorsSeen {
    * On a full disk a later report stores the values, which is better than not responding. Retries are rare, because
    * each failure rolls back the open commit batch and is logged.
    */
-  #setIfSpace(values: MetaValues): boolean {
+  #ifSpace(write: () => void): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#fullUntilMs) return false;
     try {
-      this.#meta.setAll(values);
+      write();
       return true;
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;

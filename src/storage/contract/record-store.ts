@@ -157,11 +157,14 @@ export interface RecordStore {
   mayCountOn(minted: Minted | null): boolean;
   /** The disk is so full that commits may fail. */
   readonly isTight: boolean;
-  /** Resolves just before the batch commits. A caller that sends a row at that point must handle a failed commit. */
+  /** Writes arrive faster than the disk syncs them. New ones should wait. */
+  readonly isBacklogged: boolean;
+  /** Resolves at the end of the turn. A caller that sends a row at that point must handle a failed commit. */
   beforeCommit(): Promise<void>;
-  /** Neither durable nor rolled back. */
+  /** In the open batch, so a full disk may still roll it back. */
   isOpen(sequence: number): boolean;
-  /** True when rows up to `sequence` are committed. */
+  isRolledBack(sequence: number): boolean;
+  /** True when rows up to `sequence` would survive a crash. */
   isDurable(sequence: number): boolean;
   /**
    * Resolves when all rows up to `sequence` are durable. Rejects with DiskFullError if their batch was rolled back and
@@ -213,6 +216,8 @@ export interface RecordStore {
   sideTableUsage(): ReadonlyMap<string, SideTableUsage>;
   /** The highest sequence assigned so far. */
   lastSequence(): number;
+  /** The highest durable sequence. Under steady writes it never reaches `lastSequence`. */
+  lastDurable(): number;
   /** A 16-byte keyed digest of (namespace, key, head). Null if there is no readable record. */
   digestOf(key: Key): Uint8Array | null;
   observeRows(observer: RowObserver): void;
@@ -227,5 +232,7 @@ export interface RecordStore {
   usage(): { readonly rows: number; readonly bytes: number };
   /** Small durable values; `set` and `delete` are committed (FULL) before they return. */
   readonly meta: MetaStore;
+  /** Like `meta.set`, but does not wait for the disk. A crash or a rollback may undo it. @throws DiskFullError */
+  setMetaSoon(name: string, value: Uint8Array): void;
   close(): void;
 }

@@ -94,6 +94,7 @@ export class DatabaseFile {
 
   #openExisting(before: UsableState): OpenedDatabase {
     let state = before;
+    this.#syncLog();
     if (!isRebuilding(state) && this.#logHidesCommits()) {
       state = this.#rebuild(state, "the log is damaged, and commits follow the damage");
     }
@@ -249,6 +250,15 @@ export class DatabaseFile {
     throw new DataDirectoryError(`Cannot create database ${this.#file}: ${fresh}. Check the disk.`);
   }
 
+  /** After kill -9, commits that were never synced are in the page cache and look like any other. */
+  #syncLog(): void {
+    const { files } = this.#options;
+    const log = `${this.#file}-wal`;
+    attempt(`sync ${log}`, "Make it writable for this user, or check the disk.", () => {
+      if (files.exists(log)) files.sync(log);
+    });
+  }
+
   #logHidesCommits(): boolean {
     const log = `${this.#file}-wal`;
     return attempt(`read ${log}`, "Make it readable for this user.", () =>
@@ -303,6 +313,7 @@ export class DatabaseFile {
         ...(onOrdered === undefined ? {} : { onOrdered }),
         ...this.#options.space,
         logBytes: () => this.#options.files.sizeBytes(`${this.#file}-wal`) ?? 0,
+        openLog: () => this.#options.files.openSynced?.(`${this.#file}-wal`),
         onCommit: (commit, isFull) => this.#highWater.write(commit, isFull),
         ...this.#nextStart.reports,
       });

@@ -6,9 +6,9 @@ const NUMBER_BYTES = 16;
 const MARK_BYTES = 2 * NUMBER_BYTES;
 
 /**
- * The number of the newest commit, written beside the database after each commit, without fsync. A database that is
- * behind this mark has lost commits, even if its log shows no damage (it was truncated or removed). Commits without
- * rows count too, such as a voter's promise.
+ * The number of the newest durable commit, written beside the database without fsync. A database that is behind this
+ * mark has lost commits, even if its log shows no damage (it was truncated or removed). Commits without rows count too,
+ * such as a voter's promise.
  *
  * Format: eight big-endian bytes, then their complement to detect a torn write. A second such pair holds the newest
  * fully synced commit (promises are committed that way) and is itself fsynced. A database that reaches the second

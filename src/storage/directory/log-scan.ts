@@ -3,6 +3,7 @@
  * log, so one flipped bit silently undoes all later commits while `quick_check` still passes. Format:
  * https://www.sqlite.org/fileformat2.html section 4.
  */
+import { UNSYNCED_COMMITS_MAX } from "../../core/base/limits.ts";
 import type { Files } from "../../env/files.ts";
 
 const HEADER_BYTES = 32;
@@ -12,10 +13,10 @@ const MAGIC_LITTLE = 0x377f_0682;
 const MAGIC_BIG = 0x377f_0683;
 const PAGE_BYTES_MAX = 65_536;
 /**
- * A power cut interrupts at most one commit, whose frames may reach the disk in any order. So two consecutive commits
- * with the current salts after a bad frame prove that an acknowledged commit is damaged.
+ * The frames of the commits that a power cut interrupts may reach the disk in any order. So it takes more consecutive
+ * commits than that, with the current salts and after a bad frame, to prove that an acknowledged commit is damaged.
  */
-const COMMITS_BEHIND_MIN = 2;
+const COMMITS_BEHIND_MIN = UNSYNCED_COMMITS_MAX + 1;
 
 /** The log is read in pieces, because a long backup can let it grow to many gigabytes. */
 const PIECE_BYTES_MIN = 2 ** 20;

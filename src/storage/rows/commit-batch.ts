@@ -1,8 +1,10 @@
 import { assert } from "../../core/base/assert.ts";
+import { BACKLOG_BATCHES, BACKLOG_BATCHES_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type Disk, DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Logger } from "../../env/logger.ts";
+import { CommitSyncs } from "./commit-syncs.ts";
 
 export interface CommitBatchOptions {
   readonly disk: Disk;
@@ -11,8 +13,10 @@ export interface CommitBatchOptions {
   readonly failStop: Env["failStop"];
   readonly maxRecords: number;
   readonly maxBytes: number;
-  /** The open transaction is durable now. */
+  /** The open transaction can no longer be rolled back. It may not be durable yet. */
   readonly onCommit: () => void;
+  /** Called after each fsync of the log. */
+  readonly onSync?: ((durationMs: number) => void) | undefined;
   /** The open transaction, which wrote the keys `ids`, was rolled back. `hasLeft`: peers may have some of its rows. */
   readonly onRollback: (ids: readonly string[], hasLeft: boolean) => void;
 }
@@ -20,32 +24,44 @@ export interface CommitBatchOptions {
 const DURABLE = Promise.resolve();
 /** Older ranges are forgotten: a request's few seconds cannot span this many rollbacks with commits between them. */
 const RANGES_MAX = 1024;
+/** A checkpoint blocks the event loop for this many fsyncs: of the log, the database and the log's new header. */
+const CHECKPOINT_FSYNCS = 3;
+/** The share of the time that those may take. */
+const CHECKPOINT_SHARE = 0.05;
 
 /**
- * Group commit. All writes of one event-loop turn share a transaction, which is committed synchronously at the end of
- * the turn. Until then nothing that depends on it may leave the node, except after `beforeCommit`.
+ * Group commit. Writes share a transaction, which is committed at the end of the first event-loop turn in which no
+ * fsync is under way. Its own fsync then runs in the background.
  *
- * Each write has a sequence. A sequence that is neither durable nor rolled back belongs to the open transaction.
+ * Each write has a sequence, which is *open*, then *committed*, then *durable*. A full disk can roll back only an open
+ * one, and a power cut can also undo a committed one. Nothing that depends on a write may leave the node before it is
+ * durable, except after `beforeCommit`.
  */
 export class CommitBatch {
   commits = 0;
   rollbacks = 0;
+  /** Includes the fsyncs. */
   commitMs = 0;
 
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #options: CommitBatchOptions;
   readonly #rolledBack = new RolledBack();
+  readonly #syncs: CommitSyncs;
   #last: number;
-  #durable: number;
-  /** The highest durable sequence that was not rolled back. */
+  /** Sequences up to this one are not open. */
+  #committed: number;
+  /** The highest committed sequence that was not rolled back. */
   #kept: number;
+  #checkpointedMs = Number.NEGATIVE_INFINITY;
   /** The error of the last transaction that ran out of space. */
   #full = new DiskFullError("no space");
   #closed = false;
 
   #open = false;
   #endScheduled = false;
+  /** An fsync has ended in this turn. */
+  #hasSynced = false;
   readonly #ids: string[] = [];
   #bytes = 0;
   #waiters: PromiseWithResolvers<void> | null = null;
@@ -57,17 +73,27 @@ export class CommitBatch {
     this.#clock = options.clock;
     this.#options = options;
     this.#last = options.disk.lastSequence();
-    this.#durable = this.#last;
+    this.#committed = this.#last;
     this.#kept = this.#last;
+    const { clock, failStop } = options;
+    const { background } = options.disk;
+    const onSync = (durationMs: number): void => {
+      this.commitMs += durationMs;
+      options.onSync?.(durationMs);
+    };
+    this.#syncs = new CommitSyncs(
+      { background, clock, failStop, onSync, onIdle: this.#synced },
+      this.#last,
+    );
     // Opening the database may have left pages in the log. Checkpoint them without waiting for a write.
     if (options.disk.maintenanceDue) this.#scheduleEnd();
   }
 
-  /** Opens a transaction unless one is open. It is committed when the event-loop turn ends. */
+  /** Opens a transaction unless one is open. */
   begin(): void {
     if (this.#open) return;
     this.#beginTransaction(false);
-    this.#scheduleEnd();
+    if (!this.#syncs.isBusy) this.#scheduleEnd();
   }
 
   /** Assigns the next sequence to a write of the key `id`. REQUIRES begin. */
@@ -79,11 +105,32 @@ export class CommitBatch {
   /** Counts a write. Commits early if the transaction has grown so large that its commit would take too long. */
   wrote(bytes: number): void {
     this.#bytes += bytes;
-    const { maxRecords, maxBytes } = this.#options;
-    if (this.#ids.length < maxRecords && this.#bytes < maxBytes) return;
-    this.#commit();
+    const batches = this.#syncs.isFull ? BACKLOG_BATCHES_MAX : 1;
+    if (!this.#exceeds(this.#ids.length, this.#bytes, batches)) return;
+    this.end();
     // A turn with many commits must not let the log grow unchecked.
-    if (this.#disk.maintenanceDue) this.#maintain();
+    this.#maintain();
+  }
+
+  /** Writes arrive faster than the disk syncs them. */
+  get isBacklogged(): boolean {
+    const { records, bytes } = this.#syncs;
+    return this.#exceeds(records + this.#ids.length, bytes + this.#bytes, BACKLOG_BATCHES);
+  }
+
+  #exceeds(records: number, bytes: number, batches: number): boolean {
+    const { maxRecords, maxBytes } = this.#options;
+    return records >= batches * maxRecords || bytes >= batches * maxBytes;
+  }
+
+  /** The age of the fsync that is under way, or 0. */
+  get syncPendingMs(): number {
+    return this.#syncs.pendingMs;
+  }
+
+  /** The highest durable sequence. */
+  get lastDurable(): number {
+    return this.#syncs.durable;
   }
 
   /** The highest sequence that was not rolled back. Waiting for a rolled-back one would fail until the next write. */
@@ -92,16 +139,20 @@ export class CommitBatch {
   }
 
   isDurable(sequence: number): boolean {
-    return sequence <= this.#durable && !(this.rollbacks > 0 && this.#rolledBack.has(sequence));
+    return sequence <= this.#syncs.durable && !this.isRolledBack(sequence);
   }
 
-  /** All waiters for the open transaction share one promise, which is allocated on demand. */
+  isRolledBack(sequence: number): boolean {
+    return this.rollbacks > 0 && this.#rolledBack.has(sequence);
+  }
+
+  /** All waiters for one transaction share a promise, which is allocated on demand. */
   whenDurable(sequence: number): Promise<void> {
-    if (this.rollbacks > 0 && this.#rolledBack.has(sequence)) {
-      return Promise.reject(this.#full);
-    }
-    if (sequence <= this.#durable) return DURABLE;
-    assert(this.#open, "a sequence neither durable nor rolled back belongs to the open batch");
+    if (this.isRolledBack(sequence)) return Promise.reject(this.#full);
+    if (sequence <= this.#syncs.durable) return DURABLE;
+    const synced = this.#syncs.whenSynced(sequence);
+    if (synced !== null) return synced;
+    assert(this.#open, "a sequence neither committed nor rolled back belongs to the open batch");
     if (this.#waiters === null) {
       this.#waiters = Promise.withResolvers<void>();
       // Each waiter handles the rejection. If none is left, it must not end the process as unhandled.
@@ -111,12 +162,13 @@ export class CommitBatch {
   }
 
   isOpen(sequence: number): boolean {
-    return sequence > this.#durable && !(this.rollbacks > 0 && this.#rolledBack.has(sequence));
+    return sequence > this.#committed && !this.isRolledBack(sequence);
   }
 
-  /** Resolves just before the commit, so that messages travel during the fsync, or when the transaction ends early. */
+  /** Resolves at the end of the turn, so that messages travel during the fsync, or when the transaction ends early. */
   beforeCommit(): Promise<void> {
     this.#ahead ??= Promise.withResolvers<void>();
+    this.#scheduleEnd();
     return this.#ahead.promise;
   }
 
@@ -124,7 +176,7 @@ export class CommitBatch {
   whenAllDurable(sequences: readonly number[]): Promise<void> {
     let newest = 0;
     for (const sequence of sequences) {
-      if (this.rollbacks > 0 && this.#rolledBack.has(sequence)) return this.whenDurable(sequence);
+      if (this.isRolledBack(sequence)) return this.whenDurable(sequence);
       newest = Math.max(newest, sequence);
     }
     // None was rolled back, so if any is still in the open transaction, the newest is.
@@ -133,10 +185,10 @@ export class CommitBatch {
 
   /**
    * Runs `act` in its own fully synced transaction, so that a full disk fails it independently of the open batch. If
-   * the disk is full, `act` is retried once in the space reserved for deletes.
+   * the disk is full, `act` is retried once in the space reserved for deletes. Blocks for the fsync.
    */
   commitAlone(act: () => void): void {
-    if (this.#open) this.#commit();
+    this.#commitOpen();
     const full = this.#tryAlone(act);
     if (full !== null) {
       if (this.#disk.makeSpace === undefined) throw full;
@@ -155,7 +207,7 @@ export class CommitBatch {
     } catch (error) {
       return this.failed(error);
     }
-    this.#committed();
+    this.#hasCommitted(true);
     return null;
   }
 
@@ -165,7 +217,7 @@ export class CommitBatch {
    */
   writeAlone(id: string, act: (sequence: number) => void): number {
     const { rollbacks } = this;
-    this.end();
+    this.#commitOpen();
     if (this.rollbacks !== rollbacks) throw this.#full;
     let sequence = 0;
     this.commitAlone(() => {
@@ -198,30 +250,35 @@ export class CommitBatch {
     }
     this.rollbacks++;
     this.#full = error;
-    const first = Math.max(this.#durable, this.#rolledBack.newest) + 1;
+    const first = Math.max(this.#committed, this.#rolledBack.newest) + 1;
     if (first <= this.#last) this.#rolledBack.add(first, this.#last);
     logger.error("disk-full", { records: this.#ids.length, reason: error.message });
     onRollback(this.#ids, this.#hasLeft);
     this.#reset()?.reject(error);
-    if (this.#disk.maintenanceDue) this.#scheduleEnd();
+    // Earlier commits may still need their fsync, and the log a checkpoint.
+    this.#scheduleEnd();
     return error;
   }
 
-  /** Commits the open transaction without waiting for the end of the event-loop turn. */
+  /** Commits the open transaction without waiting for the end of the turn. It is not durable when this returns. */
   end(): void {
-    if (this.#open) this.#commit();
+    this.#commitOpen();
+    this.#syncs.start();
   }
 
-  /** Commits the open transaction. No writes may follow. */
+  /** Commits the open transaction, and makes everything durable. No writes may follow. */
   close(): void {
-    this.end();
+    this.#commitOpen();
+    this.#syncs.syncNow();
     this.#closed = true;
   }
 
   #beginTransaction(full: boolean): void {
     assert(!this.#closed, "a closed store takes no writes");
+    const { background } = this.#disk;
     try {
-      this.#disk.begin(full);
+      if (full || background === undefined) this.#disk.begin(full);
+      else background.begin();
     } catch (error) {
       this.#options.failStop("cannot begin a transaction", error);
     }
@@ -235,32 +292,50 @@ export class CommitBatch {
   }
 
   readonly #end = (): void => {
-    if (this.#open && this.#ahead !== null && !this.#hasLeft) {
-      // Peer requests leave in promise jobs, which run before the next turn.
-      this.#hasLeft = true;
-      this.#ahead.resolve();
+    const ahead = this.#ahead;
+    if (ahead !== null) {
+      const hadLeft = this.#hasLeft;
+      this.#hasLeft = this.#open;
       this.#ahead = null;
-      this.#clock.endOfTurn(this.#end);
-      return;
+      ahead.resolve();
+      // Peer requests leave in promise jobs, which run before the next turn.
+      if (this.#open && !hadLeft && !this.#syncs.isBusy) {
+        this.#clock.endOfTurn(this.#end);
+        return;
+      }
     }
     this.#endScheduled = false;
-    if (this.#open) this.#commit();
-    // Checkpoint in a later turn, so that the responses that waited for the commit leave first.
-    if (!this.#closed && this.#disk.maintenanceDue) this.#clock.endOfTurn(this.#maintain);
+    if (this.#closed || this.#syncs.isBusy) return;
+    this.end();
+    // Checkpoint in a later turn, so that the responses that waited for the disk leave first.
+    const mayMaintain = this.#hasSynced || !this.#syncs.isBusy;
+    this.#hasSynced = false;
+    if (mayMaintain && this.#disk.maintenanceDue) this.#clock.endOfTurn(this.#maintain);
+  };
+
+  readonly #synced = (): void => {
+    this.#hasSynced = true;
+    if (!this.#closed) this.#scheduleEnd();
   };
 
   readonly #maintain = (): void => {
-    if (this.#closed) return;
+    if (this.#closed || !this.#disk.maintenanceDue) return;
+    const restMs = (CHECKPOINT_FSYNCS * this.#syncs.fsyncMs) / CHECKPOINT_SHARE;
+    const isEarly = this.#clock.monotonicMs() < this.#checkpointedMs + restMs;
+    if (isEarly && this.#disk.mayDeferMaintenance === true) return;
     this.end();
-    if (!this.#disk.maintenanceDue) return;
     try {
       this.#disk.maintain();
     } catch (error) {
       this.#options.failStop("cannot checkpoint the log", error);
     }
+    this.#checkpointedMs = this.#clock.monotonicMs();
   };
 
-  #commit(): void {
+  #commitOpen(): void {
+    if (!this.#open) return;
+    // The scan of the log at startup relies on this limit to tell a power cut from damage (log-scan.ts).
+    if (this.#syncs.isFull) this.#syncs.syncNow();
     const startMs = this.#clock.monotonicMs();
     try {
       this.#disk.commit();
@@ -268,16 +343,22 @@ export class CommitBatch {
       this.failed(error);
       return;
     }
-    this.commitMs += this.#clock.monotonicMs() - startMs;
-    this.#committed();
+    const tookMs = this.#clock.monotonicMs() - startMs;
+    this.commitMs += tookMs;
+    const isSynced = this.#disk.background === undefined;
+    if (isSynced && this.#disk.isLazy !== true) this.#options.onSync?.(tookMs);
+    this.#hasCommitted(isSynced);
   }
 
-  #committed(): void {
+  #hasCommitted(isSynced: boolean): void {
     this.commits++;
-    this.#durable = this.#last;
+    this.#committed = this.#last;
     this.#kept = this.last;
     this.#options.onCommit();
-    this.#reset()?.resolve();
+    const records = this.#ids.length;
+    const bytes = this.#bytes;
+    this.#syncs.add({ sequence: this.#kept, records, bytes, waiters: this.#reset() });
+    if (isSynced) this.#syncs.allDurable();
   }
 
   #reset(): PromiseWithResolvers<void> | null {

@@ -161,7 +161,7 @@ export class RecordCache {
 
   /**
    * Keeps a record that is about to be replaced until the transaction ends, since the disk may have lost it meanwhile.
-   * Above a size limit it is not kept, and a rollback relies on the disk. REQUIRES: a durable record.
+   * Above a size limit it is not kept, and a rollback relies on the disk. REQUIRES: a committed record.
    */
   remember(id: string, found: FoundRecord): void {
     if (this.#replacedBytes >= this.#recordBytesMax) return;

@@ -1,3 +1,4 @@
+import type { SyncedFile } from "../../env/files.ts";
 import type { MetaCheck } from "../repair/meta-damage.ts";
 import type { LargeBodyCount } from "../repair/sqlite-count.ts";
 import type { RenewalParts } from "../space/database-renewal.ts";
@@ -10,13 +11,18 @@ export interface SqliteDiskOptions extends MetaCheck {
   readonly expectData?: boolean;
   /** The size of the log once the database is open. */
   readonly logBytes?: () => number;
+  /** Opens the log of the current connection. Without this, SQLite syncs each commit itself. */
+  readonly openLog?: () => SyncedFile | undefined;
   /** Space reserved for deletes on a full disk. */
   readonly reserve?: Reserve;
   /** Without this, a file that cannot release free pages never shrinks. */
   readonly renewal?: RenewalParts;
   /** Called at open. Pass it only when needed, because counting scans the whole table. */
   readonly onLargeBodies?: (count: LargeBodyCount) => void;
-  /** Called after each commit with its number. `isFull`: it was fsynced although commits normally are not. */
+  /**
+   * Called with a commit's number once it is as durable as `durability` promises. `isFull`: it was fsynced although
+   * commits normally are not.
+   */
   readonly onCommit?: (commit: number, isFull: boolean) => void;
   /** Called when `condemn` or a write finds the file's structure broken. The write still throws. */
   readonly onCorruption?: (reason: string) => void;

@@ -1,4 +1,5 @@
 import {
+  type BackgroundSync,
   bodyBytesOf,
   type Disk,
   DiskFullError,
@@ -11,6 +12,7 @@ import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
 import { countIfSound, type StructureCheck } from "../repair/sqlite-count.ts";
 import type { DatabaseSpace } from "../space/database-space.ts";
+import type { RenewableDatabase } from "../space/renewable-database.ts";
 import { CounterRow } from "../tables/counter-row.ts";
 import { LargeBodies } from "../tables/large-bodies.ts";
 import { LogPages } from "../tables/log-pages.ts";
@@ -21,6 +23,7 @@ import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
 import { scanKeys, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
 import { prepareStatements, rollBack, type Statements } from "../tables/statements.ts";
+import { LogSync } from "./log-sync.ts";
 import type { SqliteDiskOptions } from "./sqlite-disk-options.ts";
 
 /** The Disk port over one SQLite connection, which is the only one to write and checkpoint its file. */
@@ -30,6 +33,7 @@ export class SqliteDisk implements Disk {
   readonly isMetaComplete: boolean;
   /** The last process did not close this database: it was killed, or the power was cut. */
   readonly uncleanStop: boolean;
+  readonly background: BackgroundSync | undefined;
 
   readonly #database: SqliteDatabase;
   readonly #options: SqliteDiskOptions & { readonly path: string };
@@ -42,8 +46,8 @@ export class SqliteDisk implements Disk {
   readonly #counter: CounterRow;
   readonly #space: DatabaseSpace;
   readonly #log: LogPages;
+  readonly #sync: LogSync;
 
-  #openFull = false;
   /** The open transaction ran out of space. */
   #isFull = false;
   #inTransaction = false;
@@ -51,7 +55,7 @@ export class SqliteDisk implements Disk {
 
   /** Takes over the connection. Use open-sqlite-disk.ts. */
   constructor(
-    database: SqliteDatabase,
+    database: RenewableDatabase,
     options: SqliteDiskOptions & { readonly path: string },
     space: DatabaseSpace,
     sqliteVersion: string,
@@ -71,6 +75,14 @@ export class SqliteDisk implements Disk {
     this.isMetaComplete = isComplete;
     this.#counter = new CounterRow(database, this.#statements, options.hasher);
     this.uncleanStop = !this.#counter.committed.clean;
+    const sync = new LogSync(database, options);
+    this.#sync = sync;
+    const background: BackgroundSync = {
+      begin: () => this.#begin("background"),
+      sync: (done) => sync.sync(done),
+      syncNow: () => sync.syncNow(),
+    };
+    this.background = sync.canSyncInBackground ? background : undefined;
   }
 
   /** False if the counter row failed its checksum at open. `verify` then recounts. */
@@ -79,10 +91,12 @@ export class SqliteDisk implements Disk {
   }
 
   begin(full = false): void {
-    this.#openFull = full && this.#options.durability !== "power";
-    if (this.#space.isTight) this.#space.limit(full);
-    // The pragma is ignored inside a transaction.
-    if (this.#openFull) this.#database.exec("PRAGMA synchronous=FULL");
+    this.#begin(full ? "full" : "usual");
+  }
+
+  #begin(mode: Parameters<LogSync["use"]>[0]): void {
+    if (this.#space.isTight) this.#space.limit(mode === "full");
+    this.#sync.use(mode);
     this.#statements.begin.run();
     this.#inTransaction = true;
     this.#log.begin();
@@ -99,9 +113,8 @@ export class SqliteDisk implements Disk {
     this.#side.committed();
     this.#meta.committed();
     this.#log.committed();
-    const isFull = this.#openFull;
-    this.#endTransaction();
-    this.#options.onCommit?.(counters.commits, isFull);
+    this.#inTransaction = false;
+    this.#sync.committed(counters.commits);
   }
 
   rollback(): void {
@@ -110,7 +123,7 @@ export class SqliteDisk implements Disk {
     this.#side.rolledBack();
     this.#meta.rolledBack();
     this.#log.rolledBack();
-    this.#endTransaction();
+    this.#inTransaction = false;
     if (this.#isFull) this.#space.foundFull();
     this.#isFull = false;
   }
@@ -261,6 +274,10 @@ export class SqliteDisk implements Disk {
     return this.#log.isDue(this.#space.isTight);
   }
 
+  get mayDeferMaintenance(): boolean {
+    return !this.#space.isTight && this.#log.mayGrow();
+  }
+
   get isTight(): boolean {
     return this.#space.isTight;
   }
@@ -276,7 +293,10 @@ export class SqliteDisk implements Disk {
   }
 
   tidy(pages: number): boolean {
+    // Releasing pages commits, and nothing else would sync that.
+    this.#sync.use("usual");
     const isMore = this.#space.tidy(pages);
+    this.#sync.followConnection();
     if (isMore) this.#log.released(pages);
     if (this.isPointerMapDamaged) this.suspect();
     return isMore;
@@ -299,6 +319,7 @@ export class SqliteDisk implements Disk {
     if (this.#closed) return;
     try {
       if (this.#inTransaction) return;
+      this.#sync.use("usual");
       this.#statements.begin.run();
       this.#counter.writeClean(this.#meta.sum);
       this.#statements.commit.run();
@@ -314,6 +335,7 @@ export class SqliteDisk implements Disk {
   abandon(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.#sync.close();
     this.#space.close();
   }
 
@@ -330,12 +352,6 @@ export class SqliteDisk implements Disk {
 
   #numbered(sequence: number): void {
     if (sequence > this.#counter.sequence) this.#counter.sequence = sequence;
-  }
-
-  #endTransaction(): void {
-    this.#inTransaction = false;
-    if (this.#openFull) this.#database.exec("PRAGMA synchronous=NORMAL");
-    this.#openFull = false;
   }
 
   /** For infrequent writes only: a closure per row would be measurable. */

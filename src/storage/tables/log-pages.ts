@@ -3,8 +3,10 @@ import { type SqliteDatabase, SqliteError, type SqliteStatement } from "../../en
 const PAGE_BYTES = 4096;
 /** Bytes of a row's small columns and its framing within a page. */
 const ROW_OVERHEAD_BYTES = 64;
-/** Log pages that force a checkpoint: 8 MiB, which blocks all requests for some 50 ms. */
+/** Log pages that make a checkpoint due: 8 MiB, which blocks all requests for some 50 ms. */
 const DUE_PAGES = 2000;
+/** On a slow disk checkpoints are put off until the log is this many times as large. */
+const DEFERRED_TIMES = 8;
 /** The usual checkpoint size, which takes some 4 ms. */
 const FEW_PAGES = 128;
 /** A small checkpoint also waits for this many commits: it takes three fsyncs, which dominate on a slow disk. */
@@ -13,7 +15,10 @@ const FEW_COMMITS = 16;
 /** Estimates the size of the write-ahead log, and checkpoints it. */
 export class LogPages {
   readonly #checkpoint: SqliteStatement;
+  readonly #pageCount: SqliteStatement;
   readonly #duePages: number;
+  /** The size of the database after the last checkpoint, or null if the next one must not be put off. */
+  #checkpointedPages: number | null = null;
   #pages: number;
   #open = 0;
   #commits = 0;
@@ -21,6 +26,7 @@ export class LogPages {
   /** `bytes` is the log's size, and `spaceBytes` the reserve, which must fit the database's growth in a checkpoint. */
   constructor(database: SqliteDatabase, bytes: number, spaceBytes: number | undefined) {
     this.#checkpoint = database.prepare("PRAGMA wal_checkpoint(PASSIVE)");
+    this.#pageCount = database.prepare("PRAGMA page_count");
     this.#pages = Math.floor(bytes / PAGE_BYTES);
     const fitting = Math.floor((spaceBytes ?? Number.POSITIVE_INFINITY) / 2 / PAGE_BYTES);
     this.#duePages = Math.min(DUE_PAGES, fitting);
@@ -30,6 +36,14 @@ export class LogPages {
   isDue(isTight: boolean): boolean {
     if (this.#pages >= FEW_PAGES && this.#commits >= FEW_COMMITS) return true;
     return this.#pages >= (isTight ? this.#duePages / 2 : this.#duePages);
+  }
+
+  /** The log is within its limit, and the reserve still fits what a checkpoint would add to the database. */
+  mayGrow(): boolean {
+    if (this.#pages < this.#duePages) return true;
+    if (this.#checkpointedPages === null) return false;
+    if (this.#pages >= DEFERRED_TIMES * this.#duePages) return false;
+    return this.#databasePages() - this.#checkpointedPages < this.#duePages;
   }
 
   begin(): void {
@@ -54,16 +68,23 @@ export class LogPages {
   /** The disk is full. Force a checkpoint, after which the log reuses its space. */
   rolledBack(): void {
     this.#pages = this.#duePages;
+    this.#checkpointedPages = null;
   }
 
   checkpoint(): void {
     this.#pages = 0;
     this.#commits = 0;
+    this.#checkpointedPages = null;
     try {
       this.#checkpoint.all();
+      this.#checkpointedPages = this.#databasePages();
     } catch (error) {
       // The database cannot grow. The log keeps everything, and the next checkpoint tries again.
       if (!(error instanceof SqliteError && error.kind === "full")) throw error;
     }
+  }
+
+  #databasePages(): number {
+    return Number(this.#pageCount.get()?.["page_count"]);
   }
 }

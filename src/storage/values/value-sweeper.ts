@@ -19,10 +19,12 @@ const REMOVED_PER_STEP = 4;
 export interface NamingRows {
   /** True while the rows of a restored backup cannot be looked up by key. */
   isRestoring(): boolean;
-  /** The files that the key's rows reference, all of them committed. Null if any row is unreadable. */
+  /** The files that the key's rows reference. Null if any row is unreadable. */
   named(key: Key): ReadonlySet<string> | null;
-  /** Makes everything that `named` has returned survive a power cut. @throws DiskFullError */
-  sync(): void;
+  /** Resolves when the rows that `named` has read are durable. Rejects with DiskFullError after a rollback. */
+  whenDurable(): Promise<void>;
+  /** Makes those rows survive a power cut, even with `durability=process`. @throws DiskFullError */
+  syncIfLazy(): void;
 }
 
 interface Suspect {
@@ -89,6 +91,7 @@ export class ValueSweeper implements Worker {
 
   /** Returns true if more files may be left to remove. */
   async #judge(): Promise<boolean> {
+    const named: (readonly [string, Suspect])[] = [];
     const unnamed: (readonly [string, Suspect])[] = [];
     for (const [name, suspect] of this.#suspects) {
       if (unnamed.length === REMOVED_PER_STEP) break;
@@ -97,10 +100,15 @@ export class ValueSweeper implements Worker {
       const names = this.#rows.named(suspect.key);
       // Stays queued too: there is no notification when the unreadable row is rewritten without this file.
       if (names === null) continue;
-      if (names.has(name)) this.#suspects.delete(name);
-      else unnamed.push([name, suspect]);
+      (names.has(name) ? named : unnamed).push([name, suspect]);
     }
-    if (unnamed.length > 0) this.#rows.sync();
+    if (named.length + unnamed.length === 0) return false;
+    await this.#rows.whenDurable();
+    for (const [name, suspect] of named) {
+      // A row that was replaced meanwhile has submitted the file again.
+      if (this.#suspects.get(name) === suspect) this.#suspects.delete(name);
+    }
+    if (unnamed.length > 0) this.#rows.syncIfLazy();
     for (const [name, { isEvidence }] of unnamed) {
       if (isEvidence) await this.#files.markDamaged(name);
       else await this.#files.remove(name);

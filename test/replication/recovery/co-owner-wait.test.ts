@@ -14,7 +14,7 @@ import { ReplicationCluster } from "../../support/replication-cluster.ts";
 function restarted({ copies = 3, waits = true } = {}) {
   const c = new ReplicationCluster(["eu", "eu", "eu"], copies);
   for (const { handlers, store } of c.nodes) {
-    Object.assign(handlers, byName(new ActorsSeen(store.meta, c.clock).handlers()));
+    Object.assign(handlers, byName(new ActorsSeen(store, c.clock).handlers()));
   }
   const silent: NodeId = c.node(2).id;
   c.drop = (_from, to) => (to === silent ? "refuse" : "deliver");

@@ -30,7 +30,7 @@ import { type FakeNode, ReplicationCluster } from "../../support/replication-clu
 function cluster(): ReplicationCluster {
   const c = new ReplicationCluster(["eu", "eu", "eu"]);
   for (const { handlers, store } of c.nodes) {
-    Object.assign(handlers, byName(new ActorsSeen(store.meta, c.clock).handlers()));
+    Object.assign(handlers, byName(new ActorsSeen(store, c.clock).handlers()));
   }
   return c;
 }
@@ -278,7 +278,7 @@ describe("a database that is a copy", () => {
     const { epochEnd } = node.store;
     await run(c, node);
     for (const { handlers, store } of c.nodes) {
-      Object.assign(handlers, byName(new ActorsSeen(store.meta, c.clock).handlers()));
+      Object.assign(handlers, byName(new ActorsSeen(store, c.clock).handlers()));
     }
     const copy = started(node, earlier(node.store, { epochEnd }));
     await copy.step(c);
@@ -299,7 +299,7 @@ describe("what peers remember of a database", () => {
     await c.put(0, "k", "w");
     await process.step(c);
     for (const { handlers, store } of c.nodes) {
-      Object.assign(handlers, byName(new ActorsSeen(store.meta, c.clock).handlers()));
+      Object.assign(handlers, byName(new ActorsSeen(store, c.clock).handlers()));
     }
     const copy = started(node, earlier(node.store, { sequence }));
     await copy.step(c);
@@ -399,7 +399,8 @@ describe("what peers remember of a database", () => {
     const set = (name: string, value: Uint8Array): void => setAll(new Map([[name, value]]));
     const meta = { ...store.meta, set, setAll };
     const clock = { monotonicMs: () => disk.nowMs };
-    const handler = (): Handler => byName(new ActorsSeen(meta, clock).handlers())["actorSeen"];
+    const seen = (): ActorsSeen => new ActorsSeen({ meta, setMetaSoon: set }, clock);
+    const handler = (): Handler => byName(seen().handlers())["actorSeen"];
     return { handler, disk };
   }
 });
@@ -410,7 +411,7 @@ describe("a start", () => {
     const told: string[] = [];
     const { store } = c.node(0);
     for (const { handlers, store: own } of c.nodes) {
-      Object.assign(handlers, byName(new ActorsSeen(own.meta, c.clock).handlers()));
+      Object.assign(handlers, byName(new ActorsSeen(own, c.clock).handlers()));
     }
     const before = store.epochEnd;
     const process = started(c.node(0));

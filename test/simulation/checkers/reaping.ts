@@ -112,8 +112,8 @@ export class ReapBook {
         this.#left(row, decodeRecord(row.head, row.body), null);
       },
       noted: (name) => inner.noted(name),
-      committed: () => {
-        inner.committed();
+      committed: (isDurable) => {
+        inner.committed(isDurable);
         for (const loss of losses) this.#forgot(node, loss);
         for (const copyId of copyIds) this.#changedMs.set(copyId, this.#parts.nowMs());
         losses = [];

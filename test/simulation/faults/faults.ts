@@ -10,6 +10,7 @@ import { FaultKit } from "./fault-kit.ts";
 import { flap, partition, refusePasses, slowNode } from "./network-faults.ts";
 import { crash, stall } from "./process-faults.ts";
 import { loseNewest, restoreBackup, rollBack, takeBackup } from "./restore-faults.ts";
+import { slowDisks } from "./slow-disks.ts";
 
 /** Backups taken for each restore. With fewer, the chosen node would rarely have one. */
 const BACKUPS_EACH = 12;
@@ -45,6 +46,7 @@ export class Faults {
     kit.repeat(faults.stallMs, () => stall(kit));
     kit.repeat(faults.clockJumpMs, () => jumpClock(kit));
     wrongClocks(kit);
+    slowDisks(kit);
     absences(kit);
     refusePasses(kit);
     this.stepCuts.start();
@@ -65,6 +67,7 @@ export class Faults {
     for (const one of nodes) {
       one.disk.fullCommits = 0;
       one.disk.full = false;
+      one.slowSyncMs = 0;
       one.valueFiles.full = false;
       one.process?.disarm();
       // Undo clock jumps. Skew and drift remain.

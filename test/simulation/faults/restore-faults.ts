@@ -17,12 +17,11 @@ export function takeBackup(kit: FaultKit): void {
 
 function backUp(kit: FaultKit, node: SimNode): void {
   const { atlas } = kit.world;
-  // A backup must not contain an open transaction.
-  if (node.role !== "storage" || node.disk.isWriting) return;
+  if (node.role !== "storage") return;
   // A backup with corrupt rows would fail its own check.
   if (atlas.isRotten(node.index)) return;
   // So would one with a row whose large value is corrupt or gone.
-  const rows = [...kit.world.ledger.keys.values()].flatMap((key) => node.rowOf(key) ?? []);
+  const rows = [...kit.world.ledger.keys.values()].flatMap((key) => node.durableRowOf(key) ?? []);
   if (node.valueFiles.wereUsed && rows.some((row) => node.lacksValue(row))) return;
   node.backups.push({ rows: node.disk.image(), files: node.valueFiles.image() });
   // Keep the oldest, because it may predate a reap.

@@ -78,6 +78,11 @@ function watchedFiles(watch: Watch): Files {
       step("rename", from, [basename(to), "removals"], () => renameSync(from, to)),
     remove: (file) => step("remove", file, [], () => system.remove(file)),
     sync: (file) => step("sync", file, [basename(file)], () => undefined),
+    openSynced: (file) => ({
+      sync: () => expect.unreachable(),
+      syncNow: () => step("sync", file, [basename(file)], () => undefined),
+      close: () => undefined,
+    }),
     openMark: (file) => {
       const mark = system.openMark(file);
       return { ...mark, write: (bytes) => step("mark", file, [], () => mark.write(bytes)) };

@@ -95,7 +95,7 @@ for (const reuseLog of [false, true]) {
       expect(hidesCommits(log.subarray(0, bytes))).toBe(false);
   });
 
-  test(`a flipped bit in ${whose} is noticed whenever it undoes three commits, and in a page when it undoes two`, () => {
+  test(`a flipped bit in ${whose} is noticed whenever it undoes five commits, and in a page when it undoes four`, () => {
     const { database, log } = files(reuseLog);
     const all = newestLeft(database, log);
     fc.assert(
@@ -105,8 +105,8 @@ for (const reuseLog of [false, true]) {
         const lost = all - newestLeft(database, flipped);
         // A damaged frame header may no longer show that it ends a commit, so one commit fewer is counted.
         const isInPage = (at - HEADER_BYTES) % FRAME_BYTES >= FRAME_HEADER_BYTES;
-        if (isInPage) expect(hidesCommits(flipped)).toBe(lost >= 2);
-        if (lost >= 3) expect(hidesCommits(flipped)).toBe(true);
+        if (isInPage) expect(hidesCommits(flipped)).toBe(lost >= 4);
+        if (lost >= 5) expect(hidesCommits(flipped)).toBe(true);
         if (lost === 0) expect(hidesCommits(flipped)).toBe(false);
       }),
       { numRuns: 100 },

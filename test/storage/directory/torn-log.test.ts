@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { UNSYNCED_COMMITS_MAX } from "../../../src/core/base/limits.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { systemDriver, temporaryDirectory } from "../../support/sqlite-drivers.ts";
@@ -13,8 +14,8 @@ const FILES = ["gyre.db", "gyre.db-wal", "identity.json", "identity.copy.json"];
 const driver = await systemDriver();
 const hasher = await createTestHasher();
 
-/** A run that ends in the middle of its last commit: all frames of it have reached the disk but the first. */
-function runUntilCut(path: string, bytesOnTheWay: number): void {
+/** A run that ends before its last `commits` are synced: all their frames have reached the disk but the first. */
+function runUntilCut(path: string, bytesOnTheWay: number, commits = 1): void {
   const file = (name: string): string => join(path, name);
   const directory = openTestDirectory(driver, path);
   const { store, clock, write } = storeOver(hasher, directory.disk);
@@ -22,8 +23,10 @@ function runUntilCut(path: string, bytesOnTheWay: number): void {
   clock.endTurn();
   const log = readFileSync(file("gyre.db-wal"));
   const mark = readFileSync(file("high-water"));
-  write("b", "x".repeat(bytesOnTheWay));
-  clock.endTurn();
+  for (let i = 0; i < commits; i++) {
+    write("b", "x".repeat(bytesOnTheWay));
+    clock.endTurn();
+  }
   const left = FILES.map((name) => readFileSync(file(name)));
   const torn = left[1] as Buffer;
   const frame = (of: Buffer, at: number): Buffer => of.subarray(at, at + FRAME_BYTES);
@@ -37,11 +40,13 @@ function runUntilCut(path: string, bytesOnTheWay: number): void {
   writeFileSync(file("high-water"), mark);
 }
 
-test("two power cuts, each in the middle of a commit, are no damage: the node continues as it was", () => {
+test("power cuts in the middle of one or of several commits are no damage: the node continues as it was", () => {
   const temporary = temporaryDirectory();
   const path = join(temporary.path, "data");
   runUntilCut(path, 100_000);
   runUntilCut(path, 5_000);
+  runUntilCut(path, 20_000, UNSYNCED_COMMITS_MAX);
+  runUntilCut(path, 100, UNSYNCED_COMMITS_MAX);
   const directory = openTestDirectory(driver, path);
   expect(directory.logger.lines).toEqual([]);
   expect(directory.forgotten).toBe(false);

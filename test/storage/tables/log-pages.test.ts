@@ -36,3 +36,23 @@ test("a small checkpoint is due once enough commits share its cost, and resets t
   expect([1, 25, 256].map(commitsUntilDue)).toEqual([64, 16, 8]);
   database.close();
 });
+
+test("a checkpoint may be put off until the log is large, or the database has grown by half the reserve", () => {
+  const database = driver.open(IN_MEMORY);
+  database.exec("CREATE TABLE t (value)");
+  const log = new LogPages(database, 0, 2 * MIB);
+  const mayGrowAfter = (mebibytes: number): boolean => {
+    log.released(mebibytes * 128);
+    return log.mayGrow();
+  };
+  log.checkpoint();
+  expect([7, 1].map(mayGrowAfter)).toEqual([true, false]);
+  log.checkpoint();
+  expect(mayGrowAfter(1)).toBe(true);
+  database.exec(`INSERT INTO t VALUES (zeroblob(${MIB}))`);
+  expect(log.mayGrow()).toBe(false);
+  log.checkpoint();
+  log.rolledBack();
+  expect(log.mayGrow()).toBe(false);
+  database.close();
+});

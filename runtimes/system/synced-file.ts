@@ -1,0 +1,39 @@
+import { closeSync, fdatasync, fdatasyncSync, openSync } from "node:fs";
+import { dirname } from "node:path";
+import process from "node:process";
+import type { SyncedFile } from "../../src/env/files.ts";
+import { syncDirectory } from "./make-directory.ts";
+
+/**
+ * Whether `fdatasync` reaches the disk as SQLite's own fsync does. On macOS that takes F_FULLFSYNC, which Node's libuv
+ * uses. Bun and Deno do not promise it.
+ */
+export function isFdatasyncDurable(
+  platform: string = process.platform,
+  versions: Readonly<Record<string, string | undefined>> = process.versions,
+): boolean {
+  return platform !== "darwin" || (versions["bun"] ?? versions["deno"]) === undefined;
+}
+
+/** Implements Files.openSynced. */
+export function openSyncedFile(path: string): SyncedFile {
+  syncDirectory(dirname(path));
+  const file = openSync(path, "r+");
+  let running = 0;
+  let isClosed = false;
+  return {
+    sync: (done) => {
+      running++;
+      fdatasync(file, (error) => {
+        if (--running === 0 && isClosed) closeSync(file);
+        done(error ?? null);
+      });
+    },
+    syncNow: () => fdatasyncSync(file),
+    close: () => {
+      // The number of a closed descriptor is reused, and a queued fsync would then reach another file.
+      if (running === 0 && !isClosed) closeSync(file);
+      isClosed = true;
+    },
+  };
+}

@@ -1,0 +1,145 @@
+import { UNSYNCED_COMMITS_MAX } from "../../core/base/limits.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { BackgroundSync } from "../../env/disk.ts";
+import type { Env } from "../../env/env.ts";
+
+/** How fast the estimate of an fsync's duration may rise, for each fsync. It falls at once. */
+const ESTIMATE_GROWTH = 1.1;
+const ESTIMATE_MIN_MS = 0.05;
+
+/** A commit that is in the page cache. A power cut may still undo it. */
+export interface UnsyncedCommit {
+  /** The highest sequence that was assigned before it. */
+  readonly sequence: number;
+  readonly records: number;
+  readonly bytes: number;
+  waiters: PromiseWithResolvers<void> | null;
+}
+
+export interface CommitSyncsOptions {
+  /** Undefined if each commit is as durable as it gets when it returns. */
+  readonly background: BackgroundSync | undefined;
+  readonly clock: Clock;
+  readonly failStop: Env["failStop"];
+  /** Called after each fsync. */
+  readonly onSync: (durationMs: number) => void;
+  /** The fsync in the background has ended. The next one begins only when `start` is called. */
+  readonly onIdle: () => void;
+}
+
+/**
+ * Makes commits durable without blocking the event loop (docs/decisions/0080-fsync-in-the-background.md). One fsync is
+ * under way at a time, and it covers the commits that were written before it began.
+ */
+export class CommitSyncs {
+  /** Sequences up to this one are durable, unless they were rolled back. */
+  durable: number;
+  /** Of the commits that are not durable. */
+  records = 0;
+  bytes = 0;
+  /** A low estimate of an fsync's duration, since a busy event loop notices its end late. 0 before the first. */
+  fsyncMs = 0;
+
+  readonly #options: CommitSyncsOptions;
+  /** Oldest first. */
+  readonly #unsynced: UnsyncedCommit[] = [];
+  /** When the fsync that is under way began, or null. */
+  #startedMs: number | null = null;
+  #failure: { readonly cause: unknown } | null = null;
+
+  constructor(options: CommitSyncsOptions, durable: number) {
+    this.#options = options;
+    this.durable = durable;
+  }
+
+  get isBusy(): boolean {
+    return this.#startedMs !== null;
+  }
+
+  /** The age of the fsync that is under way, or 0. */
+  get pendingMs(): number {
+    return this.#startedMs === null ? 0 : this.#options.clock.monotonicMs() - this.#startedMs;
+  }
+
+  /** Only a commit that syncs itself may follow, until an fsync has ended. */
+  get isFull(): boolean {
+    return this.#unsynced.length >= UNSYNCED_COMMITS_MAX - 1;
+  }
+
+  /** REQUIRES: not `isFull`, unless `allDurable` follows at once. */
+  add(commit: UnsyncedCommit): void {
+    this.#unsynced.push(commit);
+    this.records += commit.records;
+    this.bytes += commit.bytes;
+  }
+
+  /** Null unless the sequence belongs to a commit that is not durable. REQUIRES: it is above `durable`. */
+  whenSynced(sequence: number): Promise<void> | null {
+    for (const commit of this.#unsynced) {
+      if (sequence > commit.sequence) continue;
+      commit.waiters ??= Promise.withResolvers<void>();
+      return commit.waiters.promise;
+    }
+    return null;
+  }
+
+  /** Begins an fsync, unless one is under way or none is needed. */
+  start(): void {
+    const { background, clock, onIdle } = this.#options;
+    const newest = this.#unsynced.at(-1);
+    if (this.isBusy || newest === undefined || background === undefined) return;
+    const startedMs = clock.monotonicMs();
+    this.#startedMs = startedMs;
+    background.sync((error) => {
+      if (error !== null) {
+        // The kernel may have dropped the pages, so a retry could succeed although they are lost.
+        this.#failure = { cause: error };
+        clock.endOfTurn(() => this.#stopIfFailed());
+        return;
+      }
+      this.#startedMs = null;
+      this.#measured(clock.monotonicMs() - startedMs);
+      this.#release(this.#unsynced.indexOf(newest) + 1);
+      onIdle();
+    });
+  }
+
+  /** Makes all commits durable, and blocks meanwhile. */
+  syncNow(): void {
+    const { background, clock, failStop } = this.#options;
+    if (this.#unsynced.length === 0) return;
+    const startedMs = clock.monotonicMs();
+    try {
+      background?.syncNow();
+    } catch (error) {
+      failStop("cannot sync the log", error);
+    }
+    this.#measured(clock.monotonicMs() - startedMs);
+    this.allDurable();
+  }
+
+  /** The newest commit was synced by the disk itself, and with it all earlier ones. */
+  allDurable(): void {
+    this.#stopIfFailed();
+    this.#release(this.#unsynced.length);
+  }
+
+  #release(commits: number): void {
+    for (const { sequence, records, bytes, waiters } of this.#unsynced.splice(0, commits)) {
+      this.durable = sequence;
+      this.records -= records;
+      this.bytes -= bytes;
+      waiters?.resolve();
+    }
+  }
+
+  #measured(durationMs: number): void {
+    const mostMs = this.fsyncMs === 0 ? durationMs : this.fsyncMs * ESTIMATE_GROWTH;
+    this.fsyncMs = Math.max(ESTIMATE_MIN_MS, Math.min(durationMs, mostMs));
+    this.#options.onSync(durationMs);
+  }
+
+  #stopIfFailed(): void {
+    if (this.#failure !== null) this.#options.failStop("cannot sync the log", this.#failure.cause);
+  }
+}

@@ -1,0 +1,83 @@
+import type { SyncedFile } from "../../env/files.ts";
+import type { RenewableDatabase } from "../space/renewable-database.ts";
+import type { SqliteDiskOptions } from "./sqlite-disk-options.ts";
+
+/**
+ * Decides who fsyncs the write-ahead log after a commit: SQLite, or the node through a descriptor of its own. SQLite
+ * always syncs its checkpoints and the resets of the log, so the database stays consistent either way.
+ */
+export class LogSync {
+  readonly #database: RenewableDatabase;
+  readonly #options: SqliteDiskOptions;
+  readonly #isPower: boolean;
+  /** Null if SQLite syncs all commits that need it. */
+  #file: SyncedFile | null;
+  /** The connection whose log `#file` is. Each one creates its own. */
+  #connection: number;
+  /** The connection has `synchronous=FULL`. */
+  #isSyncing: boolean;
+  /** The open transaction is synced although commits normally are not. */
+  #isExceptional = false;
+  /** The numbers of the newest commit, and of the newest one that `onCommit` was told. */
+  #newest = 0;
+  #reported = 0;
+
+  constructor(database: RenewableDatabase, options: SqliteDiskOptions) {
+    this.#database = database;
+    this.#options = options;
+    this.#isPower = options.durability === "power";
+    this.#isSyncing = this.#isPower;
+    this.#connection = database.number;
+    this.#file = this.#isPower ? (options.openLog?.() ?? null) : null;
+  }
+
+  get canSyncInBackground(): boolean {
+    return this.#file !== null;
+  }
+
+  /** Sets how the following commits are synced. REQUIRES no open transaction. */
+  use(mode: "usual" | "full" | "background"): void {
+    const isSyncing = mode === "usual" ? this.#isPower : mode === "full";
+    this.#isExceptional = isSyncing && !this.#isPower;
+    if (isSyncing === this.#isSyncing) return;
+    this.#database.exec(`PRAGMA synchronous=${isSyncing ? "FULL" : "NORMAL"}`);
+    this.#isSyncing = isSyncing;
+  }
+
+  committed(commit: number): void {
+    this.#newest = commit;
+    if (this.#isSyncing || !this.#isPower) this.#report(commit, this.#isExceptional);
+  }
+
+  sync(done: (error: unknown) => void): void {
+    const commit = this.#newest;
+    this.#file?.sync((error) => {
+      if (error === null && this.#file !== null && commit > this.#reported) this.#report(commit);
+      done(error);
+    });
+  }
+
+  syncNow(): void {
+    this.#file?.syncNow();
+    this.#report(this.#newest);
+  }
+
+  /** Call when the connection may have been replaced. The old log is deleted then, and syncing it would do nothing. */
+  followConnection(): void {
+    if (this.#connection === this.#database.number) return;
+    this.#connection = this.#database.number;
+    if (this.#file === null) return;
+    this.close();
+    this.#file = this.#options.openLog?.() ?? null;
+  }
+
+  close(): void {
+    this.#file?.close();
+    this.#file = null;
+  }
+
+  #report(commit: number, isFull = false): void {
+    this.#reported = commit;
+    this.#options.onCommit?.(commit, isFull);
+  }
+}

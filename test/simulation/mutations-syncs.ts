@@ -1,0 +1,76 @@
+/** Bugs in the fsyncs that run in the background. */
+import type { Mutation } from "./mutation.ts";
+
+const BATCH = "src/storage/rows/commit-batch.ts";
+const SYNCS = "src/storage/rows/commit-syncs.ts";
+
+export const SYNC_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "fsync: a write is acknowledged when it is committed",
+    file: BATCH,
+    find: "if (isSynced) this.#syncs.allDurable();",
+    replace: "this.#syncs.allDurable(); this.#disk.background?.sync(() => undefined);",
+  },
+  {
+    name: "fsync: a write is acknowledged when its fsync begins",
+    file: SYNCS,
+    find: "    this.#startedMs = startedMs;\n",
+    replace: "    this.#startedMs = startedMs;\n    this.#release(this.#unsynced.length);\n",
+  },
+  {
+    name: "fsync: it also covers the commits that came after it began",
+    file: SYNCS,
+    find: "this.#release(this.#unsynced.indexOf(newest) + 1);",
+    replace: "this.#release(this.#unsynced.length);",
+  },
+  {
+    name: "fsync: a committed row is shown before it is durable",
+    file: BATCH,
+    find: "return sequence <= this.#syncs.durable && !this.isRolledBack(sequence);",
+    replace: "return sequence <= this.#committed && !this.isRolledBack(sequence);",
+  },
+  {
+    name: "fsync: a waiter that comes after the commit does not wait",
+    file: BATCH,
+    find: "if (synced !== null) return synced;",
+    replace: "if (synced !== null) return DURABLE;",
+  },
+  {
+    name: "fsync: a full disk also takes back the commits that are being synced",
+    file: BATCH,
+    find: "Math.max(this.#committed, this.#rolledBack.newest)",
+    replace: "Math.max(this.#syncs.durable, this.#rolledBack.newest)",
+  },
+  {
+    name: "fsync: any number of commits may be unsynced",
+    file: BATCH,
+    find: "if (this.#syncs.isFull) this.#syncs.syncNow();",
+    replace: "",
+  },
+  {
+    name: "fsync: a database reports a sequence to its peers before it is durable",
+    file: "src/replication/recovery/copy-check.ts",
+    find: "await store.whenDurable(now.sequence);",
+    replace: "if (store.isOpen(now.sequence)) await store.whenDurable(now.sequence);",
+  },
+  {
+    name: "fsync: a vote leaves when it is committed",
+    profile: "atomic",
+    file: "src/replication/atomic/vote.ts",
+    find: "if (r.store.isDurable(sequence)) return vote;",
+    replace: "if (!r.store.isOpen(sequence)) return vote;",
+  },
+  {
+    name: "fsync: a watch gets a position that is not durable",
+    profile: "watch",
+    file: "src/replication/replica/rows.ts",
+    find: "if (r.store.isDurable(sequence)) return found;",
+    replace: "if (!r.store.isOpen(sequence)) return found;",
+  },
+  {
+    name: "fsync: a list shows a row that is not durable",
+    file: "src/replication/get/scan-local.ts",
+    find: "if (!r.store.isDurable(slice.sequence) &&",
+    replace: "if (r.store.isOpen(slice.sequence) &&",
+  },
+];
