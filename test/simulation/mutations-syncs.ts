@@ -54,6 +54,12 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     replace: "if (store.isOpen(now.sequence)) await store.whenDurable(now.sequence);",
   },
   {
+    name: "fsync: a put waits for its own disk beyond its deadline",
+    file: "src/replication/put/put-path.ts",
+    find: "await this.#r.sweeper.until(deadlineMs, store.whenDurable(sequence));",
+    replace: "await store.whenDurable(sequence);",
+  },
+  {
     name: "fsync: a vote leaves when it is committed",
     profile: "atomic",
     file: "src/replication/atomic/vote.ts",

@@ -62,8 +62,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: "fan-out and response before the commit",
     file: "src/replication/put/put-path.ts",
-    find: "if (!store.isDurable(sequence)) await store.whenDurable(sequence);",
-    replace: "if (sequence < 0) await store.whenDurable(sequence);",
+    find: "if (!store.isDurable(sequence)) {",
+    replace: "if (sequence < 0) {",
   },
   {
     name: "a coordinator counts itself before its commit",

@@ -30,7 +30,7 @@ import { ROW_KEY_BYTES_MAX } from "./backup-messages.ts";
 import { type Copies, type GatherDeps, Window } from "./gather-window.ts";
 import { partitionAt } from "./read-window.ts";
 
-type Deps = GatherDeps & LocalRead & Needs<"clock" | "patienceMs">;
+type Deps = GatherDeps & LocalRead & Needs<"clock" | "patienceMs" | "sweeper">;
 
 /** Attempts under newer layouts. A rebalance round that moves little data makes three layouts in a second. */
 const LAYOUT_ROUNDS_MAX = 5;

@@ -22,10 +22,11 @@ import {
 import { HINTS } from "../messages/hint-messages.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import type { Explanation, OwnerView } from "../replica/requests.ts";
+import { LATE } from "../replica/sweeper.ts";
 import { type Route, routeOf } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
-type Deps = LocalRead & Needs<"channel" | "clock" | "hints" | "self">;
+type Deps = LocalRead & Needs<"channel" | "clock" | "hints" | "self" | "sweeper">;
 
 const NOWHERE: Explanation = { partition: 0, owners: [], fallbacks: [], hints: [] };
 
@@ -47,9 +48,9 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
       state: r.membership.liveness(node),
     };
     try {
-      const response: ReadResponse =
+      const response: ReadResponse | typeof LATE =
         node === r.self
-          ? await localRead(r, key)
+          ? await r.sweeper.until(r.env.clock.monotonicMs() + timeoutMs, localRead(r, key))
           : decodeReadResponse(
               r.env.hasher,
               await r.channel.send(node, READ, question, {
@@ -58,6 +59,9 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
               }),
               node,
             );
+      if (response === LATE) {
+        return { ...view, siblings: null, error: "timeout: the row waits for the disk" };
+      }
       if (!response.counts && response.record === null) {
         return { ...view, siblings: null, error: "unknown: the row cannot be trusted" };
       }

@@ -10,11 +10,12 @@ import type { Ask } from "../messages/read-whole.ts";
 import { readWhole } from "../messages/read-whole.ts";
 import { travelMs } from "../messages/travel-time.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import { LATE } from "../replica/sweeper.ts";
 import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 import { within } from "./within.ts";
 
-type Deps = LocalRead & Needs<"adoptRefusal" | "channel" | "patienceMs" | "self">;
+type Deps = LocalRead & Needs<"adoptRefusal" | "channel" | "patienceMs" | "self" | "sweeper">;
 
 export function lacksValue(sibling: Sibling): boolean {
   return sibling.value === null;
@@ -75,7 +76,10 @@ async function fetchWhole(
   const ask: Ask = (kind, fields) =>
     r.channel.send(node, kind, fields, { timeoutMs: leftMs(), lane: "batch" });
   try {
-    if (node === r.self) return (await localRead(r, key, leftMs())).record;
+    if (node === r.self) {
+      const own = await r.sweeper.until(deadlineMs, localRead(r, key, leftMs()));
+      return own === LATE ? null : own.record;
+    }
     const response = await readWhole(r.env.hasher, node, route.layout.version, key, ask);
     return response?.record ?? null;
   } catch (error) {

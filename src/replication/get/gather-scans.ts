@@ -8,6 +8,7 @@ import { ask } from "../messages/ask.ts";
 import { SCAN, type ScanMessage, type ScanResponse } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
+import { LATE } from "../replica/sweeper.ts";
 import { requirementFor } from "../routing/plan.ts";
 import { nearestFirst } from "../routing/route.ts";
 import { scanLocal } from "./scan-local.ts";
@@ -15,7 +16,7 @@ import { scanLocal } from "./scan-local.ts";
 type Deps = Needs<
   "adoptRefusal" | "channel" | "env" | "may" | "membership" | "patienceMs" | "rebuild"
 > &
-  Needs<"isSilent" | "region" | "self" | "store">;
+  Needs<"isSilent" | "region" | "self" | "store" | "sweeper">;
 
 export interface NodeScan extends ScanResponse {
   readonly node: NodeId;
@@ -144,7 +145,8 @@ async function scanNode(
 /** An unreadable page on the local disk counts as a missing response, like a peer's failure. */
 async function scanSelf(r: Deps, request: GatherRequest): Promise<ScanResponse | null> {
   try {
-    return await scanLocal(r, request);
+    const response = await r.sweeper.until(request.deadlineMs, scanLocal(r, request));
+    return response === LATE ? null : response;
   } catch (error) {
     if (!(error instanceof SqliteError) || error.kind === "other") throw error;
     r.env.logger.warn("own-scan-failed", { error: error.message });

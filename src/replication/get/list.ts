@@ -31,7 +31,7 @@ import { type Gathered, gatherScans, type NodeScan } from "./gather-scans.ts";
 type Deps = Needs<
   "adoptRefusal" | "channel" | "clock" | "env" | "may" | "membership" | "patienceMs"
 > &
-  Needs<"isSilent" | "rebuild" | "region" | "self" | "store">;
+  Needs<"isSilent" | "rebuild" | "region" | "self" | "store" | "sweeper">;
 
 /** Attempts under newer layouts before the list fails. */
 const LAYOUT_ROUNDS_MAX = 3;

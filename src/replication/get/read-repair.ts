@@ -18,7 +18,9 @@ import { sendRecord } from "../values/send-record.ts";
 import { fetchValues, lacksValue } from "./fetch-values.ts";
 import { mergeResponses } from "./merge-responses.ts";
 
-type Deps = RecordMerge & LocalRead & Needs<"adoptRefusal" | "patienceMs" | "sessionLostMs">;
+type Deps = RecordMerge &
+  LocalRead &
+  Needs<"adoptRefusal" | "patienceMs" | "sessionLostMs" | "sweeper">;
 
 export class ReadRepair {
   readonly #r: Deps;

@@ -8,6 +8,7 @@ import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Failure, PutDone, PutRequest } from "../replica/requests.ts";
+import type { PutPlan } from "../routing/plan.ts";
 import type { Written } from "./spread.ts";
 
 export type DiskFull = Extract<Failure, { status: "disk-full" }>;
@@ -16,6 +17,12 @@ export type DiskFull = Extract<Failure, { status: "disk-full" }>;
 export function diskFull(node: NodeId, error: unknown): DiskFull {
   if (!(error instanceof DiskFullError)) throw error;
   return { status: "disk-full", disk: `node ${node} (${error.message})` };
+}
+
+/** The deadline has passed before any owner acknowledged the write. */
+export function noAcks({ route, needed }: PutPlan, indeterminate: boolean): Failure {
+  const acks = { primary: 0, fallback: 0, of: route.owners.all.length };
+  return { status: "quorum-not-reached", acks, needed, indeterminate };
 }
 
 function addDone(record: CausalRecord, { dot, stamp }: Sibling, acks: AckCounts): PutDone {

@@ -15,10 +15,11 @@ import type { Reader } from "../get/reader.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import type { CoordinatedOutcome } from "../replica/replica.ts";
 import type { Failure, PutOutcome, PutRequest } from "../replica/requests.ts";
+import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, putPlanOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import { type CheckedPut, needsCheck, PutCheck } from "./put-check.ts";
-import { type DiskFull, diskFull, putDone } from "./put-outcomes.ts";
+import { type DiskFull, diskFull, noAcks, putDone } from "./put-outcomes.ts";
 import { ALONE, isAlone, type Spreading, spread, type Written } from "./spread.ts";
 
 type Deps = RecordMerge &
@@ -102,7 +103,10 @@ export class PutPath {
       }
     }
     try {
-      if (!store.isDurable(sequence)) await store.whenDurable(sequence);
+      if (!store.isDurable(sequence)) {
+        const synced = await this.#r.sweeper.until(deadlineMs, store.whenDurable(sequence));
+        if (synced === LATE) return this.#late(request, plan, isWritten);
+      }
     } catch (error) {
       return this.#onDiskFull(attempt, diskFull(self, error));
     }
@@ -122,9 +126,13 @@ export class PutPath {
     const put = this.#check.confirm(request, read, before, plan.route);
     if (put === null || this.#r.env.clock.monotonicMs() <= deadlineMs) return { plan, put };
     // The process was paused and the client has given up. The put would hide later writes, or revive a reaped key.
-    const acks = { primary: 0, fallback: 0, of: plan.route.owners.all.length };
-    const indeterminate = request.content.idempotencyKey !== "";
-    return { status: "quorum-not-reached", acks, needed: plan.needed, indeterminate };
+    return this.#late(request, plan, false);
+  }
+
+  /** Even a put that has written nothing may be the retry of one that has. */
+  #late({ content }: PutRequest, plan: PutPlan, isWritten: boolean): Failure {
+    if (isWritten) this.#r.counters.putsIndeterminate++;
+    return noAcks(plan, isWritten || content.idempotencyKey !== "");
   }
 
   /** The owner whose fallback this node is. Null if it is an owner itself, undefined if it may not coordinate. */

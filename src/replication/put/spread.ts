@@ -7,6 +7,7 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Needs, RecordSend } from "../replica/context.ts";
 import type { CoordinatedOutcome } from "../replica/replica.ts";
 import type { Failure } from "../replica/requests.ts";
+import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import { FanOut } from "./fan-out.ts";
@@ -74,7 +75,9 @@ export async function spread(
     if ("status" in again) break;
     plan = withTermsOf(written.sibling, again);
     try {
-      fallbackFor = await holdAgain(r, key, written, plan, keptFor);
+      const held = await r.sweeper.until(deadlineMs, holdAgain(r, key, written, plan, keptFor));
+      if (held === LATE) break;
+      fallbackFor = held;
     } catch (error) {
       // This node could not store the record as an owner, but its hint or other nodes may hold it: the put is
       // indeterminate.

@@ -6,8 +6,9 @@ import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import type { Replication } from "../replica/context.ts";
 import type { Failure } from "../replica/requests.ts";
+import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, putPlanOf } from "../routing/plan.ts";
-import { diskFull } from "./put-outcomes.ts";
+import { diskFull, noAcks } from "./put-outcomes.ts";
 import { spread } from "./spread.ts";
 
 /** REQUIRES: the record has siblings, and all their values. */
@@ -26,7 +27,8 @@ export async function writeRecord(
   const head = encodeHead(record);
   if (plan.route.owners.all.includes(r.self)) {
     try {
-      await r.store.whenDurable(r.replica.merge(key, record, head).sequence);
+      const durable = r.store.whenDurable(r.replica.merge(key, record, head).sequence);
+      if ((await r.sweeper.until(deadlineMs, durable)) === LATE) return noAcks(plan, true);
     } catch (error) {
       return diskFull(r.self, error);
     }

@@ -1,4 +1,4 @@
-import { type Listed, Roster } from "../../core/base/roster.ts";
+import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 
 /** Something with a deadline. */
@@ -8,6 +8,9 @@ export interface Waiting extends Listed {
   /** Called when it is due, or a little later. */
   tick(nowMs: number): void;
 }
+
+/** The result of `Sweeper.until` when the deadline came first. */
+export const LATE = Symbol("late");
 
 /** The shortest interval between sweeps. It bounds their number, and how late a deadline is noticed. */
 const SWEEP_MIN_MS = 20;
@@ -41,6 +44,23 @@ export class Sweeper {
 
   delete(waiting: Waiting): void {
     this.#waiting.delete(waiting);
+  }
+
+  /** Bounds a wait for the local disk, whose fsync may hang. The work itself goes on. */
+  until<T>(dueMs: number, work: T | Promise<T>): Promise<T | typeof LATE> {
+    if (!(work instanceof Promise)) return Promise.resolve(work);
+    return new Promise((resolve, reject) => {
+      const end = (result: T | typeof LATE): void => {
+        this.delete(waiting);
+        resolve(result);
+      };
+      const waiting = { position: NO_POSITION, dueMs, tick: () => end(LATE) };
+      this.add(waiting);
+      work.then(end, (error: unknown) => {
+        this.delete(waiting);
+        reject(error);
+      });
+    });
   }
 
   #arm(dueMs: number): void {

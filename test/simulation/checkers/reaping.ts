@@ -7,18 +7,20 @@ import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
 import { equalBytes } from "../../../src/core/base/bytes.ts";
 import { covers, descends, equalDots } from "../../../src/core/records/context.ts";
 import { decodeRecord } from "../../../src/core/records/record-codec.ts";
-import type { CausalRecord } from "../../../src/core/records/version.ts";
+import type { CausalRecord, Dot } from "../../../src/core/records/version.ts";
 import type { DiskRow, SideRow } from "../../../src/env/disk.ts";
 import type { PeerRequest, PeerResponse } from "../../../src/env/transport.ts";
 import {
   QUARANTINE_SIDE_TABLE,
   RESTORED_SIDE_TABLE,
 } from "../../../src/storage/contract/side-tables.ts";
+import { OWN_ROWS } from "../holdings.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { DiskObserver } from "../observed-disk.ts";
 import { ownsNow } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
+import { acksIn, type LeavingAck } from "./custody.ts";
 import type { Mint } from "./dot-reuse.ts";
 import { type Asked, isOneWriteDone, objectionsTo, overruled } from "./reap-responses.ts";
 import type { Report } from "./report.ts";
@@ -60,6 +62,8 @@ export class ReapBook {
   readonly #buriedMs = new Map<Mint, number>();
   /** By `node/key`: when the node last committed the row. */
   readonly #changedMs = new Map<string, number>();
+  /** By `siblingId`: when the sibling was last added to the row. */
+  readonly #enteredMs = new Map<string, number>();
   /** By `node/key`: the record last written, which shows what a corrupt row held. */
   readonly #written = new Map<string, CausalRecord>();
 
@@ -94,13 +98,16 @@ export class ReapBook {
         inner.wrote(row, old);
         const record = decodeRecord(row.head, row.body);
         this.#stored(node, row, record);
+        this.#entered(node, row, known?.before ?? null, record);
         changed(row, known, record);
       },
       wroteSideRow: (row, old) => {
         inner.wroteSideRow(row, old);
         const record = decodeRecord(row.head, row.body);
         this.#stored(node, row, record);
-        if (old !== undefined) this.#left(row, decodeRecord(old.head, old.body), record);
+        const before = old === undefined ? null : decodeRecord(old.head, old.body);
+        this.#entered(node, row, before, record);
+        if (before !== null) this.#left(row, before, record);
       },
       deleted: (row) => {
         const known = this.#before(node, row);
@@ -152,14 +159,37 @@ export class ReapBook {
         report("reaping", `node ${index} accepts a message that is ${Math.floor(ageMs)} ms old`);
       }
       // Its large values are fetched before a record is merged.
-      const mergedMs = ageMs + this.#parts.nowMs() - takenMs;
-      if (mergedMs > OLDEST_LIVES * lifeMs && isOneWriteDone(request.body, body)) {
-        report("reaping", `node ${index} merges a record that is ${Math.floor(mergedMs)} ms old`);
+      const oldestMs = takenMs - ageMs + OLDEST_LIVES * lifeMs;
+      if (this.#parts.nowMs() > oldestMs && isOneWriteDone(request.body, body)) {
+        // The response also waits for the fsync, so look at when the row was written.
+        const mergedMs = this.#mergedMs(index, acksIn(ledger, request.body, body));
+        const oldMs = Math.floor(ageMs + mergedMs - takenMs);
+        if (mergedMs > oldestMs) {
+          report("reaping", `node ${index} merges a record that is ${oldMs} ms old`);
+        }
       }
       for (const { key, why } of overruled(objections, request.body, body)) {
         report("reaping", `node ${index} agrees that ${key} may be reaped, but it ${why}`);
       }
     };
+  }
+
+  /** When the last of the acknowledged siblings entered its row or hint. */
+  #mergedMs(node: number, acks: readonly LeavingAck[]): number {
+    const times = acks.flatMap(({ key, sideTable, dots }) =>
+      dots.map((dot) => this.#enteredMs.get(siblingId(node, sideTable, key, dot)) ?? 0),
+    );
+    return Math.max(0, ...times);
+  }
+
+  #entered(node: number, row: Row, before: CausalRecord | null, after: CausalRecord): void {
+    const key = this.#parts.ledger.keyOf(row);
+    if (key === undefined) return;
+    const sideTable = "sideTable" in row ? row.sideTable : OWN_ROWS;
+    for (const { dot } of after.siblings) {
+      if (before?.siblings.some((old) => equalDots(old.dot, dot))) continue;
+      this.#enteredMs.set(siblingId(node, sideTable, key, dot), this.#parts.nowMs());
+    }
   }
 
   #isRotten(node: number, row: Row): boolean {
@@ -281,4 +311,8 @@ function isHeldIn(record: CausalRecord | null, { dot }: Mint): boolean {
 
 function isCovered(record: CausalRecord | null, { dot }: Mint): boolean {
   return record !== null && covers(record.context, dot);
+}
+
+function siblingId(node: number, sideTable: string, key: KeyState, dot: Dot): string {
+  return `${node}/${sideTable}/${key.name}/${dot.actor}/${dot.epoch}/${dot.counter}`;
 }

@@ -138,7 +138,8 @@ test("a third commit waits for the disk, because a start would take more torn on
 test("writes that outrun the disk are first reported, and then stopped", () => {
   const { store, write, counts, clock, endFsync } = slowStore({ maxBatchRecords: 2 });
   let writes = 0;
-  while (!store.isBacklogged) write(`k${writes++}`, "v");
+  const isBacklogged = (): boolean => store.isBacklogged;
+  while (!isBacklogged()) write(`k${writes++}`, "v");
   expect([writes, counts.blocked]).toEqual([2 * BACKLOG_BATCHES, 0]);
   while (counts.blocked === 0) write(`k${writes++}`, "v");
   // Two batches are committed.
