@@ -1,4 +1,5 @@
 /** Offers more requests than a store can serve, from clients that wait one second. */
+import { getPriority, setPriority } from "node:os";
 import { whole } from "../bulk/comparison.ts";
 import { Clients, type Run } from "./clients.ts";
 import { PATIENT_MS, USUAL_CLIENTS } from "./cluster.ts";
@@ -7,6 +8,7 @@ import { type Finding, percent } from "./report.ts";
 import type { Workload } from "./workload.ts";
 
 const IMPATIENT_MS = 1_000;
+const GENERATOR_NICE = -5;
 const PEAK = { windowSeconds: 2, windowsMax: 8, risingRatio: 1.05 } as const;
 /** The load after the overload. */
 const AFTER = { shareOfPeak: 0.5, seconds: 3 } as const;
@@ -41,12 +43,27 @@ export async function measurePeak(workload: Workload): Promise<number> {
 
 export async function overload(workload: Workload, { peak, times, seconds }: Overload) {
   const clients = await new Clients(workload, IMPATIENT_MS).connect(USUAL_CLIENTS);
+  const restorePriority = raisePriority();
   const run = await clients.openLoop(
     { perSecond: times * peak, seconds },
     { perSecond: AFTER.shareOfPeak * peak, seconds: AFTER.seconds },
   );
+  restorePriority();
   clients.close();
   return run;
+}
+
+/** Otherwise the overloaded servers take the processor time that the generator needs, and so reduce their own load. */
+function raisePriority(): () => void {
+  const before = getPriority();
+  try {
+    setPriority(GENERATOR_NICE);
+  } catch (error) {
+    console.error(
+      `The generator may fall behind, because only root can raise its priority: ${error}`,
+    );
+  }
+  return () => setPriority(before);
 }
 
 export function judgeOverload({ samples }: Run, { kind, peak, times, seconds }: Overload) {

@@ -2,8 +2,8 @@
  * Clients for a server that may refuse, stall or drop them. Each request in flight has a connection of its own. A client
  * that gives up closes its connection, and a request that finds no idle connection opens one.
  */
-import { connect, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
+import { RawSocket } from "./raw-socket.ts";
 import { type Message, type Session, sessionsOf, type Workload } from "./workload.ts";
 
 export interface Sample {
@@ -29,7 +29,7 @@ export interface Phase {
 }
 
 interface Connection {
-  readonly socket: Socket;
+  readonly socket: RawSocket;
   readonly session: Session;
   readonly idle: Connection[];
   pending: Buffer | null;
@@ -43,10 +43,6 @@ const IN_FLIGHT_MAX = 16_000;
 /** Below the servers' listen backlogs. */
 const CONNECTS_AT_ONCE = 100;
 const SWEEP_MS = 20;
-/** Errors that a server under load may cause. Any other means that the measurement is invalid. */
-const LOST = new Set(["ECONNRESET", "EPIPE", "ETIMEDOUT"]);
-/** All sockets read into this buffer, which avoids an allocation and a stream event per response. */
-const READ_BUFFER = Buffer.allocUnsafe(1 << 20);
 
 const emptyRun = (): Run => ({ samples: [], problems: { indeterminate: 0, notReady: 0 } });
 
@@ -75,11 +71,12 @@ export class Clients {
   async connect(count: number): Promise<this> {
     for (let first = 0; first < count; first += CONNECTS_AT_ONCE) {
       const length = Math.min(CONNECTS_AT_ONCE, count - first);
-      const opened = Array.from({ length }, (_, i) => this.#open(first + i));
-      for (const connection of opened) connection.idle.push(connection);
-      await Promise.all(
-        opened.map(({ socket }) => new Promise((resolve) => socket.once("ready", resolve))),
-      );
+      const open = (slot: number) =>
+        new Promise<void>((resolve) => {
+          const connection = this.#open(slot, resolve);
+          connection.idle.push(connection);
+        });
+      await Promise.all(Array.from({ length }, (_, i) => open(first + i)));
       // Lets the server accept them.
       await pause(SWEEP_MS);
     }
@@ -87,7 +84,7 @@ export class Clients {
   }
 
   close(): void {
-    for (const idle of this.#idle) for (const { socket } of idle.splice(0)) socket.destroy();
+    for (const idle of this.#idle) for (const { socket } of idle.splice(0)) socket.close();
   }
 
   /** Each client sends its next request as soon as the last has ended, however it ended. They start over `rampMs`. */
@@ -158,24 +155,15 @@ export class Clients {
     return this.#run;
   }
 
-  #open(slot: number): Connection {
+  #open(slot: number, onSettled?: () => void): Connection {
     const index = slot % this.#ports.length;
-    const callback = (bytes: number): boolean => {
-      this.#read(connection, READ_BUFFER.subarray(0, bytes));
-      return true;
-    };
-    const socket = connect({
-      host: "127.0.0.1",
-      port: this.#ports[index] ?? 0,
-      onread: { buffer: READ_BUFFER, callback },
-      noDelay: true,
+    const socket = new RawSocket(this.#ports[index] ?? 0, {
+      onData: (chunk) => this.#read(connection, chunk),
+      onLost: () => this.#end(connection, "lost"),
+      onSettled,
     });
     const [session, idle] = [this.#openSession(), this.#idle[index] ?? []];
     const connection: Connection = { socket, session, idle, pending: null, request: null };
-    socket.on("error", (error: NodeJS.ErrnoException) => {
-      if (!LOST.has(error.code ?? "")) throw error;
-    });
-    socket.on("close", () => this.#end(connection, "lost"));
     if (session.hello.length > 0) socket.write(session.hello);
     return connection;
   }
@@ -183,7 +171,7 @@ export class Clients {
   #send(slot: number, dueMs: number, onEnd?: () => void): void {
     const idle = this.#idle[slot % this.#ports.length];
     let connection = idle?.pop();
-    while (connection !== undefined && !connection.socket.writable) connection = idle?.pop();
+    while (connection !== undefined && !connection.socket.isOpen) connection = idle?.pop();
     connection ??= this.#open(slot);
     const n = this.#next++;
     connection.request = onEnd === undefined ? { n, dueMs } : { n, dueMs, onEnd };
@@ -197,7 +185,7 @@ export class Clients {
     while (data.length > 0) {
       const message = connection.session.read(data);
       if (message === null) {
-        connection.pending = data.buffer === READ_BUFFER.buffer ? Buffer.from(data) : data;
+        connection.pending = data.buffer === chunk.buffer ? Buffer.from(data) : data;
         return;
       }
       data = data.subarray(message.bytes);
@@ -223,7 +211,7 @@ export class Clients {
     const oldestMs = performance.now() - this.#patienceMs;
     for (const connection of this.#busy) {
       if ((connection.request?.dueMs ?? 0) > oldestMs) return;
-      connection.socket.destroy();
+      connection.socket.close();
       this.#end(connection, "late");
     }
   }
