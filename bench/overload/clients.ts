@@ -1,6 +1,6 @@
 /**
- * Clients for a server that may refuse, stall or drop them. Each request in flight has a connection of its own. A client
- * that gives up closes its connection, and a request that finds no idle connection opens one.
+ * Clients for a server that may refuse, stall or drop them. Each request in flight has a connection of its own. A
+ * client that gives up closes its connection, and a request that finds no idle connection opens one.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { RawSocket } from "./raw-socket.ts";

@@ -1,4 +1,4 @@
-/** A quiet namespace beside a loud one. The quiet client has its own thread, so that the flood's client cannot delay it. */
+/** A quiet namespace beside a loud one. The quiet client has its own thread, so that the loud one cannot delay it. */
 import { once } from "node:events";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { whole } from "../bulk/comparison.ts";

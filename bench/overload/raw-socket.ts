@@ -1,7 +1,7 @@
 /**
- * A TCP connection to loopback, on the handles beneath Node's `net.Socket`. An overloaded store's clients open thousands
- * of connections a second, and the stream of a `net.Socket` costs about as much as the kernel's work for each. The
- * handles are not a public interface, and only Node has them.
+ * A TCP connection to loopback, on the handles beneath Node's `net.Socket`. An overloaded store's clients open
+ * thousands of connections a second, and the stream of a `net.Socket` costs about as much as the kernel's work for
+ * each. The handles are not a public interface, and only Node has them.
  */
 import process from "node:process";
 import { getSystemErrorName } from "node:util";
