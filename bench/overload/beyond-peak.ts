@@ -8,7 +8,7 @@ import { type Finding, percent } from "./report.ts";
 import type { Workload } from "./workload.ts";
 
 const IMPATIENT_MS = 1_000;
-const GENERATOR_NICE = -5;
+const GENERATOR_NICE = -15;
 const PEAK = { windowSeconds: 2, windowsMax: 8, risingRatio: 1.05 } as const;
 /** The load after the overload. */
 const AFTER = { shareOfPeak: 0.5, seconds: 3 } as const;
