@@ -210,7 +210,7 @@ interface Base extends NodeOptions {
   readonly service: Late<Service>;
 }
 
-function openStore({ config, env, data, keyring, cluster }: Base): Store {
+function openStore({ config, env, data, keyring, fsyncs, cluster }: Base): Store {
   return Store.open({
     disk: data.disk,
     valueFiles: data.values,
@@ -221,6 +221,7 @@ function openStore({ config, env, data, keyring, cluster }: Base): Store {
     failStop: env.failStop,
     isHeldElsewhere: () => isHeldElsewhere(cluster.get().layout(), data.nodeId),
     cacheBytes: config.cacheBytes,
+    onSync: (durationMs) => fsyncs.record(durationMs),
     digestKey: keyring.active("row-digest").key,
     ...(config.batchRecordsMax !== undefined && { maxBatchRecords: config.batchRecordsMax }),
   });
@@ -267,7 +268,7 @@ function createMembership(
         return { keys, bytes, hints: hintUsage(store) };
       },
       freeBytes: () => data.freeSpace?.().freeBytes ?? 0,
-      fsyncMs: () => base.fsyncs.typicalMs(0),
+      fsyncMs: () => base.fsyncs.typicalMs(store.syncPendingMs),
       hasRows: () => store.usage().rows > 0,
       actorIsNew: data.forgotten === true,
     },

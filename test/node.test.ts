@@ -3,11 +3,13 @@ import { systemClock } from "../runtimes/system/system-clock.ts";
 import { systemCrypto } from "../runtimes/system/system-crypto.ts";
 import { createSystemRandom } from "../runtimes/system/system-random.ts";
 import { parseNodeId } from "../src/core/base/ids.ts";
+import type { Clock } from "../src/env/clock.ts";
 import { TransportError } from "../src/env/transport.ts";
 import { createNode, type GyreNode } from "../src/node.ts";
-import { SimDisk } from "./simulation/sim-disk.ts";
+import { SimDisk, type SyncTime } from "./simulation/sim-disk.ts";
 import { SimValueFiles } from "./simulation/sim-value-files.ts";
 import { createTestHasher } from "./support/hasher.ts";
+import { VirtualClock } from "./support/virtual-clock.ts";
 
 const hasher = await createTestHasher();
 
@@ -16,7 +18,7 @@ function ignore(): void {
 }
 
 /** A single-node cluster in this process, on an in-memory disk. */
-function soleNode(): GyreNode {
+function soleNode(clock: Clock = systemClock, syncTime?: SyncTime): GyreNode {
   return createNode({
     runtime: "a test",
     config: {
@@ -40,7 +42,7 @@ function soleNode(): GyreNode {
       loopbackOnly: true,
     },
     env: {
-      clock: systemClock,
+      clock,
       random: createSystemRandom(),
       crypto: systemCrypto,
       hasher,
@@ -56,7 +58,7 @@ function soleNode(): GyreNode {
       nodeId: parseNodeId("1".repeat(32)),
       clusterId: undefined,
       setClusterId: ignore,
-      disk: new SimDisk().open(),
+      disk: new SimDisk().open(syncTime),
       values: new SimValueFiles().open(),
       incarnation: 1,
       forgotten: false,
@@ -91,5 +93,34 @@ describe("createNode", () => {
     } finally {
       await node.stop();
     }
+  });
+});
+
+describe("a single node", () => {
+  /** The metrics after ten seconds with a put in each. Its clock then stands still, so the node needs no stop. */
+  async function metricsWith(fsyncMs: number): Promise<Map<string, number>> {
+    const clock = new VirtualClock();
+    const node = soleNode(clock, { after: (done) => clock.after(fsyncMs, done), block: ignore });
+    node.start();
+    for (let second = 1; second <= 10; second++) {
+      await clock.run(second * 1_000);
+      const url = `http://127.0.0.1:7070/v1/kv/default/${second}`;
+      void node.fetch(new Request(url, { method: "PUT", body: "v" }));
+    }
+    return readMetrics(node);
+  }
+
+  test.each([
+    [100, 0],
+    [300, 1],
+  ])("exports fsyncs of %i ms, and gyre_disk_is_slow %i", async (fsyncMs, isSlow) => {
+    const metrics = await metricsWith(fsyncMs);
+    const total = (part: string) => metrics.get(`gyre_fsync_duration_seconds_${part}`) ?? 0;
+    expect(total("sum") / total("count")).toBeCloseTo(fsyncMs / 1_000);
+    expect(metrics.get("gyre_disk_is_slow")).toBe(isSlow);
+  });
+
+  test("warns of an fsync that never ends", async () => {
+    expect((await metricsWith(3_600_000)).get("gyre_disk_is_slow")).toBe(1);
   });
 });
