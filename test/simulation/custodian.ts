@@ -54,9 +54,9 @@ export class Custodian {
     this.#nowMs = nowMs;
     ledger.startOf = (node) => nodes[node]?.incarnation ?? 0;
     ledger.sideRowsOf = (node) => nodes[node]?.disk.sideRows() ?? [];
-    ledger.onCommitted.push((node, key, context, sideTable, note) => {
+    ledger.generationsAt = (node, key) => this.#generationsAt(node, key);
+    ledger.onCommitted.push((node, key, context, sideTable, note, generations) => {
       const needed = isHintSideTable(sideTable) ? decodeHintNote(note).needed : 0;
-      const generations = this.#generationsAt(node, key);
       key.holdings.push({ node, sideTable, context, generations, needed });
     });
     ledger.onHintDropped = (node, row) => judgeDroppedHint(ledger, report, node, row);

@@ -28,6 +28,7 @@ interface Pending {
     readonly context: Context;
     readonly sideTable: string;
     readonly note: Uint8Array;
+    readonly generations: readonly number[];
   }[];
   /** Calls of `onKindCommitted`. */
   readonly kindRows: (() => void)[];
@@ -64,6 +65,7 @@ export class Ledger {
     context: Context,
     sideTable: string,
     note: Uint8Array,
+    generations: readonly number[],
   ) => void)[] = [];
   /** Called for each new dot, before its past is recorded. */
   onMinted: (op: Op, key: KeyState, minted: Minted) => void = () => undefined;
@@ -79,6 +81,8 @@ export class Ledger {
   /** Called when a node deletes a hint, and when it sets a meta row. */
   onHintDropped: (node: number, row: SideRow) => void = () => undefined;
   onNoted: (node: number, name: string) => void = () => undefined;
+  /** The generations of the key's owners, as the node knows them now. */
+  generationsAt: (node: number, key: KeyState) => readonly number[] = () => [];
   /** How often the node has started. */
   startOf: (node: number) => number = () => 0;
   /** Called for each row that a node writes. */
@@ -283,7 +287,8 @@ export class Ledger {
     const { node, sideTable, note } = site;
     this.onWrote(node, row);
     const pending = this.#pendingOf(node);
-    pending.contexts.push({ key, context: record.context, sideTable, note });
+    const generations = this.generationsAt(node, key);
+    pending.contexts.push({ key, context: record.context, sideTable, note, generations });
     if (key.kind !== "plain") {
       const minted = sideTable === OWN_ROWS ? row.minted : null;
       pending.kindRows.push(() => this.onKindCommitted(node, key, record, minted));
@@ -420,9 +425,9 @@ export class Ledger {
         `op ${mint.op} of ${key.name} was stored after it was refused`,
       );
     }
-    for (const { key, context, sideTable, note } of pending.contexts) {
+    for (const { key, context, sideTable, note, generations } of pending.contexts) {
       key.dots.show(context);
-      for (const listener of this.onCommitted) listener(node, key, context, sideTable, note);
+      for (const tell of this.onCommitted) tell(node, key, context, sideTable, note, generations);
     }
   }
 
