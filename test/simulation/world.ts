@@ -335,8 +335,8 @@ export class World {
     this.clocks.crashed(node);
     const { syncing } = node.disk;
     const lost = syncing === 0 || this.#syncs.chance(0.5) ? syncing : this.#syncs.below(syncing);
-    if (lost > 0) this.count(`power cut undid ${lost} of ${syncing} unsynced commits`);
-    else if (syncing > 0) this.count("unsynced commits survived a crash");
+    if (lost > 0) this.count("unsynced commits lost");
+    if (lost < syncing) this.count("unsynced commits survived");
     this.ledger.rolledBack(index);
     this.ledger.lost(index, lost);
     node.disk.crash(lost);

@@ -111,7 +111,8 @@ function judgeContext(
   const spokenOf = new Set(
     ledger
       .maximal(key, context)
-      .filter((mint) => !isReplaced(key, mint))
+      // A restored row may bring back the dot of a reaped tombstone. Covering it replaces nothing (seed 301640).
+      .filter((mint) => !isReplaced(key, mint) && !key.forgotten.has(mint))
       .map((mint) => mint.op),
   );
   if (spokenOf.size > response.live + response.deleted) {
