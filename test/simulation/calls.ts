@@ -155,7 +155,7 @@ export class Calls {
     const { node } = process;
     if (node === null) return;
     const run = async (): Promise<void> => {
-      const response = await node.fetch(request);
+      const response = await node.fetch(request, this.#world.overload.connection());
       const body = await this.#bodyOf(response);
       this.#underWay.delete(taken);
       // Ignore the response if the client has already retried elsewhere.

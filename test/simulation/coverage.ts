@@ -35,6 +35,8 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "crash after-send": "crash between two sends",
       "crash during start": "crash during start",
       "crash soon after start": "crash soon after start",
+      overload: "tiny windows of admission control, and bursts",
+      "client left the queue": "client left while its request waited",
       stall: "event loop stalled",
       "clock jump": "wall clock jumped",
       "restart with a wrong clock": "restart with a wrong clock",
@@ -71,6 +73,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
     title: "states",
     states: {
       siblings: "siblings stored",
+      "write refused overloaded": "write refused as overloaded",
       "race over siblings": "siblings raced for with If-Match",
       "response with siblings": "siblings returned (300)",
       "tombstone won": "tombstone won a read",

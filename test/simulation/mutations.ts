@@ -2,6 +2,7 @@ import type { Mutation } from "./mutation.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
+import { OVERLOAD_MUTATIONS } from "./mutations-overload.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
 import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RESPONSE_MUTATIONS } from "./mutations-responses.ts";
@@ -196,6 +197,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESPONSE_MUTATIONS,
   ...VALUE_MUTATIONS,
   ...SLICE_MUTATIONS,
+  ...OVERLOAD_MUTATIONS,
   ...REQUEST_MUTATIONS,
   ...RING_MUTATIONS,
   ...SHARD_COPY_MUTATIONS,

@@ -211,6 +211,8 @@ export interface SimOptions {
   readonly late?: LateOptions;
   /** By default an fsync ends in the next turn. */
   readonly syncs?: SyncOptions;
+  /** During the faults: the size of the windows of admission control, and the share of clients that leave. */
+  readonly overload?: { readonly windowUnits: number; readonly leaving: number };
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
   /** Null: no rebalancing. */

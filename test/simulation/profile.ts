@@ -11,6 +11,7 @@ import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import { drawWatch } from "./draw-watch.ts";
 import type { SimOptions } from "./options.ts";
+import { withOverload } from "./overload.ts";
 
 export type Profile = "full" | "smoke" | "ring" | "ring-smoke" | "backup" | "atomic" | "watch";
 
@@ -27,7 +28,7 @@ export const PROFILES = [
 const BACKUPS = 24;
 
 export function drawWorld(seed: number, profile: Profile): SimOptions {
-  return withWrongClocks(drawProfile(seed, profile));
+  return withOverload(withWrongClocks(drawProfile(seed, profile)));
 }
 
 function drawProfile(seed: number, profile: Profile): SimOptions {

@@ -74,6 +74,7 @@ async function run(world: World): Promise<void> {
   world.network.beginFaults();
   const faults = new Faults(world, workload);
   faults.start();
+  world.overload.start();
   const lateness = new Lateness(world, workload);
   workload.schedule(options.safetyMs);
   const backups = new Backups(world);
@@ -81,6 +82,7 @@ async function run(world: World): Promise<void> {
   const readers = options.watch && new Readers(world, options.watch, token);
   await clock.run(world.nowMs + options.safetyMs);
   faults.stop();
+  world.overload.stop();
   readers?.calm();
   await lateness.afterFaults();
   workload.stop();

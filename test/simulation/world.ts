@@ -27,6 +27,7 @@ import { KindBook } from "./kinds/kind-book.ts";
 import { Ledger } from "./ledger.ts";
 import { observedDisk } from "./observed-disk.ts";
 import { fewestOwners, type SimOptions } from "./options.ts";
+import { Overload } from "./overload.ts";
 import { Meanwhile } from "./ring/meanwhile.ts";
 import { LAYOUT_META, RingBook } from "./ring/ring-book.ts";
 import { SeededRandom, streamOf } from "./seeded-random.ts";
@@ -62,6 +63,7 @@ export class World {
   readonly weakOwners: WeakOwners;
   readonly kinds: KindBook;
   readonly clocks: ClockBook;
+  readonly overload: Overload;
   readonly violations: Violation[] = [];
   /** Faults injected and states reached, by name. */
   readonly counts = new Map<string, number>();
@@ -84,6 +86,7 @@ export class World {
     this.#syncs = streamOf(options.seed, "fsyncs");
     const count = (event: string): void => this.count(event);
     const report = (checker: string, text: string): void => this.violate(checker, text);
+    this.overload = new Overload(options, this.clock, count);
     this.ledger = new Ledger({ report, count });
     this.ledger.onMinted = (op, key, minted) => {
       this.clocks.stamped(minted.record);
@@ -381,6 +384,7 @@ export class World {
       gossipIntervalMs: options.gossipIntervalMs,
       open: options.watch?.hasToken === true,
       loopbackOnly: true,
+      windowUnits: () => this.overload.windowUnits,
       antiEntropyIntervalMs: options.antiEntropyIntervalMs,
       ...(options.scrubIntervalMs > 0 ? { scrubIntervalMs: options.scrubIntervalMs } : {}),
       ...options.reaping,

@@ -108,7 +108,7 @@ export interface WorldOptions {
   readonly url?: string;
   readonly corsOrigins?: readonly string[];
   readonly staleCacheBytes?: number;
-  readonly windowUnits?: number;
+  readonly windowUnits?: () => number;
   readonly durability?: "power" | "process";
   readonly backup?: () => Promise<{ readonly path: string; readonly manifest: object }>;
 }
@@ -200,7 +200,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
   const ignore = (): void => undefined;
   const watches = { open: () => ({ whenReady: ignore, take: () => [], close: ignore }) };
   // This clock stands still and has no turns, so by default nothing queues.
-  const windowUnits = () => options.windowUnits ?? 2 ** 40;
+  const { windowUnits = () => 2 ** 40 } = options;
   const service = new Service({
     ...shared,
     store,

@@ -81,7 +81,8 @@ export class Attempts {
     });
     const url = urlOf(node, `/v1/kv/${key.space}/${key.name}`, query);
     const run = async (): Promise<void> => {
-      const response = await process.node?.fetch(new Request(url, { method, headers, body }));
+      const request = new Request(url, { method, headers, body });
+      const response = await process.node?.fetch(request, world.overload.connection());
       if (response === undefined) return;
       const text = await response.text();
       if (!process.alive) return;

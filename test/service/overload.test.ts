@@ -1,0 +1,113 @@
+/** Every interface passes admission control. */
+import { describe, expect, test } from "bun:test";
+import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
+import { CLOUDFLARE_NAMESPACES } from "../../src/http/message/paths.ts";
+import { problemOf as translated } from "../../src/http/message/problem.ts";
+import { NOT_ADMITTED } from "../../src/service/refusal.ts";
+import { createHttpWorld, type HttpWorld, problemOf } from "../support/http-world.ts";
+
+const CLOUDFLARE = `${CLOUDFLARE_NAMESPACES.replace(/\{\w+\}/, "account")}/default`;
+const JSON_TYPE = { "content-type": "application/json" };
+const BATCH = JSON.stringify({ ops: [{ op: "delete", key: "k" }] });
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+
+/** Nothing is admitted while `window.units` is 0. */
+async function closedWorld(): Promise<{ world: HttpWorld; window: { units: number } }> {
+  const window = { units: 0 };
+  return { world: await createHttpWorld({ windowUnits: () => window.units }), window };
+}
+
+describe("a node that admits nothing", () => {
+  test.each([
+    ["GET", "/v1/kv/default/k", undefined],
+    ["PUT", "/v1/kv/default/k", "value"],
+    ["DELETE", "/v1/kv/default/k", undefined],
+    ["POST", "/v1/kv/default/k?add=1", undefined],
+    ["GET", "/v1/keys/default", undefined],
+    ["GET", "/v1/watch/default", undefined],
+    ["GET", "/v1/cluster/explain/default/k", undefined],
+    ["POST", "/v1/batch/default", BATCH],
+    ["GET", `${CLOUDFLARE}/values/k`, undefined],
+    ["PUT", `${CLOUDFLARE}/values/k`, "value"],
+    ["GET", `${CLOUDFLARE}/keys`, undefined],
+    ["POST", `${CLOUDFLARE}/bulk/get`, '{"keys":["k"]}'],
+    ["PUT", `${CLOUDFLARE}/bulk`, '[{"key":"k","value":"v"}]'],
+  ])("refuses %s %s when its time is up, and does nothing", async (method, path, body) => {
+    const { world } = await closedWorld();
+    const pending = world.call(method, path, { headers: JSON_TYPE, ...(body && { body }) });
+    await turn();
+    world.advance(3_500);
+    const response = await pending;
+    expect([response.status, response.headers.get("retry-after")]).toEqual([503, "1"]);
+    expect(await response.text()).toContain('"overloaded"');
+    expect([world.store.gets, world.store.puts, world.store.lists]).toEqual([[], [], []]);
+  });
+
+  test("serves health checks and administration", async () => {
+    const { world } = await closedWorld();
+    for (const path of ["/readyz", "/v1/namespaces", CLOUDFLARE]) {
+      expect((await world.call("GET", path)).status).toBe(200);
+    }
+  });
+
+  test("drops a request whose signal has aborted", async () => {
+    const { world, window } = await closedWorld();
+    const client = new AbortController();
+    const init = { method: "DELETE", signal: client.signal };
+    const pending = world.app.fetch(new Request("http://localhost/v1/kv/default/k", init));
+    client.abort();
+    window.units = 1;
+    world.advance(20);
+    expect(await problemOf(await pending)).toMatchObject({ indeterminate: false });
+    expect(world.store.puts).toEqual([]);
+  });
+});
+
+test("the time in the queue counts against the timeout", async () => {
+  const { world, window } = await closedWorld();
+  const pending = [
+    world.call("GET", "/v1/kv/default/k"),
+    world.call("PUT", "/v1/kv/default/k", { body: "value" }),
+    world.call("GET", "/v1/keys/default"),
+    world.call("POST", "/v1/batch/default", { headers: JSON_TYPE, body: BATCH }),
+  ];
+  await turn();
+  window.units = 1_000;
+  world.advance(1_000);
+  await Promise.all(pending);
+  const { gets, puts, lists } = world.store;
+  const timeouts = [...gets, ...puts, ...lists].map(({ timeoutMs }) => timeoutMs);
+  expect(timeouts).toEqual([4_000, 4_000, 4_000, 4_000]);
+});
+
+test("a large value streams only as its pieces are admitted", async () => {
+  const { world, window } = await closedWorld();
+  window.units = 1_000;
+  const body = new Uint8Array(4 * LARGE_VALUE_BYTES);
+  await world.call("PUT", "/v1/kv/default/k", { body });
+  const response = await world.call("GET", "/v1/kv/default/k");
+  window.units = 0;
+  let bytes = 0;
+  const read = response.arrayBuffer().then(({ byteLength }) => {
+    bytes = byteLength;
+  });
+  await turn();
+  expect(bytes).toBe(0);
+  window.units = 1_000;
+  world.advance(20);
+  await read;
+  expect(bytes).toBe(body.length);
+});
+
+test("the rest of a large batch is skipped once its client has gone", async () => {
+  const world = await createHttpWorld();
+  const ops = Array.from({ length: 100 }, (_, n) => ({ op: "delete", key: `k${n}` }));
+  const init = { method: "POST", headers: JSON_TYPE, body: JSON.stringify({ ops }) };
+  const request = new Request("http://localhost/v1/batch/default", init);
+  await world.app.fetch(request, { isGone: () => world.store.puts.length >= 10 });
+  expect(world.store.puts).toHaveLength(10);
+});
+
+test("a refusal makes no new error", () => {
+  expect(translated(NOT_ADMITTED)).toBe(translated(NOT_ADMITTED));
+});

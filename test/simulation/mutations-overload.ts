@@ -1,0 +1,93 @@
+/** Bugs in admission control. */
+import type { Mutation } from "./mutation.ts";
+
+const ADMISSION = "src/service/admission/admission.ts";
+const WINDOW = "src/service/admission/window.ts";
+const DEMAND = "src/service/demand.ts";
+
+export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "overload: a refused operation runs all the same",
+    file: "src/service/entry.ts",
+    find: "late === null ? NOT_ADMITTED :",
+    replace: "late === null ? (begin(new Running(operation, null), work), NOT_ADMITTED) :",
+  },
+  {
+    name: "overload: a client that has gone is served",
+    schedule: "flood",
+    file: WINDOW,
+    find: 'if (waiter.client.isGone?.() === true) return "gone";',
+    replace: "",
+  },
+  {
+    name: "overload: a write starts although its time is nearly up",
+    schedule: "flood",
+    file: ADMISSION,
+    find: "return Math.max(timeoutMs - finishMs,",
+    replace: "return Math.max(timeoutMs + 1,",
+  },
+  {
+    name: "overload: a standing queue is first in, first out",
+    schedule: "flood",
+    file: "src/service/admission/wait-queue.ts",
+    find: "if (waitedMs < ADMISSION_FIFO_MS) return oldest;",
+    replace: "return oldest;",
+  },
+  {
+    name: "overload: all namespaces share one queue",
+    schedule: "flood",
+    file: ADMISSION,
+    find: "this.#options.hasNamespace(namespace) ? namespace : OTHER;",
+    replace: "OTHER;",
+  },
+  {
+    name: "overload: administration queues",
+    schedule: "flood",
+    file: DEMAND,
+    find: 'parent?.kind === "admin") return null;',
+    replace:
+      'parent?.kind === "admin") return { lane: "write", cost: 1, namespace: "default", tokenId: null, isPart: false, client: {} };',
+  },
+  {
+    name: "overload: the time in the queue does not count against the timeout",
+    schedule: "stuck-window",
+    file: "src/service/entry.ts",
+    find: "return this.#ticket?.waitedMs ?? 0;",
+    replace: "return 0;",
+  },
+  {
+    name: "overload: stuck operations stay in the window",
+    schedule: "stuck-window",
+    file: WINDOW,
+    find: "if (isReceiving || (heldSinceMs ?? 0) <= stuckBeforeMs)",
+    replace: "if (isReceiving)",
+  },
+  {
+    name: "overload: gets share the window of puts",
+    schedule: "stuck-window",
+    file: DEMAND,
+    find: 'return "read";',
+    replace: 'return "write";',
+  },
+  {
+    name: "overload: the window does not grow with the distance",
+    schedule: "distant-window",
+    file: ADMISSION,
+    find: "unitsPerMs * idleMs);",
+    replace: "0);",
+  },
+  {
+    name: "overload: a list costs as much as a get",
+    schedule: "many-lists",
+    file: DEMAND,
+    find: "return scanCost(operation.limit);",
+    replace: "return 1;",
+  },
+  {
+    name: "overload: a busy node takes itself for a paused one",
+    schedule: "long-turn",
+    file: "src/cluster/members/pause-detector.ts",
+    find: "    this.#dueMs = nowMs + SUSPICION_TICK_MS;",
+    replace: "    if (lateMs > 0) this.#dueMs = nowMs + SUSPICION_TICK_MS;",
+  },
+];

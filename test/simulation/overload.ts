@@ -1,0 +1,65 @@
+/**
+ * Overload as a fault: the windows of admission control shrink until a few requests fill them, requests come in large
+ * bursts, and some clients leave. A client that has left still shows its response to the checkers, which hold every
+ * refusal to having had no effect.
+ */
+import { ADMISSION_WINDOW_UNITS } from "../../src/core/base/limits.ts";
+import type { Clock } from "../../src/env/clock.ts";
+import type { RequestInfo } from "../../src/http/message/http-request.ts";
+import type { SimOptions } from "./options.ts";
+import { type SeededRandom, streamOf } from "./seeded-random.ts";
+
+const SHARE = 0.2;
+/** The longest that an impatient client stays. */
+const PATIENCE_MS_MAX = 50;
+
+/** Draws from its own random stream. */
+export function withOverload(drawn: SimOptions): SimOptions {
+  const random = streamOf(drawn.seed, "options of overload");
+  if (!random.chance(SHARE)) return drawn;
+  const overload = { windowUnits: random.pick([1, 1, 2, 4]), leaving: random.pick([0, 0.1, 0.3]) };
+  return { ...drawn, overload, workload: { ...drawn.workload, burst: random.pick([8, 24, 48]) } };
+}
+
+export class Overload {
+  /** The size of the windows of all nodes. A schedule may set it. */
+  windowUnits: number = ADMISSION_WINDOW_UNITS;
+  readonly #options: SimOptions["overload"];
+  readonly #clock: Clock;
+  readonly #count: (event: string) => void;
+  readonly #random: SeededRandom;
+  #leaving = 0;
+
+  constructor({ overload, seed }: SimOptions, clock: Clock, count: (event: string) => void) {
+    this.#options = overload;
+    this.#clock = clock;
+    this.#count = count;
+    this.#random = streamOf(seed, "clients that leave");
+  }
+
+  start(): void {
+    if (this.#options === undefined) return;
+    this.#count("overload");
+    this.windowUnits = this.#options.windowUnits;
+    this.#leaving = this.#options.leaving;
+  }
+
+  stop(): void {
+    this.windowUnits = ADMISSION_WINDOW_UNITS;
+    this.#leaving = 0;
+  }
+
+  /** The connection of a request that arrives now. */
+  connection(): RequestInfo {
+    const leaves = this.#leaving > 0 && this.#random.chance(this.#leaving);
+    const stayMs = leaves ? this.#random.between(0, PATIENCE_MS_MAX) : Number.POSITIVE_INFINITY;
+    const goneAtMs = this.#clock.monotonicMs() + stayMs;
+    return {
+      isGone: () => {
+        const isGone = this.#clock.monotonicMs() >= goneAtMs;
+        if (isGone) this.#count("client left the queue");
+        return isGone;
+      },
+    };
+  }
+}
