@@ -282,11 +282,15 @@ function createMembership(
   return cluster;
 }
 
-function admissionSignals({ fsyncs }: Base, { coordinator }: DataPlane): AdmissionSignals {
+function admissionSignals(
+  { fsyncs }: Base,
+  store: Store,
+  { coordinator }: DataPlane,
+): AdmissionSignals {
   return {
     distanceMs: () => coordinator.farthestMs(),
     syncMs: () => fsyncs.leastMs,
-    isBacklogged: () => false,
+    isBacklogged: () => store.isBacklogged,
   };
 }
 
@@ -316,7 +320,7 @@ function createHttpApp(
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
     windowUnits: config.windowUnits,
-    signals: admissionSignals(options, plane),
+    signals: admissionSignals(options, store, plane),
     confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
     nowForStartMs: (seen) => replication.clock.nowForStartMs(seen),
     isClockUnsure: () => cluster.clocks.isUnsure,

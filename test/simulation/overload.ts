@@ -10,14 +10,16 @@ import type { SimOptions } from "./options.ts";
 import { type SeededRandom, streamOf } from "./seeded-random.ts";
 
 const SHARE = 0.2;
-/** The longest that an impatient client stays. */
-const PATIENCE_MS_MAX = 50;
+/** How long an impatient client stays. */
+const PATIENCES_MS = [0, 2, 20, 200];
 
 /** Draws from its own random stream. */
 export function withOverload(drawn: SimOptions): SimOptions {
   const random = streamOf(drawn.seed, "options of overload");
   if (!random.chance(SHARE)) return drawn;
-  const overload = { windowUnits: random.pick([1, 1, 2, 4]), leaving: random.pick([0, 0.1, 0.3]) };
+  // The growth with distance is in proportion, so only a fraction keeps the window small between regions.
+  const windowUnits = random.pick([1 / 64, 1 / 64, 1 / 8, 2]);
+  const overload = { windowUnits, leaving: random.pick([0, 0.2, 0.4]) };
   return { ...drawn, overload, workload: { ...drawn.workload, burst: random.pick([8, 24, 48]) } };
 }
 
@@ -52,7 +54,7 @@ export class Overload {
   /** The connection of a request that arrives now. */
   connection(): RequestInfo {
     const leaves = this.#leaving > 0 && this.#random.chance(this.#leaving);
-    const stayMs = leaves ? this.#random.between(0, PATIENCE_MS_MAX) : Number.POSITIVE_INFINITY;
+    const stayMs = leaves ? this.#random.pick(PATIENCES_MS) : Number.POSITIVE_INFINITY;
     const goneAtMs = this.#clock.monotonicMs() + stayMs;
     return {
       isGone: () => {

@@ -35,6 +35,8 @@ const SALTS = {
   "clients of kinds": 0x6c8e9cf5,
   "options of watch": 0x72e2a4d3,
   readers: 0x4be98135,
+  "options of overload": 0x12835b01,
+  "clients that leave": 0x243185bf,
   "options of fsyncs": 0x923f82a5,
   fsyncs: 0xab1c5ed5,
   "slow disks": 0xd807aa99,
