@@ -8,6 +8,7 @@ const DEMAND = "src/service/demand.ts";
 export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   {
     name: "overload: a refused operation runs all the same",
+    seed: 9,
     file: "src/service/entry.ts",
     find: "late === null ? NOT_ADMITTED :",
     replace: "late === null ? (begin(new Running(operation, null), work), NOT_ADMITTED) :",
@@ -46,7 +47,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     file: DEMAND,
     find: 'parent?.kind === "admin") return null;',
     replace:
-      'parent?.kind === "admin") return { lane: "write", cost: 1, namespace: "default", tokenId: null, isPart: false, client: {} };',
+      'parent?.kind === "admin") return { lane: "write", cost: 1, namespace: operation.namespace ?? "", tokenId: null, isPart: false, client: {} };',
   },
   {
     name: "overload: the time in the queue does not count against the timeout",

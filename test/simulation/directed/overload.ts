@@ -109,7 +109,7 @@ export const OVERLOAD_SCHEDULES = [
       await stage.allow(undefined, 1);
       const quiet = send(world, "PUT", "kv/quiet/other");
       const behind = puts(world, 100, "behind");
-      const operator = send(world, "GET", "namespaces");
+      const operator = send(world, "GET", "namespaces/loud");
       const all = [...flood, ...left, ...behind, newcomer, quiet, operator];
       await untilAnswered(stage, all);
       await judgeCalm(stage);
