@@ -76,11 +76,11 @@ export class Entry {
 
   /**
    * Authorizes the operation, waits until it is admitted, and runs its work. The operation ends when `work` returns or
-   * throws, or when the promise that it returns settles. `parent` is the batch or the administrative operation that this
-   * one is a part of.
+   * throws, or when the promise that it returns settles. `parent` is the batch or the administrative operation that
+   * this one is a part of.
    *
-   * Unless the operation had to wait, returns what `work` returns, so work that does not wait needs no promise. A Refusal
-   * that is thrown at once is returned too.
+   * Unless the operation had to wait, returns what `work` returns, so work that does not wait needs no promise. A
+   * Refusal that is thrown at once is returned too.
    */
   run<Op extends Operation, Result>(
     operation: Op,

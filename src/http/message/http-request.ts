@@ -36,7 +36,7 @@ export interface RequestInfo {
   readonly respondLive?: ((headers: HeaderRecord, body: LiveBody) => Response) | undefined;
   /** Closes the connection in mid-response, where failing the stream would have side effects (Node, Deno). */
   readonly breakOff?: () => void;
-  /** Whether the client has closed its connection, where that is cheaper to ask than the request's signal (Node, Deno). */
+  /** Whether the client has closed its connection, where that is cheaper than the request's signal (Node, Deno). */
   readonly isGone?: () => boolean;
   /** Takes the reason phrase, which no runtime copies from a Response (Node, Deno). */
   readonly statusLine?: { statusMessage: string } | undefined;

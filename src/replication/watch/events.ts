@@ -15,8 +15,8 @@ export interface WatchRequest {
   /** When the request arrived, by the machine's monotonic clock. Marks count from here. */
   readonly startedMs: number;
   /**
-   * Runs a page of the watcher's first pass, when the node has time for it. `page` resolves with the number of its keys.
-   * Later passes do not wait.
+   * Runs a page of the watcher's first pass, when the node has time for it. `page` resolves with the number of its
+   * keys. Later passes do not wait.
    */
   readonly pace?: (isVoid: () => boolean, page: () => Promise<number>) => Promise<void>;
 }

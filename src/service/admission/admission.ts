@@ -120,7 +120,7 @@ export class Admission {
     });
   }
 
-  /** How long one round of an operation only waits. A write may have to wait for a running fsync, and then for its own. */
+  /** How long one round of an operation only waits. A write may wait for a running fsync, and then for its own. */
   #idleMs(lane: Lane): number {
     const { distanceMs, syncMs } = this.#options;
     const diskMs = LANES[lane].syncs ? 2 * Math.max(0, syncMs() - NEAR_MS) : 0;

@@ -1,5 +1,5 @@
 /**
- * Each kind of work has a window of its own, so that a get waits neither for the disk behind puts, nor behind a listing.
+ * Each kind of work has its own window, so that a get waits neither for the disk behind puts, nor behind a listing.
  * Costs are in units, of which one is about the processor time of a small put.
  */
 import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";

@@ -1,6 +1,6 @@
 /**
- * Bounds the work of one kind that is in flight, and that starts in one turn of the event loop. The first bound protects
- * the peers and the disk. The second keeps turns short, which is what lets peers and quiet tenants through.
+ * Bounds the work of one kind that is in flight, and that starts in one turn of the event loop. The first bound
+ * protects the peers and the disk. The second keeps turns short, which lets peers and quiet tenants through.
  */
 import { ADMISSION_WAITING_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";

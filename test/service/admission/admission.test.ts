@@ -67,15 +67,12 @@ describe("a window", () => {
     ["write", { syncMs: () => 12 }, 768],
     ["read", { syncMs: () => 12 }, 128],
     ["write", { distanceMs: () => 200 }, 4096],
-  ] as const)(
-    "grows with the time that is only waiting: case %#",
-    async (lane, signals, size) => {
-      const scene = new Scene(signals);
-      scene.addMany(5_000, { lane });
-      await scene.turns(40);
-      expect(scene.running).toHaveLength(size);
-    },
-  );
+  ] as const)("grows with the time that is only waiting: case %#", async (lane, signals, size) => {
+    const scene = new Scene(signals);
+    scene.addMany(5_000, { lane });
+    await scene.turns(40);
+    expect(scene.running).toHaveLength(size);
+  });
 
   test("is left by work that is stuck, and by work that waits for its client", async () => {
     const { scene } = await narrow();
