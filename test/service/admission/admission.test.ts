@@ -62,11 +62,11 @@ describe("a window", () => {
   });
 
   test.each([
-    ["write", { distanceMs: () => 12 }, 448],
-    ["read", { distanceMs: () => 12 }, 448],
-    ["write", { syncMs: () => 12 }, 768],
-    ["read", { syncMs: () => 12 }, 128],
-    ["write", { distanceMs: () => 200 }, 4096],
+    ["write", { distanceMs: (): number => 12 }, 448],
+    ["read", { distanceMs: (): number => 12 }, 448],
+    ["write", { syncMs: (): number => 12 }, 768],
+    ["read", { syncMs: (): number => 12 }, 128],
+    ["write", { distanceMs: (): number => 200 }, 4096],
   ] as const)("grows with the time that is only waiting: case %#", async (lane, signals, size) => {
     const scene = new Scene(signals);
     scene.addMany(5_000, { lane });
