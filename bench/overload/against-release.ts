@@ -4,7 +4,6 @@ import { whole } from "../bulk/comparison.ts";
 import { gyreInRegions } from "../regions/stores.ts";
 import { REGIONS, type Runtime, Workspace } from "../servers.ts";
 import { cpuMsOf, median } from "../usual.ts";
-import { measurePeak } from "./beyond-peak.ts";
 import { Clients } from "./clients.ts";
 import { Cluster, gyreColumn, PATIENT_MS, type Release, USUAL_CLIENTS } from "./cluster.ts";
 import { count, failures } from "./figures.ts";
@@ -29,8 +28,16 @@ interface Side {
 const KEYS = 1_000;
 /** Offset from the first cluster's ports to the second's. */
 const SECOND_PORT = 10;
-/** The machine's speed varies from second to second, so a round consists of turns that are much shorter. */
-const CPU = { turns: 8, turnSeconds: 0.1, ratioBelow: 1.03 } as const;
+/**
+ * The machine's speed varies from second to second, so a round consists of turns that are much shorter. A turn is a
+ * number of requests rather than a time, so that both clusters have always done, compiled and stored as much.
+ */
+const CPU = {
+  turns: 8,
+  warmupTurns: 40,
+  requests: { put: 256, get: 640 },
+  ratioBelow: 1.03,
+} as const;
 /** The clients are enough to expose a low limit on requests in flight. */
 const FAR = { rttMs: 200, clients: 256, warmupSeconds: 3, seconds: 3 } as const;
 
@@ -61,27 +68,28 @@ export async function* processorTime(contest: Contest): AsyncGenerator<Finding> 
 }
 
 /** Microseconds per request in each round. Work that a cluster does during the other's turn counts as its own. */
-async function cpuRounds(sides: Pair<Side>, kind: Workload["kind"], rounds: number) {
-  await both(sides, ({ workload }) => measurePeak({ ...workload, kind }));
+async function cpuRounds(sides: Pair<Side>, kind: "put" | "get", rounds: number) {
+  const requests = CPU.requests[kind];
   const loads = await both(sides, async ({ cluster, workload }) => {
     const clients = await new Clients({ ...workload, kind }, PATIENT_MS).connect(USUAL_CLIENTS);
+    await clients.send(CPU.warmupTurns * requests, USUAL_CLIENTS);
     return { cluster, clients };
   });
+  await both(sides, ({ cluster }) => cluster.settle());
   const results: Pair<number>[] = [];
   for (let round = 0; round < rounds; round++) {
     const tallies = await both(loads, async (load) => {
-      return { ...load, beforeMs: cpuMsOf(load.cluster.servers), requests: 0 };
+      return { ...load, beforeMs: cpuMsOf(load.cluster.servers) };
     });
     for (let turn = 0; turn < CPU.turns; turn++) {
       for (const tally of round % 2 === 0 ? tallies : tallies.toReversed()) {
-        const { samples } = await tally.clients.closedLoop(USUAL_CLIENTS, CPU.turnSeconds);
+        const { samples } = await tally.clients.send(requests, USUAL_CLIENTS);
         if (failures(samples) > 0) throw new Error(`${tally.cluster.column.title}: ${kind}s fail`);
-        tally.requests += samples.length;
       }
     }
     results.push(
-      await both(tallies, async ({ cluster, beforeMs, requests }) => {
-        return (1000 * (cpuMsOf(cluster.servers) - beforeMs)) / requests;
+      await both(tallies, async ({ cluster, beforeMs }) => {
+        return (1000 * (cpuMsOf(cluster.servers) - beforeMs)) / (CPU.turns * requests);
       }),
     );
   }
@@ -89,13 +97,14 @@ async function cpuRounds(sides: Pair<Side>, kind: Workload["kind"], rounds: numb
   return results;
 }
 
-/** Throughput at one of six nodes in three regions, and then with another region silent. */
+/** Throughput at one of three nodes in three regions, and then with another region silent. */
 export async function* acrossRegions(contest: Contest): AsyncGenerator<Finding> {
   const { runtime, release, port } = contest;
   const sides = await both([null, release], async (version) => {
     const workspace = new Workspace();
     const at = version === null ? port : port + SECOND_PORT;
-    const { servers } = await gyreInRegions(workspace, runtime, at, FAR.rttMs, version?.root);
+    const shape = { nodes: REGIONS.length, root: version?.root };
+    const { servers } = await gyreInRegions(workspace, runtime, at, FAR.rttMs, shape);
     const cluster = new Cluster(gyreColumn(runtime, version), servers, workspace);
     await cluster.start();
     // Only the last node is behind its relay for all others.
@@ -124,11 +133,11 @@ export async function* acrossRegions(contest: Contest): AsyncGenerator<Finding> 
   for (const { clients } of sides) clients.close();
 }
 
-/** Stopped processes leave their peers waiting, as a broken link does. Killed ones would refuse connections at once. */
+/** A stopped process leaves its peers waiting, as a broken link does. A killed one would refuse connections at once. */
 function silenceSecondRegion({ servers }: Cluster): void {
-  for (const [i, { pid }] of servers.entries()) {
-    if (i % REGIONS.length === 1 && pid !== undefined) process.kill(pid, "SIGSTOP");
-  }
+  const pid = servers[1]?.pid;
+  if (pid === undefined) throw new Error("The second node is not running");
+  process.kill(pid, "SIGSTOP");
 }
 
 /** Divides by the time that the clients were busy, so that the figure does not move in steps of a whole round trip. */

@@ -41,22 +41,26 @@ export async function gyreInRegions(
   runtime: Runtime,
   port: number,
   rttMs: number,
-  root?: string,
+  {
+    nodes = GYRE_NODES,
+    root,
+  }: { readonly nodes?: number; readonly root?: string | undefined } = {},
 ): Promise<Deployment> {
-  const shape = { name: "regions", port, founders: GYRE_NODES };
+  const shape = { name: "regions", port, founders: nodes };
   const sources = root === undefined ? {} : { root };
-  const servers = Array.from({ length: GYRE_NODES }, (_, i) => {
+  const servers = Array.from({ length: nodes }, (_, i) => {
     const flags = ["--advertise-peer", `http://127.0.0.1:${port + RELAY_PORT + i}`];
     return workspace.member(runtime, shape, i, { logLevel: "error", flags, ...sources });
   });
   for (const i of servers.keys()) {
     const near = servers.filter((_, other) => (other - i) % REGIONS.length === 0);
-    const nearPids = () => near.map(({ pid }) => pid);
+    // Finding the process behind a connection is slow, and needless for the only node of a region.
+    const sharing = near.length > 1 ? { nearPids: () => near.map(({ pid }) => pid) } : {};
     const targetPort = port + PEER_PORT + i;
-    await startRelay({ port: port + RELAY_PORT + i, targetPort, rttMs, nearPids });
+    await startRelay({ port: port + RELAY_PORT + i, targetPort, rttMs, ...sharing });
   }
   // The others join at the first node's own peer port and may keep that connection. The last node is behind its relay for all.
-  const requests = gyreRequests(port + GYRE_NODES - 1);
+  const requests = gyreRequests(port + nodes - 1);
   const title = `Gyre on ${runtime === "node" ? "Node" : "Bun"}`;
   return { servers, columns: async () => [{ title, requests }] };
 }
