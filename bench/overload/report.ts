@@ -25,7 +25,7 @@ export const percent = (share: number): string => `${(100 * share).toFixed(0)} %
 export const latency = (timeMs: number): string =>
   Number.isFinite(timeMs) ? ms(timeMs) : "failed";
 
-export class Report {
+class Report {
   readonly #columns = new Set<string>();
   readonly #rows = new Map<string, { goal: string; readonly cells: Map<string, string> }>();
 
