@@ -1,6 +1,6 @@
 /** What each operation asks of admission control. */
 import type { Demand } from "./admission/admission.ts";
-import { batchCost, keyCost, type Lane, scanCost } from "./admission/lanes.ts";
+import { batchCost, batchLane, keyCost, type Lane, scanCost } from "./admission/lanes.ts";
 import type { AdminOperation, Operation } from "./operation.ts";
 
 /** Null for administration and its parts, which never wait: an operator must be able to act on an overloaded node. */
@@ -14,8 +14,8 @@ export function demandOf(operation: Operation, parent: Operation | null): Demand
 
 type ClientOperation = Exclude<Operation, AdminOperation>;
 
-function laneOf({ kind }: ClientOperation): Lane {
-  switch (kind) {
+function laneOf(operation: ClientOperation): Lane {
+  switch (operation.kind) {
     case "get":
     case "explain":
       return "read";
@@ -30,7 +30,7 @@ function laneOf({ kind }: ClientOperation): Lane {
     case "watch":
       return "scan";
     case "batch":
-      return "batch";
+      return batchLane(operation.bodyBytes);
   }
 }
 

@@ -48,8 +48,8 @@ export interface WatchOperation extends Described<"watch", string | null> {
 export interface BatchOperation extends Described<"batch", null> {
   /** The caller needs one of them for some key of the namespace. */
   readonly rights: readonly KeyRight[];
-  /** Infinite if it is not known in advance. */
-  readonly bodyBytes: number;
+  /** Null if it is not known in advance. */
+  readonly bodyBytes: number | null;
 }
 
 /** Reads or changes the state of the cluster, its namespaces or its tokens, or backs up or restores its data. */
@@ -73,7 +73,7 @@ export function batchOperation(
   rights: readonly KeyRight[],
   sender: Sender,
 ): BatchOperation {
-  const bodyBytes = sender.announcedBytes ?? Number.POSITIVE_INFINITY;
+  const bodyBytes = sender.announcedBytes ?? null;
   return { kind: "batch", permit, namespace, key: null, rights, bodyBytes, client: sender };
 }
 

@@ -315,16 +315,21 @@ export class Service {
     operation: AdminOperation | BatchOperation,
     work: (steps: Steps) => Result | Promise<Result>,
   ): Promise<Result> {
-    const result = await this.#parts.entry.run(operation, null, (running) =>
-      work(this.#stepsOf(running)),
-    );
+    const result = await this.#parts.entry.run(operation, null, (running) => {
+      // Until its first key, it reads its request.
+      running.receiving();
+      return work(this.#stepsOf(running));
+    });
     if (result instanceof Refusal) throw result;
     return result;
   }
 
   #stepsOf(parent: Running): Steps {
     return {
-      get: (permit, input) => this.#get(permit, input, parent),
+      get: (permit, input) => {
+        parent.received();
+        return this.#get(permit, input, parent);
+      },
       put: (permit, input) => this.#put(permit, input, parent),
       delete: (permit, input) => this.#delete(permit, input, parent),
       batch: (permit, input) => runBatch(this.#parts, parent, permit, input).catch(refusedBatch),

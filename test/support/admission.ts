@@ -35,7 +35,7 @@ export interface Job {
 }
 
 const PUT = { lane: "write", cost: 1, namespace: "default", tokenId: null, isPart: false } as const;
-/** Time passes in steps of this length. */
+/** By default time passes in steps of this length, at which no timer is late. */
 const TICK_MS = 20;
 
 /** Admission control with jobs that end when they are told to, and an event loop that turns when it is told to. */
@@ -102,10 +102,10 @@ export class Scene {
     for (let turn = 0; turn < count; turn++) await this.turn();
   }
 
-  async pass(ms: number): Promise<void> {
+  async pass(ms: number, turnMs = TICK_MS): Promise<void> {
     await this.turn();
     for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) {
-      this.#nowMs += TICK_MS;
+      this.#nowMs += turnMs;
       const due = this.#timers.filter(({ atMs }) => atMs <= this.#nowMs);
       this.#timers = this.#timers.filter(({ atMs }) => atMs > this.#nowMs);
       for (const { act } of due) act();

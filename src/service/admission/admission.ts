@@ -123,7 +123,9 @@ export class Admission {
   /** How long one round of an operation only waits. A write may wait for a running fsync, and then for its own. */
   #idleMs(lane: Lane): number {
     const { distanceMs, syncMs } = this.#options;
-    const diskMs = LANES[lane].syncs ? 2 * Math.max(0, syncMs() - NEAR_MS) : 0;
+    // A busy event loop sees the end of an fsync late. A window that grew with that would make the loop busier still.
+    const busyMs = 2 * this.#windows[lane].lagMs;
+    const diskMs = LANES[lane].syncs ? 2 * Math.max(0, syncMs() - busyMs - NEAR_MS) : 0;
     return Math.max(0, distanceMs() - NEAR_MS) + diskMs;
   }
 

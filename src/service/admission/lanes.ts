@@ -20,6 +20,8 @@ export const LANES = {
   write: { unitsPerMs: 32, unitsMax: 4096, stuckMs: 250, syncs: true },
   /** Batches as a whole. Their items are reads and writes. */
   batch: { unitsPerMs: 4, unitsMax: 2048, stuckMs: 1_000, syncs: true },
+  /** Large batches. Few run at once, because many would share the slices until all had timed out. */
+  bulk: { unitsPerMs: 4, unitsMax: 2048, stuckMs: 2_000, syncs: true },
   /** Pages of listings, and of the state that a watch starts with. */
   scan: { unitsPerMs: 4, unitsMax: 1024, stuckMs: 500, syncs: false },
   /** Pieces of large values on their way to clients. */
@@ -29,11 +31,13 @@ export const LANES = {
 export type Lane = keyof typeof LANES;
 
 const VALUE_BYTES_PER_UNIT = 16 * 1024;
-const BATCH_BYTES_PER_UNIT = 4 * 1024;
+const BATCH_BYTES_PER_UNIT = 2 * 1024;
 /** A full page fills the window. Two at once would double the turns that others wait for, and gain little. */
 const ROWS_PER_UNIT = 7;
-/** Eight of the largest batches run at once, which keeps the slices full. */
-const BATCH_COST_MAX = 16;
+/** Two of the largest batches run at once, which keeps the slices full. */
+const BATCH_COST_MAX = 64;
+const UNKNOWN_BATCH_COST = 16;
+const BULK_BYTES = 16 * 1024;
 /** An item of a batch shares its request, its commit and its messages with others. */
 const ITEM_COST = 1 / 4;
 
@@ -45,7 +49,13 @@ export function keyCost(valueBytes: number, isItem: boolean): number {
   return (isItem ? ITEM_COST : 1) + Math.floor(counted / VALUE_BYTES_PER_UNIT);
 }
 
-export function batchCost(bodyBytes: number): number {
+/** Small batches, such as those of a coalescing client, do not wait for an import. */
+export function batchLane(bodyBytes: number | null): Lane {
+  return (bodyBytes ?? 0) > BULK_BYTES ? "bulk" : "batch";
+}
+
+export function batchCost(bodyBytes: number | null): number {
+  if (bodyBytes === null) return UNKNOWN_BATCH_COST;
   return Math.min(BATCH_COST_MAX, 1 + Math.floor(bodyBytes / BATCH_BYTES_PER_UNIT));
 }
 

@@ -11,6 +11,9 @@ import { type Client, lightest, type NamespaceLoad, type Tenant, type Waiter } f
 const LIGHT_FACTOR = 3;
 /** While operations wait: how often to look for expired and stuck ones, if nothing else happens. */
 const POLL_MS = 20;
+/** How much a late poll counts at most, and how fast it is forgotten. */
+const LAG_MAX_MS = 1_000;
+const LAG_DECAY = 7 / 8;
 /** Each refusal is a response to write, so a mass of them is spread over turns. */
 const REFUSALS_PER_TURN = 256;
 
@@ -81,7 +84,10 @@ export class Window {
   #turn = 0;
   #startedUnits = 0;
   #isScheduled = false;
-  #isPolling = false;
+  /** Monotonic; null without a timer. */
+  #pollDueMs: number | null = null;
+  /** How late the recent polls were at most: about the length of a turn, and near 0 on an idle event loop. */
+  lagMs = 0;
   held = 0;
   waiters = 0;
 
@@ -198,7 +204,9 @@ export class Window {
   }
 
   readonly #poll = (): void => {
-    this.#isPolling = false;
+    const lateMs = this.#terms.clock.monotonicMs() - (this.#pollDueMs ?? 0);
+    this.lagMs = Math.max(Math.min(lateMs, LAG_MAX_MS), this.lagMs * LAG_DECAY);
+    this.#pollDueMs = null;
     // Not at once: the sockets are read first, and may show that a client has gone.
     this.wake();
   };
@@ -217,8 +225,8 @@ export class Window {
     this.#dropIdle(nowMs - stuckMs);
     this.#refuseOldest(nowMs);
     if (!isHeldBack()) this.#startWaiting(nowMs);
-    if (this.waiters === 0 || this.#isPolling) return;
-    this.#isPolling = true;
+    if (this.waiters === 0 || this.#pollDueMs !== null) return;
+    this.#pollDueMs = nowMs + POLL_MS;
     clock.after(POLL_MS, this.#poll);
   };
 

@@ -74,6 +74,16 @@ describe("a window", () => {
     expect(scene.running).toHaveLength(size);
   });
 
+  test("does not grow with fsyncs that only seem slow, because the event loop is busy", async () => {
+    let syncMs = 0;
+    const scene = new Scene({ syncMs: () => syncMs });
+    scene.addMany(1_000);
+    await scene.turn();
+    syncMs = 80;
+    await scene.pass(160, 80);
+    expect(scene.running).toHaveLength(WINDOW);
+  });
+
   test("is left by work that is stuck, and by work that waits for its client", async () => {
     const { scene } = await narrow();
     const [upload, third, fourth] = scene.addMany(3) as [Job, Job, Job];
