@@ -14,6 +14,12 @@ const POLL_MS = 20;
 /** How much a late poll counts at most, and how fast it is forgotten. */
 const LAG_MAX_MS = 1_000;
 const LAG_DECAY = 7 / 8;
+/** On a slow machine all work takes long. It is stuck only after this many turns, and times the usual duration. */
+const STUCK_TURNS = 8;
+const STUCK_FACTOR = 3;
+/** The usual duration is an average over about this many operations, each of which counts as at most this long. */
+const USUAL_SAMPLES = 32;
+const USUAL_MAX_MS = 600;
 /** Each refusal is a response to write, so a mass of them is spread over turns. */
 const REFUSALS_PER_TURN = 256;
 
@@ -88,6 +94,8 @@ export class Window {
   #pollDueMs: number | null = null;
   /** How late the recent polls were at most: about the length of a turn, and near 0 on an idle event loop. */
   lagMs = 0;
+  /** How long operations have lately stayed in the window, of those that ended in it while others waited. */
+  #usualMs = 0;
   held = 0;
   waiters = 0;
 
@@ -147,6 +155,10 @@ export class Window {
 
   /** For Ticket. */
   release(ticket: Ticket): void {
+    if (this.waiters > 0) {
+      const tookMs = this.#terms.clock.monotonicMs() - (ticket.heldSinceMs ?? 0);
+      this.#usualMs += (Math.min(tookMs, USUAL_MAX_MS) - this.#usualMs) / USUAL_SAMPLES;
+    }
     this.#drop(ticket);
     this.wake();
   }
@@ -222,7 +234,8 @@ export class Window {
     this.#extraUnits = extraUnits;
     if (this.waiters === 0) return;
     const nowMs = clock.monotonicMs();
-    this.#dropIdle(nowMs - stuckMs);
+    const slowMs = Math.max(STUCK_TURNS * this.lagMs, STUCK_FACTOR * this.#usualMs);
+    this.#dropIdle(nowMs - Math.max(stuckMs, slowMs));
     this.#refuseOldest(nowMs);
     if (!isHeldBack()) this.#startWaiting(nowMs);
     if (this.waiters === 0 || this.#pollDueMs !== null) return;

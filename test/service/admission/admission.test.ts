@@ -84,6 +84,19 @@ describe("a window", () => {
     expect(scene.running).toHaveLength(WINDOW);
   });
 
+  test("keeps work that is slow because turns are long, or because all work is", async () => {
+    const busy = new Scene();
+    busy.addMany(1_000);
+    await busy.pass(600, 200);
+    expect(busy.running).toHaveLength(WINDOW);
+    const slow = new Scene();
+    slow.addMany(1_000);
+    await slow.pass(200);
+    slow.endAll();
+    await slow.pass(400);
+    expect(slow.running).toHaveLength(WINDOW);
+  });
+
   test("is left by work that is stuck, and by work that waits for its client", async () => {
     const { scene } = await narrow();
     const [upload, third, fourth] = scene.addMany(3) as [Job, Job, Job];
