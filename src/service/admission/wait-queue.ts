@@ -7,6 +7,8 @@ import { type Linked, LinkedList } from "./linked-list.ts";
 
 /** While the newest go first, one start in this many is for an operation that has used half of its time. */
 const RESCUE_EVERY = 4;
+/** Every start is, once even the newest request has waited this long. */
+const BURST_OVER_MS = 400;
 
 export interface Queued<Item> extends Linked<Item> {
   /** Both are monotonic. */
@@ -37,9 +39,12 @@ export class WaitQueue<Item extends Queued<Item>> {
     if (oldest === null || (part !== null && !this.#wasPart)) return part;
     const waitedMs = nowMs - oldest.arrivedMs;
     if (waitedMs < ADMISSION_FIFO_MS) return oldest;
+    if (waitedMs < oldest.expiresMs - nowMs) return newest;
+    // Nothing is gained by letting the oldest of a burst expire while the last of it could still wait.
+    if (nowMs - (newest ?? oldest).arrivedMs >= BURST_OVER_MS) return oldest;
     // Clients that send again as soon as they have a response would otherwise starve the patient ones for good.
     const mayRescue = this.#requestsStarted % RESCUE_EVERY === 0 && nowMs >= this.#noRescueUntilMs;
-    return mayRescue && waitedMs >= oldest.expiresMs - nowMs ? oldest : newest;
+    return mayRescue ? oldest : newest;
   }
 
   /** REQUIRES, for the three below: the item is in this queue. */

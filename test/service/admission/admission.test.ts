@@ -149,6 +149,18 @@ describe("a queue", () => {
     expect(await next()).toBe(jobs[3] as Job);
   });
 
+  test("serves the oldest of a burst before they expire", async () => {
+    let isBehind = true;
+    const scene = new Scene({ isBacklogged: () => isBehind });
+    const first = scene.addMany(WINDOW);
+    await scene.pass(1_000);
+    scene.addMany(WINDOW);
+    await scene.pass(1_000);
+    isBehind = false;
+    await scene.pass(20);
+    expect(scene.running).toEqual(first);
+  });
+
   test("does not let a stream of new requests starve a few patient ones", async () => {
     const { scene, next } = await narrow();
     const patient = scene.addMany(20);
