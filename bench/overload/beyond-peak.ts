@@ -9,7 +9,7 @@ import type { Workload } from "./workload.ts";
 
 const IMPATIENT_MS = 1_000;
 const GENERATOR_NICE = -15;
-const PEAK = { windowSeconds: 2, windowsMax: 8, risingRatio: 1.05 } as const;
+const PEAK = { warmupSeconds: { put: 30, get: 6 }, windowSeconds: 2, windowsMax: 8, risingRatio: 1.05 } as const;
 /** The load after the overload. */
 const AFTER = { shareOfPeak: 0.5, seconds: 3 } as const;
 const GOALS = { useful: { 2: 0.7, 3: 0.5 }, worstSecond: 0.3, recoveryMs: 2_000 } as const;
@@ -30,6 +30,8 @@ export interface Overload {
  */
 export async function measurePeak(workload: Workload): Promise<number> {
   const clients = new Clients(workload, PATIENT_MS);
+  // Three nodes on two cores spend half of their processor time compiling at first.
+  await clients.closedLoop(USUAL_CLIENTS, PEAK.warmupSeconds[workload.kind]);
   let peak = 0;
   for (let window = 0, isRising = true; isRising && window < PEAK.windowsMax; window++) {
     const { samples } = await clients.closedLoop(USUAL_CLIENTS, PEAK.windowSeconds);
