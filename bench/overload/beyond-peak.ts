@@ -9,7 +9,12 @@ import type { Workload } from "./workload.ts";
 
 const IMPATIENT_MS = 1_000;
 const GENERATOR_NICE = -15;
-const PEAK = { warmupSeconds: { put: 30, get: 6 }, windowSeconds: 2, windowsMax: 8, risingRatio: 1.05 } as const;
+const PEAK = {
+  warmupSeconds: { put: 30, get: 6 },
+  windowSeconds: 2,
+  windowsMax: 8,
+  risingRatio: 1.05,
+} as const;
 /** The load after the overload. */
 const AFTER = { shareOfPeak: 0.5, seconds: 3 } as const;
 const GOALS = { useful: { 2: 0.7, 3: 0.5 }, worstSecond: 0.3, recoveryMs: 2_000 } as const;

@@ -1,6 +1,8 @@
-import { utf8Encode } from "./bytes.ts";
+import { compareBytes, utf8Encode } from "./bytes.ts";
 import type { Hash64, Hasher } from "./hasher.ts";
 import type { NamespaceId, PartitionId } from "./ids.ts";
+import { type KeyRange, successorOfPrefix } from "./key-range.ts";
+import { partitionKeyLength } from "./partition-key.ts";
 import { passingBytes } from "./slab.ts";
 
 /**
@@ -24,8 +26,34 @@ export function makeKey(hasher: Hasher, namespace: NamespaceId, text: string): K
   return { namespace, text, bytes, hash, id: `${namespace}/${text}` };
 }
 
-/** Takes the bytes as stored on disk, because the key of a corrupt row may not be valid text. */
+/** The top 14 bits of a hash, which decide the partition in a ring of any size. */
+const PARTITION_BITS = 0xfffc_0000;
+
+/**
+ * Keys with the same partition key share only the bits that decide their partition, so their hashes stay distinct.
+ * Takes the bytes as stored on disk, because the key of a corrupt row may not be valid text.
+ */
 export function hashOf(hasher: Hasher, namespace: number, bytes: Uint8Array): Hash64 {
+  const whole = wholeHashOf(hasher, namespace, bytes);
+  const length = partitionKeyLength(namespace, bytes);
+  if (length === 0) return whole;
+  const { hi } = wholeHashOf(hasher, namespace, bytes.subarray(0, length));
+  return { hi: ((hi & PARTITION_BITS) | (whole.hi & ~PARTITION_BITS)) >>> 0, lo: whole.lo };
+}
+
+/** The one partition that has all keys of the range, if they share a partition key. Otherwise null. */
+export function partitionOfRange(
+  hasher: Hasher,
+  { namespace, start, end }: KeyRange,
+  partitions: number,
+): PartitionId | null {
+  const partitionKey = start.subarray(0, partitionKeyLength(namespace, start));
+  const bound = successorOfPrefix(partitionKey);
+  if (bound === null || end === null || compareBytes(end, bound) > 0) return null;
+  return partitionOf(hashOf(hasher, namespace, partitionKey), partitions);
+}
+
+function wholeHashOf(hasher: Hasher, namespace: number, bytes: Uint8Array): Hash64 {
   const hashed = passingBytes.take(4 + bytes.length);
   hashed[0] = namespace >>> 24;
   hashed[1] = namespace >>> 16;
