@@ -10,7 +10,6 @@ import type { Workload } from "./workload.ts";
 const IMPATIENT_MS = 1_000;
 const GENERATOR_NICE = -15;
 const PEAK = {
-  warmupSeconds: { put: 30, get: 6 },
   windowSeconds: 2,
   windowsMax: 8,
   risingRatio: 1.05,
@@ -20,6 +19,8 @@ const AFTER = { shareOfPeak: 0.5, seconds: 3 } as const;
 const GOALS = { useful: { 2: 0.7, 3: 0.5 }, worstSecond: 0.3, recoveryMs: 2_000 } as const;
 /** If the generator sent less of the load than this, the run does not show that a goal is met. */
 const SENT_SHARE_MIN = 0.95;
+/** Three nodes on two cores spend half of their processor time compiling at first. Puts are measured first. */
+const WARMUP_SECONDS = 30;
 
 export interface Overload {
   readonly kind: Workload["kind"];
@@ -35,8 +36,7 @@ export interface Overload {
  */
 export async function measurePeak(workload: Workload): Promise<number> {
   const clients = new Clients(workload, PATIENT_MS);
-  // Three nodes on two cores spend half of their processor time compiling at first.
-  await clients.closedLoop(USUAL_CLIENTS, PEAK.warmupSeconds[workload.kind]);
+  if (workload.kind === "put") await clients.closedLoop(USUAL_CLIENTS, WARMUP_SECONDS);
   let peak = 0;
   for (let window = 0, isRising = true; isRising && window < PEAK.windowsMax; window++) {
     const { samples } = await clients.closedLoop(USUAL_CLIENTS, PEAK.windowSeconds);
