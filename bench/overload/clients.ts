@@ -51,6 +51,7 @@ export class Clients {
   readonly #ports: readonly number[];
   readonly #openSession: () => Session;
   readonly #patienceMs: number;
+  readonly #keepsAlive: boolean;
   /** One stack per port. */
   readonly #idle: readonly Connection[][];
   /** In the order of their due times. */
@@ -60,7 +61,8 @@ export class Clients {
   #next = 0;
   #onDrained: (() => void) | null = null;
 
-  constructor(workload: Workload, patienceMs: number) {
+  constructor(workload: Workload, patienceMs: number, keepsAlive = true) {
+    this.#keepsAlive = keepsAlive;
     this.#ports = workload.ports;
     this.#openSession = sessionsOf(workload);
     this.#patienceMs = patienceMs;
@@ -201,7 +203,8 @@ export class Clients {
       problems.indeterminate += problem.split('"indeterminate":true').length - 1;
       problems.notReady += problem.split('"code":"not_ready"').length - 1;
     }
-    connection.idle.push(connection);
+    if (this.#keepsAlive) connection.idle.push(connection);
+    else connection.socket.close();
     const isLate = performance.now() - connection.request.dueMs > this.#patienceMs;
     if (isLate) this.#end(connection, "late");
     else this.#end(connection, answered === true ? "ok" : "error");

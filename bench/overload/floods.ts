@@ -11,6 +11,8 @@ import type { Workload } from "./workload.ts";
 export interface Flood {
   readonly kind: "put" | "list" | "batch";
   readonly connections: number;
+  /** Each request opens a connection of its own. */
+  readonly reconnects?: boolean;
 }
 
 export interface Flooded {
@@ -24,13 +26,14 @@ const P99_RATIO_MAX = 3;
 const VERBS = { put: "putting", list: "listing", batch: "batching" } as const;
 
 export async function flood(
-  { kind, connections }: Flood,
+  { kind, connections, reconnects = false }: Flood,
   workloads: { readonly loud: Workload; readonly quiet: Workload },
   seconds: number,
 ): Promise<Flooded> {
   const worker = new Worker(new URL(import.meta.url), { workerData: workloads.quiet });
   await once(worker, "message");
-  const clients = await new Clients({ ...workloads.loud, kind }, PATIENT_MS).connect(connections);
+  const clients = new Clients({ ...workloads.loud, kind }, PATIENT_MS, !reconnects);
+  if (!reconnects) await clients.connect(connections);
   worker.postMessage(seconds);
   const [[quiet], loud] = await Promise.all([
     once(worker, "message"),
@@ -42,11 +45,12 @@ export async function flood(
 
 /** `usualP99Ms` is the quiet namespace's p99 beside the usual load, or null for that load itself. */
 export function judgeFlood(
-  { kind, connections }: Flood,
+  { kind, connections, reconnects }: Flood,
   { quiet, loud }: Flooded,
   usualP99Ms: number | null,
 ): Finding[] {
-  const beside = `${whole(connections)} ${VERBS[kind]} connections`;
+  const who = reconnects ? "clients that connect for each put" : `${VERBS[kind]} connections`;
+  const beside = `${whole(connections)} ${who}`;
   const failed = failures(quiet.samples);
   const p99Ms = quantileMs(quiet.samples, 0.99);
   const ratio = p99Ms / (usualP99Ms ?? p99Ms);

@@ -26,6 +26,7 @@ const FLOODS = [
   USUAL_FLOOD,
   { name: "put-3000", kind: "put", connections: 3_000 },
   { name: "put-6000", kind: "put", connections: 6_000 },
+  { name: "connect-3000", kind: "put", connections: 3_000, reconnects: true },
   { name: "list-48", kind: "list", connections: 48 },
   { name: "list-500", kind: "list", connections: 500 },
   { name: "batches", kind: "batch", connections: 16 },
