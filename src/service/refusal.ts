@@ -4,7 +4,7 @@ import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
 import { OpenFilesError } from "../env/files.ts";
-import type { Failure } from "../replication/replica/requests.ts";
+import type { Failure, ListShortfall } from "../replication/replica/requests.ts";
 
 export type RefusalCode =
   | "bad_request"
@@ -124,6 +124,19 @@ function shortfallOf({ primary, fallback, of }: AckCounts, needed: number, did: 
   );
 }
 
+function listShortfallOf({ shards, of, down, rebuilding, worksAtOne }: ListShortfall): string {
+  // The ids are shortened as in `gyre status`.
+  const named = (label: string, nodes: readonly string[]): string =>
+    nodes.length === 0 ? "" : `. ${label}: ${nodes.map((id) => id.slice(0, 8)).join(", ")}`;
+  const where = of === 1 ? "the shard that holds these keys" : `${shards} of ${of} shards`;
+  return (
+    `Cannot list: too few replicas responded in ${where}` +
+    named("Nodes that are down or did not respond", down) +
+    named("Nodes that are rebuilding", rebuilding) +
+    (worksAtOne ? ". A list with consistency=one would work, but may miss recent writes" : "")
+  );
+}
+
 function restoreNote({
   gaps,
   waitsFor,
@@ -178,7 +191,10 @@ export function refusalOfFailure(
   switch (failure.status) {
     case "quorum-not-reached": {
       const { acks, needed, indeterminate } = failure;
-      const shortfall = shortfallOf(acks, needed, indeterminate ? "have the write" : "responded");
+      const shortfall =
+        failure.list === undefined
+          ? shortfallOf(acks, needed, indeterminate ? "have the write" : "responded")
+          : listShortfallOf(failure.list);
       const advice =
         kind === "counters"
           ? "an add that is repeated may count twice"

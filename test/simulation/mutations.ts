@@ -187,9 +187,9 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "a list asks one owner of each shard",
-    file: "src/replication/get/gather-scans.ts",
-    find: "missing += Math.max(0, needed - answering);",
-    replace: "missing += Math.max(0, 1 - answering);",
+    file: "src/replication/get/list-cover.ts",
+    find: "needed.push(quorum.needed);",
+    replace: "needed.push(1);",
   },
   ...REPAIR_MUTATIONS,
   ...RESTART_MUTATIONS,

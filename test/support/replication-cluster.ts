@@ -14,6 +14,7 @@ import { RECEIPT_LIMITS } from "../../src/core/atomic/ledger.ts";
 import {
   type NodeId,
   parseClusterId,
+  parseNamespaceId,
   parseNodeId,
   parseRegionId,
   parseZoneId,
@@ -140,6 +141,8 @@ export class ReplicationCluster {
       readonly policy?: PlacementPolicy;
       /** Of the only namespace. */
       readonly kind?: NamespaceKind;
+      readonly namespaceId?: number;
+      readonly partitions?: number;
     } = {},
   ) {
     this.#rebuilding = options.rebuilding ?? [];
@@ -157,12 +160,13 @@ export class ReplicationCluster {
       clusterId: parseClusterId("c".repeat(32)),
       member: first,
       expect: regions.length,
-      partitions: 16,
+      partitions: options.partitions ?? 16,
       policy: options.policy ?? { n: copies },
     });
     const changed = withMembers(one, rest, [], "a".repeat(64));
     if (changed.status === "invalid") throw new Error(changed.reason);
-    this.namespace = { ...this.namespace, ...options.kind };
+    const id = parseNamespaceId(options.namespaceId ?? this.namespace.id);
+    this.namespace = { ...this.namespace, ...options.kind, id };
     const document = changed.status === "next" ? changed.document : one;
     const layout = compileLayout({ ...document, namespaces: [this.namespace] });
     for (const member of members) this.nodes.push(this.#makeNode(member, layout));

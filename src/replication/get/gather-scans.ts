@@ -1,115 +1,144 @@
-/** Scans enough nodes to meet the consistency level in every shard, the nearest first. */
+/** Scans enough nodes to meet the consistency level in every shard of a list. */
 
-import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import type { KeyRange } from "../../core/base/key-range.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import type { ConsistencyLevel, QuorumGroup } from "../../core/layout/consistency.ts";
 import { SqliteError } from "../../env/sqlite.ts";
 import { ask } from "../messages/ask.ts";
 import { SCAN, type ScanMessage, type ScanResponse } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
-import type { Failure } from "../replica/requests.ts";
 import { LATE } from "../replica/sweeper.ts";
-import { requirementFor } from "../routing/plan.ts";
-import { nearestFirst } from "../routing/route.ts";
+import { type Cover, quotaOf, scanOrder, Tally } from "./list-cover.ts";
+import type { ScanOutcome } from "./list-failure.ts";
 import { scanLocal } from "./scan-local.ts";
 
 type Deps = Needs<
   "adoptRefusal" | "channel" | "env" | "may" | "membership" | "patienceMs" | "rebuild"
 > &
-  Needs<"isSilent" | "region" | "self" | "store" | "sweeper">;
+  Needs<"counters" | "isSilent" | "listQuotaRows" | "region" | "self" | "store" | "sweeper">;
 
-export interface NodeScan extends ScanResponse {
+export interface NodeScan extends Pick<ScanResponse, "rows" | "more"> {
   readonly node: NodeId;
+  /** The number of rows that the list has merged. */
+  consumed: number;
 }
 
-export type Gathered = { readonly status: "ok"; readonly scans: readonly NodeScan[] } | Failure;
+export type Gathered =
+  | { readonly status: "ok"; readonly scans: readonly NodeScan[] }
+  | { readonly status: "not-covered"; readonly outcomes: ReadonlyMap<NodeId, ScanOutcome> };
 
-export interface GatherRequest extends ScanMessage {
-  readonly policy: string;
-  /** All of them must be met. */
-  readonly levels: readonly ConsistencyLevel[];
+export interface GatherRequest {
+  readonly layout: ActiveLayout;
+  readonly cover: Cover;
+  /** The keys that the list has yet to examine. */
+  readonly range: KeyRange;
+  readonly reverse: boolean;
+  /** The number of keys that the scans should suffice for, at most LIST_LIMIT_MAX. */
+  readonly keys: number;
+  /** Earlier scans, consumed up to `range`. They are kept, except that those which ran out are continued if needed. */
+  readonly earlier: readonly NodeScan[];
+  /** Nodes that were slow or failed during this list, and are asked last. The gathering adds to them. */
+  readonly avoided: Set<NodeId>;
   readonly deadlineMs: number;
 }
 
-export function gatherScans(
-  r: Deps,
-  layout: ActiveLayout,
-  request: GatherRequest,
-): Promise<Gathered> {
+interface TimedScan extends ScanMessage {
+  readonly deadlineMs: number;
+}
+
+/** The node may have further rows, and its next key could come before any other. */
+export function hasRunOut({ rows, more, consumed }: NodeScan): boolean {
+  return more && consumed === rows.length;
+}
+
+export function gatherScans(r: Deps, request: GatherRequest): Promise<Gathered> {
   return new Promise((resolve, reject) => {
-    new Gathering(r, layout, request, resolve, reject).askMore();
+    new Gathering(r, request, resolve, reject).askMore();
   });
 }
 
-/** The scans for one page. A slow node is hedged with others, as in a quorum read. */
+/** One set of concurrent scans. A slow node is hedged with others, as in a quorum read. */
 class Gathering {
   readonly #r: Deps;
-  readonly #layout: ActiveLayout;
   readonly #request: GatherRequest;
   readonly #resolve: (gathered: Gathered) => void;
   readonly #reject: (error: unknown) => void;
-  readonly #cover: Cover;
   readonly #candidates: readonly NodeId[];
-  readonly #scans = new Map<NodeId, NodeScan>();
-  /** Asked, and not slow yet. */
-  readonly #expected = new Set<NodeId>();
-  /** Slow or failed. */
-  readonly #givenUp = new Set<NodeId>();
+  readonly #scans: NodeScan[] = [];
+  /** The size of the last response of each node that ran out. */
+  readonly #ranOut = new Map<NodeId, number>();
+  /** Has every node that was asked. */
+  readonly #outcomes = new Map<NodeId, ScanOutcome>();
+  readonly #responded: Tally;
+  /** Has responded, or was asked and is not slow yet. */
+  readonly #expected: Tally;
   #open = 0;
   #ended = false;
 
   constructor(
     r: Deps,
-    layout: ActiveLayout,
     request: GatherRequest,
     resolve: (gathered: Gathered) => void,
     reject: (error: unknown) => void,
   ) {
+    const { layout, cover, earlier, avoided } = request;
     this.#r = r;
-    this.#layout = layout;
     this.#request = request;
     this.#resolve = resolve;
     this.#reject = reject;
-    this.#cover = new Cover(quorumsOf(r, layout, request));
-    const storage = layout.document.members.filter((member) => member.role === "storage");
-    this.#candidates = nearestFirst(
-      r,
-      layout,
-      storage.map((member) => member.id),
-    );
+    this.#responded = new Tally(cover);
+    this.#expected = new Tally(cover);
+    for (const scan of earlier) {
+      if (hasRunOut(scan)) this.#ranOut.set(scan.node, scan.rows.length);
+      else this.#accept(scan);
+    }
+    const order = scanOrder(r, layout, cover, avoided);
+    this.#candidates = [...order.filter((node) => this.#ranOut.has(node)), ...order];
   }
 
-  /** Asks the nodes that are still needed. Ends when all shards are covered, or no node is left to ask. */
+  /**
+   * Asks the nodes that are still needed. Ends when all shards are covered, or no node is left to ask. It asks even
+   * when some shard cannot be covered any more, so that the failure can say which shards and nodes are affected.
+   */
   askMore(): void {
     if (this.#ended) return;
-    if (this.#cover.missing(new Set(this.#scans.keys())) === 0) {
-      this.#end({ status: "ok", scans: [...this.#scans.values()] });
+    if (this.#responded.isCovered) {
+      this.#end({ status: "ok", scans: this.#scans });
       return;
     }
-    const counted = new Set([...this.#scans.keys(), ...this.#expected]);
-    const chosen = this.#cover.choose(this.#candidates, counted, this.#givenUp);
-    for (const node of chosen ?? []) this.#ask(node);
-    if (this.#open === 0) this.#end(notCovered(this.#cover, this.#scans));
+    for (const node of this.#candidates) {
+      if (this.#expected.isCovered) break;
+      if (!this.#outcomes.has(node) && this.#expected.needs(node)) this.#ask(node);
+    }
+    if (this.#open === 0) this.#end({ status: "not-covered", outcomes: this.#outcomes });
   }
 
   #ask(node: NodeId): void {
+    const { layout, range, reverse, deadlineMs } = this.#request;
+    const { counters, env } = this.#r;
     this.#open++;
+    this.#outcomes.set(node, "no-response");
     this.#expected.add(node);
-    const { clock } = this.#r.env;
-    const leftMs = this.#request.deadlineMs - clock.monotonicMs();
-    const patience = clock.after(this.#r.patienceMs(node, leftMs), () => {
-      if (!this.#expected.delete(node)) return;
-      this.#givenUp.add(node);
+    counters.listScans++;
+    if (this.#ranOut.has(node)) counters.listContinuations++;
+    const leftMs = deadlineMs - env.clock.monotonicMs();
+    const patience = env.clock.after(this.#r.patienceMs(node, leftMs), () => {
+      this.#giveUp(node);
       this.askMore();
     });
-    scanNode(this.#r, this.#layout, this.#request, node).then(
+    const limit = this.#limitOf(node);
+    const scan = { layoutVersion: layout.version, ...range, reverse, limit, deadlineMs };
+    scanNode(this.#r, layout, scan, node).then(
       (response) => {
         patience.cancel();
         this.#open--;
-        this.#expected.delete(node);
+        counters.listRows += response?.rows.length ?? 0;
+        // The list is already merging the scans, so a late one would be out of step.
+        if (this.#ended) return;
+        if (response?.rebuilding === true) this.#outcomes.set(node, "rebuilding");
         // A scan that may lack rows proves nothing about what is absent.
-        if (response === null || response.rebuilding) this.#givenUp.add(node);
-        else this.#scans.set(node, { node, ...response });
+        if (response === null || response.rebuilding) this.#giveUp(node);
+        else this.#accept({ node, rows: response.rows, more: response.more, consumed: 0 });
         this.askMore();
       },
       (error: unknown) => {
@@ -118,6 +147,25 @@ class Gathering {
         this.#reject(error);
       },
     );
+  }
+
+  #limitOf(node: NodeId): number {
+    const { cover, keys } = this.#request;
+    const last = this.#ranOut.get(node);
+    if (last !== undefined) return Math.min(keys, 2 * last);
+    return Math.min(keys, this.#r.listQuotaRows ?? quotaOf(cover, node, keys));
+  }
+
+  #accept(scan: NodeScan): void {
+    this.#scans.push(scan);
+    this.#outcomes.set(scan.node, "ok");
+    this.#responded.add(scan.node);
+    this.#expected.add(scan.node);
+  }
+
+  #giveUp(node: NodeId): void {
+    this.#expected.delete(node);
+    this.#request.avoided.add(node);
   }
 
   #end(gathered: Gathered): void {
@@ -129,7 +177,7 @@ class Gathering {
 async function scanNode(
   r: Deps,
   layout: ActiveLayout,
-  request: GatherRequest,
+  request: TimedScan,
   node: NodeId,
 ): Promise<ScanResponse | null> {
   if (node === r.self) {
@@ -143,7 +191,7 @@ async function scanNode(
 }
 
 /** An unreadable page on the local disk counts as a missing response, like a peer's failure. */
-async function scanSelf(r: Deps, request: GatherRequest): Promise<ScanResponse | null> {
+async function scanSelf(r: Deps, request: TimedScan): Promise<ScanResponse | null> {
   try {
     const response = await r.sweeper.until(request.deadlineMs, scanLocal(r, request));
     return response === LATE ? null : response;
@@ -152,74 +200,4 @@ async function scanSelf(r: Deps, request: GatherRequest): Promise<ScanResponse |
     r.env.logger.warn("own-scan-failed", { error: error.message });
     return null;
   }
-}
-
-/** The quorums that strict gets at these levels would need, in all shards. */
-function quorumsOf(
-  r: Deps,
-  layout: ActiveLayout,
-  { policy, levels }: GatherRequest,
-): readonly QuorumGroup[] {
-  const quorums: QuorumGroup[] = [];
-  for (let p = 0; p < layout.partitions; p++) {
-    const { reads } = layout.owners(policy, p as PartitionId);
-    for (const level of levels) {
-      const required = requirementFor(r, { layout, policy }, reads, { level });
-      // Only a shard without owners has no requirement, and no response can cover it.
-      quorums.push(...(required.ok ? required.requirement.groups : [{ owners: [], needed: 1 }]));
-    }
-  }
-  return quorums;
-}
-
-/** Which quorums still lack responses. */
-class Cover {
-  readonly #quorums: readonly QuorumGroup[];
-
-  constructor(quorums: readonly QuorumGroup[]) {
-    this.#quorums = quorums;
-  }
-
-  /** The fewest further nodes to ask, nearest first. Null when no choice covers all shards. */
-  choose(
-    candidates: readonly NodeId[],
-    counted: Set<NodeId>,
-    givenUp: ReadonlySet<NodeId>,
-  ): NodeId[] | null {
-    const chosen: NodeId[] = [];
-    let missing = this.missing(counted);
-    for (const node of candidates) {
-      if (missing === 0) return chosen;
-      if (counted.has(node) || givenUp.has(node)) continue;
-      counted.add(node);
-      const left = this.missing(counted);
-      if (left === missing) {
-        counted.delete(node);
-        continue;
-      }
-      chosen.push(node);
-      missing = left;
-    }
-    return missing === 0 ? chosen : null;
-  }
-
-  /** The number of missing responses, summed over all shards. */
-  missing(nodes: ReadonlySet<NodeId>): number {
-    let missing = 0;
-    for (const { owners, needed } of this.#quorums) {
-      let answering = 0;
-      for (const owner of owners) if (nodes.has(owner)) answering++;
-      missing += Math.max(0, needed - answering);
-    }
-    return missing;
-  }
-}
-
-function notCovered(cover: Cover, scans: ReadonlyMap<NodeId, NodeScan>): Failure {
-  return {
-    status: "quorum-not-reached",
-    acks: { primary: scans.size, fallback: 0, of: scans.size + 1 },
-    needed: scans.size + (cover.missing(new Set(scans.keys())) > 0 ? 1 : 0),
-    indeterminate: false,
-  };
 }

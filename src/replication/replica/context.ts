@@ -50,6 +50,8 @@ export interface Replication {
   /** The highest stamp that was reaped in the shard; 0 for none (reaping/horizons.ts). */
   readonly reapHorizon: (policy: string, partition: PartitionId) => Stamp;
   readonly receipts: ReceiptLimits;
+  /** See NodeConfig. */
+  readonly listQuotaRows?: number | undefined;
   /** How long a dead row is kept. */
   readonly graceMs: number;
   readonly hints: Hints;

@@ -67,6 +67,18 @@ export interface ChangeRequest extends Omit<PutRequest, "content"> {
   readonly change: Change;
 }
 
+/** The shards in which a list lacks its quorum. */
+export interface ListShortfall {
+  readonly shards: number;
+  /** The number of shards that may hold keys of the list. */
+  readonly of: number;
+  /** The owners of those shards that did not respond, and those whose scans do not count yet. */
+  readonly down: readonly string[];
+  readonly rebuilding: readonly string[];
+  /** The same list would get enough responses with `consistency=one`. */
+  readonly worksAtOne: boolean;
+}
+
 /** Why a request failed. A write is `indeterminate` once any replica may have started it. */
 export type Failure =
   | {
@@ -78,6 +90,7 @@ export type Failure =
       readonly gaps?: string;
       /** The members that the restored cluster is still waiting for. */
       readonly waitsFor?: readonly string[];
+      readonly list?: ListShortfall;
     }
   /** A quorum responded, but without what the session has seen of the key. Nothing was stored. */
   | { readonly status: "session-not-reached"; readonly acks: AckCounts }

@@ -1,0 +1,199 @@
+/** Merges the scans of a list by key, and resolves each key by the conflict policy. */
+
+import { compareBytes, equalBytes } from "../../core/base/bytes.ts";
+import { type Key, partitionOf } from "../../core/base/key.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { resolve } from "../../core/records/conflict.ts";
+import { shownCounter } from "../../core/records/counter.ts";
+import { counterTimeMs } from "../../core/records/counter-time.ts";
+import { mergeRecords } from "../../core/records/record.ts";
+import { decodeHead } from "../../core/records/record-codec.ts";
+import { demandOf, reaches, type SessionDemand } from "../../core/records/session.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import type { Needs } from "../replica/context.ts";
+import type {
+  Failure,
+  GetOutcome,
+  GetRequest,
+  ListedKey,
+  ListRequest,
+} from "../replica/requests.ts";
+import { keyOf } from "../replica/rows.ts";
+import { votersOf } from "../routing/route.ts";
+import { hasRunOut, type NodeScan } from "./gather-scans.ts";
+
+type Deps = Needs<"clock" | "env">;
+
+export type Get = (request: GetRequest) => Promise<GetOutcome>;
+
+export class Page {
+  readonly keys: ListedKey[] = [];
+  /** The last key that was examined, listed or not. */
+  lastKey: Uint8Array | null = null;
+  /** The number of keys that were examined. */
+  examined = 0;
+  /** All rows were examined and no node has more. */
+  exhausted = false;
+  readonly #r: Deps;
+  readonly #layout: ActiveLayout;
+  readonly #request: ListRequest;
+  readonly #deadlineMs: number;
+  readonly #get: Get;
+
+  constructor(r: Deps, layout: ActiveLayout, request: ListRequest, deadlineMs: number, get: Get) {
+    this.#r = r;
+    this.#layout = layout;
+    this.#request = request;
+    this.#deadlineMs = deadlineMs;
+    this.#get = get;
+  }
+
+  get missingKeys(): number {
+    return this.#request.limit - this.keys.length;
+  }
+
+  /** After half of the timeout, the keys confirmed so far are returned as a page. */
+  isLate(): boolean {
+    return this.#deadlineMs - this.#r.env.clock.monotonicMs() < this.#request.timeoutMs / 2;
+  }
+
+  /**
+   * Consumes rows until the page is full, exhausted or late, or a scan has run out. Returns a failure, or null.
+   * REQUIRES: the scans cover every shard, and their next rows are the first after `lastKey`.
+   */
+  async fill(scans: readonly NodeScan[]): Promise<Failure | null> {
+    const { namespace, reverse, session } = this.#request;
+    let hasAskedAlone = false;
+    while (this.missingKeys > 0 && !scans.some(hasRunOut)) {
+      if (hasAskedAlone && this.isLate()) break;
+      const next = nextKey(scans, reverse ? -1 : 1);
+      if (next === null) {
+        this.exhausted = true;
+        break;
+      }
+      // Null if corruption has made the key invalid. It is then skipped.
+      const key = keyOf(this.#r, namespace.id, next.bytes);
+      const demand = key === null || session === null ? null : demandOf(session, key.hash);
+      if (key !== null && !this.#decide(key, demand, scans, next.holders)) {
+        hasAskedAlone = true;
+        const failure = await this.#askAlone(key, demand);
+        if (failure !== null) return failure;
+      }
+      for (const scan of next.holders) scan.consumed++;
+      this.lastKey = next.bytes;
+      this.examined++;
+    }
+    return null;
+  }
+
+  /** Lists the key if the conflict policy finds it live. False if the rows cannot decide that. */
+  #decide(
+    key: Key,
+    demand: SessionDemand | null,
+    scans: readonly NodeScan[],
+    holders: readonly NodeScan[],
+  ): boolean {
+    const { keys } = this;
+    const { namespace, conflict, session } = this.#request;
+    const partition = partitionOf(key.hash, this.#layout.partitions);
+    const { reads } = this.#layout.owners(namespace.policy, partition);
+    // Any other node's row is orphaned, or not yet complete.
+    const owners = scans.filter(({ node }) => reads.includes(node));
+    const responses = recordsOf(owners, holders);
+    if (responses === null) return false;
+    let merged: CausalRecord | null = null;
+    for (const record of responses) {
+      if (record !== null) merged = merged === null ? record : mergeRecords(merged, record);
+    }
+    const nowMs = this.#r.clock.nowForExpiryMs(session?.newestStamp);
+    const minimum = demand?.minimum ?? null;
+    if (minimum !== null && !reaches(merged, minimum, nowMs)) return false;
+    if (merged === null) return true;
+    if (namespace.kind === "counters") {
+      const atMs = counterTimeMs(this.#r.clock, merged, session);
+      pushListed(keys, key.text, shownCounter(this.#r.env.hasher, merged, atMs));
+      return true;
+    }
+    const { chosen } = resolve({
+      record: merged,
+      responses,
+      ...votersOf(this.#layout, reads),
+      policy: conflict,
+      nowMs,
+    });
+    pushListed(keys, key.text, chosen);
+    return true;
+  }
+
+  /**
+   * Decides by a read of its own when a row is unreadable or older than the session. The read is strict, because
+   * a fallback's hint may be older than what a majority has acknowledged.
+   */
+  async #askAlone(key: Key, session: SessionDemand | null): Promise<Failure | null> {
+    const { namespace, conflict, level = "quorum" } = this.#request;
+    const outcome = await this.#get({
+      key,
+      namespace,
+      consistency: { level },
+      sloppy: false,
+      conflict,
+      timeoutMs: Math.max(1, this.#deadlineMs - this.#r.env.clock.monotonicMs()),
+      session,
+    });
+    if (outcome.status !== "ok") return outcome;
+    pushListed(this.keys, key.text, outcome.chosen);
+    return null;
+  }
+}
+
+/** The first unconsumed key in the list's direction, and the scans whose next row has it. */
+function nextKey(
+  scans: readonly NodeScan[],
+  direction: number,
+): { readonly bytes: Uint8Array; readonly holders: readonly NodeScan[] } | null {
+  let next: { bytes: Uint8Array; holders: NodeScan[] } | null = null;
+  for (const scan of scans) {
+    const row = scan.rows[scan.consumed];
+    if (row === undefined) continue;
+    const order = next === null ? -1 : compareBytes(row.key, next.bytes) * direction;
+    if (order < 0) next = { bytes: row.key, holders: [scan] };
+    else if (order === 0) next?.holders.push(scan);
+  }
+  return next;
+}
+
+/** Each owner's record of the key that `holders` have next, or null where it has none. Null if one is unreadable. */
+function recordsOf(
+  owners: readonly NodeScan[],
+  holders: readonly NodeScan[],
+): readonly (CausalRecord | null)[] | null {
+  const records: (CausalRecord | null)[] = [];
+  let last: { readonly head: Uint8Array; readonly record: CausalRecord } | null = null;
+  for (const scan of owners) {
+    const row = holders.includes(scan) ? scan.rows[scan.consumed] : undefined;
+    if (row === undefined) {
+      records.push(null);
+      continue;
+    }
+    const { head } = row;
+    if (head === null) return null;
+    // Replicas usually agree, and comparing is cheaper than decoding.
+    if (last === null || !equalBytes(last.head, head)) last = { head, record: decodeHead(head) };
+    records.push(last.record);
+  }
+  return records;
+}
+
+function pushListed(keys: ListedKey[], name: string, chosen: CausalRecord["siblings"]): void {
+  let newest = chosen[0];
+  for (const sibling of chosen) {
+    if (newest === undefined || sibling.stamp > newest.stamp) newest = sibling;
+  }
+  if (newest === undefined) return;
+  keys.push({
+    name,
+    expiresAtMs: newest.expiresAtMs,
+    metadata: newest.metadata,
+    valueBytes: newest.valueBytes,
+  });
+}

@@ -1,0 +1,59 @@
+/** Bugs in the quotas and continuations of lists, and in lists within a partition key. */
+import type { Mutation } from "./mutation.ts";
+
+const GATHER = "src/replication/get/gather-scans.ts";
+const LIST = "src/replication/get/list.ts";
+const PAGE = "src/replication/get/list-page.ts";
+
+export const LIST_MUTATIONS: readonly Mutation[] = [
+  {
+    name: "lists: the merge goes on past a node that ran out",
+    file: PAGE,
+    find: " && !scans.some(hasRunOut)",
+    replace: "",
+  },
+  {
+    name: "lists: a node that ran out counts for its shards without being continued",
+    file: GATHER,
+    find: "else this.#accept(scan);",
+    replace: "this.#accept(hasRunOut(scan) ? { ...scan, more: false } : scan);",
+  },
+  {
+    name: "lists: a continuation repeats the last key",
+    file: LIST,
+    find: "start: keyAfter(lastKey)",
+    replace: "start: lastKey",
+  },
+  {
+    name: "lists: a reversed list continues upwards",
+    file: LIST,
+    find: "return request.reverse ? {",
+    replace: "return false ? {",
+  },
+  {
+    name: "lists: a continuation loses the unmerged rows of the other nodes",
+    file: GATHER,
+    find: "else this.#accept(scan);",
+    replace: "else this.#accept({ ...scan, rows: [], consumed: 0, more: false });",
+  },
+  {
+    name: "lists: a node whose continuation failed still counts",
+    file: GATHER,
+    find: "if (response === null || response.rebuilding) this.#giveUp(node);",
+    replace:
+      "if (response === null && this.#ranOut.has(node)) this.#accept({ node, rows: [], more: false, consumed: 0 });\n" +
+      "else if (response === null || response.rebuilding) this.#giveUp(node);",
+  },
+  {
+    name: "lists: the cached quorums of one level serve another",
+    file: "src/replication/get/list-cover.ts",
+    find: "byName.get(name) ??",
+    replace: "byName.get(`one ${policy}`) ?? byName.get(name) ??",
+  },
+  {
+    name: "lists: a list within a partition key asks the owners of another shard",
+    file: LIST,
+    find: "policy: request.namespace.policy, partition,",
+    replace: "policy: request.namespace.policy, partition: partition === null ? null : 0,",
+  },
+];

@@ -1,0 +1,94 @@
+/** A replication cluster whose rows a test places directly, and whose lists report what they cost. */
+import { keyAfter, utf8Encode } from "../../src/core/base/bytes.ts";
+import { partitionOf } from "../../src/core/base/key.ts";
+import { successorOfPrefix } from "../../src/core/base/key-range.ts";
+import type { Failure, ListRequest } from "../../src/replication/replica/requests.ts";
+import { dotOf, siblingOf } from "./arbitraries.ts";
+import { type FakeNode, ReplicationCluster } from "./replication-cluster.ts";
+
+const DELETED = { deleted: true, contentType: "", value: new Uint8Array(0), valueBytes: 0 };
+
+export interface Listed {
+  /** The names on each page. */
+  readonly pages: readonly (readonly string[])[];
+  readonly failure: Failure | null;
+  readonly scans: number;
+  readonly continuations: number;
+  readonly rows: number;
+}
+
+export interface ListOptions extends Partial<ListRequest> {
+  readonly at?: FakeNode;
+  readonly prefix?: string;
+  readonly pagesMax?: number;
+}
+
+/** Three regions of equal size, whose nodes alternate in round-trip time. */
+export function threeRegions(nodes: number): string[] {
+  return Array.from({ length: nodes }, (_, i) => ["eu", "us", "ap"][i % 3] ?? "");
+}
+
+export class ListCluster extends ReplicationCluster {
+  /** The owners that serve reads of the key. */
+  ownersOf(name: string): FakeNode[] {
+    const layout = this.node(0).replication.membership.layout();
+    if (layout === undefined) throw new Error("no layout");
+    const partition = partitionOf(this.key(name).hash, layout.partitions);
+    const { reads } = layout.owners(this.namespace.policy, partition);
+    return this.nodes.filter(({ id }) => reads.includes(id));
+  }
+
+  /** A higher `version` supersedes a lower one. */
+  place(name: string, isLive = true, nodes = this.ownersOf(name), version = 1): void {
+    const key = this.key(name);
+    const dot = dotOf(1, 0, version);
+    const record = { context: [dot], siblings: [siblingOf(dot, isLive ? {} : DELETED)] };
+    for (const { store } of nodes)
+      store.rows.set(key.id, { key, record, minted: null, sequence: 0 });
+  }
+
+  forceQuota(listQuotaRows: number): void {
+    for (const { replication } of this.nodes) Object.assign(replication, { listQuotaRows });
+  }
+
+  /** These nodes refuse connections. Gossip has not noticed it. */
+  kill(...nodes: readonly FakeNode[]): void {
+    this.drop = (_from, to) => (nodes.some(({ id }) => id === to) ? "refuse" : "deliver");
+  }
+
+  /** Follows the cursor until the list is complete, has failed, or has `pagesMax` pages. */
+  async list(options: ListOptions = {}): Promise<Listed> {
+    const { at = this.node(0), prefix = "", pagesMax = 1000, ...terms } = options;
+    const { counters } = at.replication;
+    const before = { ...counters };
+    const start = utf8Encode(prefix);
+    let request: ListRequest = {
+      ...{ namespace: this.namespace, start, end: successorOfPrefix(start), reverse: false },
+      ...{ limit: 1000, conflict: "majority", timeoutMs: 5_000, session: null },
+      ...terms,
+    };
+    const pages: string[][] = [];
+    let failure: Failure | null = null;
+    while (pages.length < pagesMax) {
+      const page = await this.settle(at.coordinator.list(request));
+      if (page.status !== "ok") {
+        failure = page;
+        break;
+      }
+      pages.push(page.keys.map(({ name }) => name));
+      const { lastKey } = page;
+      if (lastKey === null) break;
+      request = {
+        ...request,
+        ...(request.reverse ? { end: lastKey } : { start: keyAfter(lastKey) }),
+      };
+    }
+    return {
+      pages,
+      failure,
+      scans: counters.listScans - before.listScans,
+      continuations: counters.listContinuations - before.listContinuations,
+      rows: counters.listRows - before.listRows,
+    };
+  }
+}
