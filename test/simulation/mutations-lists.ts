@@ -48,7 +48,7 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     name: "lists: the cached quorums of one level serve another",
     file: "src/replication/get/list-cover.ts",
     find: "byName.get(name) ??",
-    replace: "byName.get(`one ${policy}`) ?? byName.get(name) ??",
+    replace: 'byName.get("one " + policy) ?? byName.get(name) ??',
   },
   {
     name: "lists: a list within a partition key asks the owners of another shard",

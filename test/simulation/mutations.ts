@@ -2,6 +2,7 @@ import type { Mutation } from "./mutation.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
+import { LIST_MUTATIONS } from "./mutations-lists.ts";
 import { OVERLOAD_MUTATIONS } from "./mutations-overload.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
 import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
@@ -195,6 +196,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RESTART_MUTATIONS,
   ...SYNC_MUTATIONS,
   ...RESPONSE_MUTATIONS,
+  ...LIST_MUTATIONS,
   ...VALUE_MUTATIONS,
   ...SLICE_MUTATIONS,
   ...OVERLOAD_MUTATIONS,
