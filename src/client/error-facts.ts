@@ -45,6 +45,7 @@ type CodeWithoutFacts =
   | "not_ready"
   | "overloaded"
   | "plan_outdated"
+  | "partition_key_fixed"
   | "policy_fixed"
   | "quorum_not_reached"
   | "range_not_satisfiable"

@@ -389,6 +389,7 @@ function ownEntry({ options, identity, layouts, clocks, disk, leaving }: OwnStat
     takesPieces: true,
     knowsRebalance: true,
     knowsKinds: true,
+    knowsPartitionKeys: true,
     knowsTokens: true,
     isOpenAnyway: config.open,
   };

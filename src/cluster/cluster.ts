@@ -1,6 +1,7 @@
 /** Membership for the layers above: which nodes exist, which shards they own, and whether writes are allowed. */
 
 import type { ClusterId, NodeId } from "../core/base/ids.ts";
+import type { PartitionKeyRule } from "../core/base/partition-key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../core/layout/layout.ts";
 import type { NamespaceKind } from "../core/layout/namespace-kind.ts";
@@ -195,8 +196,9 @@ export class Cluster implements Membership {
     name: string,
     policy: { readonly name: string } | PlacementPolicy,
     kind: NamespaceKind = {},
+    rule: PartitionKeyRule | null = null,
   ): Promise<CreateNamespaceOutcome> {
-    return this.#parts.namespaces.create(name, policy, kind);
+    return this.#parts.namespaces.create(name, policy, kind, rule);
   }
 
   async deleteNamespace(name: string): Promise<DeleteNamespaceOutcome> {

@@ -15,3 +15,6 @@ export type MetaValues = ReadonlyMap<string, Uint8Array>;
  * of the database, so that an older program refuses the file instead of taking such rows for damage.
  */
 export const HAS_KINDS_META = "has-kinds";
+
+/** Likewise for the first namespace with a partition key, whose rows an older program would take for misplaced. */
+export const HAS_PARTITION_KEYS_META = "has-partition-keys";

@@ -23,6 +23,7 @@ import {
 import { type Key, makeKey } from "../../src/core/base/key.ts";
 import { VALUE_BYTES_MAX } from "../../src/core/base/limits.ts";
 import type { Metric } from "../../src/core/base/metrics.ts";
+import { namespaceIdFor, type PartitionKeyRule } from "../../src/core/base/partition-key.ts";
 import { type ActiveLayout, compileLayout } from "../../src/core/layout/active-layout.ts";
 import type {
   LayoutDocument,
@@ -378,10 +379,11 @@ function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">
       name: string,
       policy: { readonly name: string } | PlacementPolicy,
       kind = {},
+      rule: PartitionKeyRule | null = null,
     ) => {
       if (world.createOutcome !== null) return Promise.resolve(world.createOutcome);
       const { namespaces, nextNamespaceId } = world.layout as LayoutDocument;
-      const id = parseNamespaceId(nextNamespaceId + namespaces.length);
+      const id = parseNamespaceId(namespaceIdFor(nextNamespaceId + namespaces.length, rule));
       withNamespaces([
         ...namespaces,
         { id, name, policy: "name" in policy ? policy.name : "eu-only", ...kind },

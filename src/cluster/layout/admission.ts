@@ -21,7 +21,7 @@ import type { Uses } from "./consensus-parts.ts";
 import type { Freezer } from "./freezer.ts";
 import { type JoinTerms, joinTerms, layoutMember } from "./join-terms.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
-import { lacksKinds, type Newcomers } from "./newcomers.ts";
+import { type Newcomers, versionObstacle } from "./newcomers.ts";
 
 /** A refused node retries only after JOIN_REFUSED_RETRY_MS. */
 const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
@@ -189,7 +189,8 @@ export class Admission {
     // The layout may have changed during the probes.
     const joiners = reached.filter(
       (entry) =>
-        current.active.member(entry.id) === undefined && !lacksKinds(current.document, entry),
+        current.active.member(entry.id) === undefined &&
+        versionObstacle(current.document, entry) === null,
     );
     const terms = joiners.map((entry) => this.#termsOf(current, entry));
     const replacement = terms.find((one) => one.act === "replace");

@@ -34,7 +34,7 @@ import { refusal } from "./acceptor.ts";
 import { WAITS_FOR_MORE, type Waiting } from "./admission.ts";
 import type { Uses } from "./consensus-parts.ts";
 import { layoutBytes } from "./layout-codec.ts";
-import { LACKS_KINDS, lacksKinds, type Newcomers } from "./newcomers.ts";
+import { type Newcomers, versionObstacle } from "./newcomers.ts";
 
 interface Welcome {
   readonly clusterId: ClusterId;
@@ -283,9 +283,8 @@ export class Joining {
     members.merge(entry, env.clock.monotonicMs());
     if (obstacle !== null) throw refusal("cluster_holds_data", `Cannot join: ${obstacle}`);
     // A member that was downgraded before it stored the layout. It cannot read that, and must be told why.
-    if (lacksKinds(known.document, entry)) {
-      throw refusal("cluster_holds_data", `Cannot rejoin: ${LACKS_KINDS}`);
-    }
+    const tooOld = versionObstacle(known.document, entry);
+    if (tooOld !== null) throw refusal("cluster_holds_data", `Cannot rejoin: ${tooOld}`);
     const entries = [own(false), ...[...members.others()].map((member) => member.entry)];
     const wait = isMember ? undefined : waitOf(entry.id);
     const reason = wait?.reason.slice(0, JOIN_REASON_CHARACTERS_MAX) ?? null;

@@ -31,6 +31,7 @@ import type {
 } from "../../core/layout/layout.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import { hasKinds, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
+import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
 import type { Crypto } from "../../env/crypto.ts";
 import { KNOWN_MEMBERS_MAX, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
 import { memberEntry } from "../members/member-entry.ts";
@@ -66,8 +67,10 @@ export const DECIDED = controlMessage({
 const FORMAT = 1;
 /** Format 1 with the rebalance appended. */
 const FORMAT_WITH_CHANGE = 2;
-/** Format 1 or 2, in which some namespace has a kind. Older nodes can read all other layouts. */
+/** Format 1 or 2, in which some namespace has a kind. */
 const FORMAT_WITH_KINDS = 3;
+/** Format 3, in which namespace ids hold partition key rules. An older node would accept them and misplace rows. */
+const FORMAT_WITH_PARTITION_KEYS = 4;
 const ATOMIC = 1;
 const COUNTERS = 2;
 /** A legacy field that held the ring's state before rebalancing existed. */
@@ -92,9 +95,8 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
   };
   const policies = Object.keys(document.policies).sort();
   const { change } = document;
-  const plainFormat = change === null ? FORMAT : FORMAT_WITH_CHANGE;
   return encode([
-    hasKinds(document) ? FORMAT_WITH_KINDS : plainFormat,
+    formatOf(document),
     document.clusterId,
     document.version,
     document.parent,
@@ -112,6 +114,13 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
     policies.map((name) => (document.assignments[name] ?? []).map((o) => o.map(indexOf))),
     ...(change === null ? [] : [encodeChange(change, indexOf)]),
   ]);
+}
+
+/** The oldest format that can hold the document, so that as many versions as possible can read it. */
+function formatOf(document: LayoutDocument): number {
+  if (hasUsedPartitionKeys(document)) return FORMAT_WITH_PARTITION_KEYS;
+  if (hasKinds(document)) return FORMAT_WITH_KINDS;
+  return document.change === null ? FORMAT : FORMAT_WITH_CHANGE;
 }
 
 /** Nothing for a plain namespace, [1] for an atomic one, and [2, window in seconds] for counters. */
@@ -187,11 +196,11 @@ export function decodeLayout(bytes: Uint8Array): LayoutDocument {
 }
 
 function readDocument(fields: WireFields): LayoutDocument {
-  const format = readInt(fields, 0, "layout.format", FORMAT, FORMAT_WITH_KINDS);
+  const format = readInt(fields, 0, "layout.format", FORMAT, FORMAT_WITH_PARTITION_KEYS);
   if (readString(fields, 5, "layout.phase", STABLE.length) !== STABLE) {
     throw badField("layout.phase", STABLE);
   }
-  const hasChange = format === FORMAT_WITH_KINDS ? fields.length > FIELDS : format !== FORMAT;
+  const hasChange = format >= FORMAT_WITH_KINDS ? fields.length > FIELDS : format !== FORMAT;
   const members = readArray(fields, 9, "layout.members", MEMBERS_MAX).map(readMember);
   const policyPairs = readArray(fields, 12, "layout.policies", POLICIES_MAX).map((item) => {
     const pair = asFields(item, "layout.policy", 2);

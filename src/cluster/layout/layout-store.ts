@@ -10,13 +10,13 @@ import { type ActiveLayout, compileLayout, hasOwnersOf } from "../../core/layout
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { validateLayout } from "../../core/layout/layout-checks.ts";
 import { legalSuccessor } from "../../core/layout/layout-successor.ts";
-import { hasKinds } from "../../core/layout/namespace-kind.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
-import { HAS_KINDS_META, type MetaStore } from "../../env/meta-store.ts";
+import type { MetaStore } from "../../env/meta-store.ts";
 import { PeerError } from "../peers/peer-channel.ts";
 import { BadMessageError } from "../peers/wire-read.ts";
 import { decodeLayout, encodeLayout, layoutHash } from "./layout-codec.ts";
+import { featuresOf } from "./layout-features.ts";
 
 /** The newest document this node knows. */
 export const DOCUMENT = "layout/document";
@@ -181,14 +181,9 @@ export class LayoutStore {
   /** @throws DiskFullError */
   #store(next: AdoptedLayout): void {
     try {
-      if (hasKinds(next.document)) {
-        this.#meta.setAll(
-          new Map([
-            [DOCUMENT, next.encoded],
-            [HAS_KINDS_META, encode(1)],
-          ]),
-        );
-      } else this.#meta.set(DOCUMENT, next.encoded);
+      const marks = featuresOf(next.document).map(({ meta }) => [meta, encode(1)] as const);
+      if (marks.length === 0) this.#meta.set(DOCUMENT, next.encoded);
+      else this.#meta.setAll(new Map<string, Uint8Array>([[DOCUMENT, next.encoded], ...marks]));
     } catch (error) {
       if (error instanceof DiskFullError) this.#keepUp(next);
       throw error;

@@ -3,12 +3,8 @@ import type { MemberEntry } from "../members/member-entry.ts";
 import type { MemberList } from "../members/member-list.ts";
 import type { Liveness, MemberStatus } from "../members/membership.ts";
 import type { Reachability } from "../members/reachability.ts";
+import { lackedFeature } from "./layout-features.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
-import { lacksKinds } from "./newcomers.ts";
-
-const TOO_OLD =
-  "It is running, but serves no quorum: its version does not support the cluster's atomic or counters namespaces. " +
-  "Upgrade it before you stop another node";
 
 /** All members and joining nodes, sorted by region and id, for `gyre status`. */
 export function memberStatuses(
@@ -68,7 +64,13 @@ function refusalOf(
   current: AdoptedLayout | undefined,
 ): string | null {
   if (current?.active.member(entry.id) === undefined) return null;
-  if (state !== "down" && lacksKinds(current.document, entry)) return TOO_OLD;
+  const lacked = lackedFeature(current.document, entry);
+  if (state !== "down" && lacked !== undefined) {
+    return (
+      `It is running, but serves no quorum: its version does not support the cluster's ${lacked.name}. ` +
+      "Upgrade it before you stop another node"
+    );
+  }
   return state === "up" ? null : reachability.refusal(entry.id);
 }
 

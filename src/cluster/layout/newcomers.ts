@@ -4,16 +4,15 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
-import { hasKinds } from "../../core/layout/namespace-kind.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { MemberList } from "../members/member-list.ts";
+import { lackedFeature } from "./layout-features.ts";
 
-export const LACKS_KINDS =
-  "The cluster has atomic or counters namespaces, and this node's version does not support them: upgrade it";
-
-/** Whether the node could not read the layout. */
-export function lacksKinds(document: LayoutDocument, entry: MemberEntry): boolean {
-  return !entry.knowsKinds && hasKinds(document);
+/** Why the node could not read the layout, worded for its operator. Null if it can. */
+export function versionObstacle(document: LayoutDocument, entry: MemberEntry): string | null {
+  const feature = lackedFeature(document, entry);
+  if (feature === undefined) return null;
+  return `The cluster has ${feature.name}, and this node's version does not support them: upgrade it`;
 }
 
 export interface NewcomersParts {
@@ -42,7 +41,8 @@ export class Newcomers {
 
   /** Why the node cannot join now, worded for its operator. Null if it can. */
   obstacle(document: LayoutDocument, newcomer: MemberEntry): string | null {
-    if (lacksKinds(document, newcomer)) return LACKS_KINDS;
+    const tooOld = versionObstacle(document, newcomer);
+    if (tooOld !== null) return tooOld;
     if (!document.formed || !this.joinByRebalance(document, [newcomer])) return null;
     if (!newcomer.knowsRebalance) {
       return "The cluster holds data, and this node's version cannot rebalance: upgrade it";
@@ -51,14 +51,15 @@ export class Newcomers {
     return newcomer.replaces === "" ? this.rebalanceObstacle(document, []) : null;
   }
 
-  /** Why one of these nodes cannot join. It was eligible, but the first namespace with a kind was created since. */
-  kindObstacle(document: LayoutDocument, nodes: readonly NodeId[]): string | null {
-    const old = nodes.find((node) => {
+  /** Why one of these nodes cannot join. It was eligible, but the layout has begun to use a newer feature since. */
+  featureObstacle(document: LayoutDocument, nodes: readonly NodeId[]): string | null {
+    for (const node of nodes) {
       const entry = this.#parts.members.get(node)?.entry;
-      const isNew = !document.members.some(({ id }) => id === node);
-      return isNew && entry !== undefined && lacksKinds(document, entry);
-    });
-    return old === undefined ? null : `Node ${this.#name(old)} cannot join. ${LACKS_KINDS}`;
+      if (entry === undefined || document.members.some(({ id }) => id === node)) continue;
+      const tooOld = versionObstacle(document, entry);
+      if (tooOld !== null) return `Node ${this.#name(node)} cannot join. ${tooOld}`;
+    }
+    return null;
   }
 
   /** Advice about the members, apart from the `lost` ones, that are too old to rebalance. Null if there is none. */

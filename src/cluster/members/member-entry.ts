@@ -49,6 +49,8 @@ export interface Abilities {
   readonly knowsRebalance: boolean;
   /** Supports atomic and counters namespaces. */
   readonly knowsKinds: boolean;
+  /** Supports namespaces with a partition key. */
+  readonly knowsPartitionKeys: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a released voter would add
    * it.
@@ -101,6 +103,7 @@ const IS_OPEN_ANYWAY = 4;
 const KNOWS_REBALANCE = 8;
 const JOINS_ON_ORDER = 16;
 const KNOWS_KINDS = 32;
+const KNOWS_PARTITION_KEYS = 64;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 
@@ -130,7 +133,8 @@ export function encodeEntry(entry: MemberEntry): WireFields {
       (entry.isOpenAnyway ? IS_OPEN_ANYWAY : 0) +
       (entry.knowsRebalance ? KNOWS_REBALANCE : 0) +
       (entry.joinsOnOrder ? JOINS_ON_ORDER : 0) +
-      (entry.knowsKinds ? KNOWS_KINDS : 0),
+      (entry.knowsKinds ? KNOWS_KINDS : 0) +
+      (entry.knowsPartitionKeys ? KNOWS_PARTITION_KEYS : 0),
     ...(entry.replaces === "" && entry.report === undefined ? [] : [entry.replaces]),
     ...(entry.report === undefined ? [] : [memberReport.write(entry.report)]),
   ];
@@ -152,6 +156,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
   const isOpenAnyway = entry.isOpenAnyway || other.isOpenAnyway;
   const knowsRebalance = entry.knowsRebalance || other.knowsRebalance;
   const knowsKinds = entry.knowsKinds || other.knowsKinds;
+  const knowsPartitionKeys = entry.knowsPartitionKeys || other.knowsPartitionKeys;
   const joinsOnOrder = entry.joinsOnOrder || other.joinsOnOrder;
   const replaces = entry.replaces || other.replaces;
   const isSame =
@@ -160,6 +165,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     isOpenAnyway === entry.isOpenAnyway &&
     knowsRebalance === entry.knowsRebalance &&
     knowsKinds === entry.knowsKinds &&
+    knowsPartitionKeys === entry.knowsPartitionKeys &&
     joinsOnOrder === entry.joinsOnOrder &&
     replaces === entry.replaces;
   if (isSame) return entry;
@@ -170,6 +176,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     isOpenAnyway,
     knowsRebalance,
     knowsKinds,
+    knowsPartitionKeys,
     joinsOnOrder,
     replaces,
   };
@@ -203,6 +210,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     takesPieces: (abilities & TAKES_PIECES) !== 0,
     knowsRebalance: (abilities & KNOWS_REBALANCE) !== 0,
     knowsKinds: (abilities & KNOWS_KINDS) !== 0,
+    knowsPartitionKeys: (abilities & KNOWS_PARTITION_KEYS) !== 0,
     knowsTokens: (abilities & KNOWS_TOKENS) !== 0,
     isOpenAnyway: (abilities & IS_OPEN_ANYWAY) !== 0,
     joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,

@@ -1,6 +1,7 @@
 /** The view of the cluster that replication and HTTP get. Implemented by cluster.ts; faked in tests. */
 
 import type { NodeId, RegionId, ZoneId } from "../../core/base/ids.ts";
+import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
@@ -73,6 +74,7 @@ export interface Membership {
     name: string,
     policy: { readonly name: string } | PlacementPolicy,
     kind?: NamespaceKind,
+    rule?: PartitionKeyRule | null,
   ): Promise<CreateNamespaceOutcome>;
   deleteNamespace(name: string): Promise<DeleteNamespaceOutcome>;
 }
@@ -80,6 +82,12 @@ export interface Membership {
 export type CreateNamespaceOutcome =
   | { readonly status: "created" | "exists" }
   | {
-      readonly status: "conflict" | "other-kind" | "members-too-old" | "invalid" | "unavailable";
+      readonly status:
+        | "conflict"
+        | "other-kind"
+        | "other-rule"
+        | "members-too-old"
+        | "invalid"
+        | "unavailable";
       readonly reason: string;
     };

@@ -99,7 +99,7 @@ export class RebalanceDecisions {
     const old = this.tooOldFor(document, lost);
     if (old !== null) return old;
     const joiners = (targetLayout.members ?? []).map(({ id }) => id);
-    const obstacle = this.#parts.newcomers.kindObstacle(document, joiners);
+    const obstacle = this.#parts.newcomers.featureObstacle(document, joiners);
     if (obstacle !== null) return invalid(obstacle);
     const next = withTargetLayout(document, { ...targetLayout, resumes: true }, hash);
     const shards = next.status === "next" ? lostShards(next.document) : [];

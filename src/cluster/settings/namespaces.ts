@@ -1,6 +1,7 @@
 /** Creates and deletes namespaces by deciding a new layout. That moves no data, so it is allowed at any time. */
 
 import type { NodeId } from "../../core/base/ids.ts";
+import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
 import { withNamespace, withoutNamespace } from "../../core/layout/layout-rules.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
@@ -14,6 +15,7 @@ import {
   layoutBytes,
   readKind,
 } from "../layout/layout-codec.ts";
+import { KINDS, type LayoutFeature, PARTITION_KEYS } from "../layout/layout-features.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type { CreateNamespaceOutcome, DeleteNamespaceOutcome } from "../members/membership.ts";
@@ -26,7 +28,7 @@ import {
 } from "../peers/peer-channel.ts";
 import { asFields, badField, readInt, readString } from "../peers/wire-read.ts";
 import { nullable, ordinal, text, wireStruct } from "../peers/wire-struct.ts";
-import { KindSupport, type KindSupportParts } from "./kind-support.ts";
+import { FeatureSupport, type FeatureSupportParts } from "./feature-support.ts";
 
 type PolicyChoice = { readonly name: string } | PlacementPolicy;
 
@@ -36,6 +38,7 @@ type Proposal =
       readonly name: string;
       readonly policy: PolicyChoice;
       readonly kind: NamespaceKind;
+      readonly rule: PartitionKeyRule | null;
     }
   | { readonly act: "delete"; readonly name: string; readonly id: number };
 
@@ -55,6 +58,7 @@ const STATUSES = [
   "is-default",
   "other-kind",
   "members-too-old",
+  "other-rule",
 ] as const;
 const NAME_CHARACTERS_MAX = 63;
 const REASON_CHARACTERS_MAX = 1_000;
@@ -62,6 +66,8 @@ const CREATE = 0;
 const DELETE = 1;
 /** An act of its own: an older voter must refuse it, not ignore the kind and create a plain namespace. */
 const CREATE_WITH_KIND = 2;
+/** Likewise for a partition key. */
+const CREATE_WITH_RULE = 3;
 const BY_NAME = 0;
 const BY_CONTENT = 1;
 
@@ -85,23 +91,24 @@ export const PROPOSE = controlMessage({
 export type NamespacesParts = Uses<
   "env" | "channel" | "self" | "layouts" | "members" | "proposer" | "decisions" | "adoptLayout"
 > &
-  KindSupportParts;
+  FeatureSupportParts;
 
 export class Namespaces {
   readonly #parts: NamespacesParts;
-  readonly #kinds: KindSupport;
+  readonly #support: FeatureSupport;
 
   constructor(parts: NamespacesParts) {
     this.#parts = parts;
-    this.#kinds = new KindSupport(parts);
+    this.#support = new FeatureSupport(parts);
   }
 
   async create(
     name: string,
     policy: PolicyChoice,
     kind: NamespaceKind,
+    rule: PartitionKeyRule | null,
   ): Promise<CreateNamespaceOutcome> {
-    const proposal = { act: "create", name, policy, kind } as const;
+    const proposal = { act: "create", name, policy, kind, rule } as const;
     // The voter checks again, but it may itself be too old to do so.
     const { status, reason } =
       (await this.#askMembers(proposal)) ?? (await this.#propose(proposal));
@@ -112,6 +119,7 @@ export class Namespaces {
         return { status: "exists" };
       case "conflict":
       case "other-kind":
+      case "other-rule":
       case "members-too-old":
       case "invalid":
         return { status, reason };
@@ -149,16 +157,18 @@ export class Namespaces {
     return { ...outcome, layout: layouts.current()?.encoded ?? null };
   }
 
-  /** Returns a refusal if the proposal needs support for kinds that a member lacks. */
+  /** Returns a refusal if the proposal needs a feature that a member lacks. */
   async #askMembers(proposal: Proposal): Promise<Outcome | null> {
     const document = this.#parts.layouts.current()?.document;
-    if (document === undefined || !hasKind(proposal)) return null;
-    await this.#kinds.refresh(document);
-    return this.#tooOld(document);
+    const feature = featureOf(proposal);
+    if (document === undefined || feature === null) return null;
+    await this.#support.refresh(document, feature);
+    return this.#tooOld(document, proposal);
   }
 
-  #tooOld(document: LayoutDocument): Outcome | null {
-    const reason = this.#kinds.obstacle(document);
+  #tooOld(document: LayoutDocument, proposal: Proposal): Outcome | null {
+    const feature = featureOf(proposal);
+    const reason = feature === null ? null : this.#support.obstacle(document, feature);
     return reason === null ? null : { status: "members-too-old", reason };
   }
 
@@ -199,7 +209,7 @@ export class Namespaces {
         const step = apply(proposal, current);
         if (!("document" in step)) return step;
         // An older node may have joined since the members were asked.
-        const tooOld = hasKind(proposal) ? this.#tooOld(current.document) : null;
+        const tooOld = this.#tooOld(current.document, proposal);
         if (tooOld !== null) return tooOld;
         const decision = await proposer.decide(step.document, deadlineMs);
         if (decision === "chosen") return { status: "done", reason: "" };
@@ -209,22 +219,25 @@ export class Namespaces {
   }
 }
 
-function hasKind(proposal: Proposal): boolean {
-  return proposal.act === "create" && proposal.kind.kind !== undefined;
+/** The newest feature that the proposal needs. */
+function featureOf(proposal: Proposal): LayoutFeature | null {
+  if (proposal.act === "delete") return null;
+  if (proposal.rule !== null) return PARTITION_KEYS;
+  return proposal.kind.kind === undefined ? null : KINDS;
 }
 
 function apply(
   proposal: Proposal,
   current: AdoptedLayout,
 ): Outcome | { readonly document: LayoutDocument } {
-  const { namespaces } = current.document;
-  if (proposal.act === "delete" && !namespaces.some((entry) => entry.id === proposal.id)) {
+  const { document, hash } = current;
+  if (proposal.act === "delete" && !document.namespaces.some((entry) => entry.id === proposal.id)) {
     return { status: "not-found", reason: "" };
   }
   const step =
     proposal.act === "create"
-      ? withNamespace(current.document, proposal.name, proposal.policy, current.hash, proposal.kind)
-      : withoutNamespace(current.document, proposal.name, current.hash);
+      ? withNamespace(document, proposal.name, proposal.policy, hash, proposal.kind, proposal.rule)
+      : withoutNamespace(document, proposal.name, hash);
   if (step.status === "next") return { document: step.document };
   return { status: step.status, reason: "reason" in step ? step.reason : "" };
 }
@@ -235,16 +248,18 @@ function unavailable(reason: string): Outcome {
 
 function encodeProposal(proposal: Proposal): WireFields {
   if (proposal.act === "delete") return [DELETE, proposal.name, proposal.id];
-  const { policy } = proposal;
+  const { name, policy, kind, rule } = proposal;
   const choice: WireValue =
     "name" in policy ? [BY_NAME, policy.name] : [BY_CONTENT, encodePolicy(policy)];
-  const act = hasKind(proposal) ? CREATE_WITH_KIND : CREATE;
-  return [act, proposal.name, choice, ...encodeKind(proposal.kind)];
+  if (rule !== null) {
+    return [CREATE_WITH_RULE, name, choice, rule.delimiter, rule.depth, ...encodeKind(kind)];
+  }
+  return [kind.kind === undefined ? CREATE : CREATE_WITH_KIND, name, choice, ...encodeKind(kind)];
 }
 
 /** @throws BadMessageError */
 function decodeProposal(fields: WireFields): Proposal {
-  const act = readInt(fields, 0, "propose.act", CREATE, CREATE_WITH_KIND);
+  const act = readInt(fields, 0, "propose.act", CREATE, CREATE_WITH_RULE);
   const name = readString(fields, 1, "propose.name", NAME_CHARACTERS_MAX);
   if (act === DELETE) {
     return { act: "delete", name, id: readInt(fields, 2, "propose.id", 1, 0xffff_ffff) };
@@ -255,5 +270,13 @@ function decodeProposal(fields: WireFields): Proposal {
     readInt(choice, 0, "propose.policy", BY_NAME, BY_CONTENT) === BY_NAME
       ? { name: readString(choice, 1, "policy.name", NAME_CHARACTERS_MAX) }
       : decodePolicy(choice[1]);
-  return { act: "create", name, policy, kind: act === CREATE ? {} : readKind(fields, 3) };
+  const create = { act: "create", name, policy } as const;
+  if (act !== CREATE_WITH_RULE) {
+    return { ...create, kind: act === CREATE ? {} : readKind(fields, 3), rule: null };
+  }
+  const rule = {
+    delimiter: readString(fields, 3, "propose.delimiter", 1),
+    depth: readInt(fields, 4, "propose.depth", 1, PARTITION_KEY_DEPTH_MAX),
+  };
+  return { ...create, kind: readKind(fields, 5), rule };
 }

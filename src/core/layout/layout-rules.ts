@@ -7,6 +7,11 @@ import { type ClusterId, type NodeId, parseNamespaceId } from "../base/ids.ts";
 import { parseNamespaceName } from "../base/key-rules.ts";
 import { MEMBERS_MAX, NAMESPACES_MAX, POLICIES_MAX } from "../base/limits.ts";
 import { own } from "../base/own.ts";
+import {
+  namespaceIdFor,
+  type PartitionKeyRule,
+  partitionKeyRuleOf,
+} from "../base/partition-key.ts";
 import type {
   Assignment,
   LayoutDocument,
@@ -17,6 +22,7 @@ import type {
 } from "./layout.ts";
 import { checkOwnersLeft, checkWeight } from "./layout-checks.ts";
 import { checkKind, isSameKind, kindIsFixed, type NamespaceKind } from "./namespace-kind.ts";
+import { checkRule, isSameRule, ruleIsFixed } from "./namespace-partition-key.ts";
 import { assign } from "./placement.ts";
 import {
   canonicalPolicyText,
@@ -26,6 +32,12 @@ import {
 } from "./placement-policy.ts";
 import { stayingMembers } from "./staying.ts";
 import { chooseVoters } from "./voters.ts";
+
+/** `nextNamespaceId` must fit 32 bits too. */
+const NAMESPACE_ID_MAX = 0xffff_fffe;
+const NO_ID_LEFT =
+  "This cluster has used up its namespace ids, which are never reused: keep an existing namespace, or " +
+  "restore a cluster backup into a new cluster";
 
 export interface FirstLayoutInput {
   readonly clusterId: ClusterId;
@@ -147,7 +159,10 @@ export function replaceMembers(
 export type NamespaceCreation =
   | { readonly status: "next"; readonly document: LayoutDocument }
   | { readonly status: "exists" }
-  | { readonly status: "conflict" | "other-kind" | "invalid"; readonly reason: string };
+  | {
+      readonly status: "conflict" | "other-kind" | "other-rule" | "invalid";
+      readonly reason: string;
+    };
 
 /**
  * Adds a namespace, with a policy given by name or by value. An equal existing policy is reused. A new policy gets a
@@ -161,16 +176,20 @@ export function withNamespace(
   policy: { readonly name: string } | PlacementPolicy,
   parentHash: string,
   kind: NamespaceKind = {},
+  rule: PartitionKeyRule | null = null,
 ): NamespaceCreation {
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) return { status: "invalid", reason: parsed.reason };
-  const fault = checkKind(kind);
+  const fault = checkKind(kind) ?? (rule === null ? null : checkRule(rule));
   if (fault !== null) return { status: "invalid", reason: fault };
   const named = "name" in policy ? findNamed(current, policy.name) : findOrName(current, policy);
   if ("reason" in named) return { status: "invalid", reason: named.reason };
   const existing = current.namespaces.find((entry) => entry.name === name);
   if (existing !== undefined) {
     if (!isSameKind(existing, kind)) return { status: "other-kind", reason: kindIsFixed(existing) };
+    if (!isSameRule(partitionKeyRuleOf(existing.id), rule)) {
+      return { status: "other-rule", reason: ruleIsFixed(existing) };
+    }
     if (existing.policy === named.name) return { status: "exists" };
     return {
       status: "conflict",
@@ -180,8 +199,10 @@ export function withNamespace(
   if (current.namespaces.length >= NAMESPACES_MAX) {
     return { status: "invalid", reason: `The limit of ${NAMESPACES_MAX} namespaces is reached` };
   }
+  const id = namespaceIdFor(current.nextNamespaceId, rule);
+  if (id > NAMESPACE_ID_MAX) return { status: "invalid", reason: NO_ID_LEFT };
   const entry: NamespaceEntry = {
-    id: parseNamespaceId(current.nextNamespaceId),
+    id: parseNamespaceId(id),
     name,
     policy: named.name,
     ...kind,
@@ -203,7 +224,7 @@ function addNamespace(
     version: current.version + 1,
     parent: parentHash,
     namespaces: [...current.namespaces, entry],
-    nextNamespaceId: current.nextNamespaceId + 1,
+    nextNamespaceId: entry.id + 1,
     policies: isNew ? { ...current.policies, [entry.policy]: policy } : current.policies,
     assignments: isNew
       ? {

@@ -16,8 +16,13 @@ import {
   WINDOW_SECONDS_MAX,
 } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import {
+  PARTITION_KEY_DELIMITERS,
+  PARTITION_KEY_DEPTH_MAX,
+} from "../../core/base/partition-key.ts";
 import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
 import { KIND_NAMES } from "../../core/layout/namespace-kind.ts";
+import { isDelimiter } from "../../core/layout/namespace-partition-key.ts";
 import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
 
 /** Ten years. A longer time is probably in the wrong unit. */
@@ -51,6 +56,19 @@ function placements() {
 
 export const placement = () => z.union(placements(), PLACEMENT_FORMS);
 
+export function partitionKey() {
+  const wantDelimiter = `one of the ASCII punctuation marks ${PARTITION_KEY_DELIMITERS}`;
+  return object({
+    delimiter: z
+      .string(wantDelimiter)
+      .refine(isDelimiter, wantDelimiter)
+      .describe("One ASCII punctuation mark."),
+    depth: integer(1, PARTITION_KEY_DEPTH_MAX),
+  }).describe(
+    "Keys that are equal up to and including the `depth`-th `delimiter` have the same replicas. Fixed at creation.",
+  );
+}
+
 export function namespaceBody() {
   const seconds = z.number(`a number from 0 to ${TTL_SECONDS_MAX}`);
   return object({
@@ -59,6 +77,7 @@ export function namespaceBody() {
     windowSeconds: integer(1, WINDOW_SECONDS_MAX).describe(
       "Required for counters, and only there.",
     ),
+    partitionKey: partitionKey().nullable(),
     conflict: oneOf(CONFLICT_POLICIES),
     consistency: oneOf(CONSISTENCY_LEVELS),
     defaultTtlSeconds: seconds.min(0).max(TTL_SECONDS_MAX),

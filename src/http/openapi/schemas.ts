@@ -27,8 +27,9 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
       id: int,
       policy: text,
       placement: admin.placement().nullable(),
+      partitionKey: admin.partitionKey(),
     })
-    .partial({ windowSeconds: true });
+    .partial({ windowSeconds: true, partitionKey: true });
   return {
     TokenRequest: admin.tokenBody(),
     CreatedToken: z.object({ ...token, token: text, grants, isFirst: flag, ...unreached }),

@@ -1,6 +1,7 @@
 /** Creates, changes and deletes namespaces. Callers check the rights. All throw an HttpProblem or a Refusal. */
 import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { changeSettings } from "../../cluster/settings/settings-change.ts";
+import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { namespaceNotFound } from "../../service/refusal.ts";
@@ -19,8 +20,9 @@ export async function createNamespace(
   name: string,
   kind: NamespaceKind,
   policy: PolicyChoice = { name: "default" },
+  rule: PartitionKeyRule | null = null,
 ): Promise<boolean> {
-  const outcome = await deps.membership.createNamespace(name, policy, kind);
+  const outcome = await deps.membership.createNamespace(name, policy, kind, rule);
   switch (outcome.status) {
     case "created":
       return true;
@@ -30,6 +32,8 @@ export async function createNamespace(
       throw new HttpProblem("policy_fixed", outcome.reason);
     case "other-kind":
       throw new HttpProblem("kind_fixed", outcome.reason);
+    case "other-rule":
+      throw new HttpProblem("partition_key_fixed", outcome.reason);
     case "members-too-old":
       throw new HttpProblem("members_too_old", outcome.reason);
     case "invalid":

@@ -1,8 +1,9 @@
-/** `/v1/namespaces`. Kind and placement policy are fixed at creation; the other settings can change at any time. */
+/** `/v1/namespaces`. Kind, partition key and placement policy are fixed at creation; the other settings can change at any time. */
 
 import { contradiction, settingsInEffect } from "../../cluster/settings/kind-settings.ts";
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
+import { partitionKeyRuleOf } from "../../core/base/partition-key.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
 import {
   checkKind,
@@ -11,6 +12,7 @@ import {
   kindIsFixed,
   type NamespaceKind,
 } from "../../core/layout/namespace-kind.ts";
+import { isSameRule, ruleIsFixed } from "../../core/layout/namespace-partition-key.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
 import { notFormed } from "../../service/refusal.ts";
@@ -121,6 +123,7 @@ export class NamespaceRoutes {
       policy: given,
       kind: kindName,
       windowSeconds,
+      partitionKey: rule,
       ...patch
     } = await readAdminBody(req, namespaceBody());
     const policy = typeof given === "string" ? { name: given } : given;
@@ -134,10 +137,13 @@ export class NamespaceRoutes {
     if (existing !== undefined && !isSameKind(existing, kind)) {
       throw new HttpProblem("kind_fixed", kindIsFixed(existing));
     }
+    if (existing && rule !== undefined && !isSameRule(partitionKeyRuleOf(existing.id), rule)) {
+      throw new HttpProblem("partition_key_fixed", ruleIsFixed(existing));
+    }
     const fault = checkKind(kind) ?? contradiction(kind, patch);
     if (fault !== null) throw badRequest(fault);
     let isNew = false;
-    if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy);
+    if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy, rule);
     else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
     if (mustBeNew && !isNew) throw exists(name);
     const view = await steps.findNamespace(name);
@@ -234,11 +240,13 @@ function refuseNewPolicy(document: LayoutDocument, present: string, asked: Polic
 export function namespaceJson(document: LayoutDocument, view: NamespaceView): Api<"Namespace"> {
   const { entry } = view;
   const settings = settingsInEffect(entry, view.settings);
+  const partitionKey = partitionKeyRuleOf(entry.id);
   return {
     name: entry.name,
     id: entry.id,
     kind: entry.kind ?? "plain",
     ...(entry.windowSeconds !== undefined && { windowSeconds: entry.windowSeconds }),
+    ...(partitionKey !== null && { partitionKey }),
     policy: entry.policy,
     placement: document.policies[entry.policy] ?? null,
     conflict: settings.conflict,

@@ -7,7 +7,6 @@ import {
   type RestoredName,
   type SideRow,
 } from "../../env/disk.ts";
-import { HAS_KINDS_META } from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { isDamage, MalformedRows } from "../repair/malformed-rows.ts";
 import { countIfSound, type StructureCheck } from "../repair/sqlite-count.ts";
@@ -18,7 +17,7 @@ import { LargeBodies } from "../tables/large-bodies.ts";
 import { LogPages } from "../tables/log-pages.ts";
 import { RestoredTables } from "../tables/restored-tables.ts";
 import { bytesOf, countedBytesOf, numberOf, packHead, unpackHead } from "../tables/row-bytes.ts";
-import { raiseFormat } from "../tables/schema.ts";
+import { formatNeededBy, raiseFormat } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
 import { scanKeys, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
@@ -236,7 +235,8 @@ export class SqliteDisk implements Disk {
   getMeta: Disk["getMeta"] = (name) => this.#meta.get(name);
 
   setMeta(name: string, value: Uint8Array): void {
-    if (name === HAS_KINDS_META) this.#write(() => raiseFormat(this.#database));
+    const format = formatNeededBy(name);
+    if (format !== null) this.#write(() => raiseFormat(this.#database, format));
     this.#write(() => this.#meta.set(name, value));
     this.#log.wrote(1, value.byteLength);
   }

@@ -13,6 +13,7 @@ const STEPS: readonly (readonly string[])[] = [
   ["counter sum"],
   ["large_body bytes"],
   ["counter kinds"],
+  ["counter partition_keys"],
 ];
 /** Added without a migration. */
 const OPTIONAL = "counter dead";

@@ -1,4 +1,5 @@
 /** The database schema and its migrations. See docs/internals/storage-format.md. */
+import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../env/meta-store.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { formatByTables } from "./format-by-tables.ts";
 
@@ -76,10 +77,19 @@ const MIGRATIONS: readonly string[] = [
   "ALTER TABLE large_body ADD COLUMN bytes INTEGER;",
 ];
 
-/** The format of a database that has never had an atomic or counters namespace. */
+/**
+ * The formats after the migrations. A database gets one when it stores its meta row, and with it the columns of those
+ * before. A column stays empty: without it, older programs would take the new number for a flipped bit.
+ */
+const RAISED_FORMATS = [
+  { meta: HAS_KINDS_META, column: "kinds" },
+  { meta: HAS_PARTITION_KEYS_META, column: "partition_keys" },
+] as const;
+
+/** The format of a database that has only had plain namespaces without a partition key. */
 const PLAIN_VERSION = MIGRATIONS.length;
-/** The newest format. A database gets it only from `raiseFormat`. */
-export const SCHEMA_VERSION = PLAIN_VERSION + 1;
+/** The newest format. */
+export const SCHEMA_VERSION = PLAIN_VERSION + RAISED_FORMATS.length;
 /** The first released format. Read-only tools accept it without migrating. */
 const RELEASED_VERSION = 3;
 /** The tables that each migration creates. */
@@ -201,14 +211,20 @@ export function migrate(database: SqliteDatabase, expectData: boolean): boolean 
   return isRepaired;
 }
 
-/**
- * Makes older programs refuse the database. The new column stays empty: without it they would take the new number for a
- * flipped bit. REQUIRES an open transaction.
- */
-export function raiseFormat(database: SqliteDatabase): void {
-  if (pragmaNumber(database, "user_version") === SCHEMA_VERSION) return;
-  database.exec(`ALTER TABLE main.counter ADD COLUMN kinds INTEGER;
-    PRAGMA main.user_version=${SCHEMA_VERSION}`);
+/** The format that a database with this meta row must have at least. Null if any will do. */
+export function formatNeededBy(metaName: string): number | null {
+  const index = RAISED_FORMATS.findIndex(({ meta }) => meta === metaName);
+  return index < 0 ? null : PLAIN_VERSION + index + 1;
+}
+
+/** Makes older programs refuse the database. It never lowers the format. REQUIRES an open transaction. */
+export function raiseFormat(database: SqliteDatabase, format: number): void {
+  const present = pragmaNumber(database, "user_version");
+  if (present >= format) return;
+  for (const { column } of RAISED_FORMATS.slice(present - PLAIN_VERSION, format - PLAIN_VERSION)) {
+    database.exec(`ALTER TABLE main.counter ADD COLUMN ${column} INTEGER`);
+  }
+  database.exec(`PRAGMA main.user_version=${format}`);
 }
 
 /** One bit makes a letter a capital. SQL still finds the column, but its values would be missing from result rows. */

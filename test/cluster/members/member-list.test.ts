@@ -22,6 +22,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     ...{ joinsOnOrder: false, replaces: "" },
     ...{ wantsToJoin: false, leaving: false, clockIsOff: false, takesPieces: true },
     ...{ knowsTokens: true, isOpenAnyway: false, knowsRebalance: true, knowsKinds: true },
+    knowsPartitionKeys: true,
     ...changes,
   };
 }
@@ -43,7 +44,13 @@ function listOf(changes: Partial<MemberListHooks> = {}): MemberList {
 test("an entry says whether its node takes pieces; a released node's does not", () => {
   expect(decodeEntry(encodeEntry(entryOf({})))).toEqual(entryOf({}));
   expect(passedOn(entryOf({}))).toEqual(
-    entryOf({ takesPieces: false, knowsTokens: false, knowsRebalance: false, knowsKinds: false }),
+    entryOf({
+      takesPieces: false,
+      knowsTokens: false,
+      knowsRebalance: false,
+      knowsKinds: false,
+      knowsPartitionKeys: false,
+    }),
   );
 });
 

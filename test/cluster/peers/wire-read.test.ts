@@ -86,6 +86,7 @@ describe("member entries", () => {
     takesPieces: true,
     knowsRebalance: true,
     knowsKinds: true,
+    knowsPartitionKeys: true,
     knowsTokens: true,
     isOpenAnyway: false,
   };

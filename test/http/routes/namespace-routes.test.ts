@@ -68,7 +68,28 @@ describe("a namespace", () => {
     expect((await put("default", { kind: "atomic" })).status).toBe(409);
   });
 
+  test("keeps its partition key: the same or an omitted one is taken, others are 409", async () => {
+    const partitionKey = { delimiter: ":", depth: 2 };
+    const created = await put("users", { kind: "atomic", partitionKey });
+    expect([created.status, await created.json()]).toMatchObject([201, { partitionKey }]);
+    for (const same of [{ partitionKey }, { maxAgeSeconds: 5 }]) {
+      expect(await (await put("users", same)).json()).toMatchObject({ partitionKey });
+    }
+    const fixed = { status: 409, code: "partition_key_fixed" };
+    for (const other of [null, { delimiter: "/", depth: 2 }, { delimiter: ":", depth: 1 }]) {
+      expect(await problemOf(await put("users", { partitionKey: other }))).toMatchObject(fixed);
+    }
+    expect(await problemOf(await put("default", { partitionKey }))).toMatchObject(fixed);
+    expect(await (await put("default", { partitionKey: null })).json()).toEqual(DEFAULT);
+  });
+
   test.each([
+    [{ partitionKey: ":" }, '"partitionKey": want a JSON object { delimiter, depth }'],
+    [{ partitionKey: { delimiter: ":" } }, '"partitionKey.depth": want a whole number from 1 to 7'],
+    [{ partitionKey: { delimiter: ":", depth: 8 } }, '"partitionKey.depth"'],
+    [{ partitionKey: { delimiter: "", depth: 1 } }, '"partitionKey.delimiter"'],
+    [{ partitionKey: { delimiter: ":;", depth: 1 } }, '"partitionKey.delimiter"'],
+    [{ partitionKey: { delimiter: "a", depth: 1 } }, "ASCII punctuation marks"],
     [{ kind: "counters" }, 'use add in a namespace of the kind "atomic"'],
     [{ kind: "counters", windowSeconds: 0.5 }, "a whole number"],
     [{ kind: "atomic", windowSeconds: 60 }, "has windowSeconds"],

@@ -1,22 +1,22 @@
-/** The first atomic or counters namespace needs every member to support kinds: older nodes cannot read its layout. */
+/** The first namespace with a kind or a partition key needs every member to support that: older nodes cannot read its layout. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
-import { hasKinds } from "../../core/layout/namespace-kind.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
+import type { LayoutFeature } from "../layout/layout-features.ts";
 import { PeerError } from "../peers/peer-channel.ts";
 
 /** Keeps the advice within the length of a proposal's reason. */
 const MEMBERS_NAMED_MAX = 8;
 
-export interface KindSupportParts extends Uses<"self" | "members"> {
+export interface FeatureSupportParts extends Uses<"self" | "members"> {
   /** Exchanges gossip with one member, which updates its entry. @throws PeerError */
   readonly askMember: (node: NodeId) => Promise<unknown>;
 }
 
-export class KindSupport {
-  readonly #parts: KindSupportParts;
+export class FeatureSupport {
+  readonly #parts: FeatureSupportParts;
 
-  constructor(parts: KindSupportParts) {
+  constructor(parts: FeatureSupportParts) {
     this.#parts = parts;
   }
 
@@ -24,25 +24,25 @@ export class KindSupport {
    * Asks the members themselves: an older node drops the ability when it relays an entry, and a member may just have
    * been downgraded. One that does not respond is judged by what it last reported.
    */
-  async refresh(document: LayoutDocument): Promise<void> {
+  async refresh(document: LayoutDocument, feature: LayoutFeature): Promise<void> {
     const { members, askMember } = this.#parts;
     const ask = async (node: NodeId): Promise<void> => {
       const member = members.get(node);
-      if (member?.state === "down" && member.entry.knowsKinds) return;
+      if (member?.state === "down" && member.entry[feature.ability]) return;
       try {
         await askMember(node);
       } catch (error) {
         if (!(error instanceof PeerError)) throw error;
       }
     };
-    await Promise.all(this.#concerned(document).map(ask));
+    await Promise.all(this.#concerned(document, feature).map(ask));
   }
 
   /** Advice about the members that are too old, or null if there is none. */
-  obstacle(document: LayoutDocument): string | null {
+  obstacle(document: LayoutDocument, feature: LayoutFeature): string | null {
     const { members } = this.#parts;
-    const old = this.#concerned(document).filter(
-      (id) => members.get(id)?.entry.knowsKinds !== true,
+    const old = this.#concerned(document, feature).filter(
+      (id) => members.get(id)?.entry[feature.ability] !== true,
     );
     if (old.length === 0) return null;
     const names = old.slice(0, MEMBERS_NAMED_MAX).map((id) => {
@@ -51,14 +51,14 @@ export class KindSupport {
     });
     if (old.length > names.length) names.push(`${old.length - names.length} more`);
     return (
-      "All nodes must support atomic keys and counters. Upgrade these, and start them once if they " +
+      `All nodes must support ${feature.name}. Upgrade these, and start them once if they ` +
       `are down, or remove those that will never return: ${names.join(", ")}`
     );
   }
 
   /** Lost members are exempt: they will never read a layout. */
-  #concerned(document: LayoutDocument): readonly NodeId[] {
-    if (hasKinds(document)) return [];
+  #concerned(document: LayoutDocument, feature: LayoutFeature): readonly NodeId[] {
+    if (feature.isUsed(document)) return [];
     const lost = (document.change?.leaving ?? []).filter(({ isLost }) => isLost);
     return document.members
       .map(({ id }) => id)
