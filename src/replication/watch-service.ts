@@ -1,6 +1,8 @@
 /** Both ends of the peer messages of watch: asks sources and owners for this node's watchers, and responds to peers. */
 import { type MessageHandlers, PeerError, type WireFields } from "../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../core/base/ids.ts";
+import type { Key } from "../core/base/key.ts";
+import { majorityOf } from "../core/layout/consistency.ts";
 import type { Clock } from "../env/clock.ts";
 import { SqliteError } from "../env/sqlite.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
@@ -10,6 +12,7 @@ import { ask } from "./messages/ask.ts";
 import type { ReadMessage } from "./messages/data-messages.ts";
 import { notReady } from "./messages/refusals.ts";
 import type { Replication } from "./replica/context.ts";
+import { routeOf } from "./routing/route.ts";
 import { ChangeSource } from "./watch/changes.ts";
 import { CHANGES, type ChangesPage, type ChangesQuestion } from "./watch/changes-message.ts";
 import { CONFIRM, encodeHeldRow } from "./watch/confirm-message.ts";
@@ -67,6 +70,8 @@ export class WatchService implements WatchSources {
   }
 
   confirm(request: ConfirmRequest): Promise<KeyState | null> {
+    // Rule 23: waiting for the timeout would hold up the polls and passes of other shards' watchers.
+    if (this.#isMajorityDown(request.key)) return Promise.resolve(null);
     if (request.namespace.kind !== "atomic") return this.#reader.read(request);
     return this.#isClosed ? Promise.resolve(null) : confirmAtomic(this.#r, this.#atomic, request);
   }
@@ -76,6 +81,15 @@ export class WatchService implements WatchSources {
     this.#isClosed = true;
     this.#source.close();
     return this.#reader.close();
+  }
+
+  #isMajorityDown(key: Key): boolean {
+    const { membership } = this.#r;
+    const layout = membership.layout();
+    const owners = layout && routeOf(layout, key)?.owners.reads;
+    if (owners === undefined) return false;
+    const left = owners.filter((owner) => membership.liveness(owner) !== "down");
+    return left.length < majorityOf(owners.length);
   }
 
   async #page(question: ChangesQuestion, from: NodeId): Promise<ChangesPage> {

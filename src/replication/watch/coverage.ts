@@ -1,4 +1,4 @@
-/** Which sources must be heard for a mark: a majority of the read owners of every shard (rule 12). */
+/** Which sources must be heard for a mark: a majority of the read owners of every watched shard (rule 12). */
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
@@ -12,7 +12,7 @@ export interface Heard {
   readonly step: number;
 }
 
-/** The owners of one placement policy, during one step of the ring. */
+/** The owners of one or all shards of a placement policy, during one step of the ring. */
 export class Coverage {
   readonly #step: number;
   readonly #ownerSets: readonly (readonly NodeId[])[];
@@ -21,12 +21,12 @@ export class Coverage {
   /** Watchers that follow the hub have all heard the same, and a large cluster has thousands of owner sets. */
   #last: { readonly times: readonly number[]; readonly untilMs: number } | null = null;
 
-  constructor(layout: ActiveLayout, policy: string, step: number) {
+  /** `only` is null for all partitions. */
+  constructor(layout: ActiveLayout, policy: string, only: PartitionId | null, step: number) {
     this.#step = step;
-    const shards = Array.from({ length: layout.partitions }, (_, partition) =>
-      layout.owners(policy, partition as PartitionId),
-    );
-    const distinct = [...new Set(shards)];
+    const partitions =
+      only === null ? Array.from({ length: layout.partitions }, (_, at) => at as PartitionId) : [only];
+    const distinct = [...new Set(partitions.map((partition) => layout.owners(policy, partition)))];
     this.#ownerSets = [
       ...new Map(distinct.map(({ reads }) => [reads.toSorted().join(), reads])).values(),
     ];

@@ -88,7 +88,7 @@ export class Follower {
 
   /** False if the source is silent. */
   async #round(): Promise<boolean> {
-    // This adopts a new layout, which may end every watcher, and this follower with them.
+    // This adopts a new layout, under which no watcher may need this follower.
     const start = this.#dispatcher.polledRows.start();
     if (this.#isStopped) return false;
     const scan = sourceScan(this.source, this.position ?? "now");
@@ -102,7 +102,9 @@ export class Follower {
     }
     for (;;) {
       if (keys.length > 0) await Promise.all(keys.map((named) => this.#deliver(named, start)));
-      if (pass.isDone || this.#isStopped) break;
+      // Watchers that had joined still read the position, which must not pass the remaining pages.
+      if (this.#isStopped) return false;
+      if (pass.isDone) break;
       keys = await pass.nextPage();
     }
     if (pass.scans.length === 0) return false;

@@ -1,11 +1,11 @@
 /** Serves the watchers of one node (docs/internals/watch.md). Without watchers it has no timer, and sends nothing. */
 import { assert } from "../../core/base/assert.ts";
-import type { NodeId } from "../../core/base/ids.ts";
 import { countMetrics, gauge, type Metric, zeros } from "../../core/base/metrics.ts";
 import { Semaphore } from "../../core/base/semaphore.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { WatchEnd, Watches, WatchHandle, WatchRequest } from "./events.ts";
 import { Follower } from "./follower.ts";
+import { Followers } from "./followers.ts";
 import { type HubDeps, type HubParts, WATCH_COUNTS } from "./hub-parts.ts";
 import { Outboxes } from "./outbox.ts";
 import { Owners } from "./owners.ts";
@@ -18,7 +18,6 @@ const FAR_MS = 10;
 
 export class Hub implements Watches {
   readonly #parts: WatcherParts;
-  readonly #followers = new Map<NodeId, Follower>();
   #owners: Owners | null = null;
   #watchers = 0;
   #isStopping = false;
@@ -35,12 +34,13 @@ export class Hub implements Watches {
       report: (error) => this.#report(error),
     };
     const subscriptions = new Subscriptions<Watcher>(deps.limits.ranges);
+    const dispatcher = new Dispatcher(hub, subscriptions);
     this.#parts = {
       ...hub,
       subscriptions,
-      dispatcher: new Dispatcher(hub, subscriptions),
+      dispatcher,
       outboxes: new Outboxes(deps.clock, deps.limits),
-      followersOf: ({ sources }) => sources.map((source) => this.#followerOf(source)),
+      followers: new Followers((source) => new Follower(hub, subscriptions, dispatcher, source)),
       onClosed: () => this.#leave(),
     };
   }
@@ -80,29 +80,12 @@ export class Hub implements Watches {
     if (before?.layout === layout) return before;
     const owners = new Owners(layout, before);
     this.#owners = owners;
-    for (const [source, follower] of this.#followers) {
-      if (layout.member(source) !== undefined) continue;
-      follower.stop();
-      this.#followers.delete(source);
-    }
     for (const watcher of this.#parts.subscriptions.all()) watcher.adopt(owners);
     return owners;
   }
 
-  /** REQUIRES: there is a watcher. */
-  #followerOf(source: NodeId): Follower {
-    const { subscriptions, dispatcher } = this.#parts;
-    const follower =
-      this.#followers.get(source) ?? new Follower(this.#parts, subscriptions, dispatcher, source);
-    this.#followers.set(source, follower);
-    return follower;
-  }
-
   #leave(): void {
-    if (--this.#watchers > 0) return;
-    for (const follower of this.#followers.values()) follower.stop();
-    this.#followers.clear();
-    this.#parts.dispatcher.forget();
+    if (--this.#watchers === 0) this.#parts.dispatcher.forget();
   }
 
   #report(error: unknown): void {

@@ -1,4 +1,5 @@
 /** The layout as the hub last saw it. */
+import type { PartitionId } from "../../core/base/ids.ts";
 import { type ActiveLayout, hasOwnersOf } from "../../core/layout/active-layout.ts";
 import { Coverage } from "./coverage.ts";
 
@@ -13,9 +14,12 @@ export class Owners {
     this.step = before === null ? 0 : before.step + (hasOwnersOf(layout, before.layout) ? 0 : 1);
   }
 
-  coverageOf(policy: string): Coverage {
-    const coverage = this.#coverages.get(policy) ?? new Coverage(this.layout, policy, this.step);
-    this.#coverages.set(policy, coverage);
+  /** `partition` is null for all. */
+  coverageOf(policy: string, partition: PartitionId | null): Coverage {
+    const name = `${partition} ${policy}`;
+    const coverage =
+      this.#coverages.get(name) ?? new Coverage(this.layout, policy, partition, this.step);
+    this.#coverages.set(name, coverage);
     return coverage;
   }
 }

@@ -24,10 +24,13 @@ export class Progress {
   readonly #replaced = new Set<NodeId>();
   /** Until its first mark, a watch without state starts wherever a source stands. */
   #isFromNow: boolean;
+  /** The watch was resumed, and no source has yet shown a database that its id names. */
+  #isUnverified: boolean;
 
   constructor(start: ReadonlyMap<string, Position> | "now" | "beginning") {
     this.#positions = new Map(typeof start === "string" ? [] : start);
     this.#isFromNow = start === "now";
+    this.#isUnverified = typeof start !== "string";
   }
 
   isJoined(follower: Follower): boolean {
@@ -41,6 +44,8 @@ export class Progress {
     const { database } = follower.position as SourcePosition;
     const position = this.#positions.get(follower.nodeTag);
     if (position?.databaseTag === databaseTagOf(database)) {
+      // A position from an earlier pass of this watcher says nothing about its id.
+      if (!this.#strangers.has(follower.source)) this.#isUnverified = false;
       return { database, sequence: position.sequence };
     }
     this.#strangers.add(follower.source);
@@ -77,9 +82,11 @@ export class Progress {
 
   /**
    * Whether the reader may hold states that the cluster has lost, as after a restore: a majority of some shard's
-   * disks is new, or a disk is new and no source that was heard is known.
+   * disks is new, or a disk is new and no source that was heard is known. Rule 22: nor can owners that are all
+   * unknown to a resumed id rule that out.
    */
   hasLostHistory(coverage: Coverage): boolean {
+    if (this.#isUnverified && Number.isFinite(this.heardUntilMs(coverage))) return true;
     if (this.#replaced.size === 0) return false;
     if (coverage.hasMajorityIn(this.#replaced)) return true;
     const isKnown = (source: NodeId): boolean =>

@@ -1,4 +1,6 @@
 /** One watch: catches up where it is behind, and sends marks (rules 11 to 15 of docs/internals/watch.md). */
+import type { PartitionId } from "../../core/base/ids.ts";
+import { hashOf, partitionOf, partitionOfRange } from "../../core/base/key.ts";
 import {
   CLOCK_AHEAD_MAX_MS,
   READER_SILENCE_MAX_MS,
@@ -12,6 +14,7 @@ import type { Dispatcher, Listener } from "./dispatcher.ts";
 import type { WatchEnd, WatchEvent, WatchHandle, WatchRequest } from "./events.ts";
 import { Expiries } from "./expiries.ts";
 import type { Dependant, Follower } from "./follower.ts";
+import type { Followers } from "./followers.ts";
 import type { HubParts } from "./hub-parts.ts";
 import type { KeyState } from "./key-state.ts";
 import { type Outbox, type Outboxes, type SharedEvent, sharedEvent } from "./outbox.ts";
@@ -33,7 +36,7 @@ export interface WatcherParts extends HubParts {
   readonly subscriptions: Subscriptions<Watcher>;
   readonly dispatcher: Dispatcher;
   readonly outboxes: Outboxes;
-  followersOf(coverage: Coverage): Follower[];
+  readonly followers: Followers;
   onClosed(): void;
 }
 
@@ -47,6 +50,9 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   readonly #outbox: Outbox;
   readonly #beatMs: number;
   #owners: Owners;
+  #coverage: Coverage;
+  /** At the sources of the coverage. */
+  #followers: readonly Follower[];
   #scope: string;
   #progress = new Progress("now");
   #expiries = new Expiries(false, NONE);
@@ -81,6 +87,8 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#outbox = hub.outboxes.open(() => this.end("too-slow"));
     this.#group = hub.subscriptions.add(request.namespace.id, request.subject, this);
     this.arrival = hub.subscriptions.arrivals;
+    this.#coverage = this.#currentCoverage();
+    this.#followers = hub.followers.acquire(this.#coverage.sources);
     const id = request.resumeFrom;
     this.#begin(id);
     if (id !== null && (id.scope !== this.#scope || this.#isTooOld())) this.#reset();
@@ -107,6 +115,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#passTimer?.cancel();
     this.#outbox.close();
     this.#hub.subscriptions.remove(this.request.namespace.id, this.request.subject, this);
+    this.#hub.followers.release(this.#followers);
     this.#hub.onClosed();
   }
 
@@ -120,6 +129,8 @@ export class Watcher implements WatchHandle, Listener, Dependant {
 
   /** Called for each new layout. */
   adopt(owners: Owners): void {
+    // The reset of another watcher may have evicted this one.
+    if (this.#isClosed) return;
     const { id, name } = this.request.namespace;
     if (owners.layout.namespaceById(id) === undefined) {
       const isRenewed = owners.layout.namespaceByName(name) !== undefined;
@@ -128,6 +139,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     }
     const isForced = owners.layout.document.generation !== this.#owners.layout.document.generation;
     this.#owners = owners;
+    this.#followOwners();
     if (isForced) {
       this.#scope = scopeOf(this.#hub.r.env.hasher, owners.layout, this.request);
       this.#reset();
@@ -193,9 +205,27 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     return ageMs > this.#hub.idLifeMs || ageMs < -CLOCK_AHEAD_MAX_MS;
   }
 
-  get #coverage(): Coverage {
+  #currentCoverage(): Coverage {
     const { id, policy } = this.request.namespace;
-    return this.#owners.coverageOf(this.#owners.layout.namespaceById(id)?.policy ?? policy);
+    const { layout } = this.#owners;
+    return this.#owners.coverageOf(layout.namespaceById(id)?.policy ?? policy, this.#partition());
+  }
+
+  /** Rule 21: the partition of all watched keys, or null if they may be in several. */
+  #partition(): PartitionId | null {
+    const { hasher } = this.#hub.r.env;
+    const { partitions } = this.#owners.layout;
+    const { range } = this.#group;
+    if (this.request.subject.isPrefix) return partitionOfRange(hasher, range, partitions);
+    return partitionOf(hashOf(hasher, range.namespace, range.start), partitions);
+  }
+
+  /** Acquires before it releases, so that the followers of the remaining owners keep running. */
+  #followOwners(): void {
+    const former = this.#followers;
+    this.#coverage = this.#currentCoverage();
+    this.#followers = this.#hub.followers.acquire(this.#coverage.sources);
+    this.#hub.followers.release(former);
   }
 
   /** Runs passes while one is due, and then sets a timer for the next. */
@@ -220,7 +250,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
 
   #untilPassMs(): number {
     const nowMs = this.#hub.clock.monotonicMs();
-    const followers = this.#hub.followersOf(this.#coverage);
+    const followers = this.#followers;
     const awaited = followers.filter((one) => one.state !== "silent" && !one.serves(this.#group));
     for (const follower of awaited) follower.expect(this);
     if (this.#firstPassAtMs !== null) return awaited.length > 0 ? this.#firstPassAtMs - nowMs : 0;
@@ -248,8 +278,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const isFirst = this.#firstPassAtMs !== null;
     const asksAll = isDue || isFirst;
     this.#firstPassAtMs = null;
-    const followers = hub
-      .followersOf(this.#coverage)
+    const followers = this.#followers
       .filter((one) => one.state === "responding" && (asksAll || this.#mayJoin(one)));
     const scans = followers.map((one) =>
       sourceScan(one.source, progress.beginPass(one, one.serves(this.#group))),
@@ -282,7 +311,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#pauseMs = hasFailed || !isScanned ? doubledMs : PASS_RETRY_MS.first;
   }
 
-  /** Rule 14: the interval is done once a majority of every shard has listed it. */
+  /** Rule 14: the interval is done once a majority of every watched shard has listed it. */
   #passExpiries(ended: readonly SourceScan[]): boolean {
     const heard = new Map(ended.map((scan) => [scan.source, scan.heard]));
     if (this.#coverage.heardUntilMs((source) => heard.get(source)) === NEVER) return false;
@@ -338,7 +367,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       // Another node may judge the id, so it gets the earlier time: while clocks disagree it looks older, never newer.
       asOfMs: passedMs - (nowMs - untilMs),
       dueMs: this.#expiries.dueMs,
-      positions: this.#progress.mark(this.#hub.followersOf(this.#coverage)),
+      positions: this.#progress.mark(this.#followers),
     });
     const atMs = Math.floor(untilMs - this.request.startedMs);
     this.#outbox.push(sharedEvent({ kind: "sync", id, atMs }, id.length));

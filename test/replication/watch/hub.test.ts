@@ -128,6 +128,21 @@ describe("the state", () => {
     expect(reader.news().sort()).toEqual([...keys(60).map((key) => `put ${key}`), "reset"]);
     expect(reader.events[0]).toMatchObject({ type: "reset", id: "" });
   });
+
+  test("waits for admission, but a later pass does not", async () => {
+    let units = 64;
+    await start(3, { windowUnits: () => units });
+    await c.put("a?ttl=8");
+    units = 0;
+    const reader = await c.nodes.settle(c.open("state=true"));
+    expect(await newsAfter(reader, 3_000)).toEqual(["reset"]);
+    expect(reader.of("sync")).toEqual([]);
+    expect(await c.metric('admission_waiting\\{lane="scan"\\}')).toBe(1);
+    units = 64;
+    expect(await newsAfter(reader)).toEqual(["put a"]);
+    units = 0;
+    expect(await newsAfter(reader, 6_000)).toEqual(["delete a"]);
+  });
 });
 
 describe("an id", () => {

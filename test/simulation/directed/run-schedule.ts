@@ -25,6 +25,7 @@ import { WATCH_ATOMIC_SCHEDULES } from "./watch-atomic.ts";
 import { WATCH_CLIENT_SCHEDULES } from "./watch-client.ts";
 import { WATCH_HUB_SCHEDULES } from "./watch-hub.ts";
 import { WATCH_MARK_SCHEDULES } from "./watch-marks.ts";
+import { WATCH_NARROW_SCHEDULES } from "./watch-narrow.ts";
 import { WATCH_POLL_SCHEDULES } from "./watch-polls.ts";
 import { WATCH_SOURCE_SCHEDULES } from "./watch-sources.ts";
 
@@ -45,6 +46,7 @@ export const SCHEDULES = [
   ...WATCH_HUB_SCHEDULES,
   ...WATCH_POLL_SCHEDULES,
   ...WATCH_MARK_SCHEDULES,
+  ...WATCH_NARROW_SCHEDULES,
   ...WATCH_ATOMIC_SCHEDULES,
   ...WATCH_CLIENT_SCHEDULES,
 ] as const;

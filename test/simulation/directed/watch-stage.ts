@@ -2,9 +2,9 @@
 import { CHANGES_RING_KEYS } from "../../../src/core/base/limits.ts";
 import type { SimOptions, WatchOptions } from "../options.ts";
 import { STRICT_READ } from "../terms.ts";
+import { readersCatchUp } from "../watch/catch-up.ts";
 import type { WatchPlan } from "../watch/events.ts";
 import { Reader } from "../watch/reader.ts";
-import { readersCatchUp } from "../watch/readers.ts";
 import { WatchBook } from "../watch/watch-book.ts";
 import { A, B, C, D, type Schedule, WORKLOAD } from "./schedule.ts";
 import type { Stage } from "./stage.ts";
@@ -87,8 +87,8 @@ export class WatchStage {
   }
 
   /** A reader that has had a mark, and has left. */
-  async absentReader(): Promise<Reader> {
-    const reader = await this.open();
+  async absentReader(plan: Partial<WatchPlan> = {}): Promise<Reader> {
+    const reader = await this.open(plan);
     reader.disconnect();
     await this.moment();
     return reader;

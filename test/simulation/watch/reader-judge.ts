@@ -1,12 +1,14 @@
-/** Checks the four promises of docs/internals/watch.md for one reader, over all its connections. It sees only events. */
+/** Checks promises 1 to 4 of docs/internals/watch.md for one reader, over all its connections. It sees only events. */
+import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
+import { partitionKeyLength } from "../../../src/core/base/partition-key.ts";
 import type { KeyState } from "../key-state.ts";
 import { AtomicJudge } from "./atomic-judge.ts";
 import { CounterJudge } from "./counter-judge.ts";
 import { describeKey, type KeyData, type WatchPlan } from "./events.ts";
 import type { KeyJudge } from "./key-judge.ts";
 import { PlainJudge } from "./plain-judge.ts";
-import { causeOfReset, type LastMark } from "./reset-causes.ts";
+import { causeOfReset, type LastMark, namesNoOwner, type Standing } from "./reset-causes.ts";
 import { storedRecord, storedState } from "./stored-state.ts";
 import type { WatchBook } from "./watch-book.ts";
 
@@ -31,6 +33,7 @@ export class ReaderJudge {
   #sinceMs = Number.NEGATIVE_INFINITY;
   #openedMs = 0;
   #awaitsReset = false;
+  #isResuming = false;
 
   /** REQUIRES: the plan covers some key of the world. */
   constructor(book: WatchBook, name: string, plan: WatchPlan) {
@@ -50,13 +53,13 @@ export class ReaderJudge {
   opened(): void {
     this.#openedMs = this.#book.world.nowMs;
     this.#awaitsReset = this.last.id === "" && this.#plan.state;
+    this.#isResuming = true;
     if (this.last.id === "") this.#startOver();
   }
 
   reset(): void {
     const { world } = this.#book;
-    const { key } = this.#watched[0] as Watched;
-    const cause = this.#awaitsReset ? "state" : causeOfReset(world, key, this.last);
+    const cause = this.#awaitsReset ? "state" : causeOfReset(world, this.#standing());
     if (cause !== null) world.count(`watch reset: ${cause}`);
     else
       this.#violate("watch-resume", `is reset, although its mark of ${this.last.asOfMs} is valid`);
@@ -88,6 +91,10 @@ export class ReaderJudge {
     const asOfMs = this.#openedMs + atMs;
     if (asOfMs > world.nowMs) this.#violate("watch-marks", `gets a mark of the future, ${asOfMs}`);
     if (this.#awaitsReset) this.#violate("watch-resume", "gets its state without a reset");
+    if (namesNoOwner(world, this.#standing())) {
+      this.#violate("watch-resume", "is not reset, although its id names no owner");
+    }
+    this.#isResuming = false;
     if (this.last.id === "" && !this.#plan.state) this.#sinceMs = world.nowMs;
     this.last = { id, asOfMs };
     world.count("watch mark");
@@ -127,6 +134,15 @@ export class ReaderJudge {
     return null;
   }
 
+  #standing(): Standing {
+    const { subject } = this.#plan;
+    const keys = this.#watched.map(({ key }) => key);
+    const isNarrow =
+      "key" in subject ||
+      keys.some(({ namespace }) => partitionKeyLength(namespace, utf8Encode(subject.prefix)) > 0);
+    return { keys, isNarrow, last: this.last, resumedMs: this.#isResuming ? this.#openedMs : null };
+  }
+
   #isStored(key: KeyState, data: KeyData, wallMs: number): boolean {
     const { etag, siblings } = storedState(this.#book, key, wallMs);
     if (!this.#plan.expiries && expiryMsOf(data) <= wallMs) return etag === undefined;
@@ -158,6 +174,7 @@ export class ReaderJudge {
   /** The judges keep what the reader has had: no key may step back across a reset either. */
   #startOver(): void {
     this.last = { id: "", asOfMs: this.#openedMs };
+    this.#isResuming = false;
     for (const watched of this.#watched) watched.data = null;
   }
 

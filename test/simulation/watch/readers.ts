@@ -2,17 +2,19 @@
 import type { WatchOptions } from "../options.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { World } from "../world.ts";
+import { readersCatchUp } from "./catch-up.ts";
 import type { WatchPlan } from "./events.ts";
+import { narrowWatchStaysAvailable } from "./narrow.ts";
 import { Reader } from "./reader.ts";
 import type { Token } from "./token.ts";
 import { WatchBook } from "./watch-book.ts";
 
 const STEP_MS = 100;
-const CATCH_UP_LIMIT_MS = 30_000;
 
 export class Readers {
   readonly all: Reader[] = [];
   readonly #world: World;
+  readonly #book: WatchBook;
   readonly #options: WatchOptions;
   readonly #random: SeededRandom;
   #phase: "faults" | "healing" | "over" = "faults";
@@ -22,9 +24,9 @@ export class Readers {
     this.#world = world;
     this.#options = options;
     this.#random = streamOf(world.options.seed, "readers");
-    const book = new WatchBook(world);
+    this.#book = new WatchBook(world);
     for (let number = 0; number < options.readers; number++) {
-      this.#start(new Reader(book, number, this.#drawPlan()));
+      this.#start(new Reader(this.#book, number, this.#drawPlan()));
     }
     if (token === null) return;
     (this.all[0] as Reader).token = token;
@@ -38,11 +40,13 @@ export class Readers {
     this.#phase = "healing";
   }
 
-  /** Checks their last states, and disconnects them. REQUIRES: the owners have converged. */
+  /** Checks their last states, disconnects them, and tries a narrow watch. REQUIRES: the owners have converged. */
   async finish(): Promise<void> {
     await readersCatchUp(this.#world, this.all);
     this.#phase = "over";
     for (const reader of this.all) reader.disconnect();
+    if (this.#world.violations.length > 0) return;
+    await narrowWatchStaysAvailable(this.#book, this.all.length);
   }
 
   #drawPlan(): WatchPlan {
@@ -51,7 +55,7 @@ export class Readers {
     const prefix = random.pick(["", name.slice(0, 1), name.slice(0, -1), name.slice(0, -1), name]);
     return {
       space,
-      subject: random.chance(0.2) ? { key: name } : { prefix },
+      subject: random.chance(0.35) ? { key: name } : { prefix },
       state: random.chance(0.65),
       values: random.chance(0.6),
       expiries: random.chance(0.75),
@@ -99,23 +103,5 @@ export class Readers {
     const alive = this.#world.nodes.flatMap((node) => (node.alive ? node.index : []));
     const nodes = shared.length > 0 && random.chance(0.5) ? shared : alive;
     if (nodes.length > 0) reader.connect(random.pick(nodes));
-  }
-}
-
-/** Promise 1: each reader gets a mark later than now, and then equals the store. REQUIRES: the owners have converged. */
-export async function readersCatchUp(world: World, readers: readonly Reader[]): Promise<void> {
-  const startMs = world.nowMs;
-  const lagOf = ({ judge, name }: Reader): string | null =>
-    judge.last.id !== "" && judge.last.asOfMs >= startMs
-      ? judge.difference()
-      : `${name} has no new mark`;
-  let behind = readers;
-  while (behind.length > 0 && world.nowMs < startMs + CATCH_UP_LIMIT_MS) {
-    await world.clock.run(world.nowMs + 2 * STEP_MS);
-    behind = behind.filter((reader) => lagOf(reader) !== null);
-  }
-  world.count("watch reader equals the store", readers.length - behind.length);
-  for (const reader of behind) {
-    world.violate("watch-delivery", `${CATCH_UP_LIMIT_MS} ms after convergence ${lagOf(reader)}`);
   }
 }

@@ -1,12 +1,13 @@
 /** Promise 4: a reader gets `reset` only for a cause that docs/internals/watch.md lists under "The id". */
 import { byteString } from "../../../src/core/base/bytes.ts";
 import { CLOCK_AHEAD_MAX_MS, GRACE_DEFAULT_MS } from "../../../src/core/base/limits.ts";
-import { decodeId, nodeTagOf } from "../../../src/replication/watch/position.ts";
+import { decodeId, nodeTagOf, type WatchId } from "../../../src/replication/watch/position.ts";
 import { ACTOR_META } from "../../../src/storage/contract/meta-names.ts";
 import type { ErrorsDuring } from "../clocks/clock-book.ts";
 import type { KeyState } from "../key-state.ts";
 import { setsDuring } from "../ring/owner-sets.ts";
 import { majority } from "../terms.ts";
+import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
 
 /** A reader's last mark. Without one, `id` is empty and `asOfMs` is no later than the start of the watch. */
@@ -15,8 +16,19 @@ export interface LastMark {
   readonly asOfMs: number;
 }
 
-/** Null if the watch should have gone on. `key` is any key of its namespace. */
-export function causeOfReset(world: World, key: KeyState, last: LastMark): string | null {
+export interface Standing {
+  /** The watched keys; at least one. */
+  readonly keys: readonly KeyState[];
+  /** The watch is of one key, or within one partition key. */
+  readonly isNarrow: boolean;
+  readonly last: LastMark;
+  /** When the reader sent the id of `last`. Null once it has had a mark or a reset since. */
+  readonly resumedMs: number | null;
+}
+
+/** Null if the watch should have gone on. */
+export function causeOfReset(world: World, standing: Standing): string | null {
+  const { last } = standing;
   const { clocks, nowMs } = world;
   const lifeMs = (world.options.reaping?.graceMs ?? GRACE_DEFAULT_MS) / 3;
   const ageMs = nowMs - last.asOfMs;
@@ -30,7 +42,16 @@ export function causeOfReset(world: World, key: KeyState, last: LastMark): strin
   if (!clocks.ensures(`reset at ${nowMs}`, isValid, "id")) return "clocks";
   if (world.weakOwners.everWeakened.size > 0 && hasRollback(world)) return "rollback";
   if (isAheadOfRollback(world, last)) return "rollback";
-  return hasLostMajority(world, key, last) ? "databases" : null;
+  if (hasLostMajority(world, standing)) return "databases";
+  return mayHearOnlyUnknownOwners(world, standing) ? "owners" : null;
+}
+
+/** The reader must be reset, because nothing would reveal a restore to it. */
+export function namesNoOwner(world: World, standing: Standing): boolean {
+  const { last, resumedMs } = standing;
+  if (resumedMs === null) return false;
+  const positions = decodeId(world.hasher, last.id)?.positions;
+  return !sourcesSince(world, standing, resumedMs).some(({ id }) => positions?.has(nodeTagOf(id)));
 }
 
 function hasRollback({ nodes, setBacks }: World): boolean {
@@ -47,17 +68,36 @@ function isAheadOfRollback({ hasher, nodes, setBacks }: World, last: LastMark): 
 }
 
 /** Some database was replaced, and those that the id does not know can be a majority of a shard's owners. */
-function hasLostMajority(world: World, key: KeyState, { id, asOfMs }: LastMark): boolean {
+function hasLostMajority(world: World, standing: Standing): boolean {
+  const { id, asOfMs } = standing.last;
   const positions = decodeId(world.hasher, id)?.positions;
-  const sources = world.nodes.filter(({ role, part }) => role === "storage" && part !== "spare");
-  const unknown = sources.filter((node) => {
-    const tag = positions?.get(nodeTagOf(node.id))?.databaseTag;
-    const database = node.disk.meta(ACTOR_META);
-    return tag === undefined || database === undefined || !byteString(database).startsWith(tag);
-  });
+  const unknown = sourcesSince(world, standing, asOfMs).filter((node) => isUnknown(node, positions));
   const isAnyReplaced = unknown.some(
     (node) => positions?.has(nodeTagOf(node.id)) || node.incarnation > 1,
   );
-  const copies = Math.min(...setsDuring(key, { startMs: asOfMs }).map((set) => set.length));
-  return isAnyReplaced && unknown.length >= majority(copies);
+  const sets = standing.keys.flatMap((key) => setsDuring(key, { startMs: asOfMs }));
+  return isAnyReplaced && unknown.length >= majority(Math.min(...sets.map((set) => set.length)));
+}
+
+/** The reader is resuming, and each of its keys has a majority of owners that its id does not know. */
+function mayHearOnlyUnknownOwners(world: World, { keys, last, resumedMs }: Standing): boolean {
+  if (resumedMs === null) return false;
+  const positions = decodeId(world.hasher, last.id)?.positions;
+  const isMostlyUnknown = (owners: readonly number[]): boolean =>
+    owners.filter((owner) => isUnknown(world.node(owner), positions)).length >= majority(owners.length);
+  return keys.every((key) => setsDuring(key, { startMs: resumedMs }).some(isMostlyUnknown));
+}
+
+/** The nodes that the watch may have followed since then. */
+function sourcesSince(world: World, { keys, isNarrow }: Standing, startMs: number): SimNode[] {
+  const owners = keys.flatMap((key) => setsDuring(key, { startMs }).flat());
+  return world.nodes.filter(({ index, role, part }) =>
+    isNarrow ? owners.includes(index) : role === "storage" && part !== "spare",
+  );
+}
+
+function isUnknown(node: SimNode, positions: WatchId["positions"] | undefined): boolean {
+  const tag = positions?.get(nodeTagOf(node.id))?.databaseTag;
+  const database = node.disk.meta(ACTOR_META);
+  return tag === undefined || database === undefined || !byteString(database).startsWith(tag);
 }
