@@ -312,15 +312,15 @@ const BUGS: readonly Mutation[] = [
     name: "an id that names no owner resumes",
     schedule: "watch-narrow-unknown-owners",
     file: PROGRESS,
-    find: "this.#isUnverified = typeof start !== \"string\";",
+    find: 'this.#isUnverified = typeof start !== "string";',
     replace: "this.#isUnverified = false;",
   },
   {
     name: "a watcher's own pass verifies its id",
     schedule: "watch-narrow-unknown-owners",
     file: PROGRESS,
-    find: "if (!this.#strangers.has(follower.source)) this.#isUnverified",
-    replace: "this.#isUnverified",
+    find: "this.#strangers.has(source) || ",
+    replace: "",
   },
   {
     name: "an id must name every owner",

@@ -25,7 +25,9 @@ export class Coverage {
   constructor(layout: ActiveLayout, policy: string, only: PartitionId | null, step: number) {
     this.#step = step;
     const partitions =
-      only === null ? Array.from({ length: layout.partitions }, (_, at) => at as PartitionId) : [only];
+      only === null
+        ? Array.from({ length: layout.partitions }, (_, at) => at as PartitionId)
+        : [only];
     const distinct = [...new Set(partitions.map((partition) => layout.owners(policy, partition)))];
     this.#ownerSets = [
       ...new Map(distinct.map(({ reads }) => [reads.toSorted().join(), reads])).values(),

@@ -44,14 +44,19 @@ export class Progress {
     const { database } = follower.position as SourcePosition;
     const position = this.#positions.get(follower.nodeTag);
     if (position?.databaseTag === databaseTagOf(database)) {
-      // A position from an earlier pass of this watcher says nothing about its id.
-      if (!this.#strangers.has(follower.source)) this.#isUnverified = false;
       return { database, sequence: position.sequence };
     }
     this.#strangers.add(follower.source);
     if (position !== undefined) this.#replaced.add(follower.source);
     // Rule 3: a new owner or disk may hold the only word of a change, under any sequence.
     return position === undefined && this.#isFromNow ? "now" : null;
+  }
+
+  /** Rule 22. Call after each scan, also one that has failed since its first response. */
+  verifyId({ source, after, to }: SourceScan): void {
+    // A position from an earlier pass of this watcher says nothing about its id.
+    if (this.#strangers.has(source) || after === null || after === "now") return;
+    if (after.database === to?.database) this.#isUnverified = false;
   }
 
   /** All keys of the scan are queued. False if the follower does not know the source's database yet. */

@@ -278,8 +278,9 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const isFirst = this.#firstPassAtMs !== null;
     const asksAll = isDue || isFirst;
     this.#firstPassAtMs = null;
-    const followers = this.#followers
-      .filter((one) => one.state === "responding" && (asksAll || this.#mayJoin(one)));
+    const followers = this.#followers.filter(
+      (one) => one.state === "responding" && (asksAll || this.#mayJoin(one)),
+    );
     const scans = followers.map((one) =>
       sourceScan(one.source, progress.beginPass(one, one.serves(this.#group))),
     );
@@ -299,6 +300,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     });
     if (isVoid()) return;
     if (scans.some(isFromTheFuture)) return this.#reset();
+    for (const scan of scans) progress.verifyId(scan);
     const ended = scans.filter(
       (scan, at) => pass.scans.includes(scan) && progress.endPass(followers[at] as Follower, scan),
     );

@@ -133,8 +133,8 @@ describe("the state", () => {
     let units = 64;
     await start(3, { windowUnits: () => units });
     await c.put("a?ttl=8");
+    const reader = await c.open("state=true");
     units = 0;
-    const reader = await c.nodes.settle(c.open("state=true"));
     expect(await newsAfter(reader, 3_000)).toEqual(["reset"]);
     expect(reader.of("sync")).toEqual([]);
     expect(await c.metric('admission_waiting\\{lane="scan"\\}')).toBe(1);

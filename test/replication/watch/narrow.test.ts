@@ -68,6 +68,7 @@ describe("a watch of one key", () => {
     await start(3);
     await c.put("a");
     await c.pass(200);
+    // This watcher stays, so the hub still knows the database of the owner that falls silent.
     const last = decoded((await c.watch("key=a")).lastId);
     const ids = [...last.positions].map((one) =>
       encodeId(hasher, { ...last, positions: new Map([one]) }),

@@ -6,7 +6,11 @@ const STEP_MS = 200;
 const CATCH_UP_LIMIT_MS = 30_000;
 
 /** Promise 1: each reader gets a mark later than now, and then equals the store. REQUIRES: the owners have converged. */
-export async function readersCatchUp(world: World, readers: readonly Reader[], checker = "watch-delivery"): Promise<void> {
+export async function readersCatchUp(
+  world: World,
+  readers: readonly Reader[],
+  checker = "watch-delivery",
+): Promise<void> {
   const startMs = world.nowMs;
   const lagOf = ({ judge, name }: Reader): string | null =>
     judge.last.id !== "" && judge.last.asOfMs >= startMs

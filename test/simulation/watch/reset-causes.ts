@@ -6,8 +6,8 @@ import { ACTOR_META } from "../../../src/storage/contract/meta-names.ts";
 import type { ErrorsDuring } from "../clocks/clock-book.ts";
 import type { KeyState } from "../key-state.ts";
 import { setsDuring } from "../ring/owner-sets.ts";
-import { majority } from "../terms.ts";
 import type { SimNode } from "../sim-node.ts";
+import { majority } from "../terms.ts";
 import type { World } from "../world.ts";
 
 /** A reader's last mark. Without one, `id` is empty and `asOfMs` is no later than the start of the watch. */
@@ -71,7 +71,9 @@ function isAheadOfRollback({ hasher, nodes, setBacks }: World, last: LastMark): 
 function hasLostMajority(world: World, standing: Standing): boolean {
   const { id, asOfMs } = standing.last;
   const positions = decodeId(world.hasher, id)?.positions;
-  const unknown = sourcesSince(world, standing, asOfMs).filter((node) => isUnknown(node, positions));
+  const unknown = sourcesSince(world, standing, asOfMs).filter((node) =>
+    isUnknown(node, positions),
+  );
   const isAnyReplaced = unknown.some(
     (node) => positions?.has(nodeTagOf(node.id)) || node.incarnation > 1,
   );
@@ -84,7 +86,8 @@ function mayHearOnlyUnknownOwners(world: World, { keys, last, resumedMs }: Stand
   if (resumedMs === null) return false;
   const positions = decodeId(world.hasher, last.id)?.positions;
   const isMostlyUnknown = (owners: readonly number[]): boolean =>
-    owners.filter((owner) => isUnknown(world.node(owner), positions)).length >= majority(owners.length);
+    owners.filter((owner) => isUnknown(world.node(owner), positions)).length >=
+    majority(owners.length);
   return keys.every((key) => setsDuring(key, { startMs: resumedMs }).some(isMostlyUnknown));
 }
 
