@@ -35,6 +35,7 @@ const SALTS = {
   "clients of kinds": 0x6c8e9cf5,
   "options of watch": 0x72e2a4d3,
   readers: 0x4be98135,
+  "a narrow watch": 0x550c7dc3,
   "options of overload": 0x12835b01,
   "clients that leave": 0x243185bf,
   "options of fsyncs": 0x923f82a5,

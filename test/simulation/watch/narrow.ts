@@ -17,7 +17,8 @@ export async function narrowWatchStaysAvailable(book: WatchBook, number: number)
   const { world } = book;
   const random = streamOf(world.options.seed, "a narrow watch");
   const key = random.pick([...world.ledger.keys.values()]);
-  const node = random.pick(world.present).index;
+  const hasSpare = world.present.length > key.owners.length + 1;
+  const node = hasSpare ? random.pick(world.present).index : random.pick(key.owners);
   const here = [...new Set([node, ...key.owners])];
   const away = world.present.filter(({ index }) => !here.includes(index));
   // A node that notices its rollback restarts and rebuilds, and the promise excludes that.
