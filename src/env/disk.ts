@@ -132,6 +132,8 @@ export interface Disk {
   delete(namespace: number, key: Uint8Array): void;
   /** In key order (bytewise), at most `limit`. */
   scan(range: DiskScan): DiskRowHead[];
+  /** The lowest namespace id above this one that has a row; null if there is none. */
+  namespaceAfter(namespace: number): number | null;
   /** Uses the index on the `place` column. */
   scanPositions(scan: PositionScan): DiskRowHead[];
   /** Inserts or replaces. REQUIRES an open transaction. The disk takes ownership of the arrays. */

@@ -337,6 +337,8 @@ export class Store implements RecordStore {
 
   scanHeads: RecordStore["scanHeads"] = (request) => this.#reader.scanHeads(request);
 
+  namespaceAfter: RecordStore["namespaceAfter"] = (id) => this.#reader.namespaceAfter(id);
+
   checkRow(key: Key): "sound" | "absent" | "unknown" | "healed" {
     const { state } = this.#reader.read(key);
     if (state === "record") return "sound";

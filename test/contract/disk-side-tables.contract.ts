@@ -68,6 +68,14 @@ export function diskSideTablesContract(name: string, makeFixture: () => DiskFixt
       expect(positions(7, 8, before, 1)).toEqual(["7/1/a\uff5e"]);
     });
 
+    test("the next namespace with a row is found across any gap between ids", () => {
+      const ids = [2, 2 ** 30 + 122, 0xffff_fffe];
+      commit(() => {
+        for (const namespace of ids) disk.put({ ...row({ position: 7, key: "k" }), namespace });
+      });
+      expect([0, ...ids].map((id) => disk.namespaceAfter(id))).toEqual([...ids, null]);
+    });
+
     test("a row found by its position has everything but the body", () => {
       const { body: _, ...head } = row({ position: 7, key: "k" });
       commit(() => disk.put(row({ position: 7, key: "k" })));

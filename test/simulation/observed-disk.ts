@@ -59,6 +59,7 @@ export function observedDisk(
       if (old !== undefined) observer.deleted(old);
     },
     scan: (range) => disk.scan(range),
+    namespaceAfter: (namespace) => disk.namespaceAfter(namespace),
     scanPositions: (scan) => disk.scanPositions(scan),
     putSideRow: (row) => {
       const old = disk

@@ -284,6 +284,10 @@ export class SimDisk {
         mine();
         return this.#rows.scan(range);
       },
+      namespaceAfter: (namespace) => {
+        mine();
+        return this.#rows.namespaceAfter(namespace);
+      },
       scanPositions: (scan) => {
         mine();
         return this.#rows.scanPositions(scan);

@@ -97,6 +97,11 @@ export class SimRows {
     });
   }
 
+  namespaceAfter(namespace: number): number | null {
+    const ids = [...this.#keys].flatMap(([id, keys]) => (keys.length > 0 ? [id] : []));
+    return ids.sort((a, b) => a - b).find((id) => id > namespace) ?? null;
+  }
+
   scanPositions({ from, to, after, limit }: PositionScan): DiskRowHead[] {
     return this.all()
       .filter(({ position }) => position >= from && position < to)

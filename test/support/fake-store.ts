@@ -264,6 +264,11 @@ export class FakeStore implements RecordStore {
     return { rows, sequence: Math.max(0, ...rows.map((row) => row.sequence)) };
   }
 
+  namespaceAfter(namespace: number): number | null {
+    const ids = new Set([...this.rows.values()].map(({ key }) => key.namespace));
+    return [...ids].sort((a, b) => a - b).find((id) => id > namespace) ?? null;
+  }
+
   #placed({ key, record, sequence }: Row): PlacedRow {
     const name = { ...cursorOf(key), sequence };
     return this.unreadable.has(key.id)

@@ -17,7 +17,9 @@ export const SUMMED_FILES = [MANIFEST_FILE, TOKENS_FILE, RECORDS_FILE] as const;
 export const SECRET = { secret: true } as const;
 export const BACKUP_VERSION = 1;
 /** For a backup with an atomic or counters namespace. An older `gyre restore` must refuse it before it writes. */
-export const BACKUP_VERSION_WITH_KINDS = 2;
+const BACKUP_VERSION_WITH_KINDS = 2;
+/** Likewise for a namespace with a partition key. */
+export const BACKUP_VERSION_WITH_PARTITION_KEYS = 3;
 
 const count = z.int().min(0);
 const PLACEMENT = z.union([
@@ -34,6 +36,7 @@ export const NAMESPACE = z.looseObject({
   /** Absent for a plain namespace. */
   kind: z.enum(["atomic", "counters"]).exactOptional(),
   windowSeconds: z.int().exactOptional(),
+  partitionKey: z.object({ delimiter: z.string(), depth: z.int() }).exactOptional(),
 });
 export type Namespace = z.infer<typeof NAMESPACE>;
 
@@ -42,7 +45,11 @@ export type Totals = z.infer<typeof TOTALS>;
 
 export const MANIFEST = z.object({
   gyre: z.literal("cluster backup"),
-  version: z.literal([BACKUP_VERSION, BACKUP_VERSION_WITH_KINDS]),
+  version: z.literal([
+    BACKUP_VERSION,
+    BACKUP_VERSION_WITH_KINDS,
+    BACKUP_VERSION_WITH_PARTITION_KEYS,
+  ]),
   cluster: z.string(),
   startedAtMs: count,
   finishedAtMs: count,
@@ -52,6 +59,15 @@ export const MANIFEST = z.object({
   gaps: z.array(z.string()),
 });
 export type Manifest = z.infer<typeof MANIFEST>;
+
+/** The oldest version that can describe the namespaces. */
+export function versionFor(namespaces: readonly Namespace[]): Manifest["version"] {
+  if (namespaces.some(({ partitionKey }) => partitionKey !== undefined)) {
+    return BACKUP_VERSION_WITH_PARTITION_KEYS;
+  }
+  const hasKinds = namespaces.some(({ kind }) => kind !== undefined);
+  return hasKinds ? BACKUP_VERSION_WITH_KINDS : BACKUP_VERSION;
+}
 
 export const TOKENS = z.object({
   tokens: z.array(z.object({ id: z.string(), revoked: z.boolean(), body: z.string() })),

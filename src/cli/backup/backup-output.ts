@@ -7,7 +7,6 @@ import { isoTime } from "../kit/output.ts";
 import type { Platform, Sha256 } from "../kit/platform.ts";
 import {
   BACKUP_VERSION,
-  BACKUP_VERSION_WITH_KINDS,
   hasFile,
   MANIFEST_FILE,
   type Manifest,
@@ -20,6 +19,7 @@ import {
   sumOfText,
   TOKENS_FILE,
   TOTALS,
+  versionFor,
 } from "./backup-files.ts";
 import type { Page } from "./backup-pages.ts";
 import type { Catalog } from "./backup-session.ts";
@@ -132,17 +132,17 @@ export class BackupOutput {
     const platform = this.#platform;
     const { cluster, startedAtMs, totals, gaps, sum } = this.state;
     await this.#readBack();
-    const hasKinds = catalog.namespaces.some(({ kind }) => kind !== undefined);
+    const namespaces = catalog.namespaces.flatMap((namespace) => {
+      const counts = totals[namespace.id];
+      return counts === undefined ? [] : [{ namespace, ...counts }];
+    });
     const manifest: Manifest = {
       gyre: "cluster backup",
-      version: hasKinds ? BACKUP_VERSION_WITH_KINDS : BACKUP_VERSION,
+      version: versionFor(namespaces.map(({ namespace }) => namespace)),
       cluster,
       startedAtMs,
       finishedAtMs: Math.floor(platform.clock.wallMs()),
-      namespaces: catalog.namespaces.flatMap((namespace) => {
-        const counts = totals[namespace.id];
-        return counts === undefined ? [] : [{ namespace, ...counts }];
-      }),
+      namespaces,
       tokens: tokens.length,
       gaps,
     };

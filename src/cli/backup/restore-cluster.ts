@@ -143,9 +143,9 @@ async function createNamespaces(
   // A journal that cannot be written must stop the restore before it changes the cluster.
   await journal.save();
   const ids: Record<string, number> = {};
-  for (const { name, source, policy } of planned) {
+  for (const { name, source, policy, partitionKey } of planned) {
     const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
-    const body = JSON.stringify({ ...settings, policy });
+    const body = JSON.stringify({ ...settings, policy, partitionKey });
     const target = `/v1/namespaces/${encodeURIComponent(name)}`;
     const request = { method: "PUT", target, body, repeatable: true, accept: [200, 201] } as const;
     ids[name] = jsonOf<Namespace>(await session.retry(() => session.client.send(request))).id;

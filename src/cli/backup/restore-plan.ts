@@ -1,4 +1,5 @@
 /** Decides where each namespace of a backup goes, and under which placement policy, before anything is written. */
+import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { isSameKind, kindText } from "../../core/layout/namespace-kind.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import { counted, shellWord } from "../kit/output.ts";
@@ -18,6 +19,8 @@ export interface Planned {
   /** The name of a policy of the target, or a placement. */
   readonly policy: string | Placement;
   readonly placement: Placement;
+  /** An existing namespace keeps its own. Loading hashes each key anew, which converts the data. */
+  readonly partitionKey: PartitionKeyRule | undefined;
 }
 
 /** @throws CliError, which names every policy that the target cannot meet. */
@@ -47,7 +50,8 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
         : whyNotAsMapped(placementOf(given, target), placement, name, target);
     if (fault !== null)
       faults.set(source.namespace.policy, `  ${source.namespace.name}: ${fault}\n`);
-    return { name, source, policy, placement };
+    const { partitionKey } = existing ?? source.namespace;
+    return { name, source, policy, placement, partitionKey };
   });
   if (faults.size === 0) return planned;
   const example = [...faults.keys()].map((policy) => `${policy}:default`).join(" ");

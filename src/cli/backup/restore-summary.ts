@@ -1,4 +1,5 @@
 /** What `gyre restore` prints after it has restored a cluster backup. */
+import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import { counted, humanBytes, printJson, table } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -22,9 +23,9 @@ export async function summarize(
   { planned, checked, tokens, storageNodes }: Restored,
 ): Promise<void> {
   const { notRestored, ...counts } = checked;
-  const namespaces = planned.map(({ name, placement, source }) => {
+  const namespaces = planned.map(({ name, placement, partitionKey, source }) => {
     const { keys = 0, bytes = 0 } = notRestored.get(name) ?? {};
-    return { name, placement, keys: source.keys - keys, bytes: source.bytes - bytes };
+    return { name, placement, partitionKey, keys: source.keys - keys, bytes: source.bytes - bytes };
   });
   const totals = totalsOf(namespaces);
   if (flags.json === true) {
@@ -39,6 +40,7 @@ export async function summarize(
   ]);
   let text = `Restored ${counted(totals.keys, "key")}, ${humanBytes(totals.bytes)} of values\n`;
   text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows);
+  text += planned.map(describeConversion).join("");
   text += describeChecked(checked) + describeGaps(backup.manifest);
   if (planned.some(({ placement }) => "n" in placement && placement.n > storageNodes)) {
     text += `This cluster has ${counted(storageNodes, "storage node")}, so it keeps no more copies than that until others join.\n`;
@@ -48,6 +50,12 @@ export async function summarize(
     text += `Not restored without --with-tokens: ${counted(backup.tokens.length, "access token")}. Who may use this cluster has not changed.\n`;
   }
   await platform.stdout.write(text);
+}
+
+function describeConversion({ name, partitionKey, source }: Planned): string {
+  const [was, is] = [source.namespace.partitionKey ?? null, partitionKey ?? null];
+  if (isSameRule(was, is)) return "";
+  return `Converted to the partition key of ${name}: ${ruleText(is)} (in the backup: ${ruleText(was)}).\n`;
 }
 
 function describeChecked({ missing, changed, withSiblings, reloaded, expired }: Checked): string {

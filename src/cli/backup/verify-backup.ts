@@ -1,5 +1,6 @@
 /** Checks a cluster backup against its checksums and its manifest, and describes it. */
 import { FormatError } from "../../core/base/errors.ts";
+import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted, humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
@@ -8,7 +9,7 @@ import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
 import {
   BACKUP_VERSION,
-  BACKUP_VERSION_WITH_KINDS,
+  BACKUP_VERSION_WITH_PARTITION_KEYS,
   hasFile,
   MANIFEST,
   MANIFEST_FILE,
@@ -80,7 +81,7 @@ export async function openBackup(platform: Platform, directory: string): Promise
   const tokens = TOKENS.safeParse(await read(TOKENS_FILE));
   if (!manifest.success || !tokens.success) {
     throw new CliError(
-      `${directory} is not a cluster backup of format ${BACKUP_VERSION} or ${BACKUP_VERSION_WITH_KINDS}: use the version of Gyre that made it`,
+      `${directory} is not a cluster backup of format ${BACKUP_VERSION} to ${BACKUP_VERSION_WITH_PARTITION_KEYS}: use the version of Gyre that made it`,
     );
   }
   return { directory, manifest: manifest.data, ...tokens.data, recordsSum: sumOf(RECORDS_FILE) };
@@ -143,6 +144,7 @@ export function summaryOf(path: string, manifest: Manifest): object {
   const { cluster, startedAtMs, finishedAtMs, tokens, gaps } = manifest;
   const namespaces = manifest.namespaces.map(({ namespace, ...totals }) => ({
     name: namespace.name,
+    ...(namespace.partitionKey && { partitionKey: namespace.partitionKey }),
     ...totals,
   }));
   return {
@@ -165,10 +167,16 @@ export function describeBackup(title: string, manifest: Manifest): string {
     String(totals.keys),
     humanBytes(totals.bytes),
   ]);
+  const rules = manifest.namespaces.map(({ namespace: { name, partitionKey } }) =>
+    partitionKey === undefined
+      ? ""
+      : `${terminalName(`Partition key of ${name}: ${ruleText(partitionKey)}.`)}\n`,
+  );
   const began = isoTime(manifest.startedAtMs);
   return (
     `${title}: ${counted(keys, "key")}, ${humanBytes(bytes)} of values, ${counted(manifest.tokens, "access token")}\n` +
     table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows) +
+    rules.join("") +
     (describeGaps(manifest) ||
       `It holds every write that was acknowledged at quorum before ${began}.\n`)
   );

@@ -1,6 +1,7 @@
 /** Predicts an order's effect for the operator: which shards move where, and any warnings. */
 import type { NodeId } from "../../core/base/ids.ts";
 import { COPY_ROW_BYTES } from "../../core/base/limits.ts";
+import { partitionKeyRuleOf } from "../../core/base/partition-key.ts";
 import {
   type LayoutDocument,
   type LayoutMember,
@@ -101,6 +102,7 @@ export function planOf(input: PlanInput): RebalancePlan {
     ...lossWarning(current, next),
     ...crowded(members, freeBytesOf),
     ...policies.flatMap(countWarning),
+    ...(ahead.shards > 0 ? skewWarning(next) : []),
   ];
   const staying = members.filter(({ change }) => change !== "leaves" && change !== "lost");
   const storage = next.members.filter(
@@ -145,6 +147,14 @@ function lossWarning(current: LayoutDocument, next: LayoutDocument): readonly st
   if (lost === 0) return [];
   return [
     `${lost} shards have lost too many owners: writes that only they acknowledged are gone. ${empty} of them begin empty`,
+  ];
+}
+
+/** Members report only their total size, so the plan cannot know which shards are large. */
+export function skewWarning({ namespaces }: Pick<LayoutDocument, "namespaces">): readonly string[] {
+  if (namespaces.every(({ id }) => partitionKeyRuleOf(id) === null)) return [];
+  return [
+    "The sizes assume equal shards. A large partition key moves as a whole: its new owners need space for all of it",
   ];
 }
 

@@ -1,4 +1,4 @@
-/** The first namespace with a kind or a partition key needs every member to support that: older nodes cannot read its layout. */
+/** A feature's first namespace needs every member to support it: older nodes cannot read its layout. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import type { Uses } from "../layout/consensus-parts.ts";

@@ -324,8 +324,10 @@ export const ANTI_ENTROPY_BYTES_PER_SECOND = 256 * MIB;
 export const ANTI_ENTROPY_ROWS_PER_SECOND = 20_000;
 /** Anti-entropy requests that a node serves concurrently; one round sends four. More: refused as overloaded. */
 export const ANTI_ENTROPY_RESPONSES_MAX = 16;
-/** Rows of a leaf's range that a node reads for one comparison. The rest is left to the next round. */
+/** Rows that a node reads for one message of ranges. The peer asks again for the ranges that are left. */
 export const ANTI_ENTROPY_RANGE_ROWS_MAX = 65_536;
+/** A range with this many rows, of any policy, is split without being compared: some tens of ms of reading. */
+export const ANTI_ENTROPY_SPLIT_ROWS = 4_096;
 /** The longest list that is compared row by row. Longer ones are first split into sixteen. */
 export const ANTI_ENTROPY_LIST_ROWS_MAX = 64;
 /** Rows of a whole shard, or of a group of its leaves, that are listed at once when most of it differs. */

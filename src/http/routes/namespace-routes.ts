@@ -1,4 +1,4 @@
-/** `/v1/namespaces`. Kind, partition key and placement policy are fixed at creation; the other settings can change at any time. */
+/** `/v1/namespaces`. Kind, partition key and placement policy are fixed at creation; other settings can change. */
 
 import { contradiction, settingsInEffect } from "../../cluster/settings/kind-settings.ts";
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";

@@ -268,7 +268,9 @@ export function decodeRowsResponse(
   return fields.map((value, i): RowsResponseItem => {
     const item = asked[i] as RowsItem;
     const each = asFields(value, "range", 2);
-    if (item.kind === "sums") {
+    // A list gets a mask too if the peer has too many rows in its range.
+    const isSplit = each.length === 1 && item.bits + PART_BITS <= POSITION_BITS;
+    if (item.kind === "sums" || isSplit) {
       return { kind: "sums", mask: readInt(each, 0, "mask", 0, powerOfTwo(PARTS) - 1) };
     }
     const missing = unpackU16(readBytes(each, 0, "missing", item.digests.length));

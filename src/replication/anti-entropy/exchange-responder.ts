@@ -14,6 +14,7 @@ import {
   REQUEST_TIMEOUT_MAX_MS,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
@@ -51,11 +52,12 @@ import {
 } from "./exchange-messages.ts";
 import { areCompared, type RoundParts } from "./round-parts.ts";
 import {
+  ALL_PARTS,
   childSums,
   differenceMask,
   partSums,
   type RangeRow,
-  rowsOfRange,
+  rowsToCompare,
   type ScanCount,
   shortDigests,
 } from "./tree-ranges.ts";
@@ -64,6 +66,11 @@ type ExchangeKind = "treeRoots" | "treeSums" | "treeRows" | "treePull" | "treePu
 
 /** The most keys that one response lists. The next round finds the rest. */
 const EXTRA_KEYS_MAX = 4096;
+const NO_DIFFERENCE: Readonly<Record<RowsItem["kind"], RowsResponseItem>> = {
+  sums: { kind: "sums", mask: 0 },
+  rows: { kind: "rows", missing: [], extra: [] },
+};
+const SPLIT: RowsResponseItem = { kind: "sums", mask: ALL_PARTS };
 
 export class ExchangeResponder {
   readonly #r: RoundParts["r"];
@@ -168,10 +175,13 @@ export class ExchangeResponder {
     let keys = 0;
     for (const item of items) {
       const partition = shape.partitionOf(shape.hashAt(item.from));
-      const rows = this.#isShared(layout, policy, partition, from)
-        ? await rowsOfRange(this.#r, this.#trees, policy, item, undefined, scanned)
-        : null;
-      const response = this.#compareRows(item, rows, EXTRA_KEYS_MAX - keys);
+      let response = NO_DIFFERENCE[item.kind];
+      if (this.#isShared(layout, policy, partition, from)) {
+        // Versions without partition keys cannot read a mask in response to a list.
+        const maySplit = item.kind === "sums" || hasUsedPartitionKeys(layout.document);
+        const rows = await rowsToCompare(this.#r, this.#trees, policy, item, scanned, maySplit);
+        response = rows === null ? SPLIT : this.#compareRows(item, rows, EXTRA_KEYS_MAX - keys);
+      }
       responses.push(response);
       if (response.kind === "rows") keys += response.extra.length;
       // Let other work run. The peer requests the remaining ranges again.
@@ -181,21 +191,14 @@ export class ExchangeResponder {
     return responses;
   }
 
-  /** `rows` is null when there is nothing to compare. */
-  #compareRows(
-    item: RowsItem,
-    rows: readonly RangeRow[] | null,
-    keysMax: number,
-  ): RowsResponseItem {
+  #compareRows(item: RowsItem, rows: readonly RangeRow[], keysMax: number): RowsResponseItem {
     if (item.kind === "sums") {
-      const mask = rows === null ? 0 : differenceMask(partSums(item, rows), item.digests);
-      return { kind: "sums", mask };
+      return { kind: "sums", mask: differenceMask(partSums(item, rows), item.digests) };
     }
     const theirs = new Map<string, number>();
     for (let at = 0; at < item.digests.length; at += SHORT_BYTES) {
       theirs.set(textOf(item.digests, at), at / SHORT_BYTES);
     }
-    if (rows === null) return { kind: "rows", missing: [], extra: [] };
     const mine = shortDigests(rows.map((row) => row.digest));
     const extra = rows.filter((_, i) => !theirs.delete(textOf(mine, i * SHORT_BYTES)));
     const keys = extra

@@ -7,19 +7,19 @@ import { exchangeRecords, type Peer } from "../transfer/exchange-records.ts";
 import {
   decodeRowsResponse,
   encodeRows,
-  PART_BITS,
-  POSITION_BITS,
   type PositionRange,
   type RowsItem,
   TREE_ROWS,
 } from "./exchange-messages.ts";
 import type { RoundParts } from "./round-parts.ts";
 import {
+  ALL_PARTS,
   bitsOf,
+  hasParts,
   partSums,
   type RangeRow,
   rangePart,
-  rowsOfRange,
+  rowsToCompare,
   shortDigests,
 } from "./tree-ranges.ts";
 
@@ -69,23 +69,31 @@ async function repairSome(
   const { r, trees, rowsThrottle } = parts;
   const items: RowsItem[] = [];
   const rowsOf: RangeRow[][] = [];
+  const asked: PositionRange[] = [];
+  const left: PositionRange[] = [];
   for (const range of chunk) {
-    const rows = await rowsOfRange(r, trees, policy, range);
-    rowsThrottle.used(rows.length);
+    const scanned = { rows: 0 };
+    const rows = await rowsToCompare(r, trees, policy, range, scanned);
+    rowsThrottle.used(rows?.length ?? scanned.rows);
+    if (rows === null) {
+      left.push(...partsOf(range, ALL_PARTS));
+      continue;
+    }
+    asked.push(range);
     rowsOf.push(rows);
     const isPart = range.bits >= (trees.shape?.leafPositionBits ?? 0);
     const listMax = isPart ? ANTI_ENTROPY_LIST_ROWS_MAX : ANTI_ENTROPY_WHOLE_ROWS_MAX;
     items.push(itemOf(range, rows, listMax));
   }
+  if (items.length === 0) return { rows: 0, left };
   const response = await peer.ask(TREE_ROWS, encodeRows(peer.head, policy, items));
   const answered = decodeRowsResponse(r.env.hasher, response, items);
-  const left: PositionRange[] = chunk.slice(answered.length);
+  left.push(...asked.slice(answered.length));
   const push: Key[] = [];
   const pull: Key[] = [];
   answered.forEach((found, i) => {
     if (found.kind === "sums") {
-      const range = chunk[i] as PositionRange;
-      left.push(...bitsOf(found.mask).map((part) => rangePart(range, part)));
+      left.push(...partsOf(asked[i] as PositionRange, found.mask));
       return;
     }
     pull.push(...found.extra);
@@ -98,9 +106,13 @@ async function repairSome(
   return { rows: await exchangeRecords(parts, peer, pull, isFull() ? [] : push), left };
 }
 
+function partsOf(range: PositionRange, mask: number): PositionRange[] {
+  return bitsOf(mask).map((part) => rangePart(range, part));
+}
+
 function itemOf(range: PositionRange, rows: readonly RangeRow[], listMax: number): RowsItem {
   const isShort = rows.length <= listMax;
-  if (isShort || range.bits + PART_BITS > POSITION_BITS) {
+  if (isShort || !hasParts(range)) {
     return { ...range, kind: "rows", digests: shortDigests(rows.map((row) => row.digest)) };
   }
   return { ...range, kind: "sums", digests: partSums(range, rows) };

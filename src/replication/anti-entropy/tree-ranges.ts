@@ -1,6 +1,10 @@
 /** Reads this node's Merkle tree sums and rows for anti-entropy. Results never include uncommitted data. */
 import type { NamespaceId } from "../../core/base/ids.ts";
-import { ANTI_ENTROPY_RANGE_ROWS_MAX, SCAN_SLICE_ROWS } from "../../core/base/limits.ts";
+import {
+  ANTI_ENTROPY_RANGE_ROWS_MAX,
+  ANTI_ENTROPY_SPLIT_ROWS,
+  SCAN_SLICE_ROWS,
+} from "../../core/base/limits.ts";
 import { powerOfTwo } from "../../core/base/power-of-two.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import { nextTurn } from "../../env/worker.ts";
@@ -39,8 +43,8 @@ export async function rowsOfRange(
   trees: Trees,
   policy: string,
   range: PositionRange,
-  limit = ANTI_ENTROPY_RANGE_ROWS_MAX,
-  scanned: ScanCount = { rows: 0 },
+  limit: number,
+  scanned: ScanCount,
 ): Promise<RangeRow[]> {
   const rows: RangeRow[] = [];
   const to = range.from + powerOfTwo(POSITION_BITS - range.bits);
@@ -68,6 +72,32 @@ export async function rowsOfRange(
     await nextTurn(r.env.clock);
   }
 }
+
+/**
+ * All rows of the policy in the range, or null if there are so many that it must be split first. One partition key can
+ * put millions of rows into a leaf. Adds the rows that it has read to `total`.
+ */
+export async function rowsToCompare(
+  r: Parts,
+  trees: Trees,
+  policy: string,
+  range: PositionRange,
+  total: ScanCount,
+  maySplit = true,
+): Promise<RangeRow[] | null> {
+  const max = maySplit && hasParts(range) ? ANTI_ENTROPY_SPLIT_ROWS : Infinity;
+  const scanned = { rows: 0, max };
+  const rows = await rowsOfRange(r, trees, policy, range, ANTI_ENTROPY_RANGE_ROWS_MAX, scanned);
+  total.rows += scanned.rows;
+  return scanned.rows < max ? rows : null;
+}
+
+export function hasParts(range: PositionRange): boolean {
+  return range.bits + PART_BITS <= POSITION_BITS;
+}
+
+/** The mask in which every part of a range differs. */
+export const ALL_PARTS = powerOfTwo(PARTS) - 1;
 
 /** Undefined for a namespace that the current layout no longer has. */
 function policyOf(r: Parts, namespace: number): string | undefined {

@@ -8,8 +8,8 @@ import { type Reaping, removeGone } from "./reap-acts.ts";
 
 /** How often to poll for a new layout. */
 const REST_MS = 2_000;
-/** Namespace ids checked per step. Almost all of them need no work. */
-const STEP_NAMESPACES = 1_024;
+/** Namespaces looked up per step. Almost all of them need no work. */
+const STEP_NAMESPACES = 128;
 const START = new Uint8Array(0);
 
 /**
@@ -19,12 +19,12 @@ const START = new Uint8Array(0);
 export class GoneNamespaces implements Worker {
   readonly name = "gone-namespaces";
   readonly #reaping: Reaping;
-  /** Deleted namespaces that have been cleared once. */
-  readonly #cleared = new Set<number>();
+  /** The layout of the current or the last pass. */
   #layout: ActiveLayout | undefined;
-  /** The namespace and the key at which the next step resumes. */
-  #namespace = 1;
-  #start: Uint8Array = START;
+  /** The pass has dealt with all ids up to this one. Null between passes. */
+  #passed: number | null = null;
+  /** The deleted namespace that is being cleared, and the key at which the next step resumes. */
+  #clearing: { readonly namespace: number; start: Uint8Array } | null = null;
 
   constructor(reaping: Reaping) {
     this.#reaping = reaping;
@@ -33,38 +33,55 @@ export class GoneNamespaces implements Worker {
   step(): Promise<number> {
     // Undefined while this node's layout is unconfirmed.
     const layout = this.#reaping.r.membership.layout();
-    if (layout === undefined || layout === this.#layout) return Promise.resolve(REST_MS);
-    const end = Math.min(layout.document.nextNamespaceId, this.#namespace + STEP_NAMESPACES);
-    while (this.#namespace < end) {
-      const isThere = layout.namespaceById(this.#namespace as NamespaceId) !== undefined;
-      if (!isThere && !this.#cleared.has(this.#namespace) && this.#clear()) {
-        return Promise.resolve(REAP_STEP_PAUSE_MIN_MS);
-      }
-      if (!isThere) this.#cleared.add(this.#namespace);
-      this.#namespace++;
-      this.#start = START;
+    if (layout === undefined) return Promise.resolve(REST_MS);
+    if (this.#passed === null && layout !== this.#layout) {
+      this.#layout = layout;
+      this.#passed = 0;
     }
-    if (end < layout.document.nextNamespaceId) return Promise.resolve(REAP_STEP_PAUSE_MIN_MS);
-    this.#layout = layout;
-    this.#namespace = 1;
-    return Promise.resolve(REST_MS);
+    for (let i = 0; i < STEP_NAMESPACES && this.#passed !== null; i++) {
+      if (this.#clear()) break;
+      this.#passed = this.#seek(layout, this.#passed);
+    }
+    return Promise.resolve(this.#passed === null ? REST_MS : REAP_STEP_PAUSE_MIN_MS);
   }
 
-  /** Removes some rows of the namespace. False when there are no more. */
-  #clear(): boolean {
-    const request = { start: this.#start, end: null, reverse: false, limit: REAP_STEP_ROWS };
+  /** Ids are sparse, so this asks the store for the next one that has rows. Null at the end. */
+  #seek(layout: ActiveLayout, after: number): number | null {
+    const { namespaces, nextNamespaceId } = layout.document;
     try {
-      const { store } = this.#reaping.r;
-      const { rows } = store.scanHeads({ ...request, namespace: this.#namespace });
-      const last = rows.at(-1);
-      if (last === undefined) return false;
-      // If some of these rows remain, the next step starts at the same key.
-      if (removeGone(this.#reaping, rows)) this.#start = keyAfter(last.keyBytes);
-      return true;
+      const namespace = this.#reaping.r.store.namespaceAfter(after);
+      if (namespace === null || namespace >= nextNamespaceId) return null;
+      const isGone = layout.namespaceById(namespace as NamespaceId) === undefined;
+      if (isGone) this.#clearing = { namespace, start: START };
+      return namespace;
     } catch (error) {
-      // A damaged page hides the rows behind it. The reaper's walk reaches them through another index.
-      if (error instanceof SqliteError && error.kind !== "other") return false;
-      throw error;
+      if (!isDamage(error)) throw error;
+      return namespaces.find(({ id }) => id > after)?.id ?? null;
     }
   }
+
+  /** Removes some rows of the deleted namespace. False when there are no more. */
+  #clear(): boolean {
+    const clearing = this.#clearing;
+    if (clearing === null) return false;
+    try {
+      const request = { ...clearing, end: null, reverse: false, limit: REAP_STEP_ROWS };
+      const { rows } = this.#reaping.r.store.scanHeads(request);
+      const last = rows.at(-1);
+      if (last !== undefined) {
+        // If some of these rows remain, the next step starts at the same key.
+        if (removeGone(this.#reaping, rows)) clearing.start = keyAfter(last.keyBytes);
+        return true;
+      }
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+    }
+    this.#clearing = null;
+    return false;
+  }
+}
+
+/** A damaged page hides the rows behind it. The reaper's walk reaches them through another index. */
+function isDamage(error: unknown): boolean {
+  return error instanceof SqliteError && error.kind !== "other";
 }

@@ -181,6 +181,8 @@ export interface RecordStore {
   scanPositions(request: PositionScanRequest): PositionScanResponse;
   /** Like `scan`, in key order, but the heads are verified and not decoded. */
   scanHeads(request: ScanRequest): Pick<PositionScanResponse, "rows" | "sequence">;
+  /** The lowest namespace id above this one that has a row; null if there is none. @throws SqliteError as `scan` */
+  namespaceAfter(namespace: number): number | null;
   /** Verifies the row and its values on disk, bypassing the cache. `healed`: it was rewritten from memory. */
   checkRow(key: Key): "sound" | "absent" | "unknown" | "healed";
   /**

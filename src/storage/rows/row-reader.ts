@@ -184,6 +184,11 @@ export class RowReader {
     return this.#placed(this.#scanned(request));
   }
 
+  /** @throws SqliteError when pages cannot be read. */
+  namespaceAfter(namespace: number): number | null {
+    return this.#pages.guard(() => this.#disk.namespaceAfter(namespace));
+  }
+
   #placed(found: readonly DiskRowHead[]): Pick<PositionScanResponse, "rows" | "sequence"> {
     let newest = 0;
     const rows = found.map((row): PlacedRow => {

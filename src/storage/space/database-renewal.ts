@@ -103,7 +103,7 @@ export class DatabaseRenewal {
       this.#begin();
       return true;
     }
-    if (this.#isHalted) {
+    if (this.#isHalted || this.#hasNewFormat()) {
       this.#end();
       return true;
     }
@@ -113,6 +113,13 @@ export class DatabaseRenewal {
       throw new SqliteError("corrupt", "the row counts of the copy do not match");
     if (this.#end(true)) onRenewed();
     return false;
+  }
+
+  /** The format was raised after the copy's tables were created, so the copy must start again. */
+  #hasNewFormat(): boolean {
+    const formatOf = (schema: string): unknown =>
+      this.#database.prepare(`PRAGMA ${schema}.user_version`).get()?.["user_version"];
+    return formatOf("main") !== formatOf(COPY);
   }
 
   /** Returns false while the fsync is in progress. */

@@ -19,7 +19,7 @@ import { RestoredTables } from "../tables/restored-tables.ts";
 import { bytesOf, countedBytesOf, numberOf, packHead, unpackHead } from "../tables/row-bytes.ts";
 import { formatNeededBy, raiseFormat } from "../tables/schema.ts";
 import { SqliteMeta, storedSumOfMeta } from "../tables/sqlite-meta.ts";
-import { scanKeys, scanPositions } from "../tables/sqlite-scan.ts";
+import { namespaceAfter, scanKeys, scanPositions } from "../tables/sqlite-scan.ts";
 import { SqliteSideTables } from "../tables/sqlite-side-tables.ts";
 import { prepareStatements, rollBack, type Statements } from "../tables/statements.ts";
 import { LogSync } from "./log-sync.ts";
@@ -176,6 +176,9 @@ export class SqliteDisk implements Disk {
   }
 
   scan: Disk["scan"] = (range) => this.#malformed.read(() => scanKeys(this.#statements, range));
+
+  namespaceAfter: Disk["namespaceAfter"] = (namespace) =>
+    this.#malformed.read(() => namespaceAfter(this.#statements, namespace));
 
   scanPositions: Disk["scanPositions"] = (scan) =>
     this.#malformed.read(() => scanPositions(this.#statements, scan));

@@ -30,6 +30,15 @@ function scanAbove(statements: Statements, range: DiskScan): DiskRowHead[] {
   return rows.map((row) => rowHead(namespace, row));
 }
 
+/** @throws SqliteError "disordered" if a corrupt row has misled the search. */
+export function namespaceAfter(statements: Statements, namespace: number): number | null {
+  const row = statements.namespaceAfter.get(namespace);
+  if (row === undefined) return null;
+  const found = numberOf(row["id"]);
+  if (found > namespace) return found;
+  throw new SqliteError("disordered", `a row of namespace ${found} is out of order`);
+}
+
 /** @throws SqliteError "disordered" if the index and the table disagree. */
 export function scanPositions(
   statements: Statements,

@@ -15,6 +15,7 @@ export interface Statements {
   readonly scan: readonly SqliteStatement[];
   /** Forwards, above a sequence and with an offset: open and bounded. */
   readonly scanAbove: readonly SqliteStatement[];
+  readonly namespaceAfter: SqliteStatement;
   /** From the start of a position range, and after a row. */
   readonly scanPositions: readonly SqliteStatement[];
   /** Whether the next index entry after a row agrees with the table. */
@@ -37,6 +38,10 @@ export interface Statements {
 
 const SIDE_ROW_COLUMNS = `namespace, key, shelf, place, sequence, note, head, ${bodyIn("aside")} AS body`;
 const SIDE_ROW_BYTES = `length(head) - ${LOCAL_BYTES} + ${bodyBytesIn("aside")} + length(note)`;
+
+/** A corrupt id can exceed 2^53, and node:sqlite refuses to return such an integer. */
+const NAMESPACE_AFTER =
+  "SELECT CAST(namespace AS REAL) AS id FROM record WHERE namespace > ? ORDER BY namespace LIMIT 1";
 
 function scanAboveSql(end: string): string {
   return `SELECT key, place, sequence, head FROM record
@@ -86,6 +91,7 @@ export function prepareStatements(database: SqliteDatabase): Statements {
       scan(" AND key < ?", "DESC"),
     ],
     scanAbove: ["", " AND key < ?"].map((end) => database.prepare(scanAboveSql(end))),
+    namespaceAfter: database.prepare(NAMESPACE_AFTER),
     scanPositions: [
       scanPositions("named.place >= ?"),
       scanPositions("(named.place, named.namespace, named.key) > (?, ?, ?)"),

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { MemberEntry } from "../../../src/cluster/members/member-entry.ts";
-import { roundShards } from "../../../src/cluster/rebalance/forecast.ts";
-import { parseNodeId } from "../../../src/core/base/ids.ts";
+import { roundShards, skewWarning } from "../../../src/cluster/rebalance/forecast.ts";
+import { parseNamespaceId, parseNodeId } from "../../../src/core/base/ids.ts";
 import type { RebalanceForecast } from "../../../src/core/rebalance/plan.ts";
 
 const MIB = 2 ** 20;
@@ -23,4 +23,10 @@ function shardsOfRound(rows: number, rowBytes: number): number {
 test("a round is sized to two minutes at the copy rate, counting a small row as 4 KiB", () => {
   expect(shardsOfRound(10, MIB)).toBe(192);
   expect(shardsOfRound(10_000, 150)).toBe(49);
+});
+
+test("a plan warns that its sizes are averages only if a namespace has a partition key", () => {
+  const warnings = (id: number) =>
+    skewWarning({ namespaces: [{ id: parseNamespaceId(id), name: "a", policy: "default" }] });
+  expect([2, 2 ** 30 + 256, 2 ** 30 + 122].map((id) => warnings(id).length)).toEqual([0, 0, 1]);
 });

@@ -1,16 +1,18 @@
-/** Atomic and counters namespaces need nodes that can read their layout. */
+/** Namespaces with a kind or a partition key need nodes that can read their layout. */
 import { describe, expect, test } from "bun:test";
 import { decode } from "@msgpack/msgpack";
 import { decodeLayout, encodeLayout } from "../../../src/cluster/layout/layout-codec.ts";
+import type { PartitionKeyRule } from "../../../src/core/base/partition-key.ts";
 import { legalSuccessor } from "../../../src/core/layout/layout-successor.ts";
 import type { NamespaceKind } from "../../../src/core/layout/namespace-kind.ts";
 import { UNCHANGED } from "../../../src/core/layout/staying.ts";
-import { HAS_KINDS_META } from "../../../src/env/meta-store.ts";
+import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../../src/env/meta-store.ts";
 import { type ClusterWorld, formedWorld, type TestNode } from "../../support/cluster-world.ts";
 import { layoutOf } from "../../support/ring-world.ts";
 
 const ATOMIC = { kind: "atomic" } as const;
 const COUNTERS = { kind: "counters", windowSeconds: 60 } as const;
+const RULE = { delimiter: ":", depth: 2 };
 
 /** Four nodes, of which `other` is no voter. */
 async function start() {
@@ -18,8 +20,8 @@ async function start() {
   const { voters } = layoutOf(world.nodes[0] as TestNode);
   const voter = world.nodes.find(({ id }) => voters.includes(id)) as TestNode;
   const other = world.nodes.find(({ id }) => !voters.includes(id)) as TestNode;
-  const create = (at: TestNode, name: string, kind: NamespaceKind) =>
-    world.settle(at.cluster.createNamespace(name, { name: "default" }, kind));
+  const create = (at: TestNode, name: string, kind: NamespaceKind, rule?: PartitionKeyRule) =>
+    world.settle(at.cluster.createNamespace(name, { name: "default" }, kind, rule));
   return { world, voter, other, create };
 }
 
@@ -67,7 +69,63 @@ describe("the kind of a namespace", () => {
   });
 });
 
+describe("the partition key of a namespace", () => {
+  test("reaches every node through a voter, with any kind, and is fixed", async () => {
+    const { world, voter, other, create } = await start();
+    expect(await create(other, "hits", COUNTERS, RULE)).toEqual({ status: "created" });
+    expect(await create(other, "hits", COUNTERS, RULE)).toEqual({ status: "exists" });
+    for (const rule of [undefined, { ...RULE, depth: 1 }, { ...RULE, delimiter: "/" }]) {
+      expect(await create(other, "hits", COUNTERS, rule)).toMatchObject({ status: "other-rule" });
+    }
+    for (const rule of [
+      { ...RULE, depth: 8 },
+      { ...RULE, delimiter: "a" },
+    ]) {
+      expect(await create(voter, "bad", {}, rule)).toMatchObject({ status: "invalid" });
+    }
+    world.restart(other, true);
+    await world.runFor(10_000);
+    for (const node of world.nodes) {
+      expect(layoutOf(node).namespaces[1]).toMatchObject({ id: 2 ** 30 + 122, ...COUNTERS });
+      expect(node.meta.get(HAS_PARTITION_KEYS_META)).toBeDefined();
+    }
+  });
+
+  test("changes the layout's format for good", async () => {
+    const { world, voter, create } = await start();
+    await create(voter, "locks", ATOMIC);
+    expect(voter.meta.get(HAS_PARTITION_KEYS_META)).toBeUndefined();
+    await create(voter, "users", {}, RULE);
+    await world.settle(voter.cluster.deleteNamespace("users"));
+    for (const change of [null, { ...UNCHANGED, moved: 1 }]) {
+      const document = { ...layoutOf(voter), change };
+      expect((decode(encodeLayout(document)) as number[])[0]).toBe(4);
+      expect(decodeLayout(encodeLayout(document))).toEqual(document);
+    }
+  });
+});
+
 describe("an older node", () => {
+  test("blocks the first partition key, and cannot join even after that is deleted", async () => {
+    const { world, voter, other, create } = await start();
+    run(world, other, "older");
+    await world.runFor(5_000);
+    expect(await create(voter, "users", {}, RULE)).toEqual({
+      status: "members-too-old",
+      reason: expect.stringMatching(new RegExp(`must support partition keys.*${other.id}`)),
+    });
+    run(world, other, "today's");
+    await world.runFor(5_000);
+    expect(await create(voter, "users", {}, RULE)).toEqual({ status: "created" });
+    await world.settle(voter.cluster.deleteNamespace("users"));
+    world.released.add(world.nodes.length);
+    const { index } = world.add();
+    await world.runFor(60_000);
+    expect(layoutOf(voter).members.length).toBe(4);
+    const line = world.logged("join-refused").find(({ node }) => node === index);
+    expect(line?.fields["reason"]).toContain("partition keys");
+  });
+
   test("blocks the first kind as a member, also while it is down, until it is upgraded", async () => {
     const { world, voter, other, create } = await start();
     run(world, other, "older");

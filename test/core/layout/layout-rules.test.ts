@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { MEMBERS_MAX, NAMESPACES_MAX, POLICIES_MAX } from "../../../src/core/base/limits.ts";
-import type { PlacementPolicy } from "../../../src/core/layout/layout.ts";
+import type { PartitionKeyRule } from "../../../src/core/base/partition-key.ts";
+import type { LayoutDocument, PlacementPolicy } from "../../../src/core/layout/layout.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
 import {
   withMembers,
@@ -198,6 +199,22 @@ describe("namespaces", () => {
     }
     expect(withoutNamespace(doc, "default", hash).status).toBe("is-default");
     expect(withoutNamespace(doc, "nope", hash).status).toBe("not-found");
+  });
+
+  test("get ascending ids after a partition key, until those run out", () => {
+    const add = (doc: LayoutDocument, name: string, rule: PartitionKeyRule | null) =>
+      withNamespace(doc, name, { name: "default" }, hash, {}, rule);
+    const ruled = next(add(six(), "users", { delimiter: ":", depth: 2 }));
+    const plain = next(add(ruled, "shop", null));
+    expect(plain.namespaces.map(({ id }) => id % 2 ** 30)).toEqual([1, 122, 256]);
+    expect([legalSuccessor(six(), ruled, hash), legalSuccessor(ruled, plain, hash)]).toEqual([
+      null,
+      null,
+    ]);
+    const late = { ...plain, nextNamespaceId: 2 ** 32 - 256 };
+    const usedUp = /^invalid: .*used up its namespace ids/;
+    expect(reasonOf(add(late, "x", { delimiter: "~", depth: 7 }))).toMatch(usedUp);
+    expect(reasonOf(add(next(add(late, "last", null)), "x", null))).toMatch(usedUp);
   });
 
   // This refusal once had the error code for changing a fixed policy.

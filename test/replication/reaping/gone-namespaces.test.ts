@@ -7,8 +7,8 @@ import { ReapingCluster } from "../../support/reaping-cluster.ts";
 
 const ROWS = 300;
 
-/** A node with rows in namespaces 1 to 4. Its newest layout has only the first. */
-async function deletedThree() {
+/** A node with rows in these namespaces. Its newest layout has only the first. */
+async function deletedThree(ids = [1, 2, 3, 4], nextNamespaceId = 5) {
   const c = new ReapingCluster(1, 1);
   await c.stop();
   const { reaping } = c.reapers[0] as (typeof c.reapers)[0];
@@ -16,13 +16,13 @@ async function deletedThree() {
   const layout = replication.membership.layout();
   if (layout === undefined) throw new Error("no layout");
   const live = siblingOf(dotOf(1, 1, 1));
-  for (const id of [1, 2, 3, 4]) {
+  for (const id of ids) {
     c.namespace = { ...c.namespace, id: id as never };
     for (let i = 0; i < ROWS; i++) {
       store.write(c.key(`k${i}`), { context: [live.dot], siblings: [live] }, null);
     }
   }
-  const next = compileLayout({ ...layout.document, nextNamespaceId: 5 });
+  const next = compileLayout({ ...layout.document, nextNamespaceId });
   Object.assign(reaping.r.membership, { layout: () => next });
   const rows = () => {
     const counts: Record<number, number> = {};
@@ -52,4 +52,21 @@ test("a namespace with an unreadable page does not block the others", async () =
   };
   while ((await gone.step()) < 1_000);
   expect(rows()).toEqual({ 1: ROWS, 3: ROWS });
+});
+
+test("the gaps between ids cost nothing, and rows of a newer layout are kept", async () => {
+  const newer = 0xffff_ff7a;
+  const ids = [1, 2, 2 ** 30 + 122, 2 ** 31 + 122, newer];
+  const { gone, rows } = await deletedThree(ids, 2 ** 31 + 123);
+  for (let steps = 1; steps < 10; steps++) expect(await gone.step()).toBeLessThan(1_000);
+  expect(await gone.step()).toBeGreaterThan(1_000);
+  expect(rows()).toEqual({ 1: ROWS, [newer]: ROWS });
+});
+
+test("a pass ends although damage hides which namespaces have rows", async () => {
+  const { gone, store } = await deletedThree([1], 2 ** 31);
+  store.namespaceAfter = () => {
+    throw new SqliteError("corrupt", "a broken page");
+  };
+  expect(await gone.step()).toBeGreaterThan(1_000);
 });

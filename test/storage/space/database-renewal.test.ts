@@ -7,6 +7,7 @@ import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { bytesToHex, equalBytes, utf8Encode } from "../../../src/core/base/bytes.ts";
 import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import type { Files } from "../../../src/env/files.ts";
+import { HAS_PARTITION_KEYS_META } from "../../../src/env/meta-store.ts";
 import { beginCopy, DatabaseCopy } from "../../../src/storage/space/database-copy.ts";
 import { openSqliteDisk } from "../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../src/storage/sqlite/sqlite-disk.ts";
@@ -166,6 +167,23 @@ test("its rows go over to a smaller one while they change, which then gives page
   database.close();
   open();
   expect(disk.uncleanStop).toBe(false);
+  expectWhole();
+});
+
+test("a copy starts again if the format is raised meanwhile, and has the new one", async () => {
+  disk.maintain();
+  for (let step = 0; disk.tidy(16); step++) {
+    if (step === 2) commit(() => disk.setMeta(HAS_PARTITION_KEYS_META, new Uint8Array([1])));
+    await DONE;
+    if (step > 200) throw new Error("no end");
+  }
+  const began = "database-renewal-began";
+  expect(events()).toEqual([began, began, "database-renewed"]);
+  disk.close();
+  const database = driver.open(path);
+  expect(database.prepare("PRAGMA user_version").get()).toEqual({ user_version: 6 });
+  database.close();
+  open();
   expectWhole();
 });
 

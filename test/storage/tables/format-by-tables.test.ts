@@ -1,7 +1,7 @@
 /** The header's application id and version identify the file and its format. The tables do so too. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { HAS_KINDS_META } from "../../../src/env/meta-store.ts";
+import { HAS_KINDS_META, HAS_PARTITION_KEYS_META } from "../../../src/env/meta-store.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -59,6 +59,20 @@ test("a database gets the next format with its first kind, and keeps it", () => 
   execute(`PRAGMA user_version=${FORMAT}`);
   expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
   expect(storedFormat()).toBe(FORMAT + 1);
+});
+
+test.each([
+  [HAS_PARTITION_KEYS_META, HAS_KINDS_META],
+  [HAS_KINDS_META, HAS_PARTITION_KEYS_META],
+])("with %s and then %s it has format 6, also after a bit flips", (first, second) => {
+  run(({ write }) => write("k", "v"));
+  for (const name of [first, second]) run(({ store }) => store.meta.set(name, new Uint8Array([1])));
+  expect(storedFormat()).toBe(6);
+  for (const flipped of [2, 4, 7, 14]) {
+    execute(`PRAGMA user_version=${flipped}`);
+    expect(run(({ values }) => expect(values("k")).toEqual(["v"]))).toEqual(["database-checked"]);
+    expect(storedFormat()).toBe(6);
+  }
 });
 
 describe("a database with a flipped bit", () => {
