@@ -3,6 +3,7 @@
 import type { NamespaceKind } from "../../src/core/layout/namespace-kind.ts";
 import { urlOf } from "./client-call.ts";
 import type { NamespaceOptions } from "./options.ts";
+import { RULED_SPACE } from "./partition-keys.ts";
 import { peerUrlOf } from "./sim-network.ts";
 import type { World } from "./world.ts";
 
@@ -12,7 +13,8 @@ const NAMESPACE_LIMIT_MS = 30_000;
 export async function formCluster(world: World): Promise<void> {
   for (const node of world.present) world.boot(node.index);
   await untilReady(world, FORM_LIMIT_MS);
-  const { namespace, kinds } = world.options;
+  const { namespace, kinds, partitionKeys } = world.options;
+  if (partitionKeys && kinds === undefined) await makeNamespace(world, { name: RULED_SPACE });
   if (namespace !== null) await makeNamespace(world, namespace);
   if (kinds?.atomicKeys) await makeNamespace(world, { name: "atomic", kind: "atomic" });
   if (kinds?.counterKeys) {
@@ -78,14 +80,14 @@ export async function askAndWait(
   return found;
 }
 
-/** Creates a namespace, and waits until all nodes know it. */
+/** Creates a namespace with the partition keys of the world, and waits until all nodes know it. */
 async function makeNamespace(
   world: World,
-  namespace: NamespaceOptions | ({ readonly name: string } & NamespaceKind),
+  namespace: NamespaceOptions | ({ readonly name: string } & Partial<NamespaceKind>),
 ): Promise<void> {
   const { name, ...settings } = namespace;
   const path = `/v1/namespaces/${name}`;
-  const body = JSON.stringify(settings);
+  const body = JSON.stringify({ ...settings, partitionKey: world.options.partitionKeys?.rule });
   const endMs = world.nowMs + NAMESPACE_LIMIT_MS;
   for (const node of world.present) {
     for (;;) {

@@ -7,6 +7,7 @@
  * npm run sim -- --smoke                            regression seeds, fresh seeds, directed schedules and a canary
  * npm run sim -- --smoke --part seeds|schedules     one part of that; the canary runs with the schedules
  * npm run sim -- ... --profile smoke                small worlds with the commonest faults (default: `full`)
+ * npm run sim -- ... --partition-keys               every world has partition keys (default: two in three)
  *
  * Exit code 1 on any violation. A failing seed replays exactly, on any of the three runtimes.
  */
@@ -17,13 +18,14 @@ import { SCHEDULES } from "./directed/run-schedule.ts";
 import { addFigures, type Figures, figuresOf, tableOf } from "./figures.ts";
 import onceFailing from "./found-seeds.json" with { type: "json" };
 import { runCanary } from "./mutant-runs.ts";
-import { PROFILES, type Profile } from "./profile.ts";
+import { flagsOf, PROFILES, type Profile, type Variant } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 import { runSchedulesInChildren, runSeeds, serveSeeds } from "./seed-jobs.ts";
 import { addToTotals, digestOfCode, freshSeeds, nameOfTotal, readTotals } from "./totals.ts";
 
-/** A smoke run fills up the regression seeds of a profile to this many. */
+/** A smoke run fills up the regression seeds of a profile to this many, with worlds that have partition keys. */
 const SMOKE_SEEDS: Partial<Record<Profile, number>> = { full: 40, atomic: 30, watch: 30 };
+const FRESH_SEEDS_MIN = 2;
 /** Results are saved in portions of this size, so an interrupted run with --table loses fewer seeds than this. */
 const PORTION_SEEDS = 200;
 
@@ -50,12 +52,13 @@ function printVerdict(result: SeedResult): void {
 
 async function one(
   seed: number,
-  profile: Profile,
+  variant: Variant,
   trace: boolean,
   hashOnly: boolean,
 ): Promise<boolean> {
   if (!hashOnly) print(`SEED=${seed} commit=${commit()}`);
-  const result = await runSeed(seed, await createSystemHasher(), profile, trace);
+  const { profile, partitionKeys } = variant;
+  const result = await runSeed(seed, await createSystemHasher(), profile, trace, partitionKeys);
   if (hashOnly) {
     print(result.hash);
     return result.violations.length === 0;
@@ -76,15 +79,13 @@ function printTable(figures: Figures): void {
 /** Returns how many failed. */
 async function inPortions(
   seeds: readonly number[],
-  profile: Profile,
+  variant: Variant,
   jobs: number,
   onPortion: (figures: Figures, seeds: readonly number[]) => void,
 ): Promise<number> {
   if (seeds.length === 0) return 0;
-  print(
-    `${seeds.length} seeds from ${seeds[0]} profile=${profile} commit=${commit()} jobs=${jobs}`,
-  );
-  const replayAs = profile === "full" ? "" : ` --profile ${profile}`;
+  const flags = flagsOf(variant).join(" ");
+  print(`${seeds.length} seeds from ${seeds[0]} ${flags} commit=${commit()} jobs=${jobs}`);
   let failed = 0;
   let portion: SeedResult[] = [];
   let sinceMs = performance.now();
@@ -96,21 +97,21 @@ async function inPortions(
     portion = [];
     sinceMs = performance.now();
   };
-  await runSeeds(seeds, profile, jobs, (result) => {
+  await runSeeds(seeds, variant, jobs, (result) => {
     if (portion.push(result) === PORTION_SEEDS) endPortion();
     if (result.violations.length === 0) return;
     failed++;
     printVerdict(result);
-    print(`  replay: npm run sim -- --seed ${result.seed}${replayAs} --trace`);
+    print(`  replay: npm run sim -- --seed ${result.seed} ${flags} --trace`);
   });
   if (portion.length > 0) endPortion();
   return failed;
 }
 
 /** Prints the figures of these seeds. Returns how many failed. */
-async function many(seeds: readonly number[], profile: Profile, jobs: number): Promise<number> {
+async function many(seeds: readonly number[], variant: Variant, jobs: number): Promise<number> {
   const portions: Figures[] = [];
-  const failed = await inPortions(seeds, profile, jobs, (figures) => portions.push(figures));
+  const failed = await inPortions(seeds, variant, jobs, (figures) => portions.push(figures));
   if (portions.length > 0) printTable(portions.reduce(addFigures));
   return failed;
 }
@@ -118,17 +119,17 @@ async function many(seeds: readonly number[], profile: Profile, jobs: number): P
 /** Runs the seeds that FILE lacks, and saves after each portion. */
 function addTo(
   file: string,
-  profile: Profile,
+  variant: Variant,
   first: number,
   count: number,
   jobs: number,
 ): Promise<number> {
   const digest = digestOfCode();
-  const fresh = freshSeeds(readTotals(file)[nameOfTotal(digest, profile)], first, count);
+  const fresh = freshSeeds(readTotals(file)[nameOfTotal(digest, variant)], first, count);
   print(`${count - fresh.length} of these seeds have been run on this code before`);
   const at = commit();
-  return inPortions(fresh, profile, jobs, (figures, seeds) => {
-    addToTotals(file, digest, profile, at, seeds, figures);
+  return inPortions(fresh, variant, jobs, (figures, seeds) => {
+    addToTotals(file, digest, variant, at, seeds, figures);
   });
 }
 
@@ -146,15 +147,23 @@ function withFresh(found: readonly number[], count: number): number[] {
   return seeds;
 }
 
+function foundIn(profile: Profile, partitionKeys: boolean): number[] {
+  return onceFailing
+    .filter((entry) => (entry.profile ?? "full") === profile)
+    .filter((entry) => "partitionKeys" in entry === partitionKeys)
+    .map((entry) => entry.seed);
+}
+
 async function smoke(parts: readonly ("seeds" | "schedules")[], jobs: number): Promise<void> {
-  const foundIn = (profile: Profile): number[] =>
-    onceFailing.filter((entry) => (entry.profile ?? "full") === profile).map((entry) => entry.seed);
   let ran = 0;
   let failed = 0;
   for (const profile of parts.includes("seeds") ? PROFILES : []) {
-    const seeds = withFresh(foundIn(profile), SMOKE_SEEDS[profile] ?? 0);
-    ran += seeds.length;
-    failed += await many(seeds, profile, jobs);
+    const [without, found] = [foundIn(profile, false), foundIn(profile, true)];
+    const count = (SMOKE_SEEDS[profile] ?? 0) - without.length;
+    const seeds = withFresh(found, Math.max(count, found.length + FRESH_SEEDS_MIN));
+    ran += without.length + seeds.length;
+    failed += await many(without, { profile, partitionKeys: false }, jobs);
+    failed += await many(seeds, { profile, partitionKeys: true }, jobs);
   }
   if (parts.includes("schedules")) {
     const names = SCHEDULES.map(({ name }) => name);
@@ -188,6 +197,11 @@ const COMMAND_LINE = {
       default: "full",
       description: "The kind of world",
     },
+    "partition-keys": {
+      type: "flag",
+      description: "Every world has partition keys; by default two in three have",
+    },
+    "without-partition-keys": { type: "flag", description: "No world has partition keys" },
     jobs: { type: "count", default: 2, description: "Child processes" },
     table: {
       type: "text",
@@ -208,10 +222,12 @@ const COMMAND_LINE = {
 async function main(): Promise<void> {
   const values = await readCommandLine(COMMAND_LINE);
   const { jobs, profile, first } = values;
-  if (values.serve) return serveSeeds(profile);
+  const isForced = values["partition-keys"] || values["without-partition-keys"];
+  const variant = { profile, partitionKeys: isForced ? values["partition-keys"] : undefined };
+  if (values.serve) return serveSeeds(variant);
   if (values.smoke) return smoke(values.part, jobs);
   if (values.seed !== undefined) {
-    const ok = await one(values.seed, profile, values.trace, values.hash);
+    const ok = await one(values.seed, variant, values.trace, values.hash);
     process.exitCode = ok ? 0 : 1;
     return;
   }
@@ -222,10 +238,10 @@ async function main(): Promise<void> {
     table === undefined
       ? await many(
           Array.from({ length: count }, (_, i) => first + i),
-          profile,
+          variant,
           jobs,
         )
-      : await addTo(table, profile, first, count, jobs);
+      : await addTo(table, variant, first, count, jobs);
   if (table !== undefined) showTotals(table);
   print(`${count - failed} passed, ${failed} failed`);
   process.exitCode = failed === 0 ? 0 : 1;

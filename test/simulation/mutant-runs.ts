@@ -93,12 +93,15 @@ async function play(root: string, schedule: string): Promise<Finding | null> {
 
 async function search(
   root: string,
-  { schedule, profile, hangs }: Mutation,
+  { schedule, profile = "full", partitionKeys, hangs }: Mutation,
   from: number,
   to: number,
 ): Promise<Finding | null> {
   if (schedule !== undefined) return play(root, schedule);
-  const child = startChild(join(root, SEEDS_MAIN), profile);
+  const child = startChild(join(root, SEEDS_MAIN), {
+    profile,
+    partitionKeys: partitionKeys === true,
+  });
   let seed = from;
   try {
     for (; seed <= to; seed++) {
@@ -127,7 +130,8 @@ async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Prom
   if (found === null) return missed("no checker reported a violation");
   const { seed, checker, text } = found;
   if (NO_CHECKERS.has(checker)) return missed(text);
-  const world = `${mutation.schedule ?? mutation.profile ?? "full"} ${seed}`;
+  const rule = mutation.partitionKeys ? " with partition keys" : "";
+  const world = `${mutation.schedule ?? mutation.profile ?? "full"} ${seed}${rule}`;
   const control = controls.get(world) ?? search(ROOT, mutation, seed, seed);
   controls.set(world, control);
   const without = await control;

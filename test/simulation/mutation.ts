@@ -20,6 +20,8 @@ export interface Mutation extends Edit {
   readonly schedule?: ScheduleName;
   /** The profile of those worlds. Defaults to `full`. */
   readonly profile?: Profile;
+  /** Those worlds all have partition keys. By default none has. */
+  readonly partitionKeys?: true;
   /** A seed that has caught it. It is tried first, and the search goes on if the code has changed its world. */
   readonly seed?: number;
   /** The bug may make a seed hang. For other bugs a timeout is not a catch, because the machine may just be busy. */

@@ -4,6 +4,7 @@ import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
 import { LIST_MUTATIONS } from "./mutations-lists.ts";
 import { OVERLOAD_MUTATIONS } from "./mutations-overload.ts";
+import { PARTITION_KEY_MUTATIONS } from "./mutations-partition-keys.ts";
 import { REPAIR_MUTATIONS } from "./mutations-repair.ts";
 import { REQUEST_MUTATIONS } from "./mutations-requests.ts";
 import { RESPONSE_MUTATIONS } from "./mutations-responses.ts";
@@ -208,4 +209,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TIME_MUTATIONS,
   ...COUNTER_MUTATIONS,
   ...WATCH_MUTATIONS,
+  ...PARTITION_KEY_MUTATIONS,
 ];

@@ -1,6 +1,7 @@
 /** The options of a world. They are drawn from its seed (draw-options.ts) and printed with every run. */
 
 import type { ReceiptLimits } from "../../src/core/atomic/ledger.ts";
+import type { PartitionKeyRule } from "../../src/core/base/partition-key.ts";
 import type { WatchLimits } from "../../src/replication/watch/hub-parts.ts";
 
 export interface NetworkOptions {
@@ -189,6 +190,13 @@ export interface LateOptions {
   readonly trial: "paused-owner" | "waiting-ttl" | null;
 }
 
+/** Every namespace but `default` has the rule. */
+export interface PartitionKeyOptions {
+  readonly rule: PartitionKeyRule;
+  /** What the name of each key begins with, by its number. */
+  readonly stems: readonly string[];
+}
+
 export interface SimOptions {
   readonly seed: number;
   /** Storage members; gateways come after them. */
@@ -209,6 +217,9 @@ export interface SimOptions {
   readonly kinds?: KindOptions;
   readonly watch?: WatchOptions;
   readonly late?: LateOptions;
+  readonly partitionKeys?: PartitionKeyOptions;
+  /** The rows that a list first asks of each node. So few force it to continue. */
+  readonly listQuotaRows?: number;
   /** By default an fsync ends in the next turn. */
   readonly syncs?: SyncOptions;
   /** During the faults: the size of the windows of admission control, and the share of clients that leave. */

@@ -6,6 +6,7 @@
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
 import { drawKinds } from "./draw-kinds.ts";
 import { drawOptions } from "./draw-options.ts";
+import { withListQuota, withPartitionKeys } from "./draw-partition-keys.ts";
 import { drawRing } from "./draw-ring.ts";
 import { drawRingSmoke } from "./draw-ring-smoke.ts";
 import { drawSmoke } from "./draw-smoke.ts";
@@ -27,8 +28,22 @@ export const PROFILES = [
 
 const BACKUPS = 24;
 
-export function drawWorld(seed: number, profile: Profile): SimOptions {
-  return withOverload(withWrongClocks(drawProfile(seed, profile)));
+/** With a seed, this decides a world. */
+export interface Variant {
+  readonly profile: Profile;
+  /** By default the seed decides whether namespaces have partition keys. */
+  readonly partitionKeys?: boolean | undefined;
+}
+
+/** The flags of `npm run sim` that select the variant. */
+export function flagsOf({ profile, partitionKeys }: Variant): string[] {
+  if (partitionKeys === undefined) return ["--profile", profile];
+  return ["--profile", profile, partitionKeys ? "--partition-keys" : "--without-partition-keys"];
+}
+
+export function drawWorld(seed: number, { profile, partitionKeys }: Variant): SimOptions {
+  const drawn = withOverload(withWrongClocks(drawProfile(seed, profile)));
+  return withListQuota(withPartitionKeys(drawn, partitionKeys));
 }
 
 function drawProfile(seed: number, profile: Profile): SimOptions {

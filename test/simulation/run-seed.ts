@@ -3,6 +3,7 @@ import type { Hasher } from "../../src/core/base/hasher.ts";
 import { judgeCaches } from "./checkers/caches.ts";
 import { judgeStrayRows } from "./checkers/convergence.ts";
 import { judgeFinalState } from "./checkers/final-state.ts";
+import { judgePlacement } from "./checkers/placement.ts";
 import type { Violation } from "./checkers/report.ts";
 import { judgeStartCounts } from "./checkers/start-counts.ts";
 import { judgeValueFiles } from "./checkers/value-files.ts";
@@ -13,6 +14,7 @@ import { converge, heal } from "./healing.ts";
 import { judgeKinds } from "./kinds/judge-kinds.ts";
 import { withLateness } from "./late/draw-lateness.ts";
 import { Lateness } from "./late/lateness.ts";
+import { narrowListsStayAvailable } from "./narrow-lists.ts";
 import type { SimOptions } from "./options.ts";
 import { drawWorld, type Profile } from "./profile.ts";
 import { Readers } from "./watch/readers.ts";
@@ -39,8 +41,10 @@ export async function runSeed(
   hasher: Hasher,
   profile: Profile = "full",
   keepTrace = false,
+  partitionKeys?: boolean,
 ): Promise<SeedResult> {
-  const world = new World(withSyncs(withLateness(drawWorld(seed, profile))), hasher, keepTrace);
+  const drawn = drawWorld(seed, { profile, partitionKeys });
+  const world = new World(withSyncs(withLateness(drawn)), hasher, keepTrace);
   try {
     await run(world);
   } catch (error) {
@@ -70,6 +74,7 @@ async function run(world: World): Promise<void> {
   const { options, clock } = world;
   const workload = new Workload(world);
   await formCluster(world);
+  if (options.partitionKeys !== undefined) world.count("partition keys");
   const token = options.watch?.hasToken ? await Token.create(world) : null;
   world.network.beginFaults();
   const faults = new Faults(world, workload);
@@ -101,9 +106,12 @@ async function run(world: World): Promise<void> {
   if (backups.open > 0)
     await clock.runUntil(() => backups.open === 0, 60_000, "every backup is complete");
   judgeStrayRows(world);
-  if (workload.kinds !== null) return;
-  judgeFinalState(world);
-  await judgeCaches(world, workload);
-  await judgeStartCounts(world);
-  await judgeValueFiles(world);
+  judgePlacement(world);
+  if (workload.kinds === null) {
+    judgeFinalState(world);
+    await judgeCaches(world, workload);
+    await judgeStartCounts(world);
+    await judgeValueFiles(world);
+  }
+  if (world.violations.length === 0) await narrowListsStayAvailable(world, workload);
 }

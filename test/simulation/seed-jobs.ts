@@ -3,7 +3,7 @@ import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
-import type { Profile } from "./profile.ts";
+import { flagsOf, type Variant } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 
 const MAIN = fileURLToPath(new URL("./main.ts", import.meta.url));
@@ -19,14 +19,14 @@ const TICK_MS = 1_000;
 /** Runs all seeds, `jobs` at a time, and calls `onResult` as each one finishes. */
 export async function runSeeds(
   seeds: readonly number[],
-  profile: Profile,
+  variant: Variant,
   jobs: number,
   onResult: (result: SeedResult) => void,
 ): Promise<void> {
   let done = 0;
   let next = 0;
   const task = async (): Promise<void> => {
-    const child = startChild(MAIN, profile);
+    const child = startChild(MAIN, variant);
     try {
       for (let at = next++; at < seeds.length; at = next++) {
         const result = await child.run(seeds[at] as number);
@@ -84,9 +84,9 @@ export function runtimeFlagsOfChild(): readonly string[] {
 }
 
 /** Starts a child with `--serve`, which reads seeds from stdin and writes one result line for each. */
-export function startChild(main: string, profile: Profile = "full"): SeedChild {
+export function startChild(main: string, variant: Variant): SeedChild {
   const runtimeFlags = runtimeFlagsOfChild();
-  const args = [...runtimeFlags, main, "--serve", "--profile", profile];
+  const args = [...runtimeFlags, main, "--serve", ...flagsOf(variant)];
   const child: ChildProcess = spawn(process.execPath, args, {
     stdio: ["pipe", "pipe", "inherit"],
   });
@@ -121,12 +121,12 @@ export function startChild(main: string, profile: Profile = "full"): SeedChild {
   };
 }
 
-export async function serveSeeds(profile: Profile): Promise<void> {
+export async function serveSeeds({ profile, partitionKeys }: Variant): Promise<void> {
   const hasher = await createSystemHasher();
   // A lossy network causes thousands of errors. Their unread stack traces would take a sixth of the time.
   Error.stackTraceLimit = 0;
   for await (const line of createInterface({ input: process.stdin })) {
-    const result = await runSeed(Number(line), hasher, profile);
+    const result = await runSeed(Number(line), hasher, profile, false, partitionKeys);
     process.stdout.write(`${JSON.stringify(result)}\n`);
   }
 }

@@ -41,6 +41,10 @@ const SALTS = {
   "options of fsyncs": 0x923f82a5,
   fsyncs: 0xab1c5ed5,
   "slow disks": 0xd807aa99,
+  "options of partition keys": 0x550c7dc3,
+  "quotas of lists": 0x72be5d75,
+  "ranges of lists": 0x80deb1ff,
+  "narrow lists after healing": 0x9bdc06a7,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

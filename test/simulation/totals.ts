@@ -7,7 +7,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { addFigures, type Figures } from "./figures.ts";
-import type { Profile } from "./profile.ts";
+import { flagsOf, type Variant } from "./profile.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** Everything that a run depends on is imported from these files, directly or not. */
@@ -22,12 +22,12 @@ interface Total {
   readonly figures: Figures;
 }
 
-/** By the digest of the code and the profile. */
+/** By the digest of the code and the variant. */
 type Totals = Readonly<Record<string, Total>>;
 
 /** The key of a total. */
-export function nameOfTotal(digest: string, profile: Profile): string {
-  return `${digest} ${profile}`;
+export function nameOfTotal(digest: string, variant: Variant): string {
+  return `${digest} ${flagsOf(variant).slice(1).join(" ")}`;
 }
 
 export function digestOfCode(): string {
@@ -71,12 +71,12 @@ export function freshSeeds(
 export function addToTotals(
   file: string,
   digest: string,
-  profile: Profile,
+  variant: Variant,
   commit: string,
   seeds: readonly number[],
   figures: Figures,
 ): Total {
-  const name = nameOfTotal(digest, profile);
+  const name = nameOfTotal(digest, variant);
   const ofThisCode = Object.entries(readTotals(file)).filter(([key]) => key.startsWith(digest));
   const totals: Totals = Object.fromEntries(ofThisCode);
   const before = totals[name];

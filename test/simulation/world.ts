@@ -395,6 +395,7 @@ export class World {
       }),
       ...ringConfig(options),
       diskBytes: options.diskBytes,
+      ...(options.listQuotaRows && { listQuotaRows: options.listQuotaRows }),
       ...(options.syncs?.batchRecords && { batchRecordsMax: options.syncs.batchRecords }),
       ...(options.hintAgeMs > 0 ? { hintAgeMs: options.hintAgeMs } : {}),
     };

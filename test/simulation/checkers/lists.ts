@@ -6,6 +6,7 @@
  */
 import type { Op } from "../history.ts";
 import { isDoubled, type KeyState, metWeakOwner } from "../key-state.ts";
+import { ALL_NAMES, type NameRange } from "../partition-keys.ts";
 import type { World } from "../world.ts";
 import { judgeShown } from "./expiry.ts";
 import { isAlive } from "./responses.ts";
@@ -19,6 +20,8 @@ export interface Page {
 
 /** The key range that a page claims to cover. */
 export interface Claim {
+  /** What the list asked for. All keys by default. */
+  readonly range?: NameRange;
   readonly reverse: boolean;
   /** The last key of the page before; null on the first one. */
   readonly after: string | null;
@@ -47,7 +50,8 @@ export function judgeList(world: World, op: Op, claim: Claim, page: Page): void 
   judgeComplete(world, op, claim, new Set(names));
 }
 
-function isClaimed({ reverse, after, upTo }: Claim, name: string): boolean {
+function isClaimed({ range = ALL_NAMES, reverse, after, upTo }: Claim, name: string): boolean {
+  if (name < range.start || (range.end !== null && name >= range.end)) return false;
   const [from, to] = reverse ? [upTo, after] : [after, upTo];
   // The page itself ends with `upTo`, the one before it with `after`.
   if (from !== null && (reverse ? name < from : name <= from)) return false;

@@ -4,6 +4,7 @@ import { type KeyResponse, keyResponseOf } from "../client-call.ts";
 import type { KeyState } from "../key-state.ts";
 import { LateCopies } from "../late/late-copies.ts";
 import type { KindOptions } from "../options.ts";
+import { keyNameOf } from "../partition-keys.ts";
 import { streamOf } from "../seeded-random.ts";
 import { STRICT_READ, type Terms } from "../terms.ts";
 import { ACTIVE_SHARE, PERIODS } from "../workload/periods.ts";
@@ -55,11 +56,14 @@ export class KindClients {
     this.#atomic = new AtomicClients(this.#parts, options);
     for (let i = 0; i < options.atomicKeys; i++) {
       const space = { name: "atomic", isStrict: true, kind: "atomic" } as const;
-      world.kinds.atomic.set(world.ledger.addKey(`key-${i}`, space), []);
+      world.kinds.atomic.set(world.ledger.addKey(keyNameOf(world.options, "key", i), space), []);
     }
     for (let i = 0; i < options.counterKeys; i++) {
       const space = { name: "counters", isStrict: false, kind: "counters" } as const;
-      world.kinds.counters.set(world.ledger.addKey(`counter-${i}`, space), []);
+      world.kinds.counters.set(
+        world.ledger.addKey(keyNameOf(world.options, "counter", i), space),
+        [],
+      );
     }
   }
 

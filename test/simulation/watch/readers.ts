@@ -1,5 +1,6 @@
 /** The readers of a random world. During the faults they change nodes, stay away and stop reading. */
 import type { WatchOptions } from "../options.ts";
+import { isNarrow, prefixesOf, rangeOfPrefix } from "../partition-keys.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { World } from "../world.ts";
 import { readersCatchUp } from "./catch-up.ts";
@@ -51,11 +52,18 @@ export class Readers {
 
   #drawPlan(): WatchPlan {
     const random = this.#random;
-    const { space, name } = random.pick([...this.#world.ledger.keys.values()]);
-    const prefix = random.pick(["", name.slice(0, 1), name.slice(0, -1), name.slice(0, -1), name]);
+    const { ledger, options } = this.#world;
+    const key = random.pick([...ledger.keys.values()]);
+    const { space, name } = key;
+    const usual = ["", name.slice(0, 1), name.slice(0, -1), name.slice(0, -1), name];
+    const prefix = random.pick(prefixesOf(options, key) ?? usual);
+    const isOfKey = random.chance(0.35);
+    if (!isOfKey && isNarrow(options, space, rangeOfPrefix(prefix))) {
+      this.#world.count("watch of a narrow prefix");
+    }
     return {
       space,
-      subject: random.chance(0.35) ? { key: name } : { prefix },
+      subject: isOfKey ? { key: name } : { prefix },
       state: random.chance(0.65),
       values: random.chance(0.6),
       expiries: random.chance(0.75),

@@ -14,6 +14,7 @@ import { judgeToken } from "../checkers/sessions.ts";
 import type { KeyResponse } from "../client-call.ts";
 import { type Op, valueText } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
+import type { NameRange } from "../partition-keys.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import { simCrypto } from "../sim-crypto.ts";
 import { SECRET, type World } from "../world.ts";
@@ -31,6 +32,7 @@ export class Desk {
   readonly files: SeededRandom;
   readonly staleReads: SeededRandom;
   readonly listLevels: SeededRandom;
+  readonly listRanges: SeededRandom;
   readonly calls: Calls;
   readonly clients: Client[] = [];
   stopped = false;
@@ -44,6 +46,7 @@ export class Desk {
     this.files = streamOf(world.options.seed, "values in files");
     this.staleReads = streamOf(world.options.seed, "stale reads");
     this.listLevels = streamOf(world.options.seed, "levels of lists");
+    this.listRanges = streamOf(world.options.seed, "ranges of lists");
     this.calls = new Calls(world);
     const env = { crypto: simCrypto, clock: world.clock } as Partial<Env> as Env;
     this.#sealer = new Sealer(env, new Keyring(simCrypto, [SECRET]), () => null);
@@ -142,9 +145,10 @@ export class Desk {
   }
 
   /** The last key that the page scanned, or an empty string. */
-  readCursor(key: KeyState, reverse: boolean, cursor: string): string {
+  readCursor(key: KeyState, { start, end }: NameRange, reverse: boolean, cursor: string): string {
     const namespace = parseNamespaceId(key.namespace);
-    const range = { namespace, start: new Uint8Array(), end: null, reverse };
+    const bounds = { start: utf8Encode(start), end: end === null ? null : utf8Encode(end) };
+    const range = { namespace, ...bounds, reverse };
     return utf8Decode(this.#sealer.readCursor(range, cursor));
   }
 

@@ -8,6 +8,7 @@ import { judgeStale } from "../checkers/stale-reads.ts";
 import { type KeyResponse, keyResponseOf, readRequest, urlOf } from "../client-call.ts";
 import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
+import { drawRange, isNarrow, type NameRange } from "../partition-keys.ts";
 import { asksTooMany } from "../ring/owner-sets.ts";
 import type { Terms } from "../terms.ts";
 import { Client, type Session } from "./client.ts";
@@ -85,12 +86,15 @@ const LIST_PAGES_MAX = 8;
 const ABOVE_ALL_KEYS = "~";
 const LIST_LEVELS = ["quorum", "one", "one", "one", "local-quorum", "each-quorum", "all"];
 
-interface Listing {
+export interface Listing {
   readonly key: KeyState;
+  readonly range: NameRange;
   readonly reverse: boolean;
   readonly limit: number;
   /** Null for the default. */
   readonly level: string | null;
+  /** Receives the status of each page, or 0 if there is no response. */
+  readonly onStatus?: (status: number) => void;
 }
 
 /** The previous page's cursor and last scanned key. */
@@ -105,26 +109,36 @@ export function list(desk: Desk, node: number): void {
   const key = desk.pickKey();
   const reverse = random.chance(0.3);
   const level = desk.listLevels.chance(0.5) ? desk.listLevels.pick(LIST_LEVELS) : null;
-  page(desk, { key, reverse, limit: random.integer(1, 8), level }, node, null);
+  const range = drawRange(desk.listRanges, desk.world.options, key);
+  listPage(desk, { key, range, reverse, limit: random.integer(1, 8), level }, node, null);
 }
 
-function page(desk: Desk, listing: Listing, node: number, before: PreviousPage | null): void {
+export function listPage(
+  desk: Desk,
+  listing: Listing,
+  node: number,
+  before: PreviousPage | null,
+): void {
   const { world, calls } = desk;
-  const { key, reverse, limit, level } = listing;
+  const { key, range, reverse, limit, level, onStatus } = listing;
   const terms = { query: level === null ? "" : `consistency=${level}`, needed: 0, strict: false };
   const op = calls.begin({ kind: "list", key, node, terms });
   const cursor = before === null ? "" : `&cursor=${encodeURIComponent(before.cursor)}`;
   const query = `limit=${limit}${reverse ? "&reverse=true" : ""}${cursor}&${terms.query}`;
-  const request = new Request(urlOf(node, `/v1/keys/${key.space}`, query));
+  const bounds = range.query === "" ? "" : `${range.query}&`;
+  const request = new Request(urlOf(node, `/v1/keys/${key.space}`, bounds + query));
+  calls.onGivenUp(op, () => onStatus?.(0));
   calls.call([op], request, (response, body) => () => {
     calls.close(op, response.status === 200 ? "ok" : "fail", response.status, body.length);
     judgeStatus(desk.report, "list", response.status, `list ${op.id}`);
-    if (response.status !== 200) return;
-    if (level === "one") world.count("list at one");
+    onStatus?.(response.status);
+    // The history has only the writes of plain keys.
+    if (response.status !== 200 || key.kind !== "plain") return;
     const shown = pageOf(body);
+    countPage(desk, listing, shown);
     const after = before?.lastKey ?? null;
     const upTo = lastScanned(desk, listing, after, shown);
-    judgeList(world, op, { reverse, after, upTo }, shown);
+    judgeList(world, op, { range, reverse, after, upTo }, shown);
     if (shown.cursor === undefined || upTo === null) return;
     const pages = (before?.pages ?? 0) + 1;
     world.count("page with a cursor");
@@ -132,15 +146,27 @@ function page(desk: Desk, listing: Listing, node: number, before: PreviousPage |
   });
 }
 
+function countPage({ world, stopped }: Desk, { key, range, level }: Listing, page: Page): void {
+  if (level === "one") world.count("list at one");
+  if (stopped || range.query === "") return;
+  if (!isNarrow(world.options, key.space, range)) {
+    world.count("list almost narrow");
+    return;
+  }
+  world.count("narrow list");
+  if (page.keys.length > 1) world.count("narrow list of several keys");
+  if ((key.moves.at(-1)?.writes.length ?? 1) > 1) world.count("narrow list in a round");
+}
+
 /** The last key that the page claims to have scanned. Null if it reached the end. */
 function lastScanned(
   desk: Desk,
-  { key, reverse }: Listing,
+  { key, range, reverse }: Listing,
   after: string | null,
   { cursor }: Page,
 ): string | null {
   if (cursor === undefined) return null;
-  return desk.readCursor(key, reverse, cursor) || (after ?? (reverse ? ABOVE_ALL_KEYS : ""));
+  return desk.readCursor(key, range, reverse, cursor) || (after ?? (reverse ? ABOVE_ALL_KEYS : ""));
 }
 
 /** Requests the next page at a random node. */
@@ -149,6 +175,6 @@ function nextPage(desk: Desk, listing: Listing, before: PreviousPage): void {
   if (before.pages >= LIST_PAGES_MAX) return;
   world.clock.after(pages.between(0, PAGE_GAP_MS), () => {
     const node = desk.pickNode(pages);
-    if (!desk.stopped && node !== null) page(desk, listing, node, before);
+    if (!desk.stopped && node !== null) listPage(desk, listing, node, before);
   });
 }

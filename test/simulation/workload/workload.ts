@@ -3,6 +3,7 @@
 import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
 import { KindClients } from "../kinds/kind-clients.ts";
+import { keyNameOf, RULED_SPACE } from "../partition-keys.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
 import { majority, readTerms, STRICT_READ, type Terms } from "../terms.ts";
 import type { World } from "../world.ts";
@@ -11,12 +12,14 @@ import type { Client } from "./client.ts";
 import { Desk } from "./desk.ts";
 import { ACTIVE_SHARE, PERIODS } from "./periods.ts";
 import { scheduleRaces } from "./races.ts";
-import { list, type ReadCall, read } from "./reads.ts";
+import { type Listing, list, listPage, type ReadCall, read } from "./reads.ts";
 import { maybePoll } from "./stale-reads.ts";
 import { type WriteCall, write, writeConditionally } from "./writes.ts";
 
 /** The longest gap between the two deletes of a key that is deleted twice. */
 const TWICE_WITHIN_MS = 300;
+/** In worlds with partition keys, the key that stays in `default`. */
+const UNRULED_KEY = 4;
 
 export class Workload {
   /** In worlds with atomic keys and counters, it sends all operations. */
@@ -27,13 +30,14 @@ export class Workload {
   constructor(world: World) {
     this.#world = world;
     this.#desk = new Desk(world);
-    const { workload, namespace, kinds } = world.options;
+    const { workload, namespace, kinds, partitionKeys } = world.options;
     this.kinds = kinds === undefined ? null : new KindClients(world, kinds);
     for (let i = 0; i < workload.keys; i++) {
       // Every other key is in the second namespace, if there is one.
       const second = namespace !== null && i % 2 === 1 ? namespace : null;
-      const space = { name: second?.name ?? "default", isStrict: second?.strict ?? false };
-      world.ledger.addKey(`key-${i}`, space);
+      const first = partitionKeys === undefined || i === UNRULED_KEY ? "default" : RULED_SPACE;
+      const space = { name: second?.name ?? first, isStrict: second?.strict ?? false };
+      world.ledger.addKey(keyNameOf(world.options, "key", i), space);
     }
   }
 
@@ -51,6 +55,11 @@ export class Workload {
   read(call: ReadCall): void {
     if (this.kinds !== null) this.kinds.ask("get", call);
     else read(this.#desk, call);
+  }
+
+  /** Only the first page. */
+  list(listing: Listing, node: number): void {
+    listPage(this.#desk, listing, node, null);
   }
 
   readInSlice(node: number, keys: readonly KeyState[], terms: Terms): readonly Op[] {
