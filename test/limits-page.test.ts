@@ -9,6 +9,7 @@ import {
   SLOW_DISK_MIN_MS,
 } from "../src/cluster/members/cluster-limits.ts";
 import * as core from "../src/core/base/limits.ts";
+import { PARTITION_KEY_DEPTH_MAX } from "../src/core/base/partition-key.ts";
 import { TTL_SECONDS_MAX } from "../src/http/openapi/admin-bodies.ts";
 import { TARGET_CHARS_MAX } from "../src/http/request/target.ts";
 import { CURSOR_LIFE_MS } from "../src/service/sealer.ts";
@@ -152,6 +153,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "lead of a timestamp that moves the expiry of plain keys and counters": time(
     core.CLOCK_SKEW_TOLERATED_MS,
   ),
+  "depth of a [partition key](../guides/designing-keys.md)": count(PARTITION_KEY_DEPTH_MAX),
   members: count(core.MEMBERS_MAX),
   namespaces: count(core.NAMESPACES_MAX),
   "window of a counters namespace": count(core.WINDOW_SECONDS_MAX / 86_400, "days"),

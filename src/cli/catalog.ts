@@ -34,6 +34,7 @@ const CLUSTER: Table<CommandEntry> = {
 
 const NAMESPACE: Table<CommandEntry> = {
   "list|ls": async () => (await import("./operate/namespace.ts")).namespaceListCommand,
+  show: async () => (await import("./operate/namespace.ts")).namespaceShowCommand,
   create: async () => (await import("./operate/namespace.ts")).namespaceCreateCommand,
   set: async () => (await import("./operate/namespace.ts")).namespaceSetCommand,
   "delete|del|rm": async () => (await import("./operate/namespace.ts")).namespaceDeleteCommand,

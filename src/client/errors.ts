@@ -102,16 +102,18 @@ export function adviseKind(
   error: unknown,
   kind: NamespaceKind = "plain",
   windowSeconds?: number,
+  moreFlags = "",
 ): unknown {
   if (error instanceof GyreError && error.code === "namespace_not_found") {
     const before = error.message;
     // A second sentence of the server stays: it names other kinds that would do.
     error.message = before.replace(
       /"(.*?)".*?(?=\. |$)/,
-      `"$1": create it with \`gyre namespace create $1 ${kindFlags(kind, windowSeconds)}\``,
+      (_, name) =>
+        `"${name}": create it with \`gyre namespace create ${name} ${kindFlags(kind, windowSeconds)}${moreFlags}\``,
     );
     // An uncaught error is printed from its stack, which has a copy of the message.
-    error.stack &&= error.stack.replace(before, error.message);
+    error.stack &&= error.stack.replace(before, () => error.message);
   }
   return error;
 }

@@ -4,7 +4,7 @@ import { adviseKind, GyreError, kindFlags, type NamespaceKind, ownError } from "
 import type { HttpResponse } from "./http.ts";
 import { limitsOf, withInherited } from "./inherited.ts";
 import { errorOf, jsonOf, type Pacer, type Requester } from "./request.ts";
-import type { CallOptions, Namespace, NamespaceOptions } from "./types.ts";
+import type { CallOptions, Namespace, NamespaceOptions, PartitionKeyRule } from "./types.ts";
 import { CONTENT_TYPE, fromUtf8, JSON_TYPE, namespacePath } from "./wire.ts";
 
 /** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
@@ -45,6 +45,13 @@ function readNamespace(response: HttpResponse): Namespace {
   return { kind: "plain", ...read } as Namespace;
 }
 
+/** The flags of `gyre namespace create`, each after a space. */
+function ruleFlags(rule: PartitionKeyRule | undefined): string {
+  if (!rule) return "";
+  const quote = rule.delimiter === "'" ? '"' : "'";
+  return ` --partition-key-delimiter ${quote}${rule.delimiter}${quote} --partition-key-depth ${rule.depth}`;
+}
+
 /** Looks before it writes: any token of the namespace may look, and a PUT alone would change its settings. */
 export async function makeNamespace(
   sender: Requester & Pacer,
@@ -54,7 +61,7 @@ export async function makeNamespace(
 ): Promise<Namespace> {
   checkString("a namespace", name);
   fieldsOf(options, '{ kind: "atomic" }');
-  const { timeoutMs, signal, kind = "plain", ...settings } = withInherited(options);
+  const { timeoutMs, signal, kind = "plain", partitionKey, ...settings } = withInherited(options);
   const { windowSeconds } = settings;
   const leftMs = sender.countdown(timeoutMs);
   const call = () => ({ timeoutMs: leftMs(), signal });
@@ -70,7 +77,11 @@ export async function makeNamespace(
       target: namespacePath("namespaces", name),
       headers: { [CONTENT_TYPE]: JSON_TYPE, "if-none-match": "*" },
       // Nodes up to version 0.2.0 refuse the field `kind`.
-      body: JSON.stringify({ ...settings, kind: kind === "plain" ? undefined : kind }),
+      body: JSON.stringify({
+        ...settings,
+        partitionKey,
+        kind: kind === "plain" ? undefined : kind,
+      }),
       repeatable: true,
       accept: [200, 201, 403, 412],
       ...call(),
@@ -78,7 +89,7 @@ export async function makeNamespace(
     if (response.status === 201) return readNamespace(response);
     if (response.status === 403) {
       const { problem, message } = errorOf(response);
-      adviseKind(found, kind, windowSeconds);
+      adviseKind(found, kind, windowSeconds, ruleFlags(partitionKey));
       throw new GyreError(response, { ...problem, detail: `${message}. ${found.message}` });
     }
     isRepeat = response.isRepeat;
@@ -95,6 +106,11 @@ export async function makeNamespace(
   if (namespace.kind !== kind || (windowSeconds ?? window) !== window) {
     const detail = `was created with ${kindFlags(namespace.kind, window)}: want ${kindFlags(kind, windowSeconds)}`;
     throw refusal("kind_fixed", detail);
+  }
+  const rule = ruleFlags(namespace.partitionKey);
+  if (partitionKey && rule !== ruleFlags(partitionKey)) {
+    const detail = `was created with${rule || " no partition key"}: want${ruleFlags(partitionKey)}`;
+    throw refusal("partition_key_fixed", detail);
   }
   // An attempt that failed halfway may have created the namespace without its settings.
   const lacks = ([setting, value]: [string, unknown]): boolean =>

@@ -55,11 +55,12 @@ export interface GyreClient {
   readonly namespace: string;
   /** The timeout of calls that name none, in ms. */
   readonly timeoutMs: number;
-  /** Needs the right `admin`. Rejects with the code `namespace_exists` or `kind_fixed` if the name is taken. */
+  /** Needs the right `admin`. A taken name rejects with `namespace_exists`, or as in `ensureNamespace`. */
   createNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /**
    * Creates the namespace if it is missing, which needs the right `admin`. An existing one keeps its settings, and any
-   * token for it will do. Rejects with the code `kind_fixed` if it has another kind or window.
+   * token for it will do. Rejects with the code `kind_fixed` if it has another kind or window, and with
+   * `partition_key_fixed` if `partitionKey` is given and is not its rule.
    */
   ensureNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */
@@ -151,11 +152,21 @@ export type Placement =
   | { readonly n: number }
   | { readonly regions: Readonly<Record<string, number>> };
 
+/** A key's partition key is its beginning, up to and including the `depth`-th delimiter. */
+export interface PartitionKeyRule {
+  /** One ASCII punctuation mark. */
+  readonly delimiter: string;
+  /** 1 to 7. */
+  readonly depth: number;
+}
+
 export interface NamespaceOptions extends Omit<CallOptions, "namespace"> {
   /** Default: `plain`. It cannot change later. */
   readonly kind?: NamespaceKind | undefined;
   /** The length of a window. Creating a namespace of counters needs it, and it cannot change later. */
   readonly windowSeconds?: number | undefined;
+  /** Keeps keys with the same partition key on the same replicas. It cannot change later, and ends downgrades. */
+  readonly partitionKey?: PartitionKeyRule | undefined;
   /** A placement policy, by name or spelled out. */
   readonly policy?: string | Placement | undefined;
   readonly conflict?: ConflictName | undefined;
@@ -175,6 +186,8 @@ export interface Namespace {
   readonly kind: NamespaceKind;
   /** Only for counters. */
   readonly windowSeconds?: number;
+  /** Only if it was created with one. */
+  readonly partitionKey?: PartitionKeyRule;
   /** The name of its placement policy. */
   readonly policy: string;
   readonly conflict: ConflictName;

@@ -40,6 +40,37 @@ claim("ensureNamespace only reads a namespace that exists, and refuses another k
   expect(client.sent.filter(({ method }) => method !== "GET")).toEqual([]);
 });
 
+claim("ensureNamespace refuses another rule for partition keys, if it is given one", async () => {
+  const client = cluster.client();
+  const partitionKey = { delimiter: ":", depth: 2 };
+  client.onNextWrite((deliver) => deliver().then(broken));
+  expect(await client.createNamespace("users", { partitionKey })).toMatchObject({ partitionKey });
+  for (const options of [{ partitionKey }, {}])
+    expect(await client.ensureNamespace("users", options)).toMatchObject({ partitionKey });
+  for (const [name, rule] of [
+    ["users", { delimiter: ":", depth: 1 }],
+    ["users", { delimiter: "/", depth: 2 }],
+    ["default", partitionKey],
+  ] as const) {
+    const error = await errorOf(client.ensureNamespace(name, { partitionKey: rule }));
+    expect(error.code).toBe("partition_key_fixed");
+  }
+});
+
+claim("explain names a key's partition key, if it has one", async () => {
+  const client = cluster.client();
+  const rule = { delimiter: "/", depth: 2 };
+  await client.createNamespace("paths", { partitionKey: rule });
+  const explain = async (namespace: string, key: string): Promise<unknown> => {
+    const target = `/v1/cluster/explain/${namespace}?${new URLSearchParams({ key })}`;
+    const { body } = await client.send({ method: "GET", target, repeatable: true, accept: [200] });
+    return JSON.parse(new TextDecoder().decode(body)).partitionKey;
+  };
+  expect(await explain("paths", "\ufeffü/1/a/b")).toEqual({ ...rule, prefix: "\ufeffü/1/" });
+  expect(await explain("paths", "ü/1")).toEqual({ ...rule, prefix: null });
+  expect(await explain("default", "ü/1/a")).toBeUndefined();
+});
+
 claim("a namespace that another program creates first keeps its settings", async () => {
   const client = cluster.client();
   const race = (name: string) =>
@@ -70,6 +101,18 @@ claim("a token that may not create the namespace is told the command", async () 
   const error = await errorOf(client.ensureNamespace("h", { kind: "counters", windowSeconds: 7 }));
   expect(error.code).toBe("forbidden");
   expect(error.message).toContain("`gyre namespace create h --kind counters --window-seconds 7`");
+  for (const [delimiter, word] of [
+    ["$", "'$'"],
+    ["'", `"'"`],
+  ] as const) {
+    client.onNextWrite(async () => Response.json(problem, { status: 403 }));
+    const refused = await errorOf(
+      client.ensureNamespace("h", { partitionKey: { delimiter, depth: 2 } }),
+    );
+    expect(refused.message).toContain(
+      `plain --partition-key-delimiter ${word} --partition-key-depth 2\``,
+    );
+  }
 });
 
 const ATOMIC = "`gyre namespace create absent --kind atomic`";

@@ -238,4 +238,26 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.button("Where does it live?");
     await user.see("#owners", "1200 @");
   });
+
+  test("creates a namespace with partition keys, and shows a key's as text", async () => {
+    await site.open();
+    await user.button("New namespace");
+    await user.fill({ name: "users", delimiter: ">", depth: "2" });
+    await user.see("#partition-key-sample", "a>b> will");
+    await user.see("dialog .caution", "without partition keys");
+    await user.submit("dialog");
+    await user.see("#namespace :checked", 'users (partition key ">", depth 2)');
+    for (const [key, text] of [
+      ["<b><i>x", "Partition key: <b><i> ("],
+      ["<b>x", "too few delimiters"],
+    ] as const) {
+      await user.gone("dialog");
+      await user.button("New key");
+      await user.submit("dialog", { key, value: "v" });
+      await user.gone("dialog");
+      await user.gone("#owners");
+      await user.button("Where does it live?");
+      await user.see("#partition-key", text);
+    }
+  });
 });

@@ -1,10 +1,11 @@
 import { keyTarget } from "../../client/wire.ts";
 import { TERM_STEPS } from "../../core/atomic/columns.ts";
+import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { CONNECTION_ARGS, connect, getJson, JSON_ARG, namespaceOf } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
-import { humanBytes, isoTime, printJson, table } from "../kit/output.ts";
+import { humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 
 type ExplainView = Api<"Explanation">;
@@ -42,6 +43,7 @@ function render(namespace: string, key: string, view: ExplainView): string {
   const silent = view.owners.filter((owner) => owner.siblings === null);
   return [
     `${JSON.stringify(key)} of namespace ${namespace}: ${verdict(view)} (partition ${view.partition})`,
+    ...partitionKeyLines(view),
     "",
     table(["REPLICA", "REGION", "STATE", "HOLDS", size, ...details], rows),
     ...silent.map(({ id, error }) => `${short(id)} did not respond: ${error ?? "unknown reason"}`),
@@ -49,6 +51,16 @@ function render(namespace: string, key: string, view: ExplainView): string {
     `Fallbacks: ${isAtomic ? "none, only its replicas vote on an atomic key" : fallbacks}`,
     "",
   ].join("\n");
+}
+
+function partitionKeyLines({ partitionKey }: ExplainView): string[] {
+  if (partitionKey === undefined) return [];
+  const { prefix } = partitionKey;
+  const text =
+    prefix === null
+      ? "none, the key has too few delimiters and is hashed whole"
+      : terminalName(JSON.stringify(prefix));
+  return [`Partition key: ${text} (${ruleText(partitionKey)})`];
 }
 
 function ownerRows(owner: OwnerView): string[][] {

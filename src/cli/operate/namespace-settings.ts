@@ -1,6 +1,8 @@
 /** Namespace settings as flags, as a PUT body and as a table. Flags are the API's names with dashes. */
 
+import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { KIND_NAMES, type KindName } from "../../core/layout/namespace-kind.ts";
+import { isDelimiter, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/connection.ts";
 import { usageError } from "../kit/errors.ts";
 import { humanBytes, table } from "../kit/output.ts";
@@ -28,6 +30,17 @@ export const FIXED_ARGS = {
     type: "string",
     valueHint: "SECONDS",
     description: "For counters: the window after which each begins at 0, fixed at creation",
+  },
+  "partition-key-delimiter": {
+    type: "string",
+    valueHint: "MARK",
+    description:
+      "Keep keys that begin alike on the same replicas: the mark between their parts, such as : or /. Fixed at creation; ends downgrades",
+  },
+  "partition-key-depth": {
+    type: "string",
+    valueHint: "COUNT",
+    description: `How many parts form the partition key, 1 to ${PARTITION_KEY_DEPTH_MAX}: 2 makes it user:42: in user:42:cart`,
   },
   ...POLICY_ARG,
 } as const;
@@ -67,6 +80,8 @@ export const SETTING_ARGS = {
 interface SettingFlags {
   readonly kind?: string | undefined;
   readonly "window-seconds"?: string | undefined;
+  readonly "partition-key-delimiter"?: string | undefined;
+  readonly "partition-key-depth"?: string | undefined;
   readonly policy?: string | undefined;
   readonly conflict?: string | undefined;
   readonly consistency?: string | undefined;
@@ -82,6 +97,7 @@ export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
   const body = {
     kind: flags.kind,
     windowSeconds: parseNumber("window-seconds", flags["window-seconds"]),
+    partitionKey: parseRule(flags),
     policy: parsePolicy(flags.policy),
     conflict: flags.conflict,
     consistency: flags.consistency,
@@ -91,6 +107,29 @@ export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
     strict: flags.strict === undefined ? undefined : flags.strict === "true",
   };
   return Object.fromEntries(Object.entries(body).filter(([, value]) => value !== undefined));
+}
+
+/** The depth has no default: with `user:42:cart`, 1 would put all users on the same replicas, for good. */
+export function parseRule(flags: SettingFlags): PartitionKeyRule | undefined {
+  const { "partition-key-delimiter": delimiter, "partition-key-depth": given } = flags;
+  if (delimiter === undefined && given === undefined) return undefined;
+  if (delimiter === undefined || given === undefined) {
+    throw usageError(
+      "Give both --partition-key-delimiter and --partition-key-depth: with : and 2, the partition key of user:42:cart is user:42:",
+    );
+  }
+  if (!isDelimiter(delimiter)) {
+    throw usageError(
+      `Cannot use --partition-key-delimiter ${JSON.stringify(delimiter)}, want one ASCII punctuation mark, such as : or /`,
+    );
+  }
+  const depth = /^\d+$/.test(given) ? Number(given) : 0;
+  if (depth < 1 || depth > PARTITION_KEY_DEPTH_MAX) {
+    throw usageError(
+      `Cannot use --partition-key-depth ${JSON.stringify(given)}, want 1 to ${PARTITION_KEY_DEPTH_MAX}`,
+    );
+  }
+  return { delimiter, depth };
 }
 
 /** Accepts a placement (`n=3`, `eu=2,us=1`). Anything else names an existing policy. */
@@ -107,6 +146,7 @@ function parseNumber(flag: string, given: string | undefined, or = ""): number |
 }
 
 export function settingsTable(namespaces: readonly NamespaceView[]): string {
+  const hasRules = namespaces.some(({ partitionKey }) => partitionKey !== undefined);
   return table(
     [
       "NAME",
@@ -118,6 +158,7 @@ export function settingsTable(namespaces: readonly NamespaceView[]): string {
       "LARGEST VALUE",
       "MAX AGE",
       "KIND",
+      ...(hasRules ? ["PARTITION KEY"] : []),
     ],
     namespaces.map((each) => [
       each.name,
@@ -129,6 +170,7 @@ export function settingsTable(namespaces: readonly NamespaceView[]): string {
       humanBytes(each.valueBytesMax),
       each.maxAgeSeconds === null ? "none" : `${each.maxAgeSeconds} s`,
       kindColumn(each),
+      ...(hasRules ? [ruleText(each.partitionKey ?? null)] : []),
     ]),
   );
 }

@@ -1,8 +1,10 @@
-/** `gyre namespace list | create | set | delete`, on top of `/v1/namespaces`. */
+/** `gyre namespace list | show | create | set | delete`, on top of `/v1/namespaces`. */
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
+import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
+import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import { findTarget } from "../bulk/bulk-target.ts";
 import { guardTarget } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
@@ -15,6 +17,7 @@ import {
   bodyOf,
   FIXED_ARGS,
   kindColumn,
+  parseRule,
   SETTING_ARGS,
   settingsTable,
 } from "./namespace-settings.ts";
@@ -40,6 +43,23 @@ export function namespaceListCommand(platform: Platform): Command {
   });
 }
 
+export function namespaceShowCommand(platform: Platform): Command {
+  return makeCommand({
+    name: "namespace show",
+    description: "Show the settings of one namespace",
+    args: { ...NAME_ARG, ...SERVER_ARGS, ...JSON_ARG },
+    examples: ["gyre namespace show default"],
+    run: async (args) => {
+      const name = checkedName(args.name);
+      const view = await find(await connect(platform, args), name);
+      if (view === undefined) throw missing(name);
+      if (args.json === true) await printJson(platform, view);
+      else await platform.stdout.write(settingsTable([view]));
+      return EXIT.done;
+    },
+  });
+}
+
 export function namespaceCreateCommand(platform: Platform): Command {
   return makeCommand({
     name: "namespace create",
@@ -60,6 +80,7 @@ export function namespaceCreateCommand(platform: Platform): Command {
       "gyre namespace create sessions --policy n=2 --default-ttl-seconds 86400",
       "gyre namespace create locks --kind atomic",
       "gyre namespace create hits --kind counters --window-seconds 60",
+      "gyre namespace create users --partition-key-delimiter : --partition-key-depth 2",
     ],
     run: async (args) => {
       const name = checkedName(args.name);
@@ -71,7 +92,10 @@ export function namespaceCreateCommand(platform: Platform): Command {
           `The namespace ${name} already exists. To change its settings: gyre namespace set ${name}`,
         );
       }
-      if (present !== undefined) refuseOtherKind(present, body);
+      if (present !== undefined) {
+        refuseOtherKind(present, body);
+        refuseOtherRule(present, parseRule(args));
+      }
       const view = present ?? (await put(client, name, body));
       if (args.json === true) await printJson(platform, view);
       else
@@ -163,6 +187,14 @@ function refuseOtherKind(present: NamespaceView, asked: Readonly<Record<string, 
   );
 }
 
+function refuseOtherRule(present: NamespaceView, asked: PartitionKeyRule | undefined): void {
+  const rule = present.partitionKey ?? null;
+  if (asked === undefined || isSameRule(asked, rule)) return;
+  throw new CliError(
+    `The namespace ${present.name} already exists, and its partition key is fixed: ${ruleText(rule)}`,
+  );
+}
+
 function checkedName(name: string): string {
   const parsed = parseNamespaceName(name);
   if (parsed.ok) return name;
@@ -183,15 +215,27 @@ async function find(client: GyreClient, name: string): Promise<NamespaceView | u
 }
 
 async function put(client: GyreClient, name: string, body: object): Promise<NamespaceView> {
-  const response = await client.send({
-    method: "PUT",
-    target: targetOf(name),
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(body),
-    repeatable: true,
-    accept: [200, 201],
-  });
+  const response = await client
+    .send({
+      method: "PUT",
+      target: targetOf(name),
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(body),
+      repeatable: true,
+      accept: [200, 201],
+    })
+    .catch(explainOldNode);
   return jsonOf(response);
+}
+
+/** Nodes that predate partition keys name the field, which the user has not typed. */
+function explainOldNode(error: unknown): never {
+  if (!(error instanceof GyreError && /^Unknown \w+ "partitionKey":/.test(error.message)))
+    throw error;
+  throw new CliError(
+    `The node at ${error.endpoint} runs a version without partition keys: upgrade every node first. Nothing was changed`,
+    { cause: error },
+  );
 }
 
 /** Describes how many keys would be lost, counting one page at most. */

@@ -159,6 +159,18 @@ function traffic({ text, int, number } = primitives()) {
 function explanation({ text, int, flag } = primitives()) {
   return z.object({
     partition: int,
+    partitionKey: z
+      .object({
+        delimiter: text,
+        depth: int,
+        prefix: text
+          .nullable()
+          .describe(
+            "The key's partition key. Null if it has too few delimiters and is hashed whole.",
+          ),
+      })
+      .optional()
+      .describe("Only in a namespace with partition keys."),
     owners: list({
       id: text,
       region: text,

@@ -2,9 +2,11 @@
 
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import { describeAtomic } from "../../core/atomic/describe.ts";
+import { utf8Decode } from "../../core/base/bytes.ts";
 import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { FALLBACK_READS_MAX, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
+import { partitionKeyLength, partitionKeyRuleOf } from "../../core/base/partition-key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
@@ -84,7 +86,15 @@ export async function explainKey(r: Deps, key: Key, timeoutMs: number): Promise<
     Promise.all(ids.map(ask)),
     hintsOf(r, layout, key, [...ids, ...asked], timeoutMs),
   ]);
-  return { partition, owners, fallbacks, hints };
+  return { partition, ...describePartitionKey(key), owners, fallbacks, hints };
+}
+
+function describePartitionKey({ namespace, bytes }: Key): Pick<Explanation, "partitionKey"> {
+  const rule = partitionKeyRuleOf(namespace);
+  if (rule === null) return {};
+  const length = partitionKeyLength(namespace, bytes);
+  const prefix = length === 0 ? null : utf8Decode(bytes.subarray(0, length));
+  return { partitionKey: { ...rule, prefix } };
 }
 
 /** The fallbacks of all owners, in the order in which they are tried. */

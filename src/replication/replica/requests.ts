@@ -3,6 +3,7 @@
 import type { AtomicView } from "../../core/atomic/describe.ts";
 import type { AtomicRefusal, Change, ChangeResult, RetryId } from "../../core/atomic/operations.ts";
 import type { Key } from "../../core/base/key.ts";
+import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { Consistency, ConsistencyLevel } from "../../core/layout/consistency.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
@@ -203,6 +204,8 @@ export interface OwnerView {
 
 export interface Explanation {
   readonly partition: number;
+  /** Present if the namespace has a rule. The prefix is null if the key has too few delimiters. */
+  readonly partitionKey?: PartitionKeyRule & { readonly prefix: string | null };
   readonly owners: readonly OwnerView[];
   readonly fallbacks: readonly string[];
   readonly hints: readonly { readonly at: string; readonly for: string }[];

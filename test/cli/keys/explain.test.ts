@@ -70,3 +70,18 @@ test("an atomic key is shown with each replica's revision, ballot, promise and r
     "Fallbacks: none, only its replicas vote on an atomic key",
   ]);
 });
+
+test.each([
+  ["u:\u009b:", '"u:\\u009b:"'],
+  [null, "none, the key has too few delimiters and is hashed whole"],
+])("the partition key, or its absence, is shown below the summary (%#)", async (prefix, text) => {
+  const platform = createFakePlatform();
+  const partitionKey = { delimiter: ":", depth: 2, prefix };
+  platform.servers.set(ORIGIN, () =>
+    Promise.resolve(
+      Response.json({ partition: 7, partitionKey, owners: [], fallbacks: [], hints: [] }),
+    ),
+  );
+  expect(await platform.run("explain", "k")).toBe(0);
+  expect(platform.outText().split("\n")[1]).toBe(`Partition key: ${text} (delimiter ":", depth 2)`);
+});

@@ -19,6 +19,10 @@ function names(): readonly string[] {
   return world.layout?.namespaces.map((each) => each.name) ?? [];
 }
 
+function rule(delimiter: string, depth: string): string[] {
+  return ["--partition-key-delimiter", delimiter, "--partition-key-depth", depth];
+}
+
 describe("gyre namespace", () => {
   test("alone shows its commands, and help knows both levels", async () => {
     expect(await platform.run("namespace")).toBe(2);
@@ -30,7 +34,10 @@ describe("gyre namespace", () => {
 
   test.each([
     [["namespace", "lst"], "Did you mean `gyre namespace list`?"],
-    [["namespace", "show"], 'Unknown command "namespace show", want list, create, set, delete'],
+    [
+      ["namespace", "rename"],
+      'Unknown command "namespace rename", want list, show, create, set, delete',
+    ],
     [["namespace", "--json", "list"], "Unknown flag --json: the command comes first"],
     [["namespace", "create"], "Missing NAME"],
     [["namespace", "create", "Shop"], 'Cannot use the name "Shop"'],
@@ -38,6 +45,13 @@ describe("gyre namespace", () => {
     [["namespace", "delete", "", "--yes"], 'Cannot use the name ""'],
     [["namespace", "create", "a", "--policy", "n=x"], "want a number of copies such as n=3"],
     [["namespace", "create", "a", "--policy", "eu=1,eu=2"], "or copies by region"],
+    [["namespace", "create", "a", "--partition-key-delimiter", ":"], "Give both"],
+    [["namespace", "create", "a", "--partition-key-depth", "2"], "Give both"],
+    [["namespace", "create", "a", ...rule("::", "2")], "want one ASCII punctuation mark"],
+    [["namespace", "create", "a", ...rule("x", "2")], "want one ASCII punctuation mark"],
+    [["namespace", "create", "a", ...rule(":", "0")], "want 1 to 7"],
+    [["namespace", "create", "a", ...rule(":", "8")], "want 1 to 7"],
+    [["namespace", "create", "a", ...rule(":", "1.5")], "want 1 to 7"],
     [["namespace", "set", "default"], "Nothing to change"],
     [["namespace", "set", "default", "--strict", "yes"], "want true, false"],
     [["namespace", "set", "default", "--max-age-seconds", "1h"], "want a number or none"],
@@ -111,6 +125,62 @@ describe("gyre namespace", () => {
     expect(await create("--kind", "atomic", "--if-missing")).toBe(1);
     expect(platform.errText()).toContain("its kind is fixed: counters (60 s)");
   });
+
+  test.each([":", "-", "="])(
+    "create takes the delimiter %s for partition keys",
+    async (delimiter) => {
+      expect(await platform.run("namespace", "create", "users", ...rule(delimiter, "7"))).toBe(0);
+      expect(await settingsOf("users")).toMatchObject({ partitionKey: { delimiter, depth: 7 } });
+    },
+  );
+
+  test("--if-missing and set do not accept another rule for partition keys", async () => {
+    const ensure = (name: string, ...flags: string[]) =>
+      platform.run("namespace", "create", name, "--if-missing", ...flags);
+    for (const flags of [rule(":", "2"), rule(":", "2"), []])
+      expect(await ensure("users", ...flags)).toBe(0);
+    expect(await ensure("users", ...rule(":", "1"))).toBe(1);
+    expect(await ensure("users", ...rule("/", "2"))).toBe(1);
+    expect(platform.errText()).toContain('its partition key is fixed: delimiter ":", depth 2');
+    expect(await ensure("default", ...rule(":", "2"))).toBe(1);
+    expect(await platform.run("namespace", "set", "users", ...rule(":", "1"))).toBe(1);
+    expect(platform.errText()).toContain("partition_key_fixed");
+  });
+
+  test("list and show have a column for partition keys", async () => {
+    await platform.run("namespace", "create", "users", ...rule(":", "2"));
+    expect(await platform.run("namespace", "list")).toBe(0);
+    expect(await platform.run("namespace", "show", "users")).toBe(0);
+    const [head, users] = ["KIND   PARTITION KEY", 'plain  delimiter ":", depth 2'];
+    expect(platform.outText().match(/(KIND|plain) .*/g)).toEqual([
+      head,
+      "plain  none",
+      users,
+      head,
+      users,
+    ]);
+    expect(await platform.run("namespace", "show", "absent")).toBe(1);
+  });
+
+  // The responses of 0.1.0 and of 0.2.0.
+  test.each(["setting", "field"])(
+    "a node that reports an unknown %s needs an upgrade for partition keys only",
+    async (word) => {
+      const server = serverOf(world);
+      platform.servers.set(ORIGIN, async (request) => {
+        if (!new TextDecoder().decode(request.body).includes("partitionKey"))
+          return await server(request);
+        const detail = `Unknown ${word} "partitionKey": want policy, conflict or strict`;
+        return Response.json(
+          { type: "/docs#bad_request", code: "bad_request", detail },
+          { status: 400 },
+        );
+      });
+      expect(await platform.run("namespace", "create", "users", ...rule(":", "2"))).toBe(1);
+      expect(platform.errText()).toContain("a version without partition keys: upgrade every node");
+      expect(await platform.run("namespace", "create", "users")).toBe(0);
+    },
+  );
 
   test("list prints a table, or the API's response with --json", async () => {
     await platform.run("namespace", "create", "shop", "--default-ttl-seconds", "60");

@@ -1,5 +1,9 @@
 import { useState } from "preact/hooks";
 import { parseNamespaceName } from "../../../core/base/key-rules.ts";
+import {
+  PARTITION_KEY_DELIMITERS,
+  PARTITION_KEY_DEPTH_MAX,
+} from "../../../core/base/partition-key.ts";
 import { request, sendJson } from "../kit/api.ts";
 import { Dialog, type Fields } from "../kit/dialog.tsx";
 
@@ -22,6 +26,9 @@ async function create(field: Fields): Promise<void> {
     ...(field("kind") !== "plain" && { kind: field("kind") }),
     ...(field("conflict") && { conflict: field("conflict") }),
     ...(field("window") && { windowSeconds: Number(field("window")) }),
+    ...(field("delimiter") && {
+      partitionKey: { delimiter: field("delimiter"), depth: Number(field("depth")) },
+    }),
     ...(field("ttl") && { defaultTtlSeconds: Number(field("ttl")) }),
     ...(field("copies") && { policy: policyOf(field("copies").trim()) }),
   });
@@ -34,6 +41,7 @@ interface Props {
 
 export function NewNamespace({ reload, onCreated }: Props) {
   const [kind, setKind] = useState("plain");
+  const [delimiter, setDelimiter] = useState("");
   const submit = async (field: Fields, closed: AbortSignal): Promise<void> => {
     await create(field).finally(reload);
     if (!closed.aborted) onCreated(field("name"));
@@ -80,12 +88,64 @@ export function NewNamespace({ reload, onCreated }: Props) {
           </label>
         )}
       </div>
-      <p class="soft small">The kind and the placement policy are fixed at creation.</p>
-      {kind !== "plain" && (
+      <PartitionKeyFields delimiter={delimiter} onDelimiter={setDelimiter} />
+      <p class="soft small">
+        The kind, the placement policy and the partition key are fixed at creation.
+      </p>
+      {(kind !== "plain" || delimiter !== "") && (
         <p class="caution">
-          After this, nodes cannot be downgraded to a version without atomic keys and counters.
+          After this, nodes cannot be downgraded to a version without{" "}
+          {delimiter === "" ? "atomic keys and counters" : "partition keys"}.
         </p>
       )}
     </Dialog>
+  );
+}
+
+interface PartitionKeyProps {
+  /** Empty for no partition key. */
+  readonly delimiter: string;
+  readonly onDelimiter: (delimiter: string) => void;
+}
+
+function PartitionKeyFields({ delimiter, onDelimiter }: PartitionKeyProps) {
+  const [depth, setDepth] = useState(0);
+  const parts = [..."abcdefg"].slice(0, depth).map((part) => part + delimiter);
+  return (
+    <>
+      <div class="columns">
+        <label>
+          Partition key
+          <select name="delimiter" onChange={(event) => onDelimiter(event.currentTarget.value)}>
+            <option value="">none: spread all keys</option>
+            {[...new Set(`:/${PARTITION_KEY_DELIMITERS}`)].map((each) => (
+              <option key={each} value={each}>
+                with the delimiter {each}
+              </option>
+            ))}
+          </select>
+        </label>
+        {delimiter !== "" && (
+          <label>
+            Depth, in delimiters
+            <input
+              name="depth"
+              type="number"
+              min="1"
+              max={PARTITION_KEY_DEPTH_MAX}
+              required
+              value={depth || ""}
+              onInput={(event) => setDepth(Number(event.currentTarget.value))}
+            />
+          </label>
+        )}
+      </div>
+      {delimiter !== "" && depth >= 1 && depth <= PARTITION_KEY_DEPTH_MAX && (
+        <p id="partition-key-sample" class="soft small">
+          All keys that begin with <span class="mono">{parts.join("")}</span> will live on the same
+          replicas.
+        </p>
+      )}
+    </>
   );
 }

@@ -1,8 +1,9 @@
 /** What each owner of a key holds, as `gyre explain` shows it. */
+import { ruleText } from "../../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../../http/openapi/api.ts";
 import { getJson } from "../kit/api.ts";
 import { NodeName } from "../kit/node-name.tsx";
-import { Failure, Table } from "../kit/parts.tsx";
+import { Failure, Name, Table } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
 import { bytes, dateTime, shortId } from "../model/format.ts";
 import { SLOW_POLL_MS } from "../model/limits.ts";
@@ -31,6 +32,7 @@ export function Owners({ namespace, name }: { readonly namespace: string; readon
     SLOW_POLL_MS,
   );
   if (value === undefined || error !== undefined) return <Failure error={error} />;
+  const { partitionKey } = value;
   return (
     <div>
       <Table id="owners" columns={["Owner", "Region", "State", "Holds"]}>
@@ -45,6 +47,19 @@ export function Owners({ namespace, name }: { readonly namespace: string; readon
           </tr>
         ))}
       </Table>
+      {partitionKey !== undefined && (
+        <p id="partition-key" class="soft small">
+          Partition key:{" "}
+          {partitionKey.prefix === null ? (
+            "none, the key has too few delimiters and is hashed whole"
+          ) : (
+            <span class="mono">
+              <Name text={partitionKey.prefix} />
+            </span>
+          )}{" "}
+          ({ruleText(partitionKey)})
+        </p>
+      )}
       <p class="soft small">
         Partition {value.partition}; fallbacks in order:{" "}
         {value.fallbacks.map(shortId).join(", ") || "none"}

@@ -19,9 +19,15 @@ export function listablePrefixes(permit: Permit, namespace: string): string[] {
     : [...new Set(permit.grants?.map(({ prefix }) => prefix))].filter(mayList).sort();
 }
 
-function labelOf({ name, kind = "plain", windowSeconds }: Namespace): string {
+function labelOf({ name, kind = "plain", windowSeconds, partitionKey }: Namespace): string {
   const window = windowSeconds === undefined ? "" : `, ${number(windowSeconds)} s`;
-  return kind === "plain" ? name : `${name} (${kind}${window})`;
+  const notes = [
+    ...(kind === "plain" ? [] : [`${kind}${window}`]),
+    ...(partitionKey === undefined
+      ? []
+      : [`partition key "${partitionKey.delimiter}", depth ${partitionKey.depth}`]),
+  ];
+  return notes.length === 0 ? name : `${name} (${notes.join("; ")})`;
 }
 
 interface Props {
