@@ -20,7 +20,7 @@ import type { Store } from "../storage/store.ts";
 import type { FsyncTimes } from "./fsync-times.ts";
 
 export function nodeMetrics(parts: {
-  readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild">;
+  readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild" | "threadShare">;
   readonly store: Store;
   readonly client: PeerClient;
   readonly clocks: ClockMonitor;
@@ -37,6 +37,11 @@ export function nodeMetrics(parts: {
     ),
     ...storeMetrics(parts.store),
     ...rebalanceMetrics(parts.rebalance.work()),
+    gauge(
+      "transfer_thread_share",
+      "Share of the event loop that bulk transfers may use while this node has clients, from 0.1 to 0.5.",
+      parts.replication.threadShare.share,
+    ),
     ...parts.client.metrics(),
   ];
 }

@@ -74,7 +74,11 @@ export function createReplication(parts: ReplicationParts): Replication {
     sweeper,
     underWay: new ValuesUnderWay(store, sweeper),
     counters,
-    threadShare: new ThreadShare(env.clock, counters),
+    threadShare: new ThreadShare(
+      env.clock,
+      counters,
+      () => layout()?.document.change?.round?.phase === "copying",
+    ),
     rebuild,
     newShards,
     gaps,

@@ -1,17 +1,21 @@
 import { expect, test } from "bun:test";
-import { slowdownOf } from "./resize-demands.ts";
+import { servingOf, slowdownOf } from "./resize-demands.ts";
 
-function isMet(calmStolenPercent: number, ...p99s: readonly number[]): boolean {
-  const phases = p99s.map((p99, at) => ({ p99, stolenPercent: at === 0 ? calmStolenPercent : 20 }));
-  return slowdownOf(phases).isMet;
+function isMet(stolenPercent: number, calmP99: number, p99: number): boolean {
+  return slowdownOf({ p99: calmP99, stolenPercent }, { name: "growing", p99 }).isMet;
 }
 
-test("the p99 during a rebalance may be three times the baseline, regardless of CPU steal", () => {
-  expect(isMet(0, 5, 15, 10)).toBe(true);
-  expect(isMet(0, 5, 10, 15.1)).toBe(false);
+test("the new nodes must serve within two minutes", () => {
+  expect(servingOf(120).isMet).toBe(true);
+  expect(servingOf(120.1).isMet).toBe(false);
+});
+
+test("the p99 during a rebalance may be three times the baseline", () => {
+  expect(isMet(0, 5, 15)).toBe(true);
+  expect(isMet(0, 5, 15.1)).toBe(false);
 });
 
 test("CPU steal during the baseline fails the check", () => {
-  expect(isMet(2, 5, 5, 5)).toBe(true);
-  expect(isMet(2.1, 5, 5, 5)).toBe(false);
+  expect(isMet(2, 5, 5)).toBe(true);
+  expect(isMet(2.1, 5, 5)).toBe(false);
 });

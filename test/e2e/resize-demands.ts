@@ -5,6 +5,7 @@ import type { Phase } from "./resize-phase.ts";
 const REFUSED_MAX = 0.001;
 const SHARE_OFF_MAX = 0.1;
 const SLOWER_MAX = 3;
+const SERVING_MAX_S = 120;
 /** With more CPU steal than this, the baseline is so slow that any rebalance would pass. */
 const CALM_STOLEN_PERCENT_MAX = 2;
 const SHOWN = 10;
@@ -64,15 +65,25 @@ export function refusalsOf(load: ResizeLoad): Demand {
   };
 }
 
-/** Compares get latency during the rebalance with the baseline. REQUIRES: the first phase is the baseline. */
-export function slowdownOf([calm, ...changes]: readonly Pick<
-  Phase,
-  "p99" | "stolenPercent"
->[]): Demand {
-  const times = Math.max(...changes.map(({ p99 }) => p99)) / (calm?.p99 ?? 0);
-  const isFair = (calm?.stolenPercent ?? 0) <= CALM_STOLEN_PERCENT_MAX;
+/** `seconds`: from the order to join until every shard has moved. The cleanup of orphaned rows has no goal. */
+export function servingOf(seconds: number): Demand {
   return {
-    what: "p99 of gets during the rebalance, at most 3 times the baseline",
+    what: `time until the new nodes serve, at most ${SERVING_MAX_S} s`,
+    found: `${seconds.toFixed(1)} s`,
+    isMet: seconds <= SERVING_MAX_S,
+    faults: [],
+  };
+}
+
+/** Compares get latency in a phase of the rebalance with the baseline. */
+export function slowdownOf(
+  calm: Pick<Phase, "p99" | "stolenPercent">,
+  { name, p99 }: Pick<Phase, "name" | "p99">,
+): Demand {
+  const times = p99 / calm.p99;
+  const isFair = calm.stolenPercent <= CALM_STOLEN_PERCENT_MAX;
+  return {
+    what: `p99 of gets while ${name}, at most ${SLOWER_MAX} times the baseline`,
     found: `${times.toFixed(1)} times`,
     isMet: isFair && times <= SLOWER_MAX,
     faults: isFair

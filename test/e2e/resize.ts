@@ -12,7 +12,14 @@ import { checkRows } from "../chaos/checkers/convergence.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
 import { ask, jsonOf, until } from "./requests.ts";
-import { type Demand, demandsOf, type Found, refusalsOf, slowdownOf } from "./resize-demands.ts";
+import {
+  type Demand,
+  demandsOf,
+  type Found,
+  refusalsOf,
+  servingOf,
+  slowdownOf,
+} from "./resize-demands.ts";
 import { ResizeLoad } from "./resize-load.ts";
 import type { Phase } from "./resize-phase.ts";
 import { changeOf, idOf, orderRing, ownersAt, untilSettled } from "./ring-orders.ts";
@@ -29,6 +36,10 @@ const GOSSIP_POLLS = 15;
 const SHARE_OFF_ENOUGH = 0.1;
 /** The cluster admits new nodes automatically 30 s after the last one arrives. */
 const CALM_MAX_S = 20;
+const SERVING_TIMEOUT_MS = 900_000;
+/** Rare, so that polling does not affect the measured load. */
+const POLL_MS = 500;
+const PROGRESS_EVERY_MS = 15_000;
 
 export interface ResizeOptions {
   readonly runtime: Runtime;
@@ -45,6 +56,10 @@ export interface ResizeFigures {
   readonly phases: readonly Phase[];
   readonly demands: readonly Demand[];
   readonly refusals: Demand;
+  /** From the order to join until the new nodes serve all their shards. */
+  readonly servingSeconds: number;
+  /** From then until the former owners have dropped their orphaned rows. */
+  readonly cleanupSeconds: number;
 }
 
 /** @throws Error if a node does not start or a rebalance does not finish. */
@@ -97,7 +112,7 @@ class Resize {
     this.#load.begin("calm");
     await pause(calmMs);
     this.#endPhase();
-    await this.#grow();
+    const times = await this.#grow();
     const ids = await Promise.all(this.#cluster.nodes.map((node) => idOf(node.url)));
     await this.#shrink(ids);
     await this.#load.stop();
@@ -105,6 +120,7 @@ class Resize {
     this.#load.close();
     const rows = await this.#compareFiles(ids);
     return {
+      ...times,
       acknowledged: this.#load.acknowledged,
       phases: this.#load.phases,
       refusals: refusalsOf(this.#load),
@@ -115,8 +131,9 @@ class Resize {
     };
   }
 
-  async #grow(): Promise<void> {
+  async #grow(): Promise<Pick<ResizeFigures, "servingSeconds" | "cleanupSeconds">> {
     this.#load.begin("growing");
+    const beganMs = performance.now();
     const { url } = this.#cluster.node(1);
     // Without an order the cluster would wait for more nodes.
     await orderRing(url, { join: true });
@@ -132,9 +149,30 @@ class Resize {
     );
     this.#say(`kill -9 of newcomer ${KILLED_NEWCOMER}, which copies`);
     await this.#killAndRestart(KILLED_NEWCOMER);
+    await this.#untilServing(url);
+    const servingMs = performance.now();
+    this.#endPhase();
+    this.#load.begin("cleaning up");
     await untilSettled(url, GROWN, (line) => this.#say(line));
+    const cleanupSeconds = (performance.now() - servingMs) / 1_000;
     this.#endPhase();
     await this.#measureBalance();
+    return { servingSeconds: (servingMs - beganMs) / 1_000, cleanupSeconds };
+  }
+
+  async #untilServing(url: string): Promise<void> {
+    let reportedMs = performance.now();
+    const check = async (): Promise<true | undefined> => {
+      const { members, unitsLeft } = await changeOf(url);
+      if (members.length === GROWN && unitsLeft === 0) return true;
+      if (performance.now() - reportedMs < PROGRESS_EVERY_MS) return undefined;
+      reportedMs = performance.now();
+      const copied = members.reduce((sum, { keysCopied }) => sum + keysCopied, 0);
+      const shares = await Promise.all(this.#cluster.nodes.map((node) => threadShareAt(node.url)));
+      this.#say(`  ${copied} keys copied in this round; thread shares: ${shares.join(" ")}`);
+      return undefined;
+    };
+    await until("the new nodes to serve", check, SERVING_TIMEOUT_MS, POLL_MS);
   }
 
   async #shrink(ids: readonly string[]): Promise<void> {
@@ -217,6 +255,13 @@ class Resize {
   }
 }
 
+/** A dash for a node that does not respond, such as the one that is restarting. */
+async function threadShareAt(url: string): Promise<string> {
+  const metrics = await ask(`${url}/metrics`).catch(() => null);
+  const share = /^gyre_transfer_thread_share (\S+)$/m.exec(String(metrics?.body))?.[1];
+  return share === undefined ? "-" : Number(share).toFixed(2);
+}
+
 async function main(): Promise<number> {
   const { runtime, keys, rate, calm } = await readCommandLine({
     name: "npm run e2e:resize --",
@@ -248,9 +293,12 @@ async function main(): Promise<number> {
     calmMs: Math.min(calm, CALM_MAX_S) * 1_000,
     say,
   };
-  const { acknowledged, phases, demands, refusals } = await resize(options);
+  const { acknowledged, phases, demands, refusals, ...times } = await resize(options);
   say(`${acknowledged} writes acknowledged meanwhile`);
-  const all = [...demands, refusals, slowdownOf(phases)];
+  say(`the cleanup after growing took ${times.cleanupSeconds.toFixed(1)} s`);
+  const [baseline, ...changes] = phases as readonly [Phase, ...Phase[]];
+  const slowdowns = changes.map((phase) => slowdownOf(baseline, phase));
+  const all = [...demands, refusals, servingOf(times.servingSeconds), ...slowdowns];
   let missed = 0;
   for (const { what, found, isMet, faults } of all) {
     console.log(`${isMet ? "ok    " : "MISSED"}  ${what}: ${found}`);

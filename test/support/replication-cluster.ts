@@ -289,7 +289,11 @@ export class ReplicationCluster {
       sweeper,
       underWay: new ValuesUnderWay(store, sweeper),
       counters,
-      threadShare: new ThreadShare(this.clock, counters),
+      threadShare: new ThreadShare(
+        this.clock,
+        counters,
+        () => membership.layout()?.document.change?.round?.phase === "copying",
+      ),
       rebuild,
       newShards,
       gaps,

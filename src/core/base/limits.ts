@@ -346,12 +346,16 @@ export const TRANSFER_BURST_MS = 100;
 export const IDLE_AFTER_MS = 1_000;
 /** Rows that a transfer then reads, writes or drops in one turn of the event loop: a full commit batch. */
 export const IDLE_SLICE_ROWS = 256;
-/** The same while the node has clients, whose requests wait for the slice: a few ms of work. */
-export const BUSY_SLICE_ROWS = 32;
+/** The same while the node has clients, whose requests wait for the slice: this sets their p99. */
+export const BUSY_SLICE_ROWS = 12;
+/** Records that one push may carry however small the slices are, because each push waits for a round trip. */
+export const PUSH_ROWS_MIN = 32;
 /** Share of the event loop for all transfers of a node that has clients, as long as their requests do not queue. */
 export const BUSY_THREAD_PERCENT_MAX = 50;
 /** The share that remains however much they queue, so that a transfer ends. */
 export const BUSY_THREAD_PERCENT_MIN = 10;
+/** The same while a rebalance copies shards, because the new owners relieve the cluster only afterwards. */
+export const COPYING_THREAD_PERCENT_MIN = 30;
 /** Rate at which such a node transfers large values in the background. More would slow its clients. */
 export const BUSY_VALUE_BYTES_PER_SECOND = 32 * MIB;
 /** Time budget for reading one shard response, pauses included. The requester then asks for the rest. */

@@ -3,6 +3,7 @@ import {
   BUSY_THREAD_PERCENT_MAX,
   BUSY_THREAD_PERCENT_MIN,
   BUSY_VALUE_BYTES_PER_SECOND,
+  COPYING_THREAD_PERCENT_MIN,
   IDLE_AFTER_MS,
   IDLE_SLICE_ROWS,
 } from "../../core/base/limits.ts";
@@ -19,7 +20,6 @@ const LATE_MS = 4;
 const SLOWER = 0.82;
 const FASTER = 1.005;
 const SHARE_MAX = BUSY_THREAD_PERCENT_MAX / 100;
-const SHARE_MIN = BUSY_THREAD_PERCENT_MIN / 100;
 /** Requests that are first seen after a long time may be old. This long shows whether more follow. */
 const PROBE_MS = 100;
 
@@ -33,9 +33,10 @@ export class ThreadShare {
   readonly largeValues: Throttle;
   readonly #clock: Clock;
   readonly #counters: Counters;
+  readonly #isCopying: () => boolean;
   #queue: Promise<unknown> = Promise.resolve();
   #share = SHARE_MAX;
-  #shareMin = SHARE_MIN;
+  #urgency = 1;
   /** The pause that earlier slices have earned. */
   #owedMs = 0;
   #endedMs = 0;
@@ -43,9 +44,11 @@ export class ThreadShare {
   #countedMs = Number.NEGATIVE_INFINITY;
   #idleFromMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Clock, counters: Counters) {
+  /** `isCopying`: a rebalance round is copying shards. */
+  constructor(clock: Clock, counters: Counters, isCopying: () => boolean) {
     this.#clock = clock;
     this.#counters = counters;
+    this.#isCopying = isCopying;
     this.largeValues = new Throttle(clock, BUSY_VALUE_BYTES_PER_SECOND, () => this.isIdle);
   }
 
@@ -63,9 +66,15 @@ export class ThreadShare {
     return nowMs >= this.#idleFromMs;
   }
 
+  /** The share of the thread that slices get while there are clients, from 0 to 1. */
+  get share(): number {
+    const percentMin = this.#isCopying() ? COPYING_THREAD_PERCENT_MIN : BUSY_THREAD_PERCENT_MIN;
+    return Math.min(SHARE_MAX, Math.max(this.#share, (this.#urgency * percentMin) / 100));
+  }
+
   /** Multiplies the share that remains however much requests queue. A factor below 1 counts as 1. */
   setUrgency(factor: number): void {
-    this.#shareMin = SHARE_MIN * Math.max(1, factor);
+    this.#urgency = Math.max(1, factor);
   }
 
   /**
@@ -98,14 +107,19 @@ export class ThreadShare {
     if (isIdle) this.#owedMs = 0;
     else await this.#pause();
     const beganMs = this.#clock.monotonicMs();
-    try {
-      return await slice(isIdle ? IDLE_SLICE_ROWS : BUSY_SLICE_ROWS);
-    } finally {
-      this.#endedMs = this.#clock.monotonicMs();
-      this.#owedMs += Math.min(SLICE_MS_MAX, this.#endedMs - beganMs) * (1 / this.#share - 1);
-      // Lets requests in, however short the pause is.
-      await nextTurn(this.#clock);
-    }
+    const running = (async () => await slice(isIdle ? IDLE_SLICE_ROWS : BUSY_SLICE_ROWS))();
+    await Promise.allSettled([running, this.#charge(beganMs)]);
+    return await running;
+  }
+
+  /**
+   * Charges the rest of the turn, which includes the commit. A slice's wait for the fsync leaves the thread free, so
+   * it counts towards the pause. Ending the turn also lets requests in, however short the pause is.
+   */
+  async #charge(beganMs: number): Promise<void> {
+    await nextTurn(this.#clock);
+    this.#endedMs = this.#clock.monotonicMs();
+    this.#owedMs += Math.min(SLICE_MS_MAX, this.#endedMs - beganMs) * (1 / this.share - 1);
   }
 
   async #pause(): Promise<void> {
@@ -117,7 +131,6 @@ export class ThreadShare {
     this.#owedMs = 0;
     await sleep(this.#clock, pauseMs);
     const isLate = this.#clock.monotonicMs() - nowMs - pauseMs > LATE_MS;
-    const share = this.#share * (isLate ? SLOWER : FASTER);
-    this.#share = Math.min(SHARE_MAX, Math.max(this.#shareMin, share));
+    this.#share = this.share * (isLate ? SLOWER : FASTER);
   }
 }

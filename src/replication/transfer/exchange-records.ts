@@ -4,6 +4,7 @@ import type { Key } from "../../core/base/key.ts";
 import {
   ANTI_ENTROPY_MESSAGE_BYTES,
   ANTI_ENTROPY_ROWS_PER_MESSAGE,
+  PUSH_ROWS_MIN,
   REQUEST_TIMEOUT_MAX_MS,
 } from "../../core/base/limits.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";
@@ -181,7 +182,7 @@ async function pushSome(
     let bytes = 0;
     const sequences: number[] = [];
     await r.threadShare.run((rows) => {
-      for (; at < keys.length && records.length < rows; at++) {
+      for (; at < keys.length && records.length < Math.max(rows, PUSH_ROWS_MIN); at++) {
         const key = keys[at] as Key;
         const found = r.store.peek(key);
         if (found.state !== "record") continue;

@@ -11,33 +11,45 @@ let counters: Counters;
 let share: ThreadShare;
 /** How late the scheduler's timers fire. */
 let lateMs: number;
+/** The time that slices have spent on the thread, during which the virtual clock stands still. */
+let workedMs: number;
+let isCopying: boolean;
+
+const nowMs = (): number => clock.monotonicMs() + workedMs;
 
 beforeEach(() => {
   clock = new VirtualClock();
   counters = newCounters();
   lateMs = 0;
+  workedMs = 0;
+  isCopying = false;
   const late: Clock = {
     wallMs: () => clock.wallMs(),
-    monotonicMs: () => clock.monotonicMs(),
+    monotonicMs: nowMs,
     after: (delayMs, act) => clock.after(delayMs + lateMs, act),
     endOfTurn: (act) => clock.endOfTurn(act),
   };
-  share = new ThreadShare(late, counters);
+  share = new ThreadShare(late, counters, () => isCopying);
 });
 
-/** Queues slices of `tookMs` all at once. Returns their sizes, and the pause before the last one. */
+/**
+ * Queues slices all at once. Each works for `tookMs`, and then waits `fsyncMs` for the disk. Returns their sizes, and
+ * how long the thread was free before the last one.
+ */
 async function run(
   slices: number,
   tookMs: number,
   meanwhile: () => void = () => undefined,
+  fsyncMs = 0,
 ): Promise<{ rows: number[]; pauseMs: number }> {
   const beganMs: number[] = [];
   let rows: number[] | undefined;
   meanwhile();
   const slice = async (size: number): Promise<number> => {
-    beganMs.push(clock.monotonicMs());
+    beganMs.push(nowMs());
     meanwhile();
-    await sleep(clock, tookMs);
+    workedMs += tookMs;
+    if (fsyncMs > 0) await sleep(clock, fsyncMs);
     return size;
   };
   void Promise.all(Array.from({ length: slices }, () => share.run(slice))).then((sizes) => {
@@ -74,6 +86,33 @@ test("late wake-ups lower the share to its minimum, and punctual ones restore it
   expect((await run(100, 2, request)).pauseMs).toBe(18);
   lateMs = 0;
   expect((await run(400, 2, request)).pauseMs).toBe(2);
+});
+
+test("the minimum share is higher while a rebalance copies, and only then", async () => {
+  lateMs = 20;
+  await run(100, 3, request);
+  expect(share.share).toBe(0.1);
+  isCopying = true;
+  expect(share.share).toBe(0.3);
+  expect((await run(100, 3, request)).pauseMs).toBe(7);
+  isCopying = false;
+  expect((await run(100, 3, request)).pauseMs).toBe(27);
+});
+
+test("waiting for an fsync is not charged, and counts towards the pause", async () => {
+  expect((await run(3, 6, request, 4)).pauseMs).toBe(6);
+  expect((await run(3, 2, request, 8)).pauseMs).toBe(8);
+});
+
+test("the commit at the end of a slice's turn is charged", async () => {
+  const commit = (): void => {
+    request();
+    clock.endOfTurn(() => {
+      workedMs += 4;
+    });
+  };
+  // The commit itself, and a pause as long as the slice with its commit.
+  expect((await run(3, 1, commit)).pauseMs).toBe(4 + 5);
 });
 
 test("urgency raises the minimum share, but not above the maximum", async () => {
