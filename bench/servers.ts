@@ -1,7 +1,15 @@
 /** Starts and stops the measured servers. Each is a child process that never outlives this one. */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -102,8 +110,8 @@ export class Server {
     this.#preload = preload;
   }
 
-  /** Resolves with the time to ready in ms. */
-  async start(): Promise<number> {
+  /** Resolves with the time to ready in ms, which it checks every `pollMs`. */
+  async start(pollMs = 20): Promise<number> {
     await assertFree(this.port);
     const startedMs = performance.now();
     const [program = "", ...args] = this.#command;
@@ -132,7 +140,7 @@ export class Server {
         // Not listening yet.
       }
       if (child.exitCode !== null) throw new Error(`${program} does not start`);
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
   }
 
@@ -154,6 +162,16 @@ export class Server {
   cpuMs(threads: "all" | "main" = "all"): number {
     const { userMs, kernelMs } = this.times(threads);
     return userMs + kernelMs;
+  }
+
+  /** Like `cpuMs`, but from the scheduler's count of nanoseconds. It omits threads that have ended. */
+  exactCpuMs(): number {
+    const tasks = `/proc/${this.#child?.pid}/task`;
+    let nanoseconds = 0;
+    for (const task of readdirSync(tasks)) {
+      nanoseconds += Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, "utf8"), 10);
+    }
+    return nanoseconds / 1e6;
   }
 
   times(threads: "all" | "main" = "all"): { readonly userMs: number; readonly kernelMs: number } {
@@ -215,6 +233,8 @@ interface NodeOverrides {
   readonly runtimeFlags?: readonly string[];
   /** Runs the sources in this directory instead. */
   readonly root?: string;
+  /** Runs this file instead of any sources, such as a bundle. */
+  readonly entry?: string;
 }
 
 export const REGIONS = ["eu", "us", "ap"] as const;
@@ -286,7 +306,7 @@ export class Workspace {
   ): Server {
     const args = [
       ...(overrides.runtimeFlags ?? []),
-      `${overrides.root ?? ROOT}runtimes/${runtime}.ts`,
+      overrides.entry ?? `${overrides.root ?? ROOT}runtimes/${runtime}.ts`,
       "serve",
       ...["--log-level", overrides.logLevel ?? "warn", ...(overrides.flags ?? [])],
       ...["--data", join(this.path, name)],

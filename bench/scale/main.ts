@@ -1,0 +1,79 @@
+/**
+ * What requests cost as a cluster grows, and which still work with two nodes down. Prints two Markdown tables.
+ *
+ *     npm run bench:scale [-- --sizes 3,6] [--runtime bun]
+ */
+import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
+import { RELEASE_KINDS } from "../../test/e2e/released-program.ts";
+import { readCommandLine } from "../../test/support/command-line.ts";
+import { Processors } from "../../test/support/processors.ts";
+import { releasedRoot } from "../peers-stores.ts";
+import { PEER_PORT, Workspace } from "../servers.ts";
+import { ScaleCluster } from "./cluster.ts";
+import { compareLongLists, measureCosts, type Ratios } from "./costs.ts";
+import { withTwoDown } from "./outage.ts";
+import { KINDS } from "./requests.ts";
+import { printCosts, printGoals, type Result } from "./tables.ts";
+
+const { runtime, port, commit, ...values } = await readCommandLine({
+  name: "npm run bench:scale --",
+  description: "The cost of gets, puts and lists on clusters of several sizes in three regions",
+  options: {
+    sizes: {
+      type: "choices",
+      of: ["3", "6", "9", "12", "18", "24", "36", "48"],
+      default: "3,12,36",
+      description: "Numbers of nodes. Three always run, as the baseline",
+    },
+    runtime: { type: "choice", of: ["node", "bun"], default: "node", description: "Of the nodes" },
+    warmup: { type: "count", default: 3, description: "Seconds for each kind of request" },
+    rounds: { type: "count", default: 5, description: "Turns of each kind of request" },
+    commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
+    port: { type: "count", default: 7500, description: "First of the 200 ports used" },
+  },
+});
+const schedule = { warmupMs: values.warmup * 1_000, rounds: values.rounds };
+
+function say(line: string): void {
+  console.error(`${(performance.now() / 1_000).toFixed(0).padStart(4)} s  ${line}`);
+}
+
+/** Both clusters are new and get the same requests, so that neither is warmer. */
+async function againstRelease(): Promise<Ratios> {
+  const root = releasedRoot(commit);
+  const ours = new ScaleCluster({ runtime, nodes: 3, port });
+  const released = new ScaleCluster({ runtime, nodes: 3, port: port + 2 * PEER_PORT, root });
+  await Promise.all([ours.start(["plain"]), released.start(["plain"])]);
+  const ratios = await compareLongLists(ours, released, schedule);
+  await Promise.all([ours.remove(), released.remove()]);
+  say(`compared with ${commit}`);
+  return ratios;
+}
+
+async function measure(nodes: number): Promise<Result> {
+  const cluster = new ScaleCluster({ runtime, nodes, port });
+  await cluster.start(["plain", "partitioned"]);
+  say(`${nodes} nodes have started and hold their keys`);
+  const costs = await measureCosts(cluster, KINDS, schedule);
+  say([...costs].map(([{ title }, { cpuMs }]) => `${title} ${cpuMs.toFixed(2)} ms`).join(", "));
+  const outage = nodes > 3 ? await withTwoDown(cluster) : [];
+  await cluster.remove();
+  return { nodes, costs, outage };
+}
+
+// Other programs on the same cores make every figure meaningless.
+const processors = new Processors();
+await pause(500);
+console.log(`Before the run: ${processors}`);
+// The nodes inherit this, so that each need not compile the bundle again.
+process.env["NODE_COMPILE_CACHE"] ??= new Workspace().path;
+
+const ratios = await againstRelease();
+const results: Result[] = [];
+const sizes = [...new Set([3, ...values.sizes.map(Number)])].sort((a, b) => a - b);
+for (const nodes of sizes) results.push(await measure(nodes));
+console.log("");
+printCosts(results);
+console.log("");
+printGoals(results, commit, ratios);
