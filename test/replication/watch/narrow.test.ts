@@ -109,7 +109,16 @@ describe("with two of six nodes down", () => {
     await expectAsAvailableAsGets("default", (user) => `key=${user}a`);
   });
 
-  test("it does not wait for another watcher's reads of keys without a majority", async () => {
+  test("so does a watch within a partition key, but not one of a shorter prefix", async () => {
+    await start();
+    await c.send("PUT", "/v1/namespaces/users", { partitionKey: { delimiter: ":", depth: 2 } });
+    await c.pass(1_000);
+    const wide = await c.watch("prefix=user:99", { namespace: "users" });
+    await expectAsAvailableAsGets("users", (user) => `prefix=${user}`);
+    expect(wide.news()).toEqual(["end quorum_not_reached"]);
+  });
+
+  test("a narrow watch does not wait for another watcher's reads of keys without a majority", async () => {
     await start();
     for (const node of [4, 5]) c.nodes.silent.add(node);
     await c.pass(20_000);
