@@ -5,7 +5,7 @@ const GATHER = "src/replication/get/gather-scans.ts";
 const LIST = "src/replication/get/list.ts";
 const PAGE = "src/replication/get/list-page.ts";
 
-export const LIST_MUTATIONS: readonly Mutation[] = [
+const BUGS: readonly Mutation[] = [
   {
     name: "lists: the merge goes on past a node that ran out",
     file: PAGE,
@@ -57,3 +57,5 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     replace: "policy: request.namespace.policy, partition: partition === null ? null : 0,",
   },
 ];
+
+export const LIST_MUTATIONS: readonly Mutation[] = BUGS.map((bug) => ({ profile: "smoke", ...bug }));
