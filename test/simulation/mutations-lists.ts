@@ -5,39 +5,45 @@ const GATHER = "src/replication/get/gather-scans.ts";
 const LIST = "src/replication/get/list.ts";
 const PAGE = "src/replication/get/list-page.ts";
 
-const BUGS: readonly Mutation[] = [
+export const LIST_MUTATIONS: readonly Mutation[] = [
   {
     name: "lists: the merge goes on past a node that ran out",
+    schedule: "continued-lists",
     file: PAGE,
     find: " && !scans.some(hasRunOut)",
     replace: "",
   },
   {
     name: "lists: a node that ran out counts for its shards without being continued",
+    schedule: "continued-lists",
     file: GATHER,
     find: "else this.#accept(scan);",
     replace: "this.#accept(hasRunOut(scan) ? { ...scan, more: false } : scan);",
   },
   {
     name: "lists: a continuation repeats the last key",
+    schedule: "continued-lists",
     file: LIST,
     find: "start: keyAfter(lastKey)",
     replace: "start: lastKey",
   },
   {
     name: "lists: a reversed list continues upwards",
+    schedule: "continued-lists",
     file: LIST,
     find: "return request.reverse ? {",
     replace: "return false ? {",
   },
   {
     name: "lists: a continuation loses the unmerged rows of the other nodes",
+    schedule: "continued-lists",
     file: GATHER,
     find: "else this.#accept(scan);",
     replace: "else this.#accept({ ...scan, rows: [], consumed: 0, more: false });",
   },
   {
     name: "lists: a node whose continuation failed still counts",
+    schedule: "continued-lists",
     file: GATHER,
     find: "if (response === null || response.rebuilding) this.#giveUp(node);",
     replace:
@@ -46,16 +52,16 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "lists: the cached quorums of one level serve another",
+    schedule: "continued-lists",
     file: "src/replication/get/list-cover.ts",
     find: "byName.get(name) ??",
     replace: 'byName.get("one " + policy) ?? byName.get(name) ??',
   },
   {
     name: "lists: a list within a partition key asks the owners of another shard",
+    schedule: "narrow-lists",
     file: LIST,
     find: "policy: request.namespace.policy, partition,",
     replace: "policy: request.namespace.policy, partition: partition === null ? null : 0,",
   },
 ];
-
-export const LIST_MUTATIONS: readonly Mutation[] = BUGS.map((bug) => ({ profile: "smoke", ...bug }));

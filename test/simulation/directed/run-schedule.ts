@@ -13,6 +13,7 @@ import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
+import { LIST_SCHEDULES } from "./lists.ts";
 import { OVERLOAD_SCHEDULES } from "./overload.ts";
 import { REQUEST_SCHEDULES } from "./requests.ts";
 import { RESTART_WAIT_SCHEDULES } from "./restart-wait.ts";
@@ -39,6 +40,7 @@ export const SCHEDULES = [
   ...ROLLBACK_SCHEDULES,
   ...RESTART_WAIT_SCHEDULES,
   ...SLICE_SCHEDULES,
+  ...LIST_SCHEDULES,
   ...OVERLOAD_SCHEDULES,
   ...ATOMIC_SCHEDULES,
   ...TIME_SCHEDULES,

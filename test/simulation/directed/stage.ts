@@ -16,6 +16,7 @@ import type { KeyRequest } from "../../support/linearizability.ts";
 import type { KeyResponse } from "../client-call.ts";
 import { markRestored } from "../faults/restore-faults.ts";
 import type { KeyState } from "../key-state.ts";
+import { ALL_NAMES } from "../partition-keys.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
 import type { DiskImage } from "../sim-disk.ts";
 import { neededOf, STRICT_READ, type Terms } from "../terms.ts";
@@ -257,6 +258,18 @@ export class Stage {
   async readInSlice(node: number, keys: readonly KeyState[]): Promise<void> {
     const ops = this.#workload.readInSlice(node, keys, this.#termsOf(STRICT_READ));
     await this.until("the batch succeeds", () => ops.every(({ status }) => status === "ok"));
+  }
+
+  /** Lists up to eight keys. @throws Error unless the list succeeds. */
+  async list(node: number, options: Partial<Parameters<Workload["list"]>[0]> = {}): Promise<void> {
+    let status: number | null = null;
+    const onStatus = (given: number): void => {
+      status = given;
+    };
+    const usual = { key: this.key, range: ALL_NAMES, reverse: false, limit: 8, level: null };
+    this.#workload.list({ ...usual, ...options, onStatus }, node);
+    await this.until("the client gets a page", () => status !== null);
+    if (status !== 200) throw new Error(`A list at ${node} gets ${status}`);
   }
 
   hasRow(node: number): boolean {

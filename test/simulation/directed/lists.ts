@@ -1,0 +1,50 @@
+/** Schedules about the continuations of lists, and about lists within a partition key. */
+import { rangeOfPrefix } from "../partition-keys.ts";
+import { STRICT_READ } from "../terms.ts";
+import { A, B, C, D, type Schedule, WORKLOAD, Z } from "./schedule.ts";
+
+const STEMS = ["", "a:", "b:", "c:"];
+
+export const LIST_SCHEDULES = [
+  {
+    // A needs one of its peers for the first two keys, and its own rows for one of the last two.
+    name: "continued-lists",
+    owners: [A, B, C],
+    world: { workload: { ...WORKLOAD, keys: 4 }, listQuotaRows: 1 },
+    async play(stage) {
+      const { world } = stage;
+      const on = (index: number) => ({ key: world.ledger.key(`key-${index}`) });
+      await stage.write([B, C], STRICT_READ, "put", on(0));
+      await stage.write([B, C], STRICT_READ, "put", on(1));
+      await stage.write([A, C], STRICT_READ, "put", on(2));
+      await stage.write([A, B], STRICT_READ, "put", on(3));
+      await stage.list(A, { level: "one" });
+      await stage.list(A);
+      await stage.list(A, { reverse: true });
+      // The peer crashes when its continuation is sent.
+      const scanned: number[] = [];
+      stage.traffic.lose(({ kind, from, to }) => {
+        if (kind !== "scan" || from !== A || scanned.push(to) !== 2) return false;
+        world.clock.after(0, () => world.crash(to));
+        return false;
+      });
+      await stage.list(A);
+    },
+  },
+  {
+    // With one copy on five nodes, another shard's owner rarely has the partition key.
+    name: "narrow-lists",
+    owners: null,
+    world: {
+      workload: { ...WORKLOAD, keys: STEMS.length },
+      partitionKeys: { rule: { delimiter: ":", depth: 1 }, stems: STEMS },
+    },
+    async play(stage) {
+      for (const [index, stem] of STEMS.entries()) {
+        const key = stage.world.ledger.key(`${stem}key-${index}`);
+        await stage.write([Z, A, B, C, D], STRICT_READ, "put", { key });
+        await stage.list(Z, { key, range: rangeOfPrefix(stem) });
+      }
+    },
+  },
+] as const satisfies readonly Schedule[];
