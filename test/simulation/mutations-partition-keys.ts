@@ -35,7 +35,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "partition keys: a list of user:1 is taken for narrow",
-    seed: 42,
+    seed: 220,
     file: KEY,
     find: NARROW,
     replace: ALMOST_NARROW,
@@ -43,7 +43,7 @@ const BUGS: readonly Mutation[] = [
   {
     name: "partition keys: a watch of user:1 is taken for narrow",
     profile: "watch",
-    seed: 55,
+    seed: 1976,
     file: KEY,
     find: NARROW,
     replace: ALMOST_NARROW,

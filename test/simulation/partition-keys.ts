@@ -41,7 +41,7 @@ export function rangeOfPrefix(prefix: string): NameRange {
   return { query: `prefix=${encodeURIComponent(prefix)}`, start: prefix, end: successorOf(prefix) };
 }
 
-/** Prefixes of the key's name. Half are narrow, and most others lack only the last delimiter. Null without a partition key. */
+/** Prefixes of the key's name: narrow ones, and some that lack the last delimiter. Null without a partition key. */
 export function prefixesOf(options: SimOptions, key: KeyState): readonly string[] | null {
   const whole = partitionKeyOf(options, key);
   if (whole === null) return null;

@@ -1,0 +1,11 @@
+/** A short form of `npm run e2e:partition-keys`. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { tryLargePartitionKey } from "./partition-keys.ts";
+
+setDefaultTimeout(240_000);
+
+test("a partition key survives a missed write, a rebalance, a backup, verify and two restores", async () => {
+  // It starts over a dozen processes, and Bun starts them fastest.
+  const options = { runtime: "bun", keys: 300, say: () => undefined } as const;
+  expect(await tryLargePartitionKey(options)).toHaveLength(7);
+});
