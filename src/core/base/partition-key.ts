@@ -13,7 +13,7 @@ export interface PartitionKeyRule {
 /** The ASCII punctuation marks. Their order is part of the storage format. */
 export const PARTITION_KEY_DELIMITERS = "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~";
 export const PARTITION_KEY_DEPTH_MAX = 7;
-/** From this id on, the low byte holds a rule: the delimiter's index in five bits, then the depth in three (0: none). */
+/** From this id on, the low byte holds a rule: five bits of the delimiter's index, then three of depth (0: none). */
 export const RULED_IDS_FROM = 2 ** 30;
 const RULES = 256;
 
