@@ -6,7 +6,7 @@ import { BATCH_ITEMS, VALUE } from "../bulk/batches.ts";
 import { REGIONS, type Runtime, type Server, Workspace } from "../servers.ts";
 import { createNamespace } from "../usual.ts";
 
-export const USERS = 500;
+const USERS = 500;
 export const KEYS_PER_USER = 10;
 
 /** The settings of each namespace. Both hold the same keys. */
