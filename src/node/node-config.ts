@@ -41,7 +41,7 @@ export interface NodeConfig extends ClusterConfig {
   readonly receipts?: ReceiptLimits;
   /** Replaces CHANGES_RING_KEYS, so that a test can overflow the ring. */
   readonly changesRingKeys?: number;
-  /** Replaces the rows that a list first asks of each node (1 or more), so that few keys need continuations. */
+  /** Replaces the rows that a list first asks of each node, so that few keys need continuations. 1 or more. */
   readonly listQuotaRows?: number;
   /** Replaces COMMIT_BATCH_RECORDS_MAX, so that the simulator's few writes fill a batch. */
   readonly batchRecordsMax?: number;
