@@ -137,6 +137,9 @@ export class SimNetwork {
     this.#faulty = true;
   }
 
+  /** Every message takes exactly its link's delay. */
+  isSteady = false;
+
   /** From now on every message arrives once, after its ordinary delay. Closed ports stay closed. */
   heal(): void {
     this.#faulty = false;
@@ -292,7 +295,7 @@ export class SimNetwork {
     const base = options.farMs[regionOf(from)]?.[regionOf(to)] ?? options.nearMs;
     const u = random.fraction();
     // A long tail without Math.log: the cube of a fraction is usually small and occasionally near one.
-    let delayMs = base * (1 + options.jitter * u * u * u);
+    let delayMs = this.isSteady ? base : base * (1 + options.jitter * u * u * u);
     if (this.#slow.size > 0) {
       delayMs *= Math.max(this.#slow.get(from) ?? 1, this.#slow.get(to) ?? 1);
     }
