@@ -80,10 +80,12 @@ export class UpgradeLoad {
     await Promise.all(this.#clients);
   }
 
-  /** Resolves after `count` more responses. */
+  /** Resolves after `count` more responses. Fails only if they stop, since a slow machine gives few pages a second. */
   async untilAnswered(count: number): Promise<void> {
     const enough = this.answered + count;
-    await until(`${count} more responses`, () => (this.answered >= enough ? true : undefined));
+    for (let seen = this.answered; seen < enough; seen = this.answered) {
+      await until("another response", () => (this.answered > seen ? true : undefined));
+    }
   }
 
   /** Requests to the node may fail for as long as `act` takes. */

@@ -60,6 +60,15 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     replace: "await store.whenDurable(sequence);",
   },
   {
+    name: "fsync: a row counts as unchanged while it waits for the disk",
+    profile: "atomic",
+    partitionKeys: true,
+    seed: 18,
+    file: "src/replication/reaping/quiet-tracker.ts",
+    find: "this.#store.lastDurable()",
+    replace: "this.#store.lastSequence()",
+  },
+  {
     name: "fsync: a vote leaves when it is committed",
     profile: "atomic",
     file: "src/replication/atomic/vote.ts",

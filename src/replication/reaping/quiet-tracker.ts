@@ -41,7 +41,8 @@ export class QuietTracker {
   }
 
   sample(): void {
-    this.#rows.sample(this.#clock.monotonicMs(), this.#store.lastSequence());
+    // Until a row is durable, a reader of its predecessor may still be waiting for the disk, and send that afterwards.
+    this.#rows.sample(this.#clock.monotonicMs(), this.#store.lastDurable());
   }
 
   /** True if the row with this sequence has not changed for 4 x D, where D is the message lifetime. */
