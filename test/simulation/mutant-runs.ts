@@ -78,7 +78,7 @@ type Finding = Pick<Violation, "checker" | "text"> & { readonly seed: number };
 /** These failures are not catches: a schedule could not be completed, or a process exited or hung. */
 const NO_CHECKERS = new Set(["schedule", "process"]);
 
-async function play(root: string, schedule: string): Promise<Finding | null> {
+async function play(root: string, schedule: string, hangs = false): Promise<Finding | null> {
   const args = [...runtimeFlagsOfChild(), join(root, SCHEDULES_MAIN), "--json", "--only", schedule];
   try {
     const { stdout } = await promisify(execFile)(process.execPath, args, {
@@ -87,7 +87,12 @@ async function play(root: string, schedule: string): Promise<Finding | null> {
     const [first] = JSON.parse(stdout) as Violation[];
     return first === undefined ? null : { ...first, seed: 1 };
   } catch (error) {
-    return { checker: "process", text: String(error), seed: 1 };
+    const isHung = hangs && (error as { readonly killed?: boolean }).killed === true;
+    return {
+      checker: isHung ? "the schedule never ends" : "process",
+      text: String(error),
+      seed: 1,
+    };
   }
 }
 
@@ -97,7 +102,7 @@ async function search(
   from: number,
   to: number,
 ): Promise<Finding | null> {
-  if (schedule !== undefined) return play(root, schedule);
+  if (schedule !== undefined) return play(root, schedule, hangs);
   const child = startChild(join(root, SEEDS_MAIN), {
     profile,
     partitionKeys: partitionKeys === true,

@@ -37,6 +37,8 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "fsync: a full disk also takes back the commits that are being synced",
+    schedule: "full-disk-during-fsync",
+    hangs: true,
     file: BATCH,
     find: "Math.max(this.#committed, this.#rolledBack.newest)",
     replace: "Math.max(this.#syncs.durable, this.#rolledBack.newest)",
@@ -49,12 +51,14 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "fsync: a database reports a sequence to its peers before it is durable",
+    schedule: "hung-fsync",
     file: "src/replication/recovery/copy-check.ts",
     find: "await store.whenDurable(now.sequence);",
     replace: "if (store.isOpen(now.sequence)) await store.whenDurable(now.sequence);",
   },
   {
     name: "fsync: a put waits for its own disk beyond its deadline",
+    schedule: "hung-fsync",
     file: "src/replication/put/put-path.ts",
     find: "await this.#r.sweeper.until(deadlineMs, store.whenDurable(sequence));",
     replace: "await store.whenDurable(sequence);",
@@ -70,20 +74,21 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "fsync: a vote leaves when it is committed",
-    profile: "atomic",
+    schedule: "hung-fsync-of-vote",
     file: "src/replication/atomic/vote.ts",
     find: "if (r.store.isDurable(sequence)) return vote;",
     replace: "if (!r.store.isOpen(sequence)) return vote;",
   },
   {
     name: "fsync: a watch gets a position that is not durable",
-    profile: "watch",
+    schedule: "hung-fsync-of-source",
     file: "src/replication/replica/rows.ts",
     find: "if (r.store.isDurable(sequence)) return found;",
     replace: "if (!r.store.isOpen(sequence)) return found;",
   },
   {
     name: "fsync: a list shows a row that is not durable",
+    schedule: "hung-fsync",
     file: "src/replication/get/scan-local.ts",
     find: "if (!r.store.isDurable(slice.sequence) &&",
     replace: "if (r.store.isOpen(slice.sequence) &&",

@@ -54,6 +54,8 @@ export class SimNode {
   rowsWritten = 0;
   /** While its disk is slow, how long an fsync takes at most. */
   slowSyncMs = 0;
+  /** While this is set, its fsyncs hang until a schedule calls them. */
+  heldSyncs: (() => void)[] | null = null;
   onJump: () => void = () => undefined;
   #jumpedMs = 0;
 

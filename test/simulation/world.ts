@@ -288,7 +288,7 @@ export class World {
     const drawMs = (): number =>
       this.#syncs.between(0, Math.max(node.slowSyncMs, this.options.syncs?.syncMs ?? 0));
     return {
-      after: (done) => void process.clock.after(drawMs(), done),
+      after: (done) => void (node.heldSyncs?.push(done) ?? process.clock.after(drawMs(), done)),
       block: () => {
         if (node.slowSyncMs > 0) process.stall(drawMs());
       },
@@ -328,8 +328,8 @@ export class World {
     this.node(process.index).part = "gone";
   }
 
-  /** kill -9, or a power cut that undoes any suffix of the commits that are not durable. */
-  crash(index: number): void {
+  /** kill -9, or a power cut that undoes the newest `undone` commits that are not durable, or any number. */
+  crash(index: number, undone?: number): void {
     const node = this.node(index);
     if (!node.alive) return;
     this.trace.add(this.nowMs, `crash ${index}`);
@@ -337,7 +337,8 @@ export class World {
     node.process?.kill();
     this.clocks.crashed(node);
     const { syncing } = node.disk;
-    const lost = syncing === 0 || this.#syncs.chance(0.5) ? syncing : this.#syncs.below(syncing);
+    const isAll = syncing === 0 || this.#syncs.chance(0.5);
+    const lost = undone ?? (isAll ? syncing : this.#syncs.below(syncing));
     if (lost > 0) this.count("unsynced commits lost");
     if (lost < syncing) this.count("unsynced commits survived");
     this.ledger.rolledBack(index);

@@ -21,6 +21,7 @@ import { ROLLBACK_SCHEDULES } from "./rollbacks.ts";
 import { type Schedule, worldOf } from "./schedule.ts";
 import { SLICE_SCHEDULES } from "./slices.ts";
 import { Stage } from "./stage.ts";
+import { SYNC_SCHEDULES } from "./syncs.ts";
 import { TIME_SCHEDULES } from "./time.ts";
 import { WATCH_ATOMIC_SCHEDULES } from "./watch-atomic.ts";
 import { WATCH_CLIENT_SCHEDULES } from "./watch-client.ts";
@@ -39,6 +40,7 @@ export const SCHEDULES = [
   ...BACKUP_SCHEDULES,
   ...ROLLBACK_SCHEDULES,
   ...RESTART_WAIT_SCHEDULES,
+  ...SYNC_SCHEDULES,
   ...SLICE_SCHEDULES,
   ...LIST_SCHEDULES,
   ...OVERLOAD_SCHEDULES,
