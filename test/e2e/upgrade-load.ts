@@ -80,12 +80,10 @@ export class UpgradeLoad {
     await Promise.all(this.#clients);
   }
 
-  /** Resolves after `count` more responses. Fails only if they stop, since a slow machine gives few pages a second. */
+  /** Resolves after `count` more responses. */
   async untilAnswered(count: number): Promise<void> {
     const enough = this.answered + count;
-    for (let seen = this.answered; seen < enough; seen = this.answered) {
-      await until("another response", () => (this.answered > seen ? true : undefined));
-    }
+    await until(`${count} more responses`, () => (this.answered >= enough ? true : undefined));
   }
 
   /** Requests to the node may fail for as long as `act` takes. */
