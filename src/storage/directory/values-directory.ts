@@ -1,5 +1,4 @@
 /** The directory beside the database that holds a node's large values. */
-import { Semaphore } from "../../core/base/semaphore.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Files } from "../../env/files.ts";
 import type { ValueFile, ValueFiles } from "../../env/value-files.ts";
@@ -62,14 +61,10 @@ export function reportMissingValues<T>(
   return opened;
 }
 
-/** A write may fsync. Node has four threads for that, and one must stay free for the database's log. */
-const WRITES_AT_ONCE = 3;
-
 /** Value files whose removal is deferred while a backup that may reference them is running. */
 export class KeptValues implements ValueFiles {
   readonly #files: ValueFiles;
   readonly #isTight: () => boolean;
-  readonly #writes = new Semaphore(WRITES_AT_ONCE);
   /** Deferred removals; null unless `keep` is active. */
   #removed: Set<string> | null = null;
 
@@ -85,9 +80,9 @@ export class KeptValues implements ValueFiles {
     return {
       append: async (bytes) => {
         this.#refuseIfTight();
-        await this.#writes.take(() => file.append(bytes));
+        await file.append(bytes);
       },
-      end: () => this.#writes.take(() => file.end()),
+      end: () => file.end(),
       abandon: () => file.abandon(),
     };
   }
