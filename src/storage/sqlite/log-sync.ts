@@ -10,10 +10,12 @@ export class LogSync {
   readonly #database: RenewableDatabase;
   readonly #options: SqliteDiskOptions;
   readonly #isPower: boolean;
-  /** Null if SQLite syncs all commits that need it. */
+  readonly canSyncInBackground: boolean;
+  /** While this is null, SQLite syncs all commits that need it. */
   #file: SyncedFile | null;
   /** The connection whose log `#file` is. Each one creates its own. */
   #connection: number;
+  #isClosed = false;
   /** The connection has `synchronous=FULL`. */
   #isSyncing: boolean;
   /** The open transaction is synced although commits normally are not. */
@@ -29,15 +31,14 @@ export class LogSync {
     this.#isSyncing = this.#isPower;
     this.#connection = database.number;
     this.#file = this.#isPower ? (options.openLog?.() ?? null) : null;
-  }
-
-  get canSyncInBackground(): boolean {
-    return this.#file !== null;
+    this.canSyncInBackground = this.#file !== null;
   }
 
   /** Sets how the following commits are synced. REQUIRES no open transaction. */
   use(mode: "usual" | "full" | "background"): void {
-    const isSyncing = mode === "usual" ? this.#isPower : mode === "full";
+    this.#followConnection();
+    if (mode === "background" && this.#file === null) this.#reopen();
+    const isSyncing = mode === "usual" ? this.#isPower : mode === "full" || this.#file === null;
     this.#isExceptional = isSyncing && !this.#isPower;
     if (isSyncing === this.#isSyncing) return;
     this.#database.exec(`PRAGMA synchronous=${isSyncing ? "FULL" : "NORMAL"}`);
@@ -51,10 +52,12 @@ export class LogSync {
 
   sync(done: (error: unknown) => void): void {
     const commit = this.#newest;
-    this.#file?.sync((error) => {
-      if (error === null && this.#file !== null && commit > this.#reported) this.#report(commit);
+    const synced = (error: unknown): void => {
+      if (error === null && !this.#isClosed && commit > this.#reported) this.#report(commit);
       done(error);
-    });
+    };
+    if (this.#file === null) void Promise.resolve(null).then(synced);
+    else this.#file.sync(synced);
   }
 
   syncNow(): void {
@@ -62,16 +65,30 @@ export class LogSync {
     this.#report(this.#newest);
   }
 
-  /** Call when the connection may have been replaced. The old log is deleted then, and syncing it would do nothing. */
-  followConnection(): void {
-    if (this.#connection === this.#database.number) return;
-    this.#connection = this.#database.number;
-    if (this.#file === null) return;
-    this.close();
-    this.#file = this.#options.openLog?.() ?? null;
+  close(): void {
+    this.#isClosed = true;
+    this.#closeFile();
   }
 
-  close(): void {
+  /** A connection that was replaced has checkpointed its commits and deleted its log, so syncing that does nothing. */
+  #followConnection(): void {
+    if (this.#connection === this.#database.number) return;
+    this.#connection = this.#database.number;
+    this.#isSyncing = this.#isPower;
+    this.#closeFile();
+  }
+
+  #reopen(): void {
+    // SQLite creates the log when a connection first reads.
+    this.#database.prepare("PRAGMA user_version").get();
+    try {
+      this.#file = this.#options.openLog?.() ?? null;
+    } catch {
+      // For example too many open files. SQLite syncs this commit, and the next one tries again.
+    }
+  }
+
+  #closeFile(): void {
     this.#file?.close();
     this.#file = null;
   }

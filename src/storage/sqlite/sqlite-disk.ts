@@ -299,7 +299,6 @@ export class SqliteDisk implements Disk {
     // Releasing pages commits, and nothing else would sync that.
     this.#sync.use("usual");
     const isMore = this.#space.tidy(pages);
-    this.#sync.followConnection();
     if (isMore) this.#log.released(pages);
     if (this.isPointerMapDamaged) this.suspect();
     return isMore;

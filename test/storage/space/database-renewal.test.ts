@@ -3,14 +3,17 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
+import { openSyncedFile } from "../../../runtimes/system/synced-file.ts";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { bytesToHex, equalBytes, utf8Encode } from "../../../src/core/base/bytes.ts";
 import { encodeHead } from "../../../src/core/records/record-codec.ts";
-import type { Files } from "../../../src/env/files.ts";
+import type { BackgroundSync } from "../../../src/env/disk.ts";
+import type { Files, SyncedFile } from "../../../src/env/files.ts";
 import { HAS_PARTITION_KEYS_META } from "../../../src/env/meta-store.ts";
 import { beginCopy, DatabaseCopy } from "../../../src/storage/space/database-copy.ts";
 import { openSqliteDisk } from "../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../src/storage/sqlite/sqlite-disk.ts";
+import type { SqliteDiskOptions } from "../../../src/storage/sqlite/sqlite-disk-options.ts";
 import { dotOf, siblingOf } from "../../support/arbitraries.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {
@@ -62,7 +65,7 @@ afterEach(() => {
   directory.remove();
 });
 
-function open(): void {
+function open(more: Partial<SqliteDiskOptions> = {}): void {
   logger = recordingLogger();
   const system = createSystemFiles(driver);
   const files: Files = {
@@ -82,7 +85,13 @@ function open(): void {
   const onSuspect = (): void => {
     isSuspected = true;
   };
-  disk = openSqliteDisk(driver, path, { durability: "process", hasher, renewal, onSuspect });
+  disk = openSqliteDisk(driver, path, {
+    durability: "process",
+    hasher,
+    renewal,
+    onSuspect,
+    ...more,
+  });
 }
 
 function mayDie(): void {
@@ -336,4 +345,56 @@ test("a corrupt pointer map that a move finds costs no rows: a copy rebuilds it"
   const database = driver.open(path);
   expect(database.prepare("PRAGMA quick_check").all()).toEqual([{ quick_check: "ok" }]);
   database.close();
+});
+
+/** Renews the file with `durability=power`. Returns the numbers of the commits that were reported as durable. */
+async function renewDurably(openLog: () => SyncedFile): Promise<number[]> {
+  const durable: number[] = [];
+  disk.close();
+  open({ durability: "power", openLog, onCommit: (commit) => void durable.push(commit) });
+  while (disk.tidy(1_000)) await DONE;
+  expect(events()).toContain("database-renewed");
+  durable.length = 0;
+  return durable;
+}
+
+function commitInBackground(): BackgroundSync {
+  const background = disk.background as BackgroundSync;
+  background.begin();
+  disk.setMeta("name", Uint8Array.of(1));
+  disk.commit();
+  return background;
+}
+
+// SQLite creates the new file's log only when it is first read. The node could not open it, and never synced again.
+test("after a renewal, commits are synced through the new file's log", async () => {
+  const syncedInodes: number[] = [];
+  const durable = await renewDurably(() => {
+    const file = openSyncedFile(`${path}-wal`);
+    const { ino } = statSync(`${path}-wal`);
+    return { ...file, syncNow: () => void syncedInodes.push(ino) };
+  });
+  const background = commitInBackground();
+  expect(durable).toEqual([]);
+  expect(await new Promise((done) => background.sync(done))).toBe(null);
+  expect(durable).toHaveLength(1);
+  commitInBackground().syncNow();
+  expect(syncedInodes).toEqual([statSync(`${path}-wal`).ino]);
+});
+
+test("while the new file's log cannot be opened, SQLite syncs each commit", async () => {
+  let opens = 0;
+  let isOutOfFiles = true;
+  const durable = await renewDurably(() => {
+    if (opens++ > 0 && isOutOfFiles) throw new Error("EMFILE");
+    return openSyncedFile(`${path}-wal`);
+  });
+  const background = commitInBackground();
+  expect(durable).toHaveLength(1);
+  expect(await new Promise((done) => background.sync(done))).toBe(null);
+  isOutOfFiles = false;
+  commitInBackground();
+  expect(durable).toHaveLength(1);
+  background.syncNow();
+  expect(durable).toHaveLength(2);
 });

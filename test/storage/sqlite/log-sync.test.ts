@@ -107,7 +107,7 @@ test("only commits in the background skip SQLite's fsync, and a new connection's
   });
   expect(levels).toEqual([1, 2, 1, 2]);
   database.renew(open);
-  sync.followConnection();
+  sync.use("background");
   sync.syncNow();
   expect(logs).toEqual([
     { isClosed: true, syncs: 0 },
