@@ -152,7 +152,8 @@ function loggerOf(
     if (LEVELS.indexOf(level) < LEVELS.indexOf(logLevel)) return () => undefined;
     return (event, fields = {}) => current()?.[level](event, fields);
   };
-  return { debug: say("debug"), info: say("info"), warn: say("warn"), error: say("error") };
+  const audit: Logger["audit"] = (event, fields) => current()?.info(event, fields);
+  return { debug: say("debug"), info: say("info"), warn: say("warn"), error: say("error"), audit };
 }
 
 /** Under @hono/node-server, abort through its response object: the adapter would log a stream error to the console. */

@@ -32,6 +32,7 @@ import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
 import { diskMetrics, nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
 import { readiness } from "./node/node-readiness.ts";
+import { NodeUsage } from "./node/node-usage.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
@@ -158,8 +159,10 @@ export function createNode(options: NodeOptions): GyreNode {
       isStopping: () => stopping,
     }),
   );
-  const { peer, traffic } = createPeerListener(base, client, plane);
-  const app = createHttpApp(base, store, client, plane, traffic);
+  const { replication } = plane;
+  const usage = new NodeUsage({ ...base, cluster, client, store, replication });
+  const { peer, traffic } = createPeerListener(base, client, plane, usage.poll.handlers);
+  const app = createHttpApp(base, store, client, plane, { traffic, usage });
   let background: RunningWorker[] = [];
   return {
     nodeId: data.nodeId,
@@ -174,7 +177,7 @@ export function createNode(options: NodeOptions): GyreNode {
     admitPeer: peer.admit,
     start: () => {
       cluster.start();
-      const workers = [...plane.workers(), ...markWorkers, app.worker];
+      const workers = [...plane.workers(), ...markWorkers, app.worker, usage];
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
     announceStop: () => cluster.announceStop(),
@@ -186,6 +189,7 @@ export function createNode(options: NodeOptions): GyreNode {
       plane.antiEntropy.stop();
       await plane.watchSources.close();
       await Promise.all(background.map((worker) => worker.stop()));
+      base.service.get().audit.flush();
       await cluster.stop();
       await plane.coordinator.idle();
       plane.coordinator.atomic.close();
@@ -220,6 +224,7 @@ function openStore({ config, env, data, keyring, fsyncs, cluster }: Base): Store
     logger: env.logger,
     failStop: env.failStop,
     isHeldElsewhere: () => isHeldElsewhere(cluster.get().layout(), data.nodeId),
+    partitions: () => cluster.get().layout()?.partitions,
     cacheBytes: config.cacheBytes,
     onSync: (durationMs) => fsyncs.record(durationMs),
     digestKey: keyring.active("row-digest").key,
@@ -299,7 +304,7 @@ function createHttpApp(
   store: Store,
   client: PeerClient,
   plane: DataPlane,
-  traffic: TrafficPoll,
+  { traffic, usage }: { readonly traffic: TrafficPoll; readonly usage: NodeUsage },
 ): HttpApp {
   const { replication, coordinator, reaping, antiEntropy, trees, rebalance } = plane;
   const cluster = options.cluster.get();
@@ -317,6 +322,8 @@ function createHttpApp(
     ...shared,
     store: coordinator,
     watches: plane.hub,
+    usedBytes: (namespace) => usage.usedBytes(namespace),
+    tokenName: (id) => cluster.access.find(id)?.name,
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
     windowUnits: config.windowUnits,
@@ -329,6 +336,7 @@ function createHttpApp(
     ...shared,
     service: options.service.set(service),
     traffic: () => traffic.ofMembers(),
+    usage: usage.poll,
     rebalancer: cluster.rebalancer,
     access: cluster.access,
     config,
@@ -339,6 +347,7 @@ function createHttpApp(
       () => peerTlsMetrics(options.tls),
       () => plane.hub.collect(),
       () => service.admission.collect(),
+      () => usage.collect(),
     ],
     nodeInfo: () => ({
       version: VERSION,

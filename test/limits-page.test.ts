@@ -112,7 +112,10 @@ const FIGURES: Readonly<Record<string, string>> = {
   "work of one kind in flight, in small puts": count(core.ADMISSION_WINDOW_UNITS),
   "share of its timeout that a request may queue": count(100 - core.ADMISSION_FINISH_PERCENT, "%"),
   "queued requests of one kind": count(core.ADMISSION_WAITING_MAX),
-  "namespaces with their own label in the metrics of admission": count(core.ADMISSION_LABELS_MAX),
+  "namespaces with their own label in a metric": count(core.NAMESPACE_LABELS_MAX),
+  "keys, namespaces or tokens in [`gyre top`](../guides/sharing-a-cluster.md#hot-keys)": count(
+    core.HOT_SHOWN_MAX,
+  ),
   "concurrent requests": count(core.COORDINATED_MAX),
   "buffered request bodies, in total": bytes(core.CLIENT_BODIES_BYTES_MAX),
   "bodies above 64 KiB among them": bytes(core.CLIENT_LONG_BODIES_BYTES_MAX),

@@ -56,6 +56,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     settings: ["peers", "members", "layout"],
     rebalance: ["peers", "members", "layout"],
     access: ["peers", "members", "layout"],
+    usage: ["peers", "members"],
   },
   "src/replication": {
     replica: [],
@@ -76,7 +77,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     reaping: [...DATA_PATH, "recovery"],
     rebalance: [...DATA_PATH, "transfer"],
   },
-  "src/service": { admission: [] },
+  "src/service": { admission: [], metering: [] },
   "src/http": {
     message: [],
     auth: ["message"],
@@ -94,7 +95,8 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     "app/keys": ["app/model", "app/kit"],
     "app/cluster": ["app/model", "app/kit"],
     "app/tokens": ["app/model", "app/kit"],
-    app: ["app/model", "app/kit", "app/keys", "app/cluster", "app/tokens"],
+    "app/usage": ["app/model", "app/kit", "app/tokens"],
+    app: ["app/model", "app/kit", "app/keys", "app/cluster", "app/tokens", "app/usage"],
   },
   "src/cli": {
     kit: [],

@@ -17,6 +17,7 @@ import { createProgressBar } from "./progress-bar.ts";
 const STDIN = 0;
 const STDOUT = 1;
 const PARENT_INTERVAL_MS = 250;
+const CLEAR_SCREEN = "\u001b[H\u001b[2J";
 const STOP_SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 export function createPlatform(
@@ -46,6 +47,7 @@ export function createPlatform(
     sha256: createSha256,
     crypto: systemCrypto,
     progressBar,
+    clearScreen: () => void process.stdout.write(CLEAR_SCREEN),
     confirm: async (message) => {
       const response = await confirm({ message, initialValue: false, output: process.stderr });
       return !isCancel(response) && response;

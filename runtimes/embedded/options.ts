@@ -82,7 +82,7 @@ export interface NodeOptions {
   readonly open?: boolean | undefined;
   /** Receives the node's log, for example `console`. Without it the node is silent. */
   readonly logger?: NodeLogger | undefined;
-  /** The lowest level passed to `logger`. Default: `info`. */
+  /** The lowest level passed to `logger`. Default: `info`. The event `audit` is passed to `info` at every level. */
   readonly logLevel?: "debug" | "info" | "warn" | "error" | undefined;
 }
 

@@ -58,6 +58,7 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
   "list|ls|keys": async () => (await import("./keys/list.ts")).listCommand,
   watch: async () => (await import("./keys/watch.ts")).watchCommand,
   status: async () => (await import("./operate/status.ts")).statusCommand,
+  top: async () => (await import("./operate/top.ts")).topCommand,
   explain: async () => (await import("./keys/explain.ts")).explainCommand,
   cluster: { description: "Grow, shrink and rebalance a running cluster", commands: CLUSTER },
   "namespace|ns": {
@@ -88,6 +89,8 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   decommission: "cluster leave",
   replace: "cluster replace",
   ping: "status",
+  hotkeys: "top",
+  usage: "namespace list",
   benchmark: "bench",
   cat: "get",
   read: "get",

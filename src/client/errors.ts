@@ -139,6 +139,11 @@ export function retryAfterMs(error: ClientError): number {
   return error instanceof GyreError ? (error.retryAfterSeconds ?? 0) * 1000 : 0;
 }
 
+/** The namespace's limit holds on each node, so asking another one would multiply it. */
+export function isRateLimited(error: unknown): boolean {
+  return error instanceof GyreError && error.code === "rate_limited";
+}
+
 /** False for the error page of a proxy, even if it is JSON. */
 export function isFromGyre({ type }: GyreError["problem"]): boolean {
   return typeof type === "string" && type.startsWith("/docs#");

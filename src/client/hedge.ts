@@ -1,7 +1,7 @@
 /** Hedged requests (Dean and Barroso, "The Tail at Scale", 2013). Decision 63 says which requests, and why. */
 import type { Hedge } from "./attempt.ts";
 import type { Endpoints } from "./endpoints.ts";
-import type { GyreError } from "./errors.ts";
+import { type GyreError, isRateLimited } from "./errors.ts";
 import type { HttpResponse } from "./http.ts";
 import { TOKENS_MAX, TOKENS_PER_CALL } from "./retry-budget.ts";
 
@@ -68,7 +68,7 @@ export function createRace(endpoints: Endpoints): Race {
           },
           (error) => {
             open.delete(hedge);
-            if (open.size && !isVerdict(error)) return widen();
+            if (open.size && !isVerdict(error)) return isRateLimited(error) || widen();
             reject(error);
             end((error as GyreError | undefined)?.status !== 412);
           },

@@ -11,6 +11,7 @@ import {
   GyreConnectionError,
   GyreError,
   isClientError,
+  isRateLimited,
   isTimeout,
   ownError,
   retryAfterMs,
@@ -154,8 +155,11 @@ async function sendWithRetries(
     start(endpoint);
   };
   const mayHedge = (request.isGet || confirmAtomic) && !(request.body instanceof Upload);
+  /** The server that has said when to come back. */
+  let kept: string | undefined;
   for (;;) {
-    const endpoint = untried()[0] ?? leastBusy()[0];
+    const endpoint: string = kept ?? untried()[0] ?? leastBusy()[0];
+    kept = undefined;
     try {
       return await (mayHedge && othersLeft() > 1
         ? context.race(endpoint, send, askNext, isVerdict, urgent)
@@ -166,9 +170,14 @@ async function sendWithRetries(
       // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
       if (!isRetryable(error)) throw uncertain ? asIndeterminate(error) : error;
       const final = uncertain ?? error;
-      const isFailover = othersLeft() > 0;
+      // Only the timeout ends the wait for a rate limit: the server sets the pace, and refusing costs it little.
+      if (retries && isRateLimited(error)) {
+        kept = error.endpoint;
+        attempts--;
+      }
+      const isFailover = !kept && othersLeft() > 0;
       // Leaving a server that is down adds no load.
-      const isFree = urgent || (isFailover && !isLoad(error));
+      const isFree = urgent || kept || (isFailover && !isLoad(error));
       if (
         attempts > retries ||
         !canResend(request) ||
@@ -183,7 +192,7 @@ async function sendWithRetries(
         if (!witness && !mayRetry(!!request.headers?.[ISSUED], error)) throw final;
       }
       // Retry-After plus up to half as much, so that refused calls do not return together.
-      const askedMs = leastBusy()[1];
+      const askedMs = kept ? retryAfterMs(error) : leastBusy()[1];
       const jitterMs = (world.chance() * Math.min(askedMs, leftMs() - askedMs)) / 2;
       const pauseMs = isFailover ? 0 : Math.max(backoffMs(world, attempts - 1), askedMs + jitterMs);
       if (!(await awaitTurn(world, request, pauseMs, leftMs, !isFree && allowance))) throw final;

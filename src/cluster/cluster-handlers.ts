@@ -13,7 +13,7 @@ import type { MessageHandlers } from "./peers/peer-channel.ts";
 import { PROBE } from "./peers/probe-message.ts";
 import { RING } from "./rebalance/proposal.ts";
 import { PROPOSE } from "./settings/namespaces.ts";
-import { SETTINGS } from "./settings/settings-store.ts";
+import { SETTINGS } from "./settings/settings-message.ts";
 
 export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
   const { layouts, gossip, suspicion, joining, recovery, freezer, acceptor } = parts;

@@ -390,6 +390,7 @@ function ownEntry({ options, identity, layouts, clocks, disk, leaving }: OwnStat
     knowsRebalance: true,
     knowsKinds: true,
     knowsPartitionKeys: true,
+    knowsLimits: true,
     knowsTokens: true,
     isOpenAnyway: config.open,
   };

@@ -1,14 +1,11 @@
 /** Collects the request counters and round-trip times of all members, for a client that can reach only one node. */
 import type { NodeId } from "../core/base/ids.ts";
 import type { Clock } from "../env/clock.ts";
-import {
-  KNOWN_MEMBERS_MAX,
-  TRAFFIC_ITEMS_MAX,
-  TRAFFIC_TIMEOUT_MS,
-} from "./members/cluster-limits.ts";
+import { askMember, type Silence } from "./members/ask-member.ts";
+import { KNOWN_MEMBERS_MAX, TRAFFIC_ITEMS_MAX } from "./members/cluster-limits.ts";
 import type { MemberStatus, Membership } from "./members/membership.ts";
-import { call, controlMessage, serve } from "./peers/control-message.ts";
-import { type MessageHandlers, type PeerChannel, PeerError } from "./peers/peer-channel.ts";
+import { controlMessage, serve } from "./peers/control-message.ts";
+import type { MessageHandlers, PeerChannel } from "./peers/peer-channel.ts";
 import { count, list, noFields, number, struct, text, wireStruct } from "./peers/wire-struct.ts";
 import { SharedRun } from "./shared-run.ts";
 
@@ -56,7 +53,7 @@ export const TRAFFIC = controlMessage({
 
 export type MemberTraffic = { readonly id: NodeId; readonly region: string } & (
   | ({ readonly status: "ok" } & Traffic)
-  | { readonly status: "unreachable" | "too-old" }
+  | { readonly status: Silence }
 );
 
 interface TrafficOptions {
@@ -94,15 +91,9 @@ export class TrafficPoll {
   async #ask({ id, region, state }: MemberStatus): Promise<MemberTraffic> {
     const { channel, membership } = this.#options;
     if (id === membership.self) return { id, region, status: "ok", ...this.#own() };
-    if (state === "down") return { id, region, status: "unreachable" };
-    try {
-      const options = { timeoutMs: TRAFFIC_TIMEOUT_MS, lane: "direct" } as const;
-      const traffic = await call(channel, id, TRAFFIC, undefined, options);
-      return { id, region, status: "ok", ...traffic };
-    } catch (error) {
-      const isOld = error instanceof PeerError && error.code === "unknown_kind";
-      return { id, region, status: isOld ? "too-old" : "unreachable" };
-    }
+    const traffic = await askMember(channel, { id, state }, TRAFFIC, undefined);
+    if (typeof traffic === "string") return { id, region, status: traffic };
+    return { id, region, status: "ok", ...traffic };
   }
 
   #own(): Traffic {

@@ -6,4 +6,6 @@ export interface Logger {
   info(event: string, fields?: LogFields): void;
   warn(event: string, fields?: LogFields): void;
   error(event: string, fields?: LogFields): void;
+  /** Like `info`, but logged at every level. Without it, `info` is used. */
+  audit?(event: string, fields: LogFields): void;
 }

@@ -11,7 +11,6 @@ import { UPLOADS_BYTES_MAX } from "../core/base/limits.ts";
 import type { Logger } from "../env/logger.ts";
 import type { Worker } from "../env/worker.ts";
 import type { OperationLabel } from "../service/metrics.ts";
-import { adminOperation } from "../service/operation.ts";
 import type { Service } from "../service/service.ts";
 import { Auth } from "./auth/auth.ts";
 import { maskedLogger } from "./auth/masked-logger.ts";
@@ -39,6 +38,7 @@ import { HttpProblem } from "./message/problem.ts";
 import { UploadBudget } from "./message/upload-budget.ts";
 import { targetOf } from "./request/target.ts";
 import { Representations } from "./response/representation.ts";
+import { administer } from "./routes/administer.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
 import { batchRoute } from "./routes/batch-routes.ts";
 import { acceptGapsRoute, clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
@@ -51,6 +51,7 @@ import { quarantineRoute } from "./routes/quarantine-route.ts";
 import { RebalanceRoutes } from "./routes/rebalance-routes.ts";
 import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
 import { TokenRoutes } from "./routes/token-routes.ts";
+import { usageRoutes } from "./routes/usage-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
 
 export interface HttpApp {
@@ -110,6 +111,7 @@ function nodeRoutes(parts: HttpParts): readonly Route[] {
   return [
     ...new NamespaceRoutes(parts).routes(),
     ...new ClusterRoutes(parts).routes(),
+    ...usageRoutes(parts),
     ...new RebalanceRoutes(parts).routes(),
     ...new OpsRoutes(parts).routes(),
     backupRoute(parts),
@@ -126,12 +128,13 @@ type ServedRoute = OpenRoute | KeyRoute;
 /** Makes each request of an administrative route one operation of the service. */
 function entered(route: Route, service: Service): ServedRoute {
   if (route.access === "none") return route;
-  const action = `${route.method} ${route.path}`;
+  const named = { route: `${route.method} ${route.path}`, audit: route.audit };
   const namespaceAt = route.path.indexOf("{ns}");
   const handler: KeyRoute["handler"] = (req, permit) => {
     const namespace = namespaceAt === -1 ? null : (req.path.slice(namespaceAt).split("/")[0] ?? "");
-    const operation = adminOperation(permit, action, namespace);
-    return service.compound(operation, (steps) => route.handler(req, permit, steps));
+    return administer(service, req, permit, { ...named, namespace }, (steps) =>
+      route.handler(req, permit, steps),
+    );
   };
   return { ...route, handler };
 }
@@ -248,6 +251,7 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
       respond: info?.respond ?? respondPlainly,
       respondLive: info?.respondLive,
       env,
+      audit: deps.service.audit,
       breakOff: info?.breakOff ?? null,
       isGone: info?.isGone,
       isBodyOurs: info?.isBodyOurs === true,

@@ -1,6 +1,7 @@
 /** What serves the other nodes: the handlers of all peer messages, behind one authenticating server. */
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Keyring } from "../cluster/peers/keyring.ts";
+import type { MessageHandlers } from "../cluster/peers/peer-channel.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import { createPeerServer } from "../cluster/peers/peer-server.ts";
 import { TrafficPoll } from "../cluster/traffic.ts";
@@ -18,7 +19,12 @@ interface Parts {
   readonly service: Late<Service>;
 }
 
-export function createPeerListener(parts: Parts, client: PeerClient, plane: DataPlane) {
+export function createPeerListener(
+  parts: Parts,
+  client: PeerClient,
+  plane: DataPlane,
+  more: MessageHandlers,
+) {
   const cluster = parts.cluster.get();
   const traffic = new TrafficPoll({
     clock: parts.wakeful.clock,
@@ -33,7 +39,7 @@ export function createPeerListener(parts: Parts, client: PeerClient, plane: Data
     self: cluster.self,
     clusterId: () => cluster.clusterId(),
     keyring: parts.keyring,
-    handlers: [...cluster.handlers, ...traffic.handlers, ...plane.handlers],
+    handlers: [...cluster.handlers, ...traffic.handlers, ...plane.handlers, ...more],
     messageLifeMs: parts.lifeMs,
     onDiskFull: () => plane.replication.counters.diskFull++,
   });

@@ -7,7 +7,6 @@ import type { Session } from "../core/records/session.ts";
 import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
 import type { Patience } from "./admission/admission.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
-import type { ServiceParts } from "./deps.ts";
 import type { Running } from "./entry.ts";
 import type {
   Arrival,
@@ -27,6 +26,7 @@ import {
   type WriteOutcome,
   writeOutcome,
 } from "./outcomes.ts";
+import type { ServiceParts } from "./parts.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
   findNamespace,
@@ -110,6 +110,7 @@ export async function runBatch<Result>(
   parent.receiving();
   const { operations, bytes } = await source.receive();
   parent.received();
+  parent.chargeItems(operations.length);
   const { requestTimeoutMs, env } = parts;
   const timeoutMs =
     bytes > LARGE_VALUE_BYTES ? timeoutForBytesMs(requestTimeoutMs, bytes) : requestTimeoutMs;

@@ -2,7 +2,6 @@
 import type { Permit } from "../core/access/permit.ts";
 import type { Change } from "../core/atomic/operations.ts";
 import type { ChangeRequest, GetRequest } from "../replication/replica/requests.ts";
-import type { ServiceParts } from "./deps.ts";
 import type { ChangeFields } from "./inputs.ts";
 import {
   checkInteger,
@@ -12,6 +11,7 @@ import {
   retryOf,
   ttlMsOf,
 } from "./kinds.ts";
+import type { ServiceParts } from "./parts.ts";
 import { allowKey } from "./permissions.ts";
 import { invalid, Refusal } from "./refusal.ts";
 import type { KeyTarget, NamespaceView } from "./targets.ts";

@@ -1,18 +1,13 @@
 /** What each operation asks of admission control. */
 import type { Demand } from "./admission/admission.ts";
 import { batchCost, batchLane, keyCost, type Lane, scanCost } from "./admission/lanes.ts";
-import type { AdminOperation, Operation } from "./operation.ts";
+import type { ClientOperation } from "./operation.ts";
 
-/** Null for administration and its parts, which never wait: an operator must be able to act on an overloaded node. */
-export function demandOf(operation: Operation, parent: Operation | null): Demand | null {
-  if (operation.kind === "admin" || parent?.kind === "admin") return null;
+export function demandOf(operation: ClientOperation, isPart: boolean): Demand {
   const { namespace, permit, client } = operation;
-  const isPart = parent !== null;
   const cost = costOf(operation, isPart);
   return { lane: laneOf(operation), cost, namespace, tokenId: permit.id, isPart, client };
 }
-
-type ClientOperation = Exclude<Operation, AdminOperation>;
 
 function laneOf(operation: ClientOperation): Lane {
   switch (operation.kind) {

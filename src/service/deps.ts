@@ -2,15 +2,13 @@
 
 import type { Membership } from "../cluster/members/membership.ts";
 import type { NamespaceSettingsStore } from "../cluster/settings/namespace-settings.ts";
+import type { NamespaceId } from "../core/base/ids.ts";
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
 import type { Watches } from "../replication/watch/events.ts";
 import type { AdmissionSignals } from "./admission/admission.ts";
-import type { Entry } from "./entry.ts";
-import type { ResentAdds } from "./resent-adds.ts";
-import type { Sealer, TokenKeys } from "./sealer.ts";
-import type { StaleCache } from "./stale-cache.ts";
+import type { TokenKeys } from "./sealer.ts";
 
 export interface ServiceDeps {
   readonly env: Env;
@@ -18,6 +16,10 @@ export interface ServiceDeps {
   readonly watches: Watches;
   readonly membership: Pick<Membership, "layout" | "lacksNamespaces" | "refusesWrites">;
   readonly settings: Pick<NamespaceSettingsStore, "get">;
+  /** A lower bound of the size of a namespace that has a quota. */
+  readonly usedBytes: (namespace: NamespaceId) => number;
+  /** Undefined if there is no token with this id. */
+  readonly tokenName: (id: string) => string | undefined;
   readonly keyring: TokenKeys;
   readonly requestTimeoutMs: number;
   readonly signals: AdmissionSignals;
@@ -34,11 +36,4 @@ export interface ServiceDeps {
   readonly isClockUnsure: () => boolean;
   /** Pulls the newest layout from peers. */
   readonly refreshLayout: () => Promise<void>;
-}
-
-export interface ServiceParts extends ServiceDeps {
-  readonly entry: Entry;
-  readonly sealer: Sealer;
-  readonly staleCache: Pick<StaleCache, "get" | "evict">;
-  readonly resentAdds: Pick<ResentAdds, "change">;
 }

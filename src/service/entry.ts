@@ -6,9 +6,12 @@ import { assert } from "../core/base/assert.ts";
 import type { Admission, Demand } from "./admission/admission.ts";
 import type { Ticket } from "./admission/window.ts";
 import { demandOf } from "./demand.ts";
+import type { Meter } from "./meter.ts";
 import type { Operation } from "./operation.ts";
 import { authorize } from "./permissions.ts";
 import { NOT_ADMITTED, type Refusal, refused } from "./refusal.ts";
+
+type EntryMeter = Pick<Meter, "enter" | "chargeBatch" | "noteOverloaded">;
 
 interface Resource {
   /** Must not throw. */
@@ -22,9 +25,12 @@ class Running<Op extends Operation = Operation> {
   readonly #ticket: Ticket | null;
   #resource: Resource | null = null;
   #hasEnded = false;
+  /** Null unless this is a batch that has yet to pay for its items. */
+  #meter: EntryMeter | null;
 
-  constructor(operation: Op, ticket: Ticket | null) {
+  constructor(operation: Op, ticket: Ticket | null, meter: EntryMeter) {
     this.operation = operation;
+    this.#meter = operation.kind === "batch" ? meter : null;
     this.#ticket = ticket;
   }
 
@@ -45,6 +51,16 @@ class Running<Op extends Operation = Operation> {
   /** For a scan: how full its page was, from 0 to 1. It sets the price of the caller's next ones. */
   noteFill(fill: number): void {
     this.#ticket?.tenant.noteFill(fill);
+  }
+
+  /**
+   * For a batch, before its first item: charges all items to the rate limit, so that none is refused for it halfway.
+   * Only the first call counts. @throws Refusal
+   */
+  chargeItems(count: number): void {
+    const refusal = this.#meter?.chargeBatch(this.operation.namespace ?? "", count) ?? null;
+    this.#meter = null;
+    if (refusal !== null) throw refusal;
   }
 
   assertRunning(): void {
@@ -69,15 +85,17 @@ export type { Running };
 
 export class Entry {
   readonly #admission: Pick<Admission, "enter">;
+  readonly #meter: EntryMeter;
 
-  constructor(admission: Pick<Admission, "enter">) {
+  constructor(admission: Pick<Admission, "enter">, meter: EntryMeter) {
     this.#admission = admission;
+    this.#meter = meter;
   }
 
   /**
-   * Authorizes the operation, waits until it is admitted, and runs its work. The operation ends when `work` returns or
-   * throws, or when the promise that it returns settles. `parent` is the batch or the administrative operation that
-   * this one is a part of.
+   * Authorizes the operation, applies its namespace's limits, waits until it is admitted, and runs its work. The
+   * operation ends when `work` returns or throws, or when the promise that it returns settles. `parent` is the batch or
+   * the administrative operation that this one is a part of.
    *
    * Unless the operation had to wait, returns what `work` returns, so work that does not wait needs no promise. A
    * Refusal that is thrown at once is returned too.
@@ -93,12 +111,21 @@ export class Entry {
     } catch (error) {
       return refused(error);
     }
-    const demand = demandOf(operation, parent?.operation ?? null);
-    const ticket = demand === null ? null : this.#admission.enter(demand);
-    if (!(ticket instanceof Promise)) return begin(new Running(operation, ticket), work);
-    const later = ticket.then((late) =>
-      late === null ? NOT_ADMITTED : begin(new Running(operation, late), work),
-    );
+    const meter = this.#meter;
+    const given: Operation = operation;
+    // Administration never waits: an operator must be able to act on an overloaded node.
+    if (given.kind === "admin" || parent?.operation.kind === "admin") {
+      return begin(new Running(operation, null, meter), work);
+    }
+    const refusal = meter.enter(given, parent !== null);
+    if (refusal !== null) return refusal;
+    const ticket = this.#admission.enter(demandOf(given, parent !== null));
+    if (!(ticket instanceof Promise)) return begin(new Running(operation, ticket, meter), work);
+    const later = ticket.then((late) => {
+      if (late !== null) return begin(new Running(operation, late, meter), work);
+      meter.noteOverloaded(given.namespace);
+      return NOT_ADMITTED;
+    });
     return later as Promise<Awaited<Result> | Refusal>;
   }
 

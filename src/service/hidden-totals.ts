@@ -8,7 +8,7 @@ import { Memo } from "../core/base/memo.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { ListedKey } from "../replication/replica/requests.ts";
 import type { KeyEvent, WatchEvent } from "../replication/watch/events.ts";
-import type { ServiceParts } from "./deps.ts";
+import type { ServiceParts } from "./parts.ts";
 
 const ETAG_BYTES = 16;
 

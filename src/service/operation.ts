@@ -67,6 +67,8 @@ export type Operation =
   | BatchOperation
   | AdminOperation;
 
+export type ClientOperation = Exclude<Operation, AdminOperation>;
+
 export function batchOperation(
   permit: Permit,
   namespace: string,

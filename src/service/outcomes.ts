@@ -16,7 +16,8 @@ import type {
   PutOutcome,
   PutRequest,
 } from "../replication/replica/requests.ts";
-import type { ServiceParts } from "./deps.ts";
+import type { AuditLog } from "./audit.ts";
+import type { ServiceParts } from "./parts.ts";
 import { type Refusal, refusalOfFailure } from "./refusal.ts";
 import type { Sealer } from "./sealer.ts";
 import type { KeyTarget } from "./targets.ts";
@@ -84,7 +85,7 @@ export function readOutcome(
 
 /** Every put and delete must end here before its client gets a response: this evicts its key from the stale cache. */
 export function writeOutcome(
-  { sealer, staleCache }: ServiceParts,
+  { audit, sealer, staleCache }: ServiceParts,
   target: KeyTarget,
   before: Session | null,
   request: PutRequest,
@@ -92,6 +93,7 @@ export function writeOutcome(
 ): WriteOutcome {
   // Also after a failure: the write may be stored all the same, or its condition has shown that the key has changed.
   staleCache.evict(target.key);
+  if (target.settings.auditWrites) auditWrite(audit, target, done);
   if (done.status !== "ok") return failedWrite(target, request, done);
   const { deleted, expiresAtMs } = request.content;
   if (before === null || target.entry.kind === "atomic" || done.stamp === 0) {
@@ -105,13 +107,14 @@ export function writeOutcome(
 
 /** As `writeOutcome`, for an add, a touch or a take. */
 export function changeOutcome(
-  { sealer, staleCache }: ServiceParts,
+  { audit, sealer, staleCache }: ServiceParts,
   target: KeyTarget,
   before: Session | null,
   request: ChangeRequest,
   done: ChangeOutcome,
 ): ChangedOutcome {
   staleCache.evict(target.key);
+  if (target.settings.auditWrites) auditWrite(audit, target, done);
   if (before !== null && done.status === "added" && done.share !== undefined) {
     const written = { ...done.share, deleted: false, expiresAtMs: done.expiresAtMs, context: null };
     const session = afterWrite(before, target.key.hash, written, sealer.sessionNowMs());
@@ -126,6 +129,20 @@ export function changeOutcome(
     default:
       return failedWrite(target, request, done);
   }
+}
+
+const DONE: ReadonlySet<string> = new Set(["ok", "added", "touched", "taken", "absent"]);
+
+function auditWrite(
+  audit: AuditLog,
+  { entry, operation }: KeyTarget,
+  done: PutOutcome | ChangeOutcome,
+): void {
+  const { kind, key, permit } = operation;
+  const isUnknown = done.status === "quorum-not-reached" && done.indeterminate;
+  const failure = isUnknown ? "unknown" : "refused";
+  const outcome = DONE.has(done.status) ? "ok" : failure;
+  audit.record({ action: `key.${kind}`, target: entry.name, tokenId: permit.id, outcome, key });
 }
 
 function failedWrite(

@@ -26,6 +26,8 @@ export type RefusalCode =
   | "not_formed"
   | "not_ready"
   | "overloaded"
+  | "rate_limited"
+  | "quota_exceeded"
   | "disk_full"
   | "internal";
 
@@ -47,6 +49,10 @@ export class Refusal extends Error {
   namespace: string | null = null;
   /** For `namespace_not_found`: the request, if a plain namespace might not serve it. */
   neededFor: "add" | "touch" | "take" | "batch" | null = null;
+  /** For `rate_limited`. */
+  retryAfterSeconds: number | null = null;
+  /** It is returned for many operations, because making an error costs more than serving a get. */
+  isShared = false;
 
   constructor(code: RefusalCode, message: string, extra: Refusal["extra"] = {}) {
     super(message);
@@ -85,10 +91,30 @@ export function overloaded(message: string): Refusal {
   return new Refusal("overloaded", message, { indeterminate: false });
 }
 
-/** The refusal of admission control. It is shared, because making an error costs more than serving a get. */
+/** The refusal of admission control. */
 export const NOT_ADMITTED = overloaded(
   "The node is too busy to finish this request in time. Nothing was done; retry after the time in Retry-After",
 );
+NOT_ADMITTED.isShared = true;
+
+export function rateLimited(namespace: string, perSecond: number, seconds: number): Refusal {
+  const refusal = new Refusal(
+    "rate_limited",
+    `The namespace "${namespace}" is limited to ${perSecond} operations a second on each node. Nothing was done; retry after ${seconds} s`,
+    { indeterminate: false },
+  );
+  refusal.retryAfterSeconds = seconds;
+  refusal.isShared = true;
+  return refusal;
+}
+
+export function quotaExceeded(namespace: string, bytes: number, bytesMax: number): Refusal {
+  return new Refusal(
+    "quota_exceeded",
+    `The namespace "${namespace}" holds ${bytes} bytes, above its quota of ${bytesMax}. Nothing was stored. Delete keys, or raise bytesMax`,
+    { indeterminate: false },
+  );
+}
 
 /** REQUIRES: it is certain that nothing was done. */
 export function notReady(message: string): Refusal {

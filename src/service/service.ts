@@ -15,9 +15,10 @@ import type {
   ValueReader,
 } from "../replication/replica/requests.ts";
 import { Admission } from "./admission/admission.ts";
+import { AuditLog } from "./audit.ts";
 import { type BatchDone, type BatchInput, runBatch } from "./batch.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
-import type { ServiceDeps, ServiceParts } from "./deps.ts";
+import type { ServiceDeps } from "./deps.ts";
 import { Entry, type Running } from "./entry.ts";
 import type {
   ChangeInput,
@@ -29,6 +30,7 @@ import type {
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
+import { Meter } from "./meter.ts";
 import { OperationMetrics } from "./metrics.ts";
 import {
   type AdminOperation,
@@ -49,6 +51,7 @@ import {
   writeOutcome,
 } from "./outcomes.ts";
 import { pacedReader } from "./paced-reader.ts";
+import type { ServiceParts } from "./parts.ts";
 import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
@@ -73,6 +76,8 @@ export type ValueSource = Uint8Array | ValueReader;
 export interface Steps extends Pick<Service, "get" | "put" | "delete"> {
   /** Runs items. They pass the entry, but make no batch operation of their own. */
   readonly batch: Service["batch"];
+  /** A batch calls it before its first item, with the number of all. @throws Refusal */
+  chargeItems(count: number): void;
   /** Checks no permit. @throws Refusal */
   findNamespace(name: string): Promise<NamespaceView>;
 }
@@ -87,6 +92,9 @@ export class Service {
   readonly staleCache: Pick<StaleCache, "clear" | "collect">;
   /** The node must clear it before it stops. */
   readonly admission: Pick<Admission, "clear" | "collect">;
+  /** The node must call `tick` of both. */
+  readonly meter: Meter;
+  readonly audit: AuditLog;
 
   constructor(deps: ServiceDeps) {
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
@@ -100,7 +108,10 @@ export class Service {
       windowUnits: deps.windowUnits,
     });
     this.admission = admission;
-    this.#parts = { ...deps, entry: new Entry(admission), sealer, staleCache, resentAdds };
+    this.meter = new Meter(deps);
+    this.audit = new AuditLog(deps);
+    const entry = new Entry(admission, this.meter);
+    this.#parts = { ...deps, entry, audit: this.audit, sealer, staleCache, resentAdds };
     this.sealer = sealer;
     this.staleCache = staleCache;
     this.metrics = new OperationMetrics(deps.env.clock);
@@ -333,6 +344,7 @@ export class Service {
       put: (permit, input) => this.#put(permit, input, parent),
       delete: (permit, input) => this.#delete(permit, input, parent),
       batch: (permit, input) => runBatch(this.#parts, parent, permit, input).catch(refusedBatch),
+      chargeItems: (count) => parent.chargeItems(count),
       findNamespace: (name) => findNamespace(this.#parts, name),
     };
   }

@@ -7,10 +7,10 @@ import type { Consistency, ConsistencyLevel } from "../core/layout/consistency.t
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { demandOf, NEW_SESSION, type Session } from "../core/records/session.ts";
 import type { GetRequest } from "../replication/replica/requests.ts";
-import type { ServiceParts } from "./deps.ts";
 import type { Running } from "./entry.ts";
 import type { NamespaceInput, Options } from "./inputs.ts";
 import type { KeyOperation } from "./operation.ts";
+import type { ServiceParts } from "./parts.ts";
 import { invalid, namespaceNotFound, notFormed, notReady } from "./refusal.ts";
 
 /** A namespace as this node currently knows it. */

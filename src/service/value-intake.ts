@@ -4,7 +4,7 @@ import type { Key } from "../core/base/key.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES, VALUE_BYTES_MAX } from "../core/base/limits.ts";
 import type { Env } from "../env/env.ts";
 import type { PutContent, ReplicatedStore } from "../replication/replica/requests.ts";
-import type { ServiceParts } from "./deps.ts";
+import type { ServiceParts } from "./parts.ts";
 import { Refusal } from "./refusal.ts";
 
 export type ReceivedValue = Pick<PutContent, "value" | "bodyDigest">;

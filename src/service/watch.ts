@@ -10,11 +10,11 @@ import {
 import type { WatchEnd, WatchHandle, WatchRequest } from "../replication/watch/events.ts";
 import { decodeId, type WatchId } from "../replication/watch/position.ts";
 import { scanCost } from "./admission/lanes.ts";
-import type { ServiceParts } from "./deps.ts";
 import type { Running } from "./entry.ts";
 import { visibleEvent } from "./hidden-totals.ts";
 import type { WatchInput } from "./inputs.ts";
 import type { WatchOperation } from "./operation.ts";
+import type { ServiceParts } from "./parts.ts";
 import { authorize } from "./permissions.ts";
 import { invalid, namespaceNotFound, notFormed, notReady, overloaded, Refusal } from "./refusal.ts";
 import { checkCount, findNamespace } from "./targets.ts";

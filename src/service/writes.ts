@@ -11,8 +11,8 @@ import {
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
 import type { PutContent } from "../replication/replica/requests.ts";
-import type { ServiceParts } from "./deps.ts";
 import type { Expiry, ValueFields, WriteFields } from "./inputs.ts";
+import type { ServiceParts } from "./parts.ts";
 import { invalid, notReady, Refusal } from "./refusal.ts";
 import type { ContextValue } from "./sealer.ts";
 import type { KeyTarget } from "./targets.ts";

@@ -21,6 +21,7 @@ import { digestToBytes, RowDigester } from "./contract/row-digest.ts";
 import { BrokenPages } from "./repair/broken-pages.ts";
 import { CommitBatch } from "./rows/commit-batch.ts";
 import { LiveCount } from "./rows/live-count.ts";
+import { NamespaceSizes } from "./rows/namespace-sizes.ts";
 import { RecordCache } from "./rows/record-cache.ts";
 import { RestoredRows } from "./rows/restored-rows.ts";
 import { RowChanges } from "./rows/row-changes.ts";
@@ -35,6 +36,7 @@ import { ValueMover } from "./value-mover.ts";
 /** The records of one node: a write-through cache over a disk, with group commit, checksums and epochs. */
 export class Store implements RecordStore {
   readonly meta: MetaStore;
+  readonly sizes: NamespaceSizes;
 
   readonly #disk: Disk;
   readonly #actor: Actor;
@@ -49,6 +51,7 @@ export class Store implements RecordStore {
   readonly #keeper: ValueKeeper;
   readonly #mover: ValueMover;
   readonly #changes: RowChanges;
+  readonly #partitions: StoreOptions["partitions"];
   /** The last key read, if it was absent. Saves a second lookup when a new key is put. */
   #absentId: string | null = null;
   #closed = false;
@@ -82,15 +85,19 @@ export class Store implements RecordStore {
         this.#cache.committed();
         this.#changes.committed();
         this.#live.committed();
+        this.sizes.committed();
       },
       onRollback: (ids, hasLeft) => {
         if (hasLeft) this.#actor.endEpochs();
         this.#cache.rolledBack(ids);
         this.#changes.rolledBack();
         this.#live.rolledBack();
+        this.sizes.rolledBack();
       },
     });
     this.#live = new LiveCount(options.disk, (all) => this.#reader.scanPositions(all));
+    this.sizes = new NamespaceSizes(this.#reader);
+    this.#partitions = options.partitions;
     const { disk, random } = options;
     this.#writer = new RowWriter(disk, this.#batch, this.#checksum, this.#changed, this.#remember);
     this.#sideRows = new SideRows(options, this.#checksum, this.#batch, pages, {
@@ -212,7 +219,8 @@ export class Store implements RecordStore {
 
   tidy(pages: number): boolean {
     const isMore = this.#batch.tidy(pages);
-    return (!this.#closed && this.#live.step()) || isMore;
+    if (this.#closed) return isMore;
+    return this.#live.step() || this.sizes.step(this.#partitions?.()) || isMore;
   }
 
   discard(key: Key): void {
@@ -377,6 +385,7 @@ export class Store implements RecordStore {
 
   readonly #changed: RowChanged = (key, before, after) => {
     this.#live.changed(key, before, after);
+    this.sizes.changed(key, before, after);
     this.#keeper.replaced(key, before);
   };
 

@@ -104,6 +104,10 @@ async function capture(page: BrowserPage, client: GyreClient, adminToken: string
   await user.go("#/cluster");
   await sendTraffic(client);
   await save("cluster", "dashboard-cluster.png");
+  await user.go("#/usage");
+  await user.see("#busiest-keys");
+  await save("usage");
+  await saveDialog("limits", "Set limits");
   if (page.complaints.length > 0) throw new Error(page.complaints.join("\n"));
 }
 

@@ -15,7 +15,7 @@ const keys = (allow: readonly KeyRight[], namespace = "default", prefix = PREFIX
   { allow, namespace, prefix },
 ];
 const ALL_OF_KEYS: readonly KeyRight[] = ["read", "list", "write"];
-const cluster = (right: "metrics" | "admin"): Grant[] => [
+const cluster = (right: "metrics" | "backup" | "admin"): Grant[] => [
   { allow: [right], namespace: null, prefix: "" },
 ];
 
@@ -35,6 +35,7 @@ const CALLERS = {
   listOnly: (access: FakeAccess) => bearer(addToken(access, keys(["list"]))),
   writeOnly: (access: FakeAccess) => bearer(addToken(access, keys(["write"]))),
   metrics: (access: FakeAccess) => bearer(addToken(access, cluster("metrics"))),
+  backup: (access: FakeAccess) => bearer(addToken(access, cluster("backup"))),
   admin: (access: FakeAccess) => bearer(addToken(access, cluster("admin"))),
 } as const;
 type Caller = keyof typeof CALLERS;
@@ -67,7 +68,7 @@ const PLAN = '{"plan":"join@1"}';
 
 const TITLE = '{"title":"A title"}';
 const CLOUDFLARE: readonly [method: string, path: string, open: Row["open"], body?: string][] = [
-  ["GET", "", [...ANY_IN_DEFAULT, "otherNamespace", "metrics"]],
+  ["GET", "", [...ANY_IN_DEFAULT, "otherNamespace", "metrics", "backup"]],
   ["POST", "", [], TITLE],
   ["GET", "/{ns}", [...ANY_IN_DEFAULT, "metrics"]],
   ["PUT", "/{ns}", [], TITLE],
@@ -134,7 +135,8 @@ const ROWS: Readonly<Record<string, Row>> = {
   },
   "GET /v1/namespaces": {
     ...{ target: "/v1/namespaces", status: 200 },
-    open: [...ANY_IN_DEFAULT, "otherNamespace", "metrics"],
+    // A token sees only the namespaces that it may enter.
+    open: [...ANY_IN_DEFAULT, "otherNamespace", "metrics", "backup"],
   },
   "GET /v1/namespaces/{ns}": {
     ...{ target: "/v1/namespaces/default", status: 200, open: [...ANY_IN_DEFAULT, "metrics"] },
@@ -145,6 +147,13 @@ const ROWS: Readonly<Record<string, Row>> = {
   "DELETE /v1/namespaces/{ns}": { target: "/v1/namespaces/other", status: 204, open: [] },
   "GET /v1/cluster": { target: "/v1/cluster", status: 200, open: ["metrics"] },
   "GET /v1/cluster/traffic": { target: "/v1/cluster/traffic", status: 200, open: ["metrics"] },
+  "GET /v1/namespaces/{ns}/usage": {
+    target: "/v1/namespaces/default/usage",
+    status: 200,
+    open: ["metrics"],
+  },
+  "GET /v1/cluster/usage": { target: "/v1/cluster/usage", status: 200, open: ["metrics"] },
+  "GET /v1/cluster/top": { target: "/v1/cluster/top", status: 200, open: [] },
   "GET /v1/cluster/ring": { target: "/v1/cluster/ring", status: 200, open: ["metrics"] },
   "GET /v1/cluster/explain/{ns}/{key}": {
     ...{ target: `/v1/cluster/explain/default/${KEY}`, status: 200, open: ["readOnly"] },
@@ -162,12 +171,20 @@ const ROWS: Readonly<Record<string, Row>> = {
   },
   "POST /v1/backups": { target: "/v1/backups", status: 201, open: [] },
   "POST /v1/cluster/accept-gaps": { target: "/v1/cluster/accept-gaps", status: 200, open: [] },
-  "GET /v1/cluster/backup": { target: "/v1/cluster/backup", status: 200, open: [] },
-  "GET /v1/cluster/backup/records": { target: "/v1/cluster/backup/records", status: 200, open: [] },
+  "GET /v1/cluster/backup": { target: "/v1/cluster/backup", status: 200, open: ["backup"] },
+  "GET /v1/cluster/backup/records": {
+    target: "/v1/cluster/backup/records",
+    status: 200,
+    open: ["backup"],
+  },
   "POST /v1/cluster/backup/records": {
     ...{ target: `/v1/cluster/backup/records?restore=${"0".repeat(32)}`, status: 200, open: [] },
   },
-  "GET /v1/cluster/backup/tokens": { target: "/v1/cluster/backup/tokens", status: 200, open: [] },
+  "GET /v1/cluster/backup/tokens": {
+    target: "/v1/cluster/backup/tokens",
+    status: 200,
+    open: ["backup"],
+  },
   "POST /v1/cluster/backup/tokens": {
     ...{ target: "/v1/cluster/backup/tokens", body: '{"tokens":[]}', status: 200, open: [] },
   },

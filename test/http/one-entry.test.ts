@@ -1,4 +1,7 @@
-/** Each operation of each route passes the service's entry once. A route without a row fails. */
+/**
+ * Each operation of each route passes the service's entry once, and each administrative change logs one audit event. A
+ * route without a row fails.
+ */
 
 import { describe, expect, test } from "bun:test";
 import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
@@ -99,6 +102,9 @@ const ADMINISTRATION: readonly Row[] = [
   admin("DELETE /v1/namespaces/{ns}"),
   admin("GET /v1/cluster"),
   admin("GET /v1/cluster/traffic"),
+  admin("GET /v1/namespaces/{ns}/usage"),
+  admin("GET /v1/cluster/usage"),
+  admin("GET /v1/cluster/top"),
   admin("GET /v1/cluster/ring"),
   admin("GET /v1/cluster/change"),
   admin("POST /v1/cluster/plan"),
@@ -161,6 +167,12 @@ const BINDING = [
   row("POST /bulk/get", batchOf("get", ["k"]), { body: '{"keys":["k"]}' }),
 ].map((one) => ({ ...one, headers: { "gyre-binding": "shop" } }));
 
+/** Reads of all data are audited too. A plan changes nothing. */
+function isAudited({ route, passages }: Row): boolean {
+  if (!passages[0]?.startsWith(route) || route === "POST /v1/cluster/plan") return false;
+  return !route.startsWith("GET") || /backup\/|quarantine/.test(route);
+}
+
 async function filledWorld(): Promise<HttpWorld> {
   const world = await createHttpWorld({
     backup: () => Promise.resolve({ path: "/backups/1", manifest: {} }),
@@ -200,6 +212,7 @@ describe("the service's entry", () => {
         const tokenId = token.split("_")[1] ?? "";
         const headers = { ...bearer(token), "content-type": "application/json", ...one.headers };
         const { body } = one;
+        world.audits.length = 0;
         const passages = await passagesDuring(async () => {
           const response = await world.call(each, targetOf(one, tokenId), {
             headers,
@@ -213,6 +226,12 @@ describe("the service's entry", () => {
         // The node reads and writes titles with its own rights.
         const callers = passages.filter(({ text }) => !text.startsWith("admin >"));
         expect(callers.filter(({ operation }) => operation.permit.id !== tokenId)).toEqual([]);
+        const event = {
+          tokenId,
+          outcome: "ok",
+          action: expect.stringMatching(/^[a-z]+\.[a-z-]+$/),
+        };
+        expect(world.audits).toMatchObject(isAudited(one) ? [event] : []);
       }
     });
   }

@@ -18,7 +18,8 @@ const PUT: KeyOperation = {
 };
 
 function createEntry(): Entry {
-  return new Entry(createAdmission(new VirtualClock()));
+  const meter = { enter: () => null, chargeBatch: () => null, noteOverloaded: () => undefined };
+  return new Entry(createAdmission(new VirtualClock()), meter);
 }
 
 /** Work that holds a resource, and then does `rest`. */

@@ -10,8 +10,8 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     name: "overload: a refused operation runs all the same",
     seed: 9,
     file: "src/service/entry.ts",
-    find: "late === null ? NOT_ADMITTED :",
-    replace: "late === null ? (begin(new Running(operation, null), work), NOT_ADMITTED) :",
+    find: "meter.noteOverloaded(given.namespace);",
+    replace: "begin(new Running(operation, null, meter), work);",
   },
   {
     name: "overload: a client that has gone is served",
@@ -44,10 +44,11 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   {
     name: "overload: administration queues",
     schedule: "flood",
-    file: DEMAND,
-    find: 'parent?.kind === "admin") return null;',
-    replace:
-      'parent?.kind === "admin") return { lane: "write", cost: 1, namespace: operation.namespace ?? "", tokenId: null, isPart: false, client: {} };',
+    file: "src/service/entry.ts",
+    find: "return begin(new Running(operation, null, meter), work);",
+    replace: `const queued = this.#admission.enter({ lane: "write", cost: 1, namespace: given.namespace ?? "", tokenId: null, isPart: false, client: {} });
+      const go = (late) => (late === null ? NOT_ADMITTED : begin(new Running(operation, late, meter), work));
+      return queued instanceof Promise ? queued.then(go) : go(queued);`,
   },
   {
     name: "overload: the time in the queue does not count against the timeout",

@@ -105,6 +105,7 @@ export function createFakePlatform(): FakePlatform {
     sha256,
     crypto: systemCrypto,
     progressBar: () => null,
+    clearScreen: () => void out.push(new TextEncoder().encode("\u001b[2J")),
     confirm: () => Promise.resolve(platform.confirms),
     onStopSignal: (act) => {
       stopListeners.add(act);

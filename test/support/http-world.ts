@@ -11,6 +11,7 @@ import {
   DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS,
   type NamespaceSettings,
 } from "../../src/cluster/settings/namespace-settings.ts";
+import { UsagePoll } from "../../src/cluster/usage/usage-poll.ts";
 import { utf8Encode } from "../../src/core/base/bytes.ts";
 import {
   type NodeId,
@@ -32,6 +33,7 @@ import type {
 } from "../../src/core/layout/layout.ts";
 import type { Stamp } from "../../src/core/records/version.ts";
 import type { Env } from "../../src/env/env.ts";
+import type { LogFields } from "../../src/env/logger.ts";
 import { createApp, type HttpApp } from "../../src/http/app.ts";
 import type { RequestInfo } from "../../src/http/message/http-request.ts";
 import type { QuarantinedRow } from "../../src/replication/reaping/quarantine.ts";
@@ -62,6 +64,13 @@ export interface HttpWorld {
   readonly ring: FakeRing;
   readonly errors: { event: string; fields: unknown }[];
   readonly warnings: { event: string; fields: unknown }[];
+  readonly audits: LogFields[];
+  /** What the quota is compared with. */
+  usedBytes: number;
+  /** Why the members do not support limits. */
+  tooOld: string | null;
+  /** The members that a sync of the settings has not reached. */
+  unreached: readonly string[];
   settings: Map<number, NamespaceSettings>;
   layout: LayoutDocument | undefined;
   readiness: { ready: boolean; reason?: string };
@@ -120,6 +129,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
   let timers: Timed[] = [];
   const errors: HttpWorld["errors"] = [];
   const warnings: HttpWorld["warnings"] = [];
+  const audits: LogFields[] = [];
   const env: Env = {
     clock: {
       wallMs: () => nowMs,
@@ -139,6 +149,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
       info: () => undefined,
       warn: (event, fields) => warnings.push({ event, fields }),
       error: (event, fields) => errors.push({ event, fields }),
+      audit: (_event, fields) => audits.push(fields),
     },
     transport: { call: () => Promise.reject(new Error("no peers")) },
     failStop: (reason) => {
@@ -154,6 +165,10 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     ring: new FakeRing(),
     errors,
     warnings,
+    audits,
+    usedBytes: 0,
+    tooOld: null,
+    unreached: [],
     settings: new Map(),
     layout: layoutOf([{ id: parseNamespaceId(1), name: "default", policy: "default" }]),
     readiness: { ready: true },
@@ -209,6 +224,8 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     ...limits,
     ...clocks,
     signals: NO_WAITS,
+    usedBytes: () => world.usedBytes,
+    tokenName: (id) => world.access.find(id)?.name,
     windowUnits,
   });
   const app = createApp({
@@ -257,9 +274,25 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
         { id: NODE_B, region: "us", status: "unreachable" },
       ]);
     },
+    usage: new UsagePoll({
+      channel: { send: noPeers, sendTo: noPeers },
+      membership: shared.membership,
+      local: {
+        usage: () => ({
+          hasSizes: true,
+          rows: (world.layout?.namespaces ?? []).map(({ id }) => ({
+            namespace: id,
+            keys: 10,
+            bytes: world.usedBytes,
+            perSecond: service.meter.perSecond(id),
+          })),
+        }),
+        hotSpots: () => service.meter.hotSpots(),
+      },
+    }),
     backup: options.backup ?? null,
     clusterBackup: {
-      syncAll: () => Promise.resolve([]),
+      syncAll: () => Promise.resolve(world.unreached),
       page: () =>
         Promise.resolve({ status: "ok", entries: [], cursor: null, progress: 1, gaps: [] }),
       load: () => Promise.resolve({ status: "ok", entries: 0 }),
@@ -375,6 +408,7 @@ function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">
       { ...status(NODE_B, "us", "down"), ...world.otherMember },
     ],
     refusesWrites: () => false,
+    whyNoLimits: () => Promise.resolve(world.tooOld),
     createNamespace: (
       name: string,
       policy: { readonly name: string } | PlacementPolicy,
@@ -414,4 +448,8 @@ export async function problemOf(response: Response): Promise<Record<string, unkn
   if (problem["requestId"] !== response.headers.get("x-request-id"))
     throw new Error("requestId differs");
   return problem;
+}
+
+function noPeers(): Promise<never> {
+  return Promise.reject(new Error("this node has no peers"));
 }

@@ -15,8 +15,9 @@ import type {
 import { PROBE } from "../../src/cluster/peers/probe-message.ts";
 import { RING } from "../../src/cluster/rebalance/proposal.ts";
 import { PROPOSE } from "../../src/cluster/settings/namespaces.ts";
-import { SETTINGS } from "../../src/cluster/settings/settings-store.ts";
+import { SETTINGS } from "../../src/cluster/settings/settings-message.ts";
 import { TRAFFIC } from "../../src/cluster/traffic.ts";
+import { HOT_SPOTS, USAGE } from "../../src/cluster/usage/usage-messages.ts";
 import {
   TREE_ROOTS,
   TREE_ROWS,
@@ -91,6 +92,8 @@ export const MESSAGES = kindsOnly({
   changes: CHANGES,
   confirm: CONFIRM,
   traffic: TRAFFIC,
+  usage: USAGE,
+  hotSpots: HOT_SPOTS,
 });
 
 /** Hides the codecs, whose types are private to their modules. */

@@ -379,6 +379,7 @@ export class ReplicationCluster {
       takesPieces: (node) => !this.released.has(node),
       members: () => [],
       refusesWrites: () => false,
+      whyNoLimits: () => Promise.resolve(null),
       createNamespace: () => Promise.resolve({ status: "unavailable", reason: "fixed layout" }),
       deleteNamespace: () => Promise.resolve({ unavailable: "nobody votes here" }),
     };

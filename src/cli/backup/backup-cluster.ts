@@ -1,6 +1,6 @@
 /** `gyre backup --cluster DIR`: writes all namespaces, keys and access tokens to this machine. */
 import type { Api } from "../../http/openapi/api.ts";
-import { getJson } from "../kit/connection.ts";
+import { jsonOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -108,7 +108,7 @@ async function readPages(
       const { value: page, gaps } = await complete(
         session,
         allowsGaps,
-        () => session.retry(() => fetchPage(session, state.cursor)),
+        () => fetchPage(session, state.cursor),
         (read) => read.gaps.flatMap((gap) => describeGap(gap, namespaces)),
       );
       await output.add(page, gaps);
@@ -158,12 +158,10 @@ async function readTokens(
   allowsGaps: boolean,
 ): Promise<Read<StoredTokens>> {
   if (catalog.tokens === 0) return { value: [], gaps: [] };
-  const read = async () =>
-    getJson<Api<"BackupTokens">>(await session.admin(), `${BACKUP_PATH}/tokens`);
   const { value, gaps } = await complete(
     session,
     allowsGaps,
-    () => session.retry(read),
+    () => session.read(session.admin, `${BACKUP_PATH}/tokens`, jsonOf<Api<"BackupTokens">>),
     ({ unreached }) => describeUnreached(unreached),
   );
   return { value: value.tokens, gaps };

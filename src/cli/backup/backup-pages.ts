@@ -25,15 +25,16 @@ export interface Page extends Omit<BackupPageHead, "entries"> {
 }
 
 /** @throws GyreError; GyreConnectionError, also for a response that was cut off. */
-export async function fetchPage({ client }: Session, cursor: string | null): Promise<Page> {
+export function fetchPage(session: Session, cursor: string | null): Promise<Page> {
   const target = `${BACKUP_PATH}/records${cursor === null ? "" : `?cursor=${cursor}`}`;
-  const response = await client.send({ method: "GET", target, repeatable: true, accept: [200] });
-  try {
-    return await readPage(response.body);
-  } catch (cause) {
-    if (!(cause instanceof FormatError)) throw cause;
-    throw new GyreConnectionError(response.endpoint, { cause });
-  }
+  return session.read(
+    async () => session.client,
+    target,
+    ({ body, endpoint }) =>
+      readPage(body).catch((cause: unknown) => {
+        throw cause instanceof FormatError ? new GyreConnectionError(endpoint, { cause }) : cause;
+      }),
+  );
 }
 
 async function readPage(body: Uint8Array): Promise<Page> {

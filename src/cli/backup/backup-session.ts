@@ -1,14 +1,15 @@
 /** What a cluster backup and a restore share: their flags, their connection, and their retries. */
 
-import type { GyreClient } from "../../client/client.ts";
+import type { GyreClient, HttpResponse } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
+import { isRetryable } from "../bulk/bulk-target.ts";
 import { withRetries } from "../bulk/resume.ts";
 import { guardCluster, type TargetGuard } from "../bulk/target-guard.ts";
 import { type Backoff, createBackoff } from "../kit/backoff.ts";
-import { connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
+import { connect, getJson, givenToken, jsonOf, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { Throttle } from "../kit/throttle.ts";
@@ -56,6 +57,12 @@ export interface Session {
   backoff(): Backoff;
   /** REQUIRES: a catalog was read. @throws TargetChangedError if the server now belongs to another cluster. */
   retry<T>(request: () => Promise<T>): Promise<T>;
+  /** Like `retry`, for a GET. The response itself names its cluster, which saves a token the right to ask for that. */
+  read<T>(
+    client: () => Promise<GyreClient>,
+    target: string,
+    parse: (response: HttpResponse) => T | Promise<T>,
+  ): Promise<T>;
   /** For loading tokens, after which the cluster may refuse `client`. A new cluster is open, and is still detected. */
   retryClosing<T>(request: () => Promise<T>): Promise<T>;
   isStopped(): boolean;
@@ -82,9 +89,9 @@ export async function inSession<T>(
   const stop = watchForStop(platform);
   const throttle = new Throttle(platform.clock, REQUESTS_AT_ONCE);
   let cluster: string | undefined;
-  const guard = (): TargetGuard => {
+  const guard = (named?: string | null): TargetGuard => {
     assert(cluster !== undefined, "a session must read the catalog first");
-    return guardCluster(client, cluster, ifReplaced);
+    return guardCluster(client, cluster, ifReplaced, named);
   };
   const session: Session = {
     platform,
@@ -101,11 +108,12 @@ export async function inSession<T>(
       }
       if ((await givenToken(platform, flags())) !== undefined) return client;
       throw new CliError(
-        "Access tokens are read and loaded only with an admin token (--token-file, GYRE_TOKEN) or the cluster secret (--cluster-secret-file), even on an open node",
+        "Access tokens are read and loaded only with a token (--token-file, GYRE_TOKEN) or the cluster secret (--cluster-secret-file), even on an open node",
       );
     },
     catalog: async () => {
-      if (cluster !== undefined) return await session.retry(() => readCatalog(client));
+      if (cluster !== undefined)
+        return await session.read(async () => client, BACKUP_PATH, jsonOf<Catalog>);
       const catalog = await readCatalog(client);
       cluster = catalog.clusterId;
       return catalog;
@@ -113,6 +121,10 @@ export async function inSession<T>(
     backoff: () => createBackoff(platform, budgetMs, throttle),
     retry: (request) =>
       withRetries(session.backoff(), session, () => throttle.run(() => guard().run(request))),
+    read: (clientOf, target, parse) =>
+      withRetries(session.backoff(), session, () =>
+        throttle.run(async () => await parse(await guardedGet(await clientOf(), target, guard))),
+      ),
     retryClosing: (request) =>
       withRetries(session.backoff(), session, () =>
         guard().confirm().catch(ignoreUnauthorized).then(request),
@@ -125,6 +137,22 @@ export async function inSession<T>(
   } finally {
     stop.forget();
   }
+}
+
+async function guardedGet(
+  client: GyreClient,
+  target: string,
+  guard: (named?: string | null) => TargetGuard,
+): Promise<HttpResponse> {
+  const response = await client
+    .send({ method: "GET", target, repeatable: true, accept: [200] })
+    .catch(async (error: unknown) => {
+      // Another cluster may be why it was refused.
+      if (!isRetryable(error)) await guard().confirm();
+      throw error;
+    });
+  await guard(response.headers.get("gyre-cluster")).confirm();
+  return response;
 }
 
 function ignoreUnauthorized(error: unknown): void {

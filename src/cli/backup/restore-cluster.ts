@@ -20,6 +20,15 @@ interface RestoreFlags extends SessionFlags, PlanFlags {
   readonly resume?: string | undefined;
 }
 
+/**
+ * These are restored after the keys, and have their defaults until then. A rate limit would slow the check down, and a
+ * protected namespace could not be deleted to start over.
+ */
+const LAST_SETTINGS: Readonly<Record<string, unknown>> = {
+  requestsPerSecondPerNode: null,
+  protected: false,
+};
+
 export async function restoreCluster(
   platform: Platform,
   directory: string,
@@ -63,6 +72,10 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
     );
   } else await createNamespaces(session, planned, journal);
   const checked = await restoreKeys(session, backup, planned, journal, isBegun);
+  for (const { name, source } of planned) {
+    const last = lastSettingsOf(source.namespace);
+    if (Object.keys(last).length > 0) await putNamespace(session, name, last);
+  }
   const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
   // With its journal, the same command loads the missing keys again.
   if (checked.missing === 0) await journal.remove();
@@ -145,11 +158,24 @@ async function createNamespaces(
   const ids: Record<string, number> = {};
   for (const { name, source, policy, partitionKey } of planned) {
     const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
-    const body = JSON.stringify({ ...settings, policy, partitionKey });
-    const target = `/v1/namespaces/${encodeURIComponent(name)}`;
-    const request = { method: "PUT", target, body, repeatable: true, accept: [200, 201] } as const;
-    ids[name] = jsonOf<Namespace>(await session.retry(() => session.client.send(request))).id;
+    const postponed = Object.keys(lastSettingsOf(source.namespace)).map((each) => [
+      each,
+      LAST_SETTINGS[each],
+    ]);
+    const body = { ...settings, ...Object.fromEntries(postponed), policy, partitionKey };
+    ids[name] = (await putNamespace(session, name, body)).id;
   }
   journal.state.namespaces = ids;
   await journal.save();
+}
+
+function lastSettingsOf(namespace: Namespace): object {
+  return Object.fromEntries(Object.entries(namespace).filter(([name]) => name in LAST_SETTINGS));
+}
+
+async function putNamespace(session: Session, name: string, settings: object): Promise<Namespace> {
+  const target = `/v1/namespaces/${encodeURIComponent(name)}`;
+  const body = JSON.stringify(settings);
+  const request = { method: "PUT", target, body, repeatable: true, accept: [200, 201] } as const;
+  return jsonOf<Namespace>(await session.retry(() => session.client.send(request)));
 }

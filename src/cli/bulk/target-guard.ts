@@ -31,8 +31,14 @@ export function guardTarget(client: GyreClient, began: BulkTarget, advice: strin
 }
 
 /** For a command that addresses namespaces by their ids, which a cluster never reuses. */
-export function guardCluster(client: GyreClient, began: string, advice: string): TargetGuard {
-  return guardOf(advice, async () => replacement(began, await findCluster(client)));
+export function guardCluster(
+  client: GyreClient,
+  began: string,
+  advice: string,
+  /** The cluster that a response has named. The server is asked only without it. */
+  named: string | null = null,
+): TargetGuard {
+  return guardOf(advice, async () => replacement(began, named ?? (await findCluster(client))));
 }
 
 function replacement(began: string, now: string): string | null {

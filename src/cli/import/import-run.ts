@@ -5,6 +5,7 @@ import type { BulkItem, ItemFault, ParsedItem, RawItem } from "../bulk/bulk-item
 import { isRetryable } from "../bulk/bulk-target.ts";
 import type { TargetGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
+import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { Throttle } from "../kit/throttle.ts";
 import type { KeySample } from "./import-check.ts";
@@ -249,6 +250,9 @@ class ImportRun {
       } else if (this.#isExpired(item)) {
         // The server rejects an item that expired in transit.
         this.#counts.expired += 1;
+      } else if (result.error?.["code"] === "quota_exceeded") {
+        // Every further item would fail too. The journal lets the same command go on later.
+        this.#error ??= new CliError(`${describe(result)}. Run the command again afterwards`);
       } else this.#failItem(item, describe(result));
     }
     return { again, reason, failure: results };

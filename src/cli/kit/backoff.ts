@@ -1,5 +1,5 @@
 /** Backoff for the bulk commands, with full jitter (Brooker, "Exponential Backoff And Jitter", 2015). */
-import { isClientError, retryAfterMs } from "../../client/errors.ts";
+import { isClientError, isRateLimited, retryAfterMs } from "../../client/errors.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Platform } from "./platform.ts";
 import { isOverload, type Throttle } from "./throttle.ts";
@@ -40,6 +40,8 @@ export function createBackoff(
       const limitMs = Math.min(CAP_MS, Math.max(Math.ceil(askedMs / 2), BASE_MS * 2 ** attempt));
       attempt += 1;
       const pauseMs = askedMs + random.below(limitMs) + 1;
+      // Waiting for a rate limit is no failure, however long a large batch has to wait.
+      if (isRateLimited(failure)) startMs = budgetMs > 0 ? clock.monotonicMs() + pauseMs : startMs;
       if (clock.monotonicMs() + pauseMs > startMs + budgetMs) return false;
       await sleep(clock, pauseMs);
       return true;

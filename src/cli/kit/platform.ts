@@ -105,6 +105,8 @@ export interface Platform {
   readonly crypto: Crypto;
   /** Null without a terminal. `update` counts up to `total`. */
   progressBar(total: number, label: string): ProgressBar | null;
+  /** REQUIRES stdout to be a terminal. */
+  clearScreen(): void;
   /** Asks on the terminal. REQUIRES stdin to be a terminal. */
   confirm(question: string): Promise<boolean>;
   /** Calls `act` instead of exiting on each SIGINT and SIGTERM, and on the first SIGHUP. Returns an unsubscriber. */

@@ -1,15 +1,15 @@
 /** Adapts the concurrency of a bulk command to the cluster's load, by additive increase and multiplicative decrease. */
-import { GyreError, isClientError } from "../../client/errors.ts";
+import { GyreError, isClientError, isRateLimited } from "../../client/errors.ts";
 import { isLoad } from "../../client/request.ts";
 import type { BatchResult } from "../../client/types.ts";
 import type { Clock } from "../../env/clock.ts";
 
 type Item = Pick<BatchResult, "error">;
 
-/** Whether this error, or one of these results of a batch, is a refusal for overload. */
+/** Whether this error, or one of these results of a batch, is a refusal for overload or for a rate limit. */
 export function isOverload(outcome: unknown): boolean {
   if (Array.isArray(outcome)) return outcome.some(isRefused);
-  return outcome instanceof GyreError && outcome.code === "overloaded";
+  return isRateLimited(outcome) || (outcome instanceof GyreError && outcome.code === "overloaded");
 }
 
 function isRefused({ error }: Item): boolean {

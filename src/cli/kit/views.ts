@@ -1,4 +1,5 @@
 /** The responses in which older nodes omit fields. For all others, use `Api`. */
+import type { NamespaceLimits } from "../../cluster/settings/namespace-settings.ts";
 import type { Api } from "../../http/openapi/api.ts";
 
 type Optional<T, Key extends keyof T> = Omit<T, Key> & Partial<Pick<T, Key>>;
@@ -13,7 +14,7 @@ export type ClusterView = Optional<
   "antiEntropy" | "reaping" | "restore"
 > & { readonly nodes: readonly NodeView[] };
 
-export type NamespaceView = Optional<Api<"Namespace">, "kind">;
+export type NamespaceView = Optional<Api<"Namespace">, "kind" | keyof NamespaceLimits>;
 
 /** Nodes up to version 0.2.0 send none of these four. */
 export type ChangeView = Optional<

@@ -8,6 +8,7 @@ import { usageError } from "../kit/errors.ts";
 import { humanBytes, table } from "../kit/output.ts";
 import { parsePlacement, placementText } from "../kit/placement.ts";
 import type { NamespaceView } from "../kit/views.ts";
+import { USAGE_COLUMNS, type Usage, usageCells } from "./usage.ts";
 
 export const POLICY_ARG = {
   policy: {
@@ -45,6 +46,14 @@ export const FIXED_ARGS = {
   ...POLICY_ARG,
 } as const;
 
+const TRUE_OR_FALSE = {
+  type: "enum",
+  options: ["true", "false"] as ("true" | "false")[],
+  valueHint: "true|false",
+} as const;
+
+const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
+
 export const SETTING_ARGS = {
   conflict: {
     ...CONFLICT_ARG.conflict,
@@ -70,30 +79,36 @@ export const SETTING_ARGS = {
     description: "How long browsers and proxies may cache a value; none disables caching",
   },
   strict: {
-    type: "enum",
-    options: ["true", "false"] as ("true" | "false")[],
-    valueHint: "true|false",
+    ...TRUE_OR_FALSE,
     description: "Whether quorums count only a key's own replicas, never fallbacks",
+  },
+  "bytes-max": {
+    type: "string",
+    valueHint: "SIZE",
+    description: "Quota, such as 10GiB: above it, puts and adds are refused; none for no quota",
+  },
+  "requests-per-second-per-node": {
+    type: "string",
+    valueHint: "COUNT",
+    description: "Rate limit on each node; none for no limit",
+  },
+  protected: { ...TRUE_OR_FALSE, description: "Whether deleting the namespace is refused" },
+  "audit-writes": {
+    ...TRUE_OR_FALSE,
+    description: "Whether the key and the token's id of each write are logged",
   },
 } as const;
 
-interface SettingFlags {
-  readonly kind?: string | undefined;
-  readonly "window-seconds"?: string | undefined;
-  readonly "partition-key-delimiter"?: string | undefined;
-  readonly "partition-key-depth"?: string | undefined;
-  readonly policy?: string | undefined;
-  readonly conflict?: string | undefined;
-  readonly consistency?: string | undefined;
-  readonly "default-ttl-seconds"?: string | undefined;
-  readonly "value-bytes-max"?: string | undefined;
-  readonly "max-age-seconds"?: string | undefined;
-  readonly strict?: string | undefined;
-}
+type SettingFlags = {
+  readonly [Flag in keyof typeof FIXED_ARGS | keyof typeof SETTING_ARGS]?: string | undefined;
+};
 
 /** The PUT body, with only the given settings. The server checks the limits. @throws CliError (usage) */
 export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
-  const maxAge = flags["max-age-seconds"];
+  const orNone = (flag: keyof SettingFlags, parse = parseNumber) =>
+    flags[flag] === "none" ? null : parse(flag, flags[flag], " or none");
+  const isTrue = (given: string | undefined) =>
+    given === undefined ? undefined : given === "true";
   const body = {
     kind: flags.kind,
     windowSeconds: parseNumber("window-seconds", flags["window-seconds"]),
@@ -103,8 +118,12 @@ export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
     consistency: flags.consistency,
     defaultTtlSeconds: parseNumber("default-ttl-seconds", flags["default-ttl-seconds"]),
     valueBytesMax: parseNumber("value-bytes-max", flags["value-bytes-max"]),
-    maxAgeSeconds: maxAge === "none" ? null : parseNumber("max-age-seconds", maxAge, " or none"),
-    strict: flags.strict === undefined ? undefined : flags.strict === "true",
+    maxAgeSeconds: orNone("max-age-seconds"),
+    strict: isTrue(flags.strict),
+    bytesMax: orNone("bytes-max", parseSize),
+    requestsPerSecondPerNode: orNone("requests-per-second-per-node"),
+    protected: isTrue(flags.protected),
+    auditWrites: isTrue(flags["audit-writes"]),
   };
   return Object.fromEntries(Object.entries(body).filter(([, value]) => value !== undefined));
 }
@@ -145,7 +164,33 @@ function parseNumber(flag: string, given: string | undefined, or = ""): number |
   throw usageError(`Cannot use --${flag} ${JSON.stringify(given)}, want a number${or}`);
 }
 
-export function settingsTable(namespaces: readonly NamespaceView[]): string {
+function parseSize(flag: string, given: string | undefined, or = ""): number | undefined {
+  if (given === undefined) return undefined;
+  const [, amount, unit = "B"] = /^(\d{1,16}(?:\.\d{1,3})?) ?(\D+)?$/.exec(given) ?? [];
+  const power = BYTE_UNITS.indexOf(unit);
+  if (amount !== undefined && power >= 0) return Math.round(Number(amount) * 1024 ** power);
+  throw usageError(
+    `Cannot use --${flag} ${JSON.stringify(given)}, want bytes, a size in ${BYTE_UNITS.slice(1).join(", ")}${or}`,
+  );
+}
+
+/** `10.0 GiB, 500/s per node, protected`, or "" without limits. */
+function limitsText(view: NamespaceView): string {
+  const { bytesMax = null, requestsPerSecondPerNode: perSecond = null } = view;
+  const limits = [
+    ...(bytesMax === null ? [] : [humanBytes(bytesMax)]),
+    ...(perSecond === null ? [] : [`${perSecond}/s per node`]),
+    ...(view.protected === true ? ["protected"] : []),
+    ...(view.auditWrites === true ? ["writes audited"] : []),
+  ];
+  return limits.join(", ");
+}
+
+export function settingsTable(
+  namespaces: readonly (NamespaceView & { readonly usage?: Usage })[],
+): string {
+  const hasUsage = namespaces.some(({ usage }) => usage !== undefined);
+  const hasLimits = namespaces.some((each) => limitsText(each) !== "");
   const hasRules = namespaces.some(({ partitionKey }) => partitionKey !== undefined);
   return table(
     [
@@ -159,6 +204,8 @@ export function settingsTable(namespaces: readonly NamespaceView[]): string {
       "MAX AGE",
       "KIND",
       ...(hasRules ? ["PARTITION KEY"] : []),
+      ...(hasUsage ? USAGE_COLUMNS : []),
+      ...(hasLimits ? ["LIMITS"] : []),
     ],
     namespaces.map((each) => [
       each.name,
@@ -171,6 +218,8 @@ export function settingsTable(namespaces: readonly NamespaceView[]): string {
       each.maxAgeSeconds === null ? "none" : `${each.maxAgeSeconds} s`,
       kindColumn(each),
       ...(hasRules ? [ruleText(each.partitionKey ?? null)] : []),
+      ...(hasUsage ? usageCells(each.usage) : []),
+      ...(hasLimits ? [limitsText(each) || "none"] : []),
     ]),
   );
 }

@@ -2,9 +2,11 @@
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
+import { LIMIT_NAMES, limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
+import type { Api } from "../../http/openapi/api.ts";
 import { findTarget } from "../bulk/bulk-target.ts";
 import { guardTarget } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
@@ -21,23 +23,34 @@ import {
   SETTING_ARGS,
   settingsTable,
 } from "./namespace-settings.ts";
+import { missingNote, readUsage } from "./usage.ts";
 
 const NAME_ARG = {
   name: { type: "positional", required: true, description: "the namespace" },
 } as const;
 const COUNTED_KEYS_MAX = 1000;
 
+interface Listing extends Omit<Api<"Namespaces">, "namespaces"> {
+  readonly namespaces: readonly NamespaceView[];
+}
+
 export function namespaceListCommand(platform: Platform): Command {
   return makeCommand({
     name: "namespace list",
-    description: "Show all namespaces with their settings",
+    description: "Show all namespaces with their settings and usage",
     args: { ...SERVER_ARGS, ...JSON_ARG },
     examples: ["gyre namespace list"],
     run: async (args) => {
       const client = await connect(platform, args);
-      const view = await getJson<{ namespaces: NamespaceView[] }>(client, "/v1/namespaces");
-      if (args.json === true) await printJson(platform, view);
-      else await platform.stdout.write(settingsTable(view.namespaces));
+      const view = await getJson<Listing>(client, "/v1/namespaces");
+      // Asking in vain would put a refusal in the audit log.
+      const mayAsk = view.grants?.some(({ allow }) => allow.includes("metrics")) ?? true;
+      const usage = mayAsk ? await readUsage(client) : null;
+      const namespaces = withUsage(view.namespaces, usage);
+      if (args.json === true)
+        await printJson(platform, { ...view, namespaces, missing: usage?.missing });
+      else await platform.stdout.write(settingsTable(namespaces));
+      await platform.stderr.write(missingNote(usage?.missing ?? []));
       return EXIT.done;
     },
   });
@@ -46,15 +59,19 @@ export function namespaceListCommand(platform: Platform): Command {
 export function namespaceShowCommand(platform: Platform): Command {
   return makeCommand({
     name: "namespace show",
-    description: "Show the settings of one namespace",
+    description: "Show the settings and usage of one namespace",
     args: { ...NAME_ARG, ...SERVER_ARGS, ...JSON_ARG },
     examples: ["gyre namespace show default"],
     run: async (args) => {
       const name = checkedName(args.name);
-      const view = await find(await connect(platform, args), name);
+      const client = await connect(platform, args);
+      const view = await find(client, name);
       if (view === undefined) throw missing(name);
-      if (args.json === true) await printJson(platform, view);
-      else await platform.stdout.write(settingsTable([view]));
+      const usage = view.protected === undefined ? null : await readUsage(client, name);
+      const shown = withUsage([view], usage);
+      if (args.json === true) await printJson(platform, { ...shown[0], missing: usage?.missing });
+      else await platform.stdout.write(settingsTable(shown));
+      await platform.stderr.write(missingNote(usage?.missing ?? []));
       return EXIT.done;
     },
   });
@@ -114,7 +131,10 @@ export function namespaceSetCommand(platform: Platform): Command {
     args: { ...NAME_ARG, ...FIXED_ARGS, ...SETTING_ARGS, ...SERVER_ARGS, ...JSON_ARG },
     // These are fixed at creation. Accepting the flags gets the user the server's reason, not "unknown flag".
     hiddenFlags: Object.keys(FIXED_ARGS),
-    examples: ["gyre namespace set shop --consistency local-quorum --strict true"],
+    examples: [
+      "gyre namespace set shop --consistency local-quorum --strict true",
+      "gyre namespace set shop --bytes-max 10GiB --requests-per-second-per-node 500",
+    ],
     run: async (args) => {
       const name = checkedName(args.name);
       const body = bodyOf(args);
@@ -148,7 +168,12 @@ export function namespaceDeleteCommand(platform: Platform): Command {
       const name = checkedName(args.name);
       const client = await connect(platform, args);
       if (args.yes !== true) {
-        if ((await find(client, name)) === undefined) throw missing(name);
+        const view = await find(client, name);
+        if (view === undefined) throw missing(name);
+        if (view.protected === true)
+          throw new CliError(
+            `The namespace ${name} is protected. To allow deleting it: gyre namespace set ${name} --protected false`,
+          );
         const guard = guardTarget(client, await findTarget(client, name), "Nothing was deleted");
         const what = `the namespace ${name} with ${await keysOf(client, name)}`;
         if (!platform.stdin.isTerminal)
@@ -195,6 +220,14 @@ function refuseOtherRule(present: NamespaceView, asked: PartitionKeyRule | undef
   );
 }
 
+function withUsage(views: readonly NamespaceView[], usage: Api<"Usage"> | null) {
+  const byName = new Map(usage?.namespaces.map((each) => [each.name, each]));
+  return views.map((view) => {
+    const found = byName.get(view.name);
+    return found === undefined ? view : { ...view, usage: found };
+  });
+}
+
 function checkedName(name: string): string {
   const parsed = parseNamespaceName(name);
   if (parsed.ok) return name;
@@ -215,27 +248,35 @@ async function find(client: GyreClient, name: string): Promise<NamespaceView | u
 }
 
 async function put(client: GyreClient, name: string, body: object): Promise<NamespaceView> {
-  const response = await client
-    .send({
+  try {
+    const response = await client.send({
       method: "PUT",
       target: targetOf(name),
       headers: { "content-type": "application/json" },
       body: JSON.stringify(body),
       repeatable: true,
       accept: [200, 201],
-    })
-    .catch(explainOldNode);
-  return jsonOf(response);
-}
-
-/** Nodes that predate partition keys name the field, which the user has not typed. */
-function explainOldNode(error: unknown): never {
-  if (!(error instanceof GyreError && /^Unknown \w+ "partitionKey":/.test(error.message)))
-    throw error;
-  throw new CliError(
-    `The node at ${error.endpoint} runs a version without partition keys: upgrade every node first. Nothing was changed`,
-    { cause: error },
-  );
+    });
+    return jsonOf(response);
+  } catch (error) {
+    if (!(error instanceof GyreError)) throw error;
+    // An older node names a field, which the user has not typed.
+    const [, field = ""] = /^Unknown \w+ "(\w+)":/.exec(error.message) ?? [];
+    const isLimit = (LIMIT_NAMES as readonly string[]).includes(field);
+    if (!(field === "partitionKey" || (isLimit && field in body))) throw error;
+    // Without limits, it has their defaults already.
+    if (isLimit && !(field in limitsSetIn(body))) {
+      return await put(
+        client,
+        name,
+        Object.fromEntries(Object.entries(body).filter(([each]) => each !== field)),
+      );
+    }
+    throw new CliError(
+      `The node at ${error.endpoint} runs a version without ${isLimit ? `the setting ${field}` : "partition keys"}: upgrade every node first. Nothing was changed`,
+      { cause: error },
+    );
+  }
 }
 
 /** Describes how many keys would be lost, counting one page at most. */

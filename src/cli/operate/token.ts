@@ -1,4 +1,5 @@
 /** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
+import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { getJson, JSON_ARG, jsonOf } from "../kit/connection.ts";
@@ -13,7 +14,6 @@ type NotEnforcing = Pick<Api<"RevokedToken">, "away" | "tooOld" | "openAnyway">;
 type TokenView = Api<"Tokens">["tokens"][number];
 
 const KEY_RIGHTS = "read,list,write";
-const CLUSTER_RIGHTS: readonly string[] = ["metrics", "admin"];
 
 export function tokenCreateCommand(platform: Platform): Command {
   return makeCommand({
@@ -35,7 +35,7 @@ export function tokenCreateCommand(platform: Platform): Command {
       allow: {
         type: "string",
         valueHint: "RIGHT,...",
-        description: `Any of read, list, write (includes delete), or of the cluster-wide metrics, admin (default: ${KEY_RIGHTS})`,
+        description: `Any of read, list, write (includes delete), or of the cluster-wide metrics, backup, admin (default: ${KEY_RIGHTS})`,
       },
       expires: {
         type: "string",
@@ -47,6 +47,7 @@ export function tokenCreateCommand(platform: Platform): Command {
     },
     examples: [
       "gyre token create operator --allow admin",
+      "gyre token create nightly --allow backup",
       "gyre token create web --namespace shop --allow read,write --prefix cart: > web-token",
     ],
     run: async (args) => {
@@ -81,10 +82,10 @@ function grantsOf(
   prefix: string | undefined,
 ): readonly GrantView[] {
   const rights = allow.split(",") as GrantView["allow"];
-  if (rights.some((right) => CLUSTER_RIGHTS.includes(right))) {
+  if (CLUSTER_RIGHTS.some((right) => rights.includes(right))) {
     if (namespaces === undefined && prefix === undefined) return [{ allow: rights }];
     throw usageError(
-      `Cannot use --allow ${allow} with --namespace or --prefix: ${CLUSTER_RIGHTS.join(" and ")} apply to the whole cluster`,
+      `Cannot use --allow ${allow} with --namespace or --prefix: ${CLUSTER_RIGHTS.join(", ")} apply to the whole cluster`,
     );
   }
   if (namespaces === undefined) {

@@ -8,6 +8,7 @@ import {
   GyreConnectionError,
   GyreError,
   isFromGyre,
+  isRateLimited,
   type NamespaceKind,
   retryAfterMs,
 } from "../errors.ts";
@@ -82,6 +83,11 @@ async function* untilStopped(
   }
 }
 
+function targetOf(context: WatchContext, options: WatchOptions): string {
+  const path = namespacePath("watch", options.namespace ?? context.namespace);
+  return withQuery(path, pick(options, "prefix", "key", "state", "values", "beat", "expiries"));
+}
+
 async function* reconnecting(
   context: WatchContext,
   options: WatchOptions,
@@ -90,11 +96,7 @@ async function* reconnecting(
 ): Events {
   const { world } = context;
   const { state, beat } = options;
-  const path = namespacePath("watch", options.namespace ?? context.namespace);
-  const target = withQuery(
-    path,
-    pick(options, "prefix", "key", "state", "values", "beat", "expiries"),
-  );
+  const target = targetOf(context, options);
   const silenceMs = (Math.max(1, Number(beat)) || BEAT_SECONDS) * SILENT_BEATS_MAX * 1000;
   // Not the client's cool-downs: a server that cannot watch may serve all other requests well.
   const endpoints = [...new Set(createEndpoints(context.endpoints, world.nowMs).order(true))];
@@ -107,6 +109,11 @@ async function* reconnecting(
   let rounds = 0;
   /** Returns how long the servers ask to wait. Throws if no attempt is left. */
   const noteFailure = (endpoint: string, error: Failure): number => {
+    if (isRateLimited(error)) {
+      if (!hasSynced && --attemptsLeft <= 0) throw error;
+      options.onRetry?.(error);
+      return retryAfterMs(error);
+    }
     failed.set(endpoint, error);
     const failures = [...failed.values()];
     if (!hasSynced && --attemptsLeft <= 0 && failed.size === endpoints.length)
@@ -117,7 +124,7 @@ async function* reconnecting(
     rounds++;
     return Math.min(RECONNECT_CAP_MS, ...failures.map(retryAfterMs));
   };
-  /** The server of a connection that was renewed. It works, whereas one before it in the list may hang. */
+  /** The server of a connection that was renewed or rate limited. It works, whereas one before it may hang. */
   let kept: string | undefined;
   for (;;) {
     const endpoint: string = kept ?? (endpoints.find((each) => !failed.has(each)) as string);
@@ -161,6 +168,7 @@ async function* reconnecting(
       if (!cut.signal.aborted) {
         if (!isTransient(error)) throw error;
         pauseMs = noteFailure(endpoint, error);
+        if (isRateLimited(error)) kept = endpoint;
       }
     } finally {
       stopSignal();

@@ -51,6 +51,8 @@ export interface Abilities {
   readonly knowsKinds: boolean;
   /** Supports namespaces with a partition key. */
   readonly knowsPartitionKeys: boolean;
+  /** Supports the limits of namespaces, and the right `backup`. */
+  readonly knowsLimits: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a released voter would add
    * it.
@@ -104,6 +106,7 @@ const KNOWS_REBALANCE = 8;
 const JOINS_ON_ORDER = 16;
 const KNOWS_KINDS = 32;
 const KNOWS_PARTITION_KEYS = 64;
+const KNOWS_LIMITS = 128;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 
@@ -134,7 +137,8 @@ export function encodeEntry(entry: MemberEntry): WireFields {
       (entry.knowsRebalance ? KNOWS_REBALANCE : 0) +
       (entry.joinsOnOrder ? JOINS_ON_ORDER : 0) +
       (entry.knowsKinds ? KNOWS_KINDS : 0) +
-      (entry.knowsPartitionKeys ? KNOWS_PARTITION_KEYS : 0),
+      (entry.knowsPartitionKeys ? KNOWS_PARTITION_KEYS : 0) +
+      (entry.knowsLimits ? KNOWS_LIMITS : 0),
     ...(entry.replaces === "" && entry.report === undefined ? [] : [entry.replaces]),
     ...(entry.report === undefined ? [] : [memberReport.write(entry.report)]),
   ];
@@ -157,6 +161,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
   const knowsRebalance = entry.knowsRebalance || other.knowsRebalance;
   const knowsKinds = entry.knowsKinds || other.knowsKinds;
   const knowsPartitionKeys = entry.knowsPartitionKeys || other.knowsPartitionKeys;
+  const knowsLimits = entry.knowsLimits || other.knowsLimits;
   const joinsOnOrder = entry.joinsOnOrder || other.joinsOnOrder;
   const replaces = entry.replaces || other.replaces;
   const isSame =
@@ -166,6 +171,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsRebalance === entry.knowsRebalance &&
     knowsKinds === entry.knowsKinds &&
     knowsPartitionKeys === entry.knowsPartitionKeys &&
+    knowsLimits === entry.knowsLimits &&
     joinsOnOrder === entry.joinsOnOrder &&
     replaces === entry.replaces;
   if (isSame) return entry;
@@ -177,6 +183,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsRebalance,
     knowsKinds,
     knowsPartitionKeys,
+    knowsLimits,
     joinsOnOrder,
     replaces,
   };
@@ -211,6 +218,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     knowsRebalance: (abilities & KNOWS_REBALANCE) !== 0,
     knowsKinds: (abilities & KNOWS_KINDS) !== 0,
     knowsPartitionKeys: (abilities & KNOWS_PARTITION_KEYS) !== 0,
+    knowsLimits: (abilities & KNOWS_LIMITS) !== 0,
     knowsTokens: (abilities & KNOWS_TOKENS) !== 0,
     isOpenAnyway: (abilities & IS_OPEN_ANYWAY) !== 0,
     joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,

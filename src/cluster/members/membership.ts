@@ -77,6 +77,11 @@ export interface Membership {
     rule?: PartitionKeyRule | null,
   ): Promise<CreateNamespaceOutcome>;
   deleteNamespace(name: string): Promise<DeleteNamespaceOutcome>;
+  /**
+   * Asks the members whether they know the limits of namespaces and the right `backup`. Returns advice about those
+   * that are too old for `feature`, or null if there is none.
+   */
+  whyNoLimits(feature: string): Promise<string | null>;
 }
 
 export type CreateNamespaceOutcome =

@@ -1,12 +1,19 @@
-/** A feature's first namespace needs every member to support it: older nodes cannot read its layout. */
+/** The first use of a feature needs every member to support it: older nodes cannot read its layout, or ignore it. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import type { LayoutFeature } from "../layout/layout-features.ts";
+import type { Abilities } from "../members/member-entry.ts";
 import { PeerError } from "../peers/peer-channel.ts";
 
 /** Keeps the advice within the length of a proposal's reason. */
 const MEMBERS_NAMED_MAX = 8;
+
+export interface Feature {
+  /** For messages. */
+  readonly name: string;
+  readonly ability: Extract<keyof Abilities, `knows${string}`>;
+  readonly isUsed: (document: LayoutDocument) => boolean;
+}
 
 export interface FeatureSupportParts extends Uses<"self" | "members"> {
   /** Exchanges gossip with one member, which updates its entry. @throws PeerError */
@@ -24,7 +31,7 @@ export class FeatureSupport {
    * Asks the members themselves: an older node drops the ability when it relays an entry, and a member may just have
    * been downgraded. One that does not respond is judged by what it last reported.
    */
-  async refresh(document: LayoutDocument, feature: LayoutFeature): Promise<void> {
+  async refresh(document: LayoutDocument, feature: Feature): Promise<void> {
     const { members, askMember } = this.#parts;
     const ask = async (node: NodeId): Promise<void> => {
       const member = members.get(node);
@@ -39,7 +46,7 @@ export class FeatureSupport {
   }
 
   /** Advice about the members that are too old, or null if there is none. */
-  obstacle(document: LayoutDocument, feature: LayoutFeature): string | null {
+  obstacle(document: LayoutDocument, feature: Feature): string | null {
     const { members } = this.#parts;
     const old = this.#concerned(document, feature).filter(
       (id) => members.get(id)?.entry[feature.ability] !== true,
@@ -57,7 +64,7 @@ export class FeatureSupport {
   }
 
   /** Lost members are exempt: they will never read a layout. */
-  #concerned(document: LayoutDocument, feature: LayoutFeature): readonly NodeId[] {
+  #concerned(document: LayoutDocument, feature: Feature): readonly NodeId[] {
     if (feature.isUsed(document)) return [];
     const lost = (document.change?.leaving ?? []).filter(({ isLost }) => isLost);
     return document.members

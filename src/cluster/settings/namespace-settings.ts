@@ -7,7 +7,36 @@ import type { NamespaceId } from "../../core/base/ids.ts";
 import type { ConsistencyLevel } from "../../core/layout/consistency.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
 
-export interface NamespaceSettings {
+/** The settings for sharing a cluster. Released nodes do not know them. */
+export interface NamespaceLimits {
+  /** Above this size of one copy, puts and adds are refused; null for no quota. */
+  readonly bytesMax: number | null;
+  /** Null for no rate limit. */
+  readonly requestsPerSecondPerNode: number | null;
+  /** The namespace cannot be deleted. */
+  readonly protected: boolean;
+  /** Each write is logged. */
+  readonly auditWrites: boolean;
+}
+
+export const NO_LIMITS: NamespaceLimits = {
+  bytesMax: null,
+  requestsPerSecondPerNode: null,
+  protected: false,
+  auditWrites: false,
+};
+
+export const LIMIT_NAMES = Object.keys(NO_LIMITS) as readonly (keyof NamespaceLimits)[];
+
+/** The limits that are given, and differ from their defaults. */
+export function limitsSetIn(settings: Partial<NamespaceLimits>): Partial<NamespaceLimits> {
+  const names = LIMIT_NAMES.filter(
+    (name) => (settings[name] ?? NO_LIMITS[name]) !== NO_LIMITS[name],
+  );
+  return Object.fromEntries(names.map((name) => [name, settings[name]]));
+}
+
+export interface NamespaceSettings extends NamespaceLimits {
   readonly conflict: ConflictPolicy;
   readonly consistency: ConsistencyLevel;
   /** The TTL of a put that gives none; 0 for no expiry. An explicit ttl=0 never expires. */
@@ -26,6 +55,7 @@ export const DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS: Omit<NamespaceSettings, 
   defaultTtlSeconds: 0,
   maxAgeSeconds: null,
   strict: false,
+  ...NO_LIMITS,
 };
 
 export interface NamespaceSettingsStore {

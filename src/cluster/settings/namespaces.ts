@@ -147,6 +147,15 @@ export class Namespaces {
     return status === "is-default" ? status : { unavailable: reason };
   }
 
+  /** See Membership.whyNoLimits. */
+  async whyNoLimits(name: string): Promise<string | null> {
+    const document = this.#parts.layouts.current()?.document;
+    if (document === undefined) return null;
+    const feature = { name, ability: "knowsLimits", isUsed: () => false } as const;
+    await this.#support.refresh(document, feature);
+    return this.#support.obstacle(document, feature);
+  }
+
   /** Handles `propose`. @throws PeerError */
   async respond(proposal: Proposal, context: MessageContext): Promise<ProposeResponse> {
     const timeoutMs = Math.min(context.timeoutMs, DECISION_TIMEOUT_MS);

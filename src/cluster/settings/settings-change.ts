@@ -1,9 +1,10 @@
 /** A change to some settings of a namespace. It leaves the rest alone: another node may just have changed them. */
-import type { NamespaceSettings } from "./namespace-settings.ts";
+import { LIMIT_NAMES, type NamespaceSettings } from "./namespace-settings.ts";
 
 export type SettingName = keyof NamespaceSettings;
 
-export const SETTING_NAMES = [
+/** The settings that every release knows. */
+export const BASIC_NAMES = [
   "conflict",
   "consistency",
   "defaultTtlSeconds",
@@ -11,6 +12,8 @@ export const SETTING_NAMES = [
   "maxAgeSeconds",
   "strict",
 ] as const satisfies readonly SettingName[];
+
+export const SETTING_NAMES: readonly SettingName[] = [...BASIC_NAMES, ...LIMIT_NAMES];
 
 /** The resulting settings on this node, and the names of those that the operator set. */
 export interface SettingsChange extends NamespaceSettings {

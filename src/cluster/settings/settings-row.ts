@@ -7,8 +7,14 @@ import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
 import { readNodeId } from "../members/member-entry.ts";
 import type { WireFields, WireValue } from "../peers/peer-channel.ts";
 import { asFields, readArray, readBoolean, readInt, readNumber } from "../peers/wire-read.ts";
-import type { NamespaceSettings } from "./namespace-settings.ts";
-import { SETTING_NAMES, type SettingName } from "./settings-change.ts";
+import { boolean, count, int, list, nullable, struct } from "../peers/wire-struct.ts";
+import {
+  LIMIT_NAMES,
+  type NamespaceLimits,
+  type NamespaceSettings,
+  NO_LIMITS,
+} from "./namespace-settings.ts";
+import { BASIC_NAMES, SETTING_NAMES, type SettingName } from "./settings-change.ts";
 
 export interface SettingsRow {
   readonly namespace: NamespaceId;
@@ -37,7 +43,10 @@ export function mergeRows(a: SettingsRow, b: SettingsRow): SettingsRow {
   return withSettings(a, b, laterSettings(b, a));
 }
 
-/** `row` with the named settings taken from `settings`, stamped above all stamps that it has. */
+/**
+ * `row` with the named settings taken from `settings`, stamped above all stamps that it has. A limit that was never set
+ * is not stamped for its default, so that a cluster without limits keeps the rows that released nodes have.
+ */
 export function stampSettings(
   row: SettingsRow,
   settings: NamespaceSettings,
@@ -45,12 +54,19 @@ export function stampSettings(
   nowMicros: number,
 ): SettingsRow {
   const stamp = Math.max(nowMicros, Math.max(...Object.values(row.stamps)) + 1);
-  return withSettings(row, { ...row, settings, stamps: sameStamps(stamp) }, names);
+  const isUnset = (name: SettingName): boolean =>
+    name in NO_LIMITS && row.stamps[name] === 0 && settings[name] === row.settings[name];
+  const stamped = names.filter((name) => !isUnset(name));
+  return withSettings(
+    row,
+    { ...row, settings, stamps: stampsOf(SETTING_NAMES, () => stamp) },
+    stamped,
+  );
 }
 
 /** The row of a namespace with no settings set. Any change is later. */
 export function unsetRow(namespace: NamespaceId, settings: NamespaceSettings): SettingsRow {
-  return { namespace, settings, stamps: sameStamps(0) };
+  return { namespace, settings, stamps: stampsOf([], () => 0) };
 }
 
 function withSettings(
@@ -66,26 +82,55 @@ function withSettings(
   return { namespace: row.namespace, settings, stamps };
 }
 
-function sameStamps(stamp: number): SettingsRow["stamps"] {
-  return stampsOf(() => stamp);
+/** The settings that are not named were never set. */
+function stampsOf(
+  names: readonly SettingName[],
+  stampAt: (index: number) => number,
+): SettingsRow["stamps"] {
+  const stamps = SETTING_NAMES.map((name) => {
+    const index = names.indexOf(name);
+    return [name, index === -1 ? 0 : stampAt(index)];
+  });
+  return Object.fromEntries(stamps);
 }
 
-function stampsOf(stampAt: (index: number) => number): SettingsRow["stamps"] {
-  return {
-    conflict: stampAt(0),
-    consistency: stampAt(1),
-    defaultTtlSeconds: stampAt(2),
-    valueBytesMax: stampAt(3),
-    maxAgeSeconds: stampAt(4),
-    strict: stampAt(5),
-  };
+/** The limits of a row. They travel and are stored beside it, where released nodes do not look. */
+export interface LimitsRow {
+  readonly namespace: number;
+  readonly stamps: readonly number[];
+  readonly limits: NamespaceLimits;
 }
 
+export const limitsRow = struct<LimitsRow>({
+  namespace: count,
+  stamps: list(int(0, Number.MAX_SAFE_INTEGER - 1), LIMIT_NAMES.length),
+  limits: struct<NamespaceLimits>({
+    bytesMax: nullable(int(1)),
+    requestsPerSecondPerNode: nullable(int(1)),
+    protected: boolean,
+    auditWrites: boolean,
+  }),
+});
+
+/** Empty if none was ever set. */
+export function limitsOf({ namespace, settings, stamps }: SettingsRow): readonly LimitsRow[] {
+  const own = LIMIT_NAMES.map((name) => stamps[name]);
+  return own.some((stamp) => stamp > 0) ? [{ namespace, stamps: own, limits: settings }] : [];
+}
+
+export function withLimits(row: SettingsRow, given: LimitsRow | undefined): SettingsRow {
+  if (given === undefined) return row;
+  const stamps = stampsOf(LIMIT_NAMES, (index) => given.stamps[index] ?? 0);
+  const settings = { ...row.settings, ...given.limits };
+  return withSettings(row, { ...row, settings, stamps }, LIMIT_NAMES);
+}
+
+/** Without the limits, which released nodes would refuse. */
 export function encodeRow({ namespace, settings, stamps }: SettingsRow): WireFields {
   return [
     FORMAT,
     namespace,
-    SETTING_NAMES.map((name) => stamps[name]),
+    BASIC_NAMES.map((name) => stamps[name]),
     CONFLICT_POLICIES.indexOf(settings.conflict),
     CONSISTENCY_LEVELS.indexOf(settings.consistency),
     settings.defaultTtlSeconds,
@@ -110,6 +155,7 @@ export function decodeRow(value: WireValue | undefined): SettingsRow {
       maxAgeSeconds:
         fields[7] === null ? null : readInt(fields, 7, "settings.maxAge", 0, SECONDS_MAX),
       strict: readBoolean(fields, 8, "settings.strict"),
+      ...NO_LIMITS,
     },
   };
 }
@@ -118,13 +164,16 @@ function decodeStamps(fields: WireFields): Pick<SettingsRow, "namespace" | "stam
   // The third field is the id of a node in format 1, and the list of stamps in format 2.
   if (typeof fields[2] === "string") {
     readNodeId(fields, 2, "settings.node");
-    return { namespace: readNamespace(fields, 0), stamps: sameStamps(readStamp(fields, 1)) };
+    return {
+      namespace: readNamespace(fields, 0),
+      stamps: stampsOf(BASIC_NAMES, () => readStamp(fields, 1)),
+    };
   }
   readInt(fields, 0, "settings.format", FORMAT, FORMAT);
-  const stamps = readArray(fields, 2, "settings.stamps", SETTING_NAMES.length);
+  const stamps = readArray(fields, 2, "settings.stamps", BASIC_NAMES.length);
   return {
     namespace: readNamespace(fields, 1),
-    stamps: stampsOf((index) => readStamp(stamps, index)),
+    stamps: stampsOf(BASIC_NAMES, (index) => readStamp(stamps, index)),
   };
 }
 

@@ -18,48 +18,32 @@ import {
   SETTINGS_ROWS_MAX,
   SETTINGS_TIMEOUT_MS,
 } from "../members/cluster-limits.ts";
-import { call, controlMessage } from "../peers/control-message.ts";
+import { call } from "../peers/control-message.ts";
 import type { WireValue } from "../peers/peer-channel.ts";
-import { coded, int, list, single, wireStruct } from "../peers/wire-struct.ts";
 import {
   DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS,
+  limitsSetIn,
   type NamespaceSettings,
   type NamespaceSettingsStore,
 } from "./namespace-settings.ts";
 import { SETTING_NAMES, type SettingName, type SettingsChange } from "./settings-change.ts";
+import { SETTINGS, type SettingsRequest } from "./settings-message.ts";
 import {
   decodeRow,
   encodeRow,
   laterSettings,
+  limitsOf,
+  limitsRow,
   mergeRows,
   type SettingsRow,
   stampSettings,
   unsetRow,
+  withLimits,
 } from "./settings-row.ts";
 import { spreadSettings } from "./settings-spread.ts";
 
-interface SettingsRequest {
-  readonly rows: readonly SettingsRow[];
-  readonly part: number;
-  readonly parts: number;
-}
-
-const settingsRows = list(coded(encodeRow, decodeRow), SETTINGS_ROWS_MAX);
-
-/** Stores its rows one by one. */
-export const SETTINGS = controlMessage({
-  id: 24,
-  name: "settings",
-  onDiskFull: "maybe-stored",
-  request: wireStruct<SettingsRequest>({
-    rows: settingsRows,
-    part: int(0, 0xffff),
-    parts: int(0, 0xffff),
-  }),
-  response: single("rows", settingsRows),
-});
-
 const PREFIX = "settings/";
+const LIMITS_PREFIX = "limits/";
 /**
  * How often one change is stamped. It is restamped when a peer had a later value: once if the local clock is behind,
  * and more often only during concurrent changes of the same setting.
@@ -95,6 +79,10 @@ export class SettingsStore implements NamespaceSettingsStore {
     try {
       const row = decodeRow(decode(bytes) as WireValue);
       this.#rows.set(row.namespace, row);
+      const limits = this.#parts.meta.get(LIMITS_PREFIX + row.namespace);
+      if (limits === undefined) return;
+      const given = limitsRow.read([decode(limits) as WireValue], 0, "limits");
+      this.#rows.set(row.namespace, withLimits(row, given));
     } catch (error) {
       this.#parts.env.logger.error("settings-row-unreadable", { name, error: String(error) });
     }
@@ -130,11 +118,18 @@ export class SettingsStore implements NamespaceSettingsStore {
     return "unavailable";
   }
 
-  /** 16 bytes. Two nodes have the same digest if, and only if, they have the same rows. */
+  /**
+   * 16 bytes. Two nodes have the same digest if, and only if, they have the same rows. Limits count only while they are
+   * in effect, so that a released node agrees again once they are lifted.
+   */
   digest(): Uint8Array {
-    this.#digest ??= this.#parts.env.crypto
-      .sha256(encode(this.#sorted().map(encodeRow)))
-      .slice(0, SETTINGS_DIGEST_BYTES);
+    if (this.#digest !== undefined) return this.#digest;
+    const rows = this.#sorted();
+    const limits = rows
+      .filter(({ settings }) => Object.keys(limitsSetIn(settings)).length > 0)
+      .flatMap((row) => limitsOf(row).map(limitsRow.write));
+    const hash = this.#parts.env.crypto.sha256(encode([...rows.map(encodeRow), ...limits]));
+    this.#digest = hash.slice(0, SETTINGS_DIGEST_BYTES);
     return this.#digest;
   }
 
@@ -209,6 +204,8 @@ export class SettingsStore implements NamespaceSettingsStore {
       if (present.has(namespace) || namespace >= document.nextNamespaceId) continue;
       this.#rows.delete(namespace);
       this.#digest = undefined;
+      if (this.#parts.meta.get(LIMITS_PREFIX + namespace) !== undefined)
+        this.#erase(LIMITS_PREFIX + namespace);
       this.#erase(PREFIX + namespace);
     }
   }
@@ -264,7 +261,20 @@ export class SettingsStore implements NamespaceSettingsStore {
   }
 
   #store(row: SettingsRow): void {
-    this.#parts.meta.set(PREFIX + row.namespace, encode(encodeRow(row)));
+    const { meta } = this.#parts;
+    const [limits] = limitsOf(row);
+    const name = PREFIX + row.namespace;
+    const bytes = encode(encodeRow(row));
+    if (limits === undefined) meta.set(name, bytes);
+    else {
+      const limitsBytes = encode(limitsRow.write(limits));
+      meta.setAll(
+        new Map([
+          [name, bytes],
+          [LIMITS_PREFIX + row.namespace, limitsBytes],
+        ]),
+      );
+    }
     this.#rows.set(row.namespace, row);
     this.#digest = undefined;
   }

@@ -48,3 +48,8 @@ export function hideTokens(text: string): string {
     return SECRET_PART.test(word.slice(5 + id.length)) ? `gyre_${id}_...` : word;
   });
 }
+
+/** The id that a text such as an Authorization header claims, however damaged the rest is. */
+export function tokenIdIn(text: string): string | undefined {
+  return /gyre_([0-9a-f]{16})_/.exec(text)?.[1];
+}

@@ -4,8 +4,8 @@ import { successorOfPrefix } from "../base/key-range.ts";
 
 /** `write` includes delete, because a put can expire immediately. `list` also reveals metadata. */
 export const KEY_RIGHTS = ["read", "list", "write"] as const;
-/** Cluster-wide rights. `admin` implies every other right. */
-export const CLUSTER_RIGHTS = ["metrics", "admin"] as const;
+/** Cluster-wide rights. `backup` takes cluster backups. `admin` implies every other right. */
+export const CLUSTER_RIGHTS = ["metrics", "backup", "admin"] as const;
 
 export const RIGHTS = [...KEY_RIGHTS, ...CLUSTER_RIGHTS] as const;
 

@@ -397,8 +397,21 @@ export const ADMISSION_FINISH_PERCENT = 30;
 export const ADMISSION_WAIT_MIN_PERCENT = 20;
 /** Requests of one kind that wait, divided among their tenants. More: a tenant's oldest get 503 overloaded. */
 export const ADMISSION_WAITING_MAX = 65_536;
-/** Namespaces that have their own label in the metrics of admission. Further ones share a label. */
-export const ADMISSION_LABELS_MAX = 100;
+
+// ---- usage of namespaces -----------------------------------------------------------------------------------------
+
+/** Namespaces that have their own label in a metric. Further ones share a label. */
+export const NAMESPACE_LABELS_MAX = 100;
+/** How often a node adds up the sizes of the namespaces that have a quota. */
+export const QUOTA_POLL_MS = 2_000;
+/** Rates and hot spots cover the current window and the one before. */
+export const RATE_WINDOW_MS = 5_000;
+/** Keys, namespaces or tokens that a node counts at once. Rarer ones drop out. */
+export const HOT_TRACKED_MAX = 1_024;
+/** The busiest of each kind that a member reports. */
+export const HOT_REPORTED_MAX = 100;
+/** The busiest of each kind that are shown for the whole cluster. */
+export const HOT_SHOWN_MAX = 20;
 
 // ---- slices of batches -------------------------------------------------------------------------------------------
 

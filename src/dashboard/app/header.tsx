@@ -63,6 +63,7 @@ export function Header({
       <nav id="views" aria-label="Views">
         {tab("Data", { ...lastData.current, view: "data" })}
         {tab("Cluster", { view: "cluster" })}
+        {tab("Usage", { view: "usage" })}
         {tab("Tokens", { view: "tokens" })}
       </nav>
       <div id="summary" class={trouble ? "trouble" : "soft"} title={text} role="status">

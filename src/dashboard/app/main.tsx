@@ -15,6 +15,7 @@ import { useStore } from "./kit/store.ts";
 import { POLL_MS, SLOW_POLL_MS } from "./model/limits.ts";
 import { Login } from "./tokens/login.tsx";
 import { TokensView } from "./tokens/tokens-view.tsx";
+import { UsageView } from "./usage/usage-view.tsx";
 
 function Console() {
   const route = useStore(currentRoute);
@@ -37,6 +38,7 @@ function Console() {
               <KeysView route={route} catalog={catalog} reloadCatalog={reload} />
             )}
             {view === "cluster" && <ClusterView cluster={cluster} />}
+            {view === "usage" && catalog && <UsageView catalog={catalog} reloadCatalog={reload} />}
             {view === "tokens" && catalog && <TokensView namespaces={catalog.namespaces} />}
           </>
         ) : (

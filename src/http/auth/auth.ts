@@ -27,10 +27,10 @@ import type { HttpRequest } from "../message/http-request.ts";
 import { challenge, HttpProblem } from "../message/problem.ts";
 
 /**
- * What a route requires: a right, any valid token, or `admin` even on an open node. Rights on keys are checked later,
+ * What a route requires: a right, any valid token, or a right even on an open node. Rights on keys are checked later,
  * by the service.
  */
-export type Access = Right | "any-token" | "admin-always";
+export type Access = Right | "any-token" | "admin-always" | "backup-always";
 
 interface Accepted {
   readonly permit: Permit;
@@ -83,13 +83,14 @@ export class Auth {
   #authorize(req: HttpRequest, access: Access): Permit {
     if (req.isHost) return EVERYTHING;
     const authorization = req.headers.get("authorization");
-    if (access === "admin-always") return this.#authorizeAdmin(authorization ?? "");
+    if (access === "admin-always") return this.#authorizeAlways(authorization ?? "", "admin");
+    if (access === "backup-always") return this.#authorizeAlways(authorization ?? "", "backup");
     const permit = authorization === null ? this.#anonymous() : this.#permitOf(authorization);
     if (access === "any-token" || hasRight(permit, access)) return permit;
     throw forbidden(permit, access, "anywhere");
   }
 
-  #authorizeAdmin(authorization: string): Permit {
+  #authorizeAlways(authorization: string, right: Right): Permit {
     if (!isAccessToken(authorization)) {
       throw noAccessToken(
         authorization,
@@ -99,8 +100,8 @@ export class Auth {
     const sealed = parseSealedKey(tokenIn(authorization));
     if (sealed !== undefined) return this.#verifySealed(sealed);
     const permit = this.#permitOf(authorization);
-    if (hasRight(permit, "admin")) return permit;
-    throw forbidden(permit, "admin", "anywhere");
+    if (hasRight(permit, right)) return permit;
+    throw forbidden(permit, right, "anywhere");
   }
 
   /** Accepts the active cluster secret only, not one that is being retired. @throws HttpProblem 401 */

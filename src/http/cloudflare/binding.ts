@@ -43,7 +43,9 @@ export function bindingError(req: HttpRequest, problem: HttpProblem): Response {
   if (problem.code === "not_found") return errorResponse(req, problem);
   if (req.statusLine !== undefined) {
     // The status line is all that a Worker learns of an error.
-    req.statusLine.statusMessage = asciiLine(messageOf(problem)).slice(0, REASON_CHARACTERS_MAX);
+    // Workers recognize a rate limit by Cloudflare's own text.
+    const reason = problem.status === 429 ? "Too Many Requests" : messageOf(problem);
+    req.statusLine.statusMessage = asciiLine(reason).slice(0, REASON_CHARACTERS_MAX);
   }
   return errorResponse(req, problem, problem.status === 404 ? 400 : statusOf(problem));
 }

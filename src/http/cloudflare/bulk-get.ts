@@ -57,6 +57,7 @@ async function readAll(call: Call, steps: Steps, frame: Frame): Promise<Response
 async function openValues(call: Call, steps: Steps, asked: BulkGet, found: Found): Promise<void> {
   const { service } = call.deps;
   await steps.findNamespace(call.namespace);
+  steps.chargeItems(asked.keys.length);
   const reads = asked.keys.map(async (key) => {
     const input = keyInput({ ...call, key }, asked.staleSeconds);
     const read = accepted(await steps.get(call.permit, input));

@@ -50,7 +50,9 @@ async function receiveAndWrite(
   const items = parser
     .end()
     .map((item): Write => (typeof item === "string" ? { kind, key: item } : { kind, ...item }));
-  const { left, cause } = await writeAll(call, steps, await checkedWrites(call, view, items));
+  const writes = await checkedWrites(call, view, items);
+  steps.chargeItems(writes.length);
+  const { left, cause } = await writeAll(call, steps, writes);
   const failed = new Set(left.map(({ key }) => key));
   const successes = items.filter(({ key }) => !failed.has(key)).length;
   return { successes, failedKeys: [...failed], cause };

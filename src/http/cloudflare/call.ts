@@ -1,10 +1,10 @@
 import type { Permit } from "../../core/access/permit.ts";
 import type { OperationLabel } from "../../service/metrics.ts";
-import type { Steps } from "../../service/service.ts";
 import type { Access } from "../auth/auth.ts";
 import type { HttpDeps, KeyDeps } from "../message/deps.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import type { Query } from "../request/target.ts";
+import type { AdminSteps } from "../routes/administer.ts";
 
 /** An authenticated request in either protocol. */
 export interface Call {
@@ -20,7 +20,7 @@ export interface Call {
 /** A request that runs as one administrative operation of the service. */
 export interface AdminCall extends Call {
   readonly deps: HttpDeps;
-  readonly steps: Steps;
+  readonly steps: AdminSteps;
 }
 
 interface EndpointOf<Label, Given> {
@@ -28,6 +28,8 @@ interface EndpointOf<Label, Given> {
   readonly operation: Label;
   /** Defaults to any valid token. The service checks the rights on keys. */
   readonly access?: Access;
+  /** See Administration. */
+  readonly audit?: string;
   /** The query options that it takes. */
   readonly options?: readonly string[];
   /** @throws HttpProblem, Refusal */

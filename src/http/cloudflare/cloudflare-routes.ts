@@ -3,7 +3,6 @@
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import { CLOUDFLARE_DRAIN_BYTES_MAX } from "../../core/base/limits.ts";
 import type { OperationLabel } from "../../service/metrics.ts";
-import { adminOperation } from "../../service/operation.ts";
 import { releaseBody } from "../body/body.ts";
 import { drainBody } from "../body/body-stream.ts";
 import type { HeaderReader } from "../message/header-reader.ts";
@@ -11,6 +10,7 @@ import { type HttpRequest, problemOfThrown } from "../message/http-request.ts";
 import { BINDING_HEADER, CLOUDFLARE_NAMESPACES, CLOUDFLARE_PREFIX } from "../message/paths.ts";
 import { HttpProblem } from "../message/problem.ts";
 import { parseQuery } from "../request/target.ts";
+import { administer } from "../routes/administer.ts";
 import type { HttpParts, Route } from "../routes/route.ts";
 import { bindingError, bindingResource } from "./binding.ts";
 import type { Call, Endpoint, Methods } from "./call.ts";
@@ -58,9 +58,9 @@ export async function serveCloudflare(
       key: resource.rawKey === undefined ? "" : keyOfPath(resource.rawKey),
     };
     if (endpoint.operation === "other") {
-      const action = `${req.method === "HEAD" ? "GET" : req.method} ${resource.path}`;
-      const admin = adminOperation(call.permit, action, resource.namespace ?? null);
-      response = await deps.service.compound(admin, (steps) =>
+      const route = `${req.method === "HEAD" ? "GET" : req.method} ${resource.path}`;
+      const what = { route, namespace: resource.namespace ?? null, audit: endpoint.audit };
+      response = await administer(deps.service, req, call.permit, what, (steps) =>
         endpoint.run({ ...call, deps, steps }),
       );
     } else response = await endpoint.run(call);

@@ -1,10 +1,11 @@
 /** Errors as Cloudflare's clients expect them: a status, a numeric code and an envelope. */
 import { hideTokens } from "../../core/access/access-token.ts";
 import type { Refusal } from "../../service/refusal.ts";
-import { type HttpRequest, plainHeaders, respond } from "../message/http-request.ts";
+import { auditRefusal, type HttpRequest, plainHeaders, respond } from "../message/http-request.ts";
 import { HttpProblem, type ProblemCode } from "../message/problem.ts";
 
 const CODES = {
+  rateLimited: 971,
   noRoute: 7003,
   authentication: 10000,
   service: 10001,
@@ -27,7 +28,11 @@ const CODE_OF_PROBLEM: Partial<Record<ProblemCode, number>> = {
   not_found: CODES.keyNotFound,
   namespace_not_found: CODES.namespaceNotFound,
   method_not_allowed: CODES.method,
+  rate_limited: CODES.rateLimited,
 };
+
+/** These keep their 409, and a header tells the SDK not to retry. */
+const FINAL_CONFLICTS: readonly ProblemCode[] = ["namespace_protected", "quota_exceeded"];
 
 /** A 400 for which Cloudflare has a code of its own. */
 export class CodedProblem extends HttpProblem {
@@ -56,12 +61,14 @@ export function errorResponse(
   status = statusOf(problem),
   result: object | null = null,
 ): Response {
+  auditRefusal(req, problem);
   const error = {
     code: codeOf(problem),
     message: messageOf(problem),
     gyre: { code: problem.code, ...problem.extra },
   };
   const headers = { ...plainHeaders(req, "application/json"), ...problem.headers };
+  if (status === 409) headers["x-should-retry"] = "false";
   const body = JSON.stringify({ success: false, errors: [error], messages: [], result });
   return respond(req, status, headers, body);
 }
@@ -72,7 +79,8 @@ export function messageOf({ message }: HttpProblem): string {
 }
 
 /** Cloudflare has neither 409 nor 422, and its SDK would retry a 409. */
-export function statusOf({ status }: HttpProblem): number {
+export function statusOf({ status, code }: HttpProblem): number {
+  if (FINAL_CONFLICTS.includes(code)) return status;
   return status === 409 || status === 422 ? 400 : status;
 }
 

@@ -60,6 +60,7 @@ export async function addNamespace(call: AdminCall): Promise<object> {
   const ids = await currentIds(deps);
   await demandFree(call, title, ids);
   const titled = { id: idFor(deps, title, new Set(ids)), title };
+  call.steps.note.target = titled.id;
   await storeTitle(call, titled);
   if (await createPlainNamespace(call, titled.id)) return described(titled);
   throw titleTaken(titled);
@@ -107,9 +108,12 @@ function idFor({ env }: HttpDeps, title: string, taken: ReadonlySet<string>): st
   }
 }
 
-async function titleAsked({ req }: AdminCall): Promise<string> {
+async function titleAsked({ req, steps }: AdminCall): Promise<string> {
   const title = fieldsOf(await readBody(req, BODY_BYTES_UNTIMED), ["title"])["title"] ?? "";
-  if (typeof title === "string" && isTitle(title)) return title;
+  if (typeof title === "string" && isTitle(title)) {
+    steps.note.changes = { title };
+    return title;
+  }
   throw new CodedProblem(
     title === "" ? "titleRequired" : "validation",
     `Cannot read "title": want text of 1 to ${CLOUDFLARE_TITLE_CHARACTERS_MAX} characters`,

@@ -43,12 +43,27 @@ export const REST_PATHS: Readonly<Record<string, Methods>> = {
       options: ["page", "per_page", "order", "direction"],
       run: namespacesPage,
     },
-    POST: { operation: "other", access: "admin", run: enveloped(addNamespace) },
+    POST: {
+      operation: "other",
+      access: "admin",
+      audit: "namespace.create",
+      run: enveloped(addNamespace),
+    },
   },
   "/{ns}": {
     GET: { operation: "other", run: enveloped(getNamespace) },
-    PUT: { operation: "other", access: "admin", run: enveloped(renameNamespace) },
-    DELETE: { operation: "other", access: "admin", run: enveloped(removeNamespace) },
+    PUT: {
+      operation: "other",
+      access: "admin",
+      audit: "namespace.update",
+      run: enveloped(renameNamespace),
+    },
+    DELETE: {
+      operation: "other",
+      access: "admin",
+      audit: "namespace.delete",
+      run: enveloped(removeNamespace),
+    },
   },
   "/{ns}/values/{key}": {
     GET: { operation: "get", run: getValue },

@@ -4,6 +4,7 @@ import type { Membership } from "../../cluster/members/membership.ts";
 import type { RebalanceControl } from "../../cluster/rebalance/control.ts";
 import type { NamespaceSettingsStore } from "../../cluster/settings/namespace-settings.ts";
 import type { MemberTraffic } from "../../cluster/traffic.ts";
+import type { UsagePoll } from "../../cluster/usage/usage-poll.ts";
 import type { MetricSource } from "../../core/base/metrics.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { Env } from "../../env/env.ts";
@@ -68,6 +69,7 @@ export interface HttpDeps extends KeyDeps {
   readonly counters: readonly MetricSource[];
   /** Asks every member. Never rejects. */
   readonly traffic: () => Promise<readonly MemberTraffic[]>;
+  readonly usage: Pick<UsagePoll, "usage" | "hotSpots">;
   /** Writes a backup to this node's disk; null for a node without one. The manifest is returned to the client as is. */
   readonly backup: (() => Promise<{ readonly path: string; readonly manifest: object }>) | null;
   readonly clusterBackup: ClusterBackup;

@@ -1,9 +1,10 @@
-import { hideTokens } from "../../core/access/access-token.ts";
+import { hideTokens, tokenIdIn } from "../../core/access/access-token.ts";
 import { utf8Length } from "../../core/base/bytes.ts";
 import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import type { Env } from "../../env/env.ts";
 import type { LiveBody } from "../../env/live-body.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
+import type { AuditLog } from "../../service/audit.ts";
 import type { Sender } from "../../service/operation.ts";
 import { type Refusal, refusalOf } from "../../service/refusal.ts";
 import type { HeaderReader, WireHeaders } from "./header-reader.ts";
@@ -95,6 +96,7 @@ export interface HttpRequest {
   /** A body that is refused halfway stays open for `drainBody`. */
   readonly keepsUnreadBody?: boolean;
   readonly env: Env;
+  readonly audit: Pick<AuditLog, "refusedToken">;
   readonly bodies: Bodies;
   /** This request's share of `bodies.heldBytes`, and its lease on `bodies.uploads`. `releaseBody` returns both. */
   heldBytes: number;
@@ -256,10 +258,17 @@ export function problemResponse(
   moreHeaders: HeaderRecord = {},
 ): Response {
   const problem = problemOf(cause);
+  auditRefusal(req, problem);
   const headers = plainHeaders(req, "application/problem+json");
   Object.assign(headers, problem.headers, moreHeaders);
   const body = `${JSON.stringify(problemDocument(req, problem))}\n`;
   return respond(req, problem.status, headers, body);
+}
+
+/** Every response that refuses a token, or a request without one, passes through here. */
+export function auditRefusal(req: HttpRequest, { code, headers }: HttpProblem): void {
+  if (headers["www-authenticate"] === undefined) return;
+  req.audit.refusedToken(tokenIdIn(req.headers.get("authorization") ?? ""), code, req.requestId);
 }
 
 export function problemDocument(req: HttpRequest, problem: HttpProblem): object {

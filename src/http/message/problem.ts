@@ -2,7 +2,7 @@
  * Errors of the client API as RFC 9457 problem details. Clients branch on the codes, so a code may be added but never
  * renamed (api.md, "Errors").
  */
-import { NOT_ADMITTED, type Refusal } from "../../service/refusal.ts";
+import type { Refusal } from "../../service/refusal.ts";
 
 /** The source of status and title for responses, /docs and /openapi.json. */
 export const PROBLEM_CODES = {
@@ -22,6 +22,8 @@ export const PROBLEM_CODES = {
   members_too_old: { status: 409, title: "A member's version does not support this" },
   policy_fixed: { status: 409, title: "The placement policy of a namespace cannot change" },
   namespace_fixed: { status: 409, title: "The namespace `default` cannot be deleted" },
+  namespace_protected: { status: 409, title: "The namespace is protected from deletion" },
+  quota_exceeded: { status: 409, title: "The namespace is above its quota" },
   ring_unchanged: { status: 409, title: "The ring already matches the request" },
   ring_refused: { status: 409, title: "The requested rebalance is not allowed" },
   plan_outdated: { status: 409, title: "The cluster has changed since the plan was made" },
@@ -35,6 +37,7 @@ export const PROBLEM_CODES = {
   not_a_number: { status: 409, title: "The value is not a number" },
   receipt_dropped: { status: 409, title: "The outcome of an earlier attempt is unknown" },
   idempotency_mismatch: { status: 422, title: "The Idempotency-Key was used with another body" },
+  rate_limited: { status: 429, title: "The namespace is above its rate limit" },
   internal: { status: 500, title: "The node hit a bug" },
   quorum_not_reached: { status: 503, title: "Too few replicas answered" },
   session_not_reached: {
@@ -113,22 +116,31 @@ function creationAdvice(namespace: string, neededFor: Refusal["neededFor"]): str
   return `: create it with \`${command} --kind atomic\` or ${request} {"kind":"atomic"}${note}`;
 }
 
-const NOT_ADMITTED_PROBLEM = translate(NOT_ADMITTED);
+const SHARED_PROBLEMS = new WeakMap<Refusal, HttpProblem>();
 
 /** Translates a refusal of the service. */
 export function problemOf(cause: HttpProblem | Refusal): HttpProblem {
   if (cause instanceof HttpProblem) return cause;
-  return cause === NOT_ADMITTED ? NOT_ADMITTED_PROBLEM : translate(cause);
+  if (!cause.isShared) return translate(cause);
+  const problem = SHARED_PROBLEMS.get(cause) ?? translate(cause);
+  SHARED_PROBLEMS.set(cause, problem);
+  return problem;
 }
 
 function translate(cause: Refusal): HttpProblem {
-  const { code, message, extra, isTransient, namespace } = cause;
+  const { code, message, extra, isTransient, namespace, retryAfterSeconds } = cause;
   // The service forbids only what a token does not allow.
   if (code === "forbidden")
     return new HttpProblem(code, message, { extra, headers: challenge("insufficient_scope") });
   if (code === "plain_namespace") {
     return new HttpProblem("method_not_allowed", message, {
       headers: { allow: PLAIN_KEY_METHODS },
+    });
+  }
+  if (code === "rate_limited") {
+    return new HttpProblem(code, message, {
+      extra,
+      headers: { "retry-after": `${retryAfterSeconds}` },
     });
   }
   const advice = namespace === null ? "" : creationAdvice(namespace, cause.neededFor);

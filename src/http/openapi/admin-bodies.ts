@@ -32,6 +32,7 @@ const EXPIRES_SECONDS_MAX = 253_402_300_799;
 /** At a lower rate, even a small cluster would take weeks to rebalance. */
 const COPY_BYTES_PER_SECOND_MIN = 64 * 1024;
 const COPY_BYTES_PER_SECOND_MAX = 2 ** 40;
+const REQUESTS_PER_SECOND_MAX = 1_000_000_000;
 const POLICY_NAME = /^[a-z0-9][a-z0-9=,_-]{0,62}$/;
 const PLACEMENT_FORMS = '{ "n": 3 } or { "regions": { "eu": 2, "us": 1 } }';
 
@@ -44,6 +45,8 @@ const oneOf = <T extends string>(names: readonly T[]) =>
   z.enum(names, `${names.slice(0, -1).join(", ")} or ${names.at(-1)}`);
 const integer = (min: number, max: number) =>
   z.int(`a whole number from ${min} to ${max}`).min(min).max(max);
+const limit = (max: number) =>
+  z.int(`a whole number from 1 to ${max}, or null for no limit`).min(1).max(max).nullable();
 const isNotEmpty = (record: object) => Object.keys(record).length > 0;
 
 function placements() {
@@ -84,12 +87,20 @@ export function namespaceBody() {
     valueBytesMax: integer(1, VALUE_BYTES_MAX),
     maxAgeSeconds: integer(0, TTL_SECONDS_MAX).nullable(),
     strict: flag(),
+    bytesMax: limit(Number.MAX_SAFE_INTEGER).describe(
+      "While one copy is larger, puts and adds get 409 quota_exceeded. Null for no quota.",
+    ),
+    requestsPerSecondPerNode: limit(REQUESTS_PER_SECOND_MAX).describe(
+      "Further operations get 429 rate_limited. Null for no limit.",
+    ),
+    protected: flag().describe("Deleting the namespace gets 409 namespace_protected."),
+    auditWrites: flag().describe("Log the key and the token's id of each write."),
   }).exactPartial();
 }
 
 export function grant() {
   const ofCluster = (right: Right) => (CLUSTER_RIGHTS as readonly Right[]).includes(right);
-  const clusterRights = CLUSTER_RIGHTS.join(" and ");
+  const clusterRights = `${CLUSTER_RIGHTS.slice(0, -1).join(", ")} and ${CLUSTER_RIGHTS.at(-1)}`;
   const wantNamespace = `the name of a namespace, or "${ALL_NAMESPACES}" for all`;
   const wantRights = `a list of ${RIGHTS.join(", ")}, each once`;
   const wantPrefix = `a key prefix: text of at most ${KEY_BYTES_MAX} bytes`;

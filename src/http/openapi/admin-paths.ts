@@ -135,6 +135,17 @@ export function namespacePaths(): Json {
         problems: [400, 403, 404, 409, 500, 503, 507],
       }),
     },
+    "/v1/namespaces/{ns}/usage": {
+      get: operation({
+        id: "getNamespaceUsage",
+        tag,
+        summary: "Size and request rates of a namespace",
+        description: "Over the whole cluster. Needs the right `metrics`.",
+        parameters: ["ns"],
+        responses: { 200: response("As the members report it now.", json("NamespaceUsage")) },
+        problems: [400, 403, 404, 500, 503],
+      }),
+    },
   };
 }
 
@@ -147,7 +158,9 @@ export function clusterBackupPaths(): Json {
         id: "readBackupCatalog",
         tag,
         summary: "The namespaces of a cluster backup, as a majority knows them",
-        responses: { 200: response("With their settings.", json("BackupCatalog")) },
+        responses: {
+          200: response("With their settings.", json("BackupCatalog"), ["Gyre-Cluster"]),
+        },
         problems: [400, 403, 503],
       }),
     },
@@ -159,7 +172,7 @@ export function clusterBackupPaths(): Json {
         description:
           "Used by gyre backup --cluster. A line of JSON with entries, cursor, progress and gaps, and then the entries.",
         parameters: ["backupCursor"],
-        responses: { 200: response("Complete unless it names gaps.", entries) },
+        responses: { 200: response("Complete unless it names gaps.", entries, ["Gyre-Cluster"]) },
         problems: [400, 403, 503],
       }),
       post: operation({
@@ -178,8 +191,10 @@ export function clusterBackupPaths(): Json {
         id: "readBackupTokens",
         tag,
         summary: "The hashes, grants and revocations of all access tokens",
-        description: "Needs an admin token, even on an open node.",
-        responses: { 200: response("In order of creation.", json("BackupTokens")) },
+        description: "Needs a token with the right `backup`, even on an open node.",
+        responses: {
+          200: response("In order of creation.", json("BackupTokens"), ["Gyre-Cluster"]),
+        },
         problems: [400, 403, 503],
       }),
       post: operation({

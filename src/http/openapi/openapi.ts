@@ -73,7 +73,7 @@ function getOperation(id: string, summary: string, body: Json | null): Json {
       ),
       304: response("It still has one of the ETags in If-None-Match.", null, headers),
     },
-    problems: [400, 403, 404, 412, 414, ...(body === null ? [] : [416]), 500, 503],
+    problems: [400, 403, 404, 412, 414, ...(body === null ? [] : [416]), 429, 500, 503],
   });
 }
 
@@ -97,7 +97,7 @@ function changeOperation(): Json {
       ]),
       204: response("Touched.", null, headers),
     },
-    problems: [400, 403, 404, 405, 409, 412, 414, 422, 500, 503, 507],
+    problems: [400, 403, 404, 405, 409, 412, 414, 422, 429, 500, 503, 507],
   });
 }
 
@@ -130,7 +130,7 @@ function keyPaths(): Json {
         ],
         body: BYTES,
         responses: { 204: response("Stored.", null, WRITE_HEADERS) },
-        problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 500, 503, 507],
+        problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 429, 500, 503, 507],
       }),
       post: changeOperation(),
       delete: operation({
@@ -141,7 +141,7 @@ function keyPaths(): Json {
           "Writes a tombstone. Idempotent: the status is 204 even if the key was missing.",
         parameters: [...KEY_PATH, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
         responses: { 204: response("Deleted.", null, WRITE_HEADERS.slice(1)) },
-        problems: [400, 403, 404, 409, 412, 414, 422, 500, 503, 507],
+        problems: [400, 403, 404, 409, 412, 414, 422, 429, 500, 503, 507],
       }),
     }),
     "/v1/keys/{ns}": {
@@ -163,7 +163,7 @@ function keyPaths(): Json {
         responses: {
           200: response("A page. A short or empty one need not be the last.", json("KeyPage")),
         },
-        problems: [400, 403, 404, 414, 422, 500, 503],
+        problems: [400, 403, 404, 414, 422, 429, 500, 503],
       }),
     },
     "/v1/batch/{ns}": {
@@ -183,7 +183,7 @@ function keyPaths(): Json {
             "Gyre-Session",
           ]),
         },
-        problems: [400, 403, 404, 408, 413, 415, 500, 503],
+        problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],
       }),
     },
   };
@@ -202,13 +202,16 @@ function clusterPaths(): Json {
       summary,
       parameters,
       responses: { 200: response("As this node sees it now.", json(schema)) },
-      problems: parameters.length === 0 ? [400, 403, 500, 503] : [400, 403, 404, 414, 500, 503],
+      problems:
+        parameters.length === 0 ? [400, 403, 500, 503] : [400, 403, 404, 414, 429, 500, 503],
     }),
   });
   return {
     "/v1/cluster": read("getCluster", "Members and layout", "Cluster"),
     "/v1/cluster/ring": read("getRing", "The owners of each partition", "Ring"),
     "/v1/cluster/traffic": read("getTraffic", "Requests and round trips of each member", "Traffic"),
+    "/v1/cluster/usage": read("getUsage", "Size and request rates of each namespace", "Usage"),
+    "/v1/cluster/top": read("getTop", "The busiest keys, namespaces and tokens", "Top"),
     ...inBothKeyForms(
       "/v1/cluster/explain/{ns}",
       read("explainKey", "Where a key lives and why", "Explanation", [...KEY_PATH, "keyOption"]),
@@ -317,6 +320,7 @@ const PROBLEM_HEADERS: Readonly<Record<number, readonly string[]>> = {
   405: ["Allow"],
   412: ["ETag"],
   416: ["Content-Range"],
+  429: ["Retry-After"],
   503: ["Retry-After"],
 };
 
@@ -367,7 +371,7 @@ function watchPaths(): Json {
         responses: {
           200: response("The stream.", { "text/event-stream": STREAM }, ["X-Accel-Buffering"]),
         },
-        problems: [400, 403, 404, 414, 500, 503],
+        problems: [400, 403, 404, 414, 429, 500, 503],
       }),
     },
   };

@@ -9,6 +9,7 @@ import { keySchemas, watchSchemas } from "./key-schemas.ts";
 import { disk, nodeSchemas, reaping, shardList } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
+import { usageSchemas } from "./usage-schemas.ts";
 
 function adminSchemas({ text, int, number, flag } = primitives()) {
   const grants = z.array(admin.grant());
@@ -54,7 +55,17 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
       clusterId: text,
       regions: z.array(text).describe("The region of each storage member."),
       policies: z.record(text, admin.placement()),
-      namespaces: z.array(Namespace.partial({ kind: true })).describe("Plain ones have no kind."),
+      namespaces: z
+        .array(
+          Namespace.partial({
+            kind: true,
+            bytesMax: true,
+            requestsPerSecondPerNode: true,
+            protected: true,
+            auditWrites: true,
+          }),
+        )
+        .describe("Plain ones have no kind. Limits that are not set are absent."),
       tokens: int.describe("The number of access tokens, revoked ones included."),
       unreached: z.array(text).describe("Members that may know newer settings or revocations."),
     }),
@@ -279,6 +290,7 @@ export function apiSchemas() {
     ...nodeSchemas(),
     ...clusterSchemas(),
     ...rebalanceSchemas(),
+    ...usageSchemas(),
   };
 }
 

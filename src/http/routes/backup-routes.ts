@@ -1,18 +1,18 @@
 /** `POST /v1/backups`: a consistent copy of this node's database, on this node's disk. */
 
 import type { Env } from "../../env/env.ts";
-import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
+import { jsonResponse } from "../message/http-request.ts";
 import { HttpProblem } from "../message/problem.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
-import type { HttpParts, Route } from "./route.ts";
+import type { AdminRoute, HttpParts, Route } from "./route.ts";
 
 const RETRY_AFTER_S = "10";
 
 /** The node chooses the path: a client must not control which files are written. */
 export function backupRoute({ deps: { backup, env } }: HttpParts): Route {
   let isRunning = false;
-  const handler = async (req: HttpRequest): Promise<Response> => {
+  const handler: AdminRoute["handler"] = async (req, _permit, { note }) => {
     parseQuery(req.query, []);
     if (backup === null) throw new HttpProblem("not_found", "This node keeps no files");
     if (isRunning) {
@@ -22,13 +22,14 @@ export function backupRoute({ deps: { backup, env } }: HttpParts): Route {
     isRunning = true;
     try {
       const { path, manifest } = await backup().catch((error: unknown) => failed(env, error));
+      note.target = path;
       env.logger.info("backup-made", { path });
       return jsonResponse(req, 201, { path, ...manifest } satisfies Api<"Backup">);
     } finally {
       isRunning = false;
     }
   };
-  return { method: "POST", path: "/v1/backups", access: "admin", handler };
+  return { method: "POST", path: "/v1/backups", access: "admin", audit: "node.backup", handler };
 }
 
 /** Passes the disk's error on, since the caller is an administrator. */

@@ -5,10 +5,12 @@ import { BATCH_BYTES_MAX } from "../../core/base/limits.ts";
 import type { ItemOutcome } from "../../service/batch.ts";
 import type { BatchItemInput } from "../../service/inputs.ts";
 import type { Changed, Read } from "../../service/outcomes.ts";
+import type { Refusal } from "../../service/refusal.ts";
 import { type BatchForm, batchFormOf } from "../batch/batch-codec.ts";
 import { HttpBatchOperation } from "../batch/batch-item.ts";
 import { feedBody } from "../body/feed-body.ts";
 import {
+  auditRefusal,
   type HttpRequest,
   mayPredatePause,
   plainHeaders,
@@ -52,7 +54,12 @@ async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise
         receive: () => readOperations(req, form),
         mayPredatePause: () => mayPredatePause(req),
         valueCost: form.valueCost,
-        render: (outcome) => itemJson(parts, form, outcome),
+        render: (outcome) => {
+          if (outcome.kind !== "refused") return itemJson(parts, form, outcome);
+          const problem = problemOf(outcome);
+          auditRefusal(req, problem);
+          return problemJson(problem);
+        },
       };
     },
   });
@@ -73,8 +80,11 @@ async function readOperations(req: HttpRequest, form: BatchForm) {
   return { operations, bytes };
 }
 
-function itemJson(parts: KeyParts, form: BatchForm, outcome: ItemOutcome): ItemJson {
-  if (outcome.kind === "refused") return problemJson(problemOf(outcome));
+function itemJson(
+  parts: KeyParts,
+  form: BatchForm,
+  outcome: Exclude<ItemOutcome, Refusal>,
+): ItemJson {
   if (outcome.kind === "condition-failed") return problemJson(conditionProblem(outcome));
   if (outcome.kind === "read") return readJson(parts, form, outcome);
   if (outcome.kind === "changed") return changeJson(parts, form, outcome);

@@ -1,6 +1,7 @@
 /** The routes of cluster backups and restores (docs/internals/backup-format.md). */
 
 import type { StoredToken } from "../../cluster/access/client-access.ts";
+import { limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
 import { base64Decode, base64Encode, utf8Encode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import {
@@ -16,9 +17,11 @@ import { announcedBytes, BodyStream } from "../body/body-stream.ts";
 import { reserveUpload } from "../body/value-body.ts";
 import type { HttpDeps } from "../message/deps.ts";
 import {
+  type HeaderRecord,
   type HttpRequest,
   jsonResponse,
   plainHeaders,
+  respond,
   segmentsResponse,
 } from "../message/http-request.ts";
 import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
@@ -27,8 +30,9 @@ import { storedTokensBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
+import type { AuditNote } from "./administer.ts";
 import { namespaceJson } from "./namespace-routes.ts";
-import type { HttpParts, Route } from "./route.ts";
+import type { AdminRoute, HttpParts, Route } from "./route.ts";
 
 const PATH = "/v1/cluster/backup";
 const RESTORE_ID = /^[0-9a-f]{32}$/;
@@ -37,20 +41,22 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
   const records = `${PATH}/records`;
   const tokens = `${PATH}/tokens`;
   return [
-    { method: "GET", path: PATH, access: "admin", handler: (req) => readCatalog(deps, req) },
-    { method: "GET", path: records, access: "admin", handler: (req) => readRecords(deps, req) },
-    { method: "POST", path: records, access: "admin", handler: (req) => loadRecords(deps, req) },
+    { method: "GET", path: PATH, access: "backup", handler: (req) => readCatalog(deps, req) },
     {
-      method: "GET",
-      path: tokens,
-      access: "admin-always",
-      handler: (req) => readTokens(deps, req),
+      ...{ method: "GET", path: records, access: "backup", audit: "cluster.backup" },
+      handler: (req, _permit, { note }) => readRecords(deps, req, note),
     },
     {
-      method: "POST",
-      path: tokens,
-      access: "admin-always",
-      handler: (req) => loadTokens(deps, req),
+      ...{ method: "POST", path: records, access: "admin", audit: "cluster.restore" },
+      handler: (req, _permit, { note }) => loadRecords(deps, req, note),
+    },
+    {
+      ...{ method: "GET", path: tokens, access: "backup-always", audit: "token.backup" },
+      handler: (req, _permit, { note }) => readTokens(deps, req, note),
+    },
+    {
+      ...{ method: "POST", path: tokens, access: "admin-always", audit: "token.restore" },
+      handler: (req, _permit, { note }) => loadTokens(deps, req, note),
     },
   ];
 }
@@ -62,22 +68,30 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
   if (document?.formed !== true) throw notFormed();
   const leaving = new Set(document.change?.leaving.map(({ id }) => id));
   const storage = document.members.filter(({ id, role }) => role === "storage" && !leaving.has(id));
-  return jsonResponse(req, 200, {
+  return backupJson(deps, req, {
     clusterId: document.clusterId,
     regions: storage.map(({ region }) => region),
     policies: document.policies,
-    namespaces: document.namespaces.map((entry) => ({
-      ...namespaceJson(document, { entry, settings: deps.settings.get(entry.id) }),
-      // Absent for a plain namespace: a restore sends these fields back, and an older cluster would refuse a kind.
-      kind: entry.kind,
-    })),
+    namespaces: document.namespaces.map((entry) => {
+      const settings = deps.settings.get(entry.id);
+      const {
+        bytesMax,
+        requestsPerSecondPerNode,
+        protected: _,
+        auditWrites,
+        ...basic
+      } = namespaceJson(document, { entry, settings });
+      // A restore sends these fields back, and an older cluster would refuse a kind or a limit, even at its default.
+      return { ...basic, ...limitsSetIn(settings), kind: entry.kind };
+    }),
     tokens: deps.access.all().length,
     unreached,
   } satisfies Api<"BackupCatalog">);
 }
 
-async function readRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+async function readRecords(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
   const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
+  note.series = { name: "", isFirst: cursor === null };
   const page = await deps.clusterBackup.page(cursor);
   if (page.status === "bad-cursor")
     throw badRequest("Invalid cursor: want that of the previous page");
@@ -97,16 +111,38 @@ async function readRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> 
       );
     }
   }
-  return await segmentsResponse(req, 200, plainHeaders(req, "application/octet-stream"), segments);
+  return await segmentsResponse(
+    req,
+    200,
+    backupHeaders(deps, req, "application/octet-stream"),
+    segments,
+  );
 }
 
-async function loadRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+function backupJson(deps: HttpDeps, req: HttpRequest, value: object): Response {
+  return respond(
+    req,
+    200,
+    backupHeaders(deps, req, "application/json"),
+    `${JSON.stringify(value)}\n`,
+  );
+}
+
+/** They name the cluster, because a token with only the right `backup` cannot ask for it. */
+function backupHeaders({ membership }: HttpDeps, req: HttpRequest, type: string): HeaderRecord {
+  const cluster = membership.layout()?.document.clusterId;
+  return { ...plainHeaders(req, type), ...(cluster !== undefined && { "gyre-cluster": cluster }) };
+}
+
+async function loadRecords(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
   const restoreId = parseQuery(req.query, ["restore"]).get("restore") ?? "";
   if (!RESTORE_ID.test(restoreId)) {
     throw badRequest(
       "Cannot read restore: want 32 hex digits, the same for all requests of a restore",
     );
   }
+  note.target = restoreId;
+  note.series = { name: restoreId, isFirst: false };
   const announced = announcedBytes(req, BACKUP_LOAD_BODY_BYTES_MAX);
   await reserveUpload(req, UPLOAD_BYTES + BACKUP_LOAD_BYTES_AT_ONCE);
   const body = new BodyStream(req, announced, BACKUP_LOAD_BODY_BYTES_MAX);
@@ -125,21 +161,26 @@ async function loadRecords(deps: HttpDeps, req: HttpRequest): Promise<Response> 
 }
 
 /** The caller may have read the catalog from another node, so this one catches up too. */
-async function readTokens(
-  { access, clusterBackup }: HttpDeps,
-  req: HttpRequest,
-): Promise<Response> {
+async function readTokens(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
   parseQuery(req.query, []);
+  const { access, clusterBackup } = deps;
+  // A backup reads them at its start and at its end.
+  note.series = { name: "", isFirst: false };
   const unreached = await clusterBackup.syncAll();
   const tokens = access
     .stored()
     .map(({ id, isRevoked, body }) => ({ id, revoked: isRevoked, body: base64Encode(body) }));
-  return jsonResponse(req, 200, { tokens, unreached } satisfies Api<"BackupTokens">);
+  return backupJson(deps, req, { tokens, unreached } satisfies Api<"BackupTokens">);
 }
 
-async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): Promise<Response> {
+async function loadTokens(
+  { access, membership }: HttpDeps,
+  req: HttpRequest,
+  note: AuditNote,
+): Promise<Response> {
   parseQuery(req.query, []);
   const { tokens } = await readAdminBody(req, storedTokensBody());
+  note.changes = { tokens: tokens.map(({ id }) => id) };
   if (membership.layout() === undefined) throw notFormed();
   const rows = tokens.map(
     ({ id, revoked, body }): StoredToken => ({ id, isRevoked: revoked, body: base64Decode(body) }),
@@ -158,13 +199,20 @@ async function loadTokens({ access, membership }: HttpDeps, req: HttpRequest): P
 
 /** `POST /v1/cluster/accept-gaps`: continues without the shards that no backup of a restored cluster held. */
 export function acceptGapsRoute({ deps }: HttpParts): Route {
-  const handler = async (req: HttpRequest): Promise<Response> => {
+  const handler: AdminRoute["handler"] = async (req, _permit, { note }) => {
     parseQuery(req.query, []);
     const { gaps } = deps.nodeInfo().restore;
+    note.changes = { gaps };
     const obstacle = await deps.acceptGaps();
     if (obstacle === null)
       return jsonResponse(req, 200, { accepted: gaps } satisfies Api<"AcceptedGaps">);
     throw unavailable(obstacle);
   };
-  return { method: "POST", path: "/v1/cluster/accept-gaps", access: "admin", handler };
+  return {
+    method: "POST",
+    path: "/v1/cluster/accept-gaps",
+    access: "admin",
+    audit: "cluster.accept-gaps",
+    handler,
+  };
 }

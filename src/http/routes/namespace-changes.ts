@@ -1,5 +1,5 @@
 /** Creates, changes and deletes namespaces. Callers check the rights. All throw an HttpProblem or a Refusal. */
-import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
+import { limitsSetIn, type NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { changeSettings } from "../../cluster/settings/settings-change.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
@@ -59,7 +59,40 @@ export async function storeSettings(
   );
 }
 
+/** A limit that is in effect may change at any time, because every member knew it when it was set. */
+export async function demandSupport(
+  { membership }: HttpDeps,
+  present: Partial<NamespaceSettings>,
+  patch: Partial<NamespaceSettings>,
+): Promise<void> {
+  const known = limitsSetIn(present);
+  const names = Object.keys(limitsSetIn(patch)).filter((name) => !(name in known));
+  if (names.length === 0) return;
+  const reason = await membership.whyNoLimits(`the setting ${names.join(" and ")}`);
+  if (reason !== null) throw new HttpProblem("members_too_old", reason);
+}
+
+/** This node may have missed a change of the setting, so it asks the others first. */
+async function demandUnprotected(deps: HttpDeps, name: string): Promise<void> {
+  const unreached = await deps.clusterBackup.syncAll();
+  const entry = deps.membership.layout()?.namespaceByName(name);
+  if (entry === undefined) return;
+  if (deps.settings.get(entry.id).protected) {
+    throw new HttpProblem(
+      "namespace_protected",
+      `The namespace "${name}" is protected. Nothing was deleted. To allow it: gyre namespace set ${name} --protected false`,
+    );
+  }
+  if (unreached.length === 0 || name === "default") return;
+  const nodes = unreached.map((id) => id.slice(0, 8)).join(", ");
+  throw unavailable(
+    `Cannot tell whether the namespace is protected: no response from the nodes ${nodes}. Nothing was deleted`,
+    { indeterminate: false },
+  );
+}
+
 export async function deleteNamespace(deps: HttpDeps, name: string): Promise<void> {
+  await demandUnprotected(deps, name);
   const outcome = await deps.membership.deleteNamespace(name);
   if (typeof outcome === "object") {
     throw unavailable(`The namespace may or may not be deleted: ${outcome.unavailable}`);

@@ -16,7 +16,6 @@ import { isSameRule, ruleIsFixed } from "../../core/layout/namespace-partition-k
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
 import { notFormed } from "../../service/refusal.ts";
-import type { Steps } from "../../service/service.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import {
   emptyResponse,
@@ -32,9 +31,11 @@ import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
+import type { AdminSteps } from "./administer.ts";
 import {
   createNamespace,
   deleteNamespace,
+  demandSupport,
   type PolicyChoice,
   storeSettings,
 } from "./namespace-changes.ts";
@@ -71,9 +72,16 @@ export class NamespaceRoutes {
         method: "PUT",
         path,
         access: "admin",
+        audit: "namespace.update",
         handler: (req, _permit, steps) => this.#put(req, steps),
       },
-      { method: "DELETE", path, access: "admin", handler: (req) => this.#delete(req) },
+      {
+        method: "DELETE",
+        path,
+        access: "admin",
+        audit: "namespace.delete",
+        handler: (req) => this.#delete(req),
+      },
     ];
   }
 
@@ -98,7 +106,7 @@ export class NamespaceRoutes {
     } satisfies Api<"Namespaces">);
   }
 
-  async #get(req: HttpRequest, permit: Permit, steps: Steps): Promise<Response> {
+  async #get(req: HttpRequest, permit: Permit, steps: AdminSteps): Promise<Response> {
     parseQuery(req.query, []);
     const name = pathTail(req, NAMESPACES_PREFIX);
     if (!maySeeSettings(permit, name)) demandNamespace(permit, name, KEY_RIGHTS);
@@ -113,24 +121,26 @@ export class NamespaceRoutes {
   }
 
   /** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
-  async #put(req: HttpRequest, steps: Steps): Promise<Response> {
+  async #put(req: HttpRequest, steps: AdminSteps): Promise<Response> {
     parseQuery(req.query, []);
     const { deps } = this.#parts;
     const name = pathTail(req, NAMESPACES_PREFIX);
     const parsed = parseNamespaceName(name);
     if (!parsed.ok) throw badRequest(parsed.reason);
-    const {
-      policy: given,
-      kind: kindName,
-      windowSeconds,
-      partitionKey: rule,
-      ...patch
-    } = await readAdminBody(req, namespaceBody());
+    const body = await readAdminBody(req, namespaceBody());
+    steps.note.changes = body;
+    const { policy: given, kind: kindName, windowSeconds, partitionKey: rule, ...patch } = body;
     const policy = typeof given === "string" ? { name: given } : given;
     // Another node may have just deleted it, and a 200 must mean that it exists.
     await deps.refreshLayout();
     const document = this.#document();
     const existing = document.namespaces.find((entry) => entry.name === name);
+    const present = existing === undefined ? {} : deps.settings.get(existing.id);
+    if (existing === undefined) steps.note.action = "namespace.create";
+    else
+      steps.note.before = Object.fromEntries(
+        Object.entries(present).filter(([field]) => field in patch),
+      );
     const mustBeNew = req.headers.get("if-none-match") === "*";
     if (mustBeNew && existing !== undefined) throw exists(name);
     const kind = kindAsked(kindName, windowSeconds, existing);
@@ -142,6 +152,7 @@ export class NamespaceRoutes {
     }
     const fault = checkKind(kind) ?? contradiction(kind, patch);
     if (fault !== null) throw badRequest(fault);
+    await demandSupport(deps, present, patch);
     let isNew = false;
     if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy, rule);
     else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
@@ -255,5 +266,9 @@ export function namespaceJson(document: LayoutDocument, view: NamespaceView): Ap
     valueBytesMax: settings.valueBytesMax,
     maxAgeSeconds: settings.maxAgeSeconds,
     strict: settings.strict,
+    bytesMax: settings.bytesMax,
+    requestsPerSecondPerNode: settings.requestsPerSecondPerNode,
+    protected: settings.protected,
+    auditWrites: settings.auditWrites,
   };
 }

@@ -11,8 +11,10 @@ export function quarantineRoute({ deps }: HttpParts): Route {
     method: "GET",
     path: "/v1/quarantine",
     access: "admin",
-    handler: (req) => {
+    audit: "quarantine.read",
+    handler: (req, _permit, { note }) => {
       const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
+      note.series = { name: "", isFirst: cursor === null };
       const page = deps.quarantine(cursor);
       if (page === undefined) throw badRequest("Invalid cursor: want that of the previous page");
       const headers = plainHeaders(req, "application/json");

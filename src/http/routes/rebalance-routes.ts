@@ -13,8 +13,9 @@ import { applyBody, copyRateBody, forceBody, orderBody } from "../openapi/admin-
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
+import type { AuditNote } from "./administer.ts";
 import { findNodes, parseOrder, parsePlanId, planIdText } from "./rebalance-order.ts";
-import type { HttpParts, Route } from "./route.ts";
+import type { AdminRoute, HttpParts, Route } from "./route.ts";
 
 export class RebalanceRoutes {
   readonly #parts: HttpParts;
@@ -26,6 +27,14 @@ export class RebalanceRoutes {
   routes(): readonly Route[] {
     const path = "/v1/cluster";
     const access = "admin";
+    const order = (
+      method: "POST" | "PUT",
+      name: string,
+      run: (req: HttpRequest, note: AuditNote) => Promise<Response>,
+    ): AdminRoute => ({
+      ...{ method, path: `${path}/${name}`, access, audit: `cluster.${name}` },
+      handler: (req, _permit, { note }) => run(req, note),
+    });
     return [
       {
         method: "GET",
@@ -33,11 +42,17 @@ export class RebalanceRoutes {
         access: "metrics",
         handler: (req) => this.#view(req),
       },
-      { method: "POST", path: `${path}/plan`, access, handler: (req) => this.#plan(req) },
-      { method: "POST", path: `${path}/apply`, access, handler: (req) => this.#apply(req) },
-      { method: "POST", path: `${path}/abort`, access, handler: (req) => this.#abort(req) },
-      { method: "POST", path: `${path}/force`, access, handler: (req) => this.#force(req) },
-      { method: "PUT", path: `${path}/copy-rate`, access, handler: (req) => this.#setRate(req) },
+      {
+        method: "POST",
+        path: `${path}/plan`,
+        access,
+        audit: null,
+        handler: (req) => this.#plan(req),
+      },
+      order("POST", "apply", (req, note) => this.#apply(req, note)),
+      order("POST", "abort", (req) => this.#abort(req)),
+      order("POST", "force", (req, note) => this.#force(req, note)),
+      order("PUT", "copy-rate", (req, note) => this.#setRate(req, note)),
     ];
   }
 
@@ -69,10 +84,11 @@ export class RebalanceRoutes {
     return jsonResponse(req, 200, { ...plan, id } satisfies Api<"Plan">);
   }
 
-  async #apply(req: HttpRequest): Promise<Response> {
+  async #apply(req: HttpRequest, note: AuditNote): Promise<Response> {
     const rebalancer = this.#rebalancer(req);
     const { plan } = await readAdminBody(req, applyBody());
     const { order, id } = parsePlanId(plan, [...this.#nodes(), ...rebalancer.departed()]);
+    note.changes = { plan };
     return orderedResponse(req, await rebalancer.order(order, id));
   }
 
@@ -80,15 +96,17 @@ export class RebalanceRoutes {
     return orderedResponse(req, await this.#rebalancer(req).abort());
   }
 
-  async #force(req: HttpRequest): Promise<Response> {
+  async #force(req: HttpRequest, note: AuditNote): Promise<Response> {
     const rebalancer = this.#rebalancer(req);
     const { lost } = await readAdminBody(req, forceBody());
+    note.changes = { lost };
     return orderedResponse(req, await rebalancer.force(findNodes(lost, this.#nodes())));
   }
 
-  async #setRate(req: HttpRequest): Promise<Response> {
+  async #setRate(req: HttpRequest, note: AuditNote): Promise<Response> {
     const rebalancer = this.#rebalancer(req);
     const { bytesPerSecond } = await readAdminBody(req, copyRateBody());
+    note.changes = { bytesPerSecond };
     return orderedResponse(req, await rebalancer.setCopyRate(bytesPerSecond));
   }
 }

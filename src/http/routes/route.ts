@@ -1,9 +1,9 @@
 import type { Permit } from "../../core/access/permit.ts";
-import type { Steps } from "../../service/service.ts";
 import type { Access, Auth } from "../auth/auth.ts";
 import type { HttpDeps, KeyDeps } from "../message/deps.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import type { Representations } from "../response/representation.ts";
+import type { AdminSteps } from "./administer.ts";
 
 type HandlerResult = Response | Promise<Response>;
 
@@ -13,6 +13,8 @@ interface RouteOf<Demanded, Handler> {
   readonly path: string;
   /** Checked before the handler runs. There is no default. */
   readonly access: Demanded;
+  /** See Administration. */
+  readonly audit?: string | null;
   /** May throw HttpProblem or Refusal. */
   readonly handler: Handler;
 }
@@ -24,7 +26,7 @@ export type KeyRoute = RouteOf<Access, (req: HttpRequest, permit: Permit) => Han
 /** The handler runs as one administrative operation. It must check the permit for any namespace that it shows. */
 export type AdminRoute = RouteOf<
   Access,
-  (req: HttpRequest, permit: Permit, steps: Steps) => HandlerResult
+  (req: HttpRequest, permit: Permit, steps: AdminSteps) => HandlerResult
 >;
 export type Route = OpenRoute | AdminRoute;
 

@@ -21,6 +21,7 @@ import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
+import type { AuditNote } from "./administer.ts";
 import type { HttpParts, Route } from "./route.ts";
 
 export class TokenRoutes {
@@ -35,8 +36,20 @@ export class TokenRoutes {
     const access = "admin-always";
     return [
       { method: "GET", path, access, handler: (req) => this.#list(req) },
-      { method: "POST", path, access, handler: (req) => this.#create(req) },
-      { method: "DELETE", path: `${path}/{id}`, access, handler: (req) => this.#revoke(req) },
+      {
+        method: "POST",
+        path,
+        access,
+        audit: "token.create",
+        handler: (req, _permit, { note }) => this.#create(req, note),
+      },
+      {
+        method: "DELETE",
+        path: `${path}/{id}`,
+        access,
+        audit: "token.revoke",
+        handler: (req, _permit, { note }) => this.#revoke(req, note),
+      },
     ];
   }
 
@@ -47,10 +60,11 @@ export class TokenRoutes {
     } satisfies Api<"Tokens">);
   }
 
-  async #create(req: HttpRequest): Promise<Response> {
+  async #create(req: HttpRequest, note: AuditNote): Promise<Response> {
     parseQuery(req.query, []);
     const { access, env, membership } = this.#parts.deps;
     const body = await readAdminBody(req, tokenBody());
+    note.changes = body;
     const expiresAtMs = Math.floor((body.expires ?? 0) * 1000);
     if (body.expires !== null && expiresAtMs <= env.clock.wallMs()) {
       throw badRequest('Cannot read "expires": want a time in the future');
@@ -63,9 +77,13 @@ export class TokenRoutes {
     }));
     // A node discards its earlier state when it joins a cluster.
     if (membership.layout() === undefined) throw notFormed();
+    const isForBackups = grants.some(({ allow }) => allow.includes("backup"));
+    const tooOld = isForBackups ? await membership.whyNoLimits("the right `backup`") : null;
+    if (tooOld !== null) throw new HttpProblem("members_too_old", tooOld);
     const { random, crypto } = env;
     const token = makeToken(random.bytes(TOKEN_ID_BYTES), random.bytes(TOKEN_SECRET_BYTES));
     const digest = crypto.sha256(utf8Encode(token.secret));
+    note.target = token.id;
     const isFirst = access.all().length === 0;
     const unreached = await access.create({ name, grants, expiresAtMs, id: token.id, digest });
     if (unreached === "full") {
@@ -85,12 +103,13 @@ export class TokenRoutes {
     } satisfies Api<"CreatedToken">);
   }
 
-  async #revoke(req: HttpRequest): Promise<Response> {
+  async #revoke(req: HttpRequest, note: AuditNote): Promise<Response> {
     parseQuery(req.query, []);
     const id = pathTail(req, TOKENS_PREFIX);
     if (!isTokenId(id)) {
       throw badRequest("Cannot read the token id: want 16 hex digits, as in GET /v1/tokens");
     }
+    note.target = id;
     const outcome = await this.#parts.deps.access.revoke(id);
     if (outcome === undefined) {
       throw new HttpProblem("not_found", `No reachable node has a token gyre_${id}_...`);

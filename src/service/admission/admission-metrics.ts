@@ -1,5 +1,5 @@
 /** How long operations have queued, and how many never started, by namespace. */
-import { ADMISSION_LABELS_MAX } from "../../core/base/limits.ts";
+import { NAMESPACE_LABELS_MAX } from "../../core/base/limits.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { WaitOutcome } from "./window.ts";
 
@@ -32,7 +32,7 @@ export class AdmissionMetrics {
   #waitsOf(namespace: string): Waits {
     const known = this.#waits.get(namespace);
     if (known !== undefined) return known;
-    if (this.#waits.size > ADMISSION_LABELS_MAX) return this.#waitsOf(OTHER);
+    if (this.#waits.size > NAMESPACE_LABELS_MAX) return this.#waitsOf(OTHER);
     const waits = noWaits();
     this.#waits.set(namespace, waits);
     return waits;

@@ -71,6 +71,10 @@ describe("gyre namespace", () => {
       "value-bytes-max": "1000",
       "max-age-seconds": "5",
       strict: "true",
+      "bytes-max": "2KiB",
+      "requests-per-second-per-node": "50",
+      protected: "true",
+      "audit-writes": "true",
     };
     const argv = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
     expect(await platform.run("namespace", "create", "shop", ...argv)).toBe(0);
@@ -89,6 +93,10 @@ describe("gyre namespace", () => {
       valueBytesMax: 1000,
       maxAgeSeconds: 5,
       strict: true,
+      bytesMax: 2048,
+      requestsPerSecondPerNode: 50,
+      protected: true,
+      auditWrites: true,
     });
     // Fails if the API gains a setting that has no flag here.
     expect(Object.keys(settings).length).toBe(Object.keys(flags).length);
@@ -152,7 +160,7 @@ describe("gyre namespace", () => {
     expect(await platform.run("namespace", "list")).toBe(0);
     expect(await platform.run("namespace", "show", "users")).toBe(0);
     const [head, users] = ["KIND   PARTITION KEY", 'plain  delimiter ":", depth 2'];
-    expect(platform.outText().match(/(KIND|plain) .*/g)).toEqual([
+    expect(platform.outText().match(/(KIND|plain) .*?(?= +(KEYS|10 ))/g)).toEqual([
       head,
       "plain  none",
       users,
@@ -182,23 +190,26 @@ describe("gyre namespace", () => {
     },
   );
 
-  test("list prints a table, or the API's response with --json", async () => {
+  test("list prints a table, or the API's response and the usage with --json", async () => {
     await platform.run("namespace", "create", "shop", "--default-ttl-seconds", "60");
     expect(await platform.run("ns", "ls")).toBe(0);
     const [head, first, second] = platform.outText().split("\n");
     expect(head).toMatch(
-      /^NAME +POLICY +CONFLICT +CONSISTENCY +STRICT +TTL +LARGEST VALUE +MAX AGE +KIND$/,
+      /^NAME +POLICY +CONFLICT +CONSISTENCY +STRICT +TTL +LARGEST VALUE +MAX AGE +KIND +KEYS +SIZE +REQUESTS\/S +REFUSED\/S$/,
     );
     expect(first).toMatch(
-      /^default +default \(n=3\) +majority +quorum +false +none +25\.0 MiB +none +plain$/,
+      /^default +default \(n=3\) +majority +quorum +false +none +25\.0 MiB +none +plain +10 +0 B +0 +0$/,
     );
     expect(second).toMatch(/^shop .* 60 s /);
     const machine = createFakePlatform();
     machine.servers.set(ORIGIN, serverOf(world));
     expect(await machine.run("namespace", "list", "--json")).toBe(0);
-    expect(JSON.parse(machine.outText())).toEqual(
-      await (await world.call("GET", "/v1/namespaces")).json(),
-    );
+    const response = await world.call("GET", "/v1/namespaces");
+    const { namespaces } = (await response.json()) as { namespaces: object[] };
+    const usage = { keys: 10, complete: true };
+    expect(JSON.parse(machine.outText())).toMatchObject({
+      namespaces: namespaces.map((namespace) => ({ ...namespace, usage })),
+    });
   });
 
   test("delete reports how many keys would be lost, and requires --yes without a terminal", async () => {

@@ -23,6 +23,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     ...{ wantsToJoin: false, leaving: false, clockIsOff: false, takesPieces: true },
     ...{ knowsTokens: true, isOpenAnyway: false, knowsRebalance: true, knowsKinds: true },
     knowsPartitionKeys: true,
+    knowsLimits: true,
     ...changes,
   };
 }
@@ -50,6 +51,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsRebalance: false,
       knowsKinds: false,
       knowsPartitionKeys: false,
+      knowsLimits: false,
     }),
   );
 });

@@ -87,6 +87,7 @@ describe("member entries", () => {
     knowsRebalance: true,
     knowsKinds: true,
     knowsPartitionKeys: true,
+    knowsLimits: true,
     knowsTokens: true,
     isOpenAnyway: false,
   };

@@ -1,12 +1,16 @@
 import { describe, expect, test } from "bun:test";
 import { encode } from "@msgpack/msgpack";
 import type { WireValue } from "../../../src/cluster/peers/peer-channel.ts";
-import type { NamespaceSettings } from "../../../src/cluster/settings/namespace-settings.ts";
-import { SETTING_NAMES } from "../../../src/cluster/settings/settings-change.ts";
+import {
+  type NamespaceSettings,
+  NO_LIMITS,
+} from "../../../src/cluster/settings/namespace-settings.ts";
+import { BASIC_NAMES, SETTING_NAMES } from "../../../src/cluster/settings/settings-change.ts";
 import {
   decodeRow,
   encodeRow,
   laterSettings,
+  limitsOf,
   mergeRows,
   type SettingsRow,
   stampSettings,
@@ -22,6 +26,7 @@ const DEFAULTS: NamespaceSettings = {
   valueBytesMax: 1000,
   maxAgeSeconds: null,
   strict: false,
+  ...NO_LIMITS,
 };
 const UNSET = unsetRow(7 as NamespaceId, DEFAULTS);
 
@@ -36,6 +41,10 @@ function someRow(below: (limit: number) => number): SettingsRow {
       valueBytesMax: 1 + below(2),
       maxAgeSeconds: below(2) === 0 ? null : below(2),
       strict: below(2) === 0,
+      bytesMax: below(2) === 0 ? null : 1 + below(2),
+      requestsPerSecondPerNode: below(2) === 0 ? null : 1 + below(2),
+      protected: below(2) === 0,
+      auditWrites: below(2) === 0,
     };
     const stamped = stampSettings(UNSET, settings, [name], 1 + below(3));
     row = mergeRows(row, stamped);
@@ -75,13 +84,15 @@ describe("settings rows", () => {
     const old: WireValue = [7, 123, "a".repeat(32), 1, 4, 1.5, 1000, 30, true];
     const row = decodeRow(old);
     expect(row.namespace).toBe(7 as NamespaceId);
-    expect(new Set(Object.values(row.stamps))).toEqual(new Set([123]));
+    expect(BASIC_NAMES.map((name) => row.stamps[name])).toEqual(BASIC_NAMES.map(() => 123));
+    expect(limitsOf(row)).toEqual([]);
     expect(row.settings).toEqual({
       conflict: "latest",
       consistency: "all",
       defaultTtlSeconds: 1.5,
       valueBytesMax: 1000,
       maxAgeSeconds: 30,
+      ...NO_LIMITS,
       strict: true,
     });
   });

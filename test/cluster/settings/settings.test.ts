@@ -427,3 +427,32 @@ describe("namespace settings", () => {
     expect(cluster.layout()?.namespaceById(id)).toBeUndefined();
   });
 });
+
+describe("limits", () => {
+  test("reach a node that missed them, and are stored beside the row that released nodes read", async () => {
+    const world = await formedWorld(3);
+    world.interfere = (from, to) => (from === 2 || to === 2 ? null : undefined);
+    expect(await patch(world, 0, { bytesMax: 5, protected: true })).toBe("stored");
+    world.interfere = () => undefined;
+    await world.runFor(30_000);
+    expect(all(world, ({ bytesMax }) => bytesMax)).toEqual([5, 5, 5]);
+    const { meta, cluster } = nodeAt(world, 2);
+    expect(meta.get("settings/1")).toEqual(
+      encode(encodeRow(unsetRow(DEFAULT, cluster.settings.get(DEFAULT)))),
+    );
+    expect(meta.names("limits/")).toEqual(["limits/1"]);
+  });
+
+  test("are not stored for a default, unless it overrides a change that this node has missed", async () => {
+    const world = await formedWorld(3);
+    await patch(world, 0, { protected: false, bytesMax: null });
+    expect(world.nodes.flatMap(({ meta }) => meta.names("limits/"))).toEqual([]);
+    world.interfere = (from, to) => (from === 2 || to === 2 ? null : undefined);
+    await patch(world, 0, { protected: true });
+    world.interfere = () => undefined;
+    expect(nodeAt(world, 2).cluster.settings.get(DEFAULT).protected).toBe(false);
+    expect(await patch(world, 2, { protected: false })).toBe("stored");
+    await world.runFor(30_000);
+    expect(all(world, (settings) => settings.protected)).toEqual([false, false, false]);
+  });
+});

@@ -100,7 +100,7 @@ test("Cloudflare's routes", async () => {
 });
 
 test("the state of the cluster", async () => {
-  for (const path of ["", "/ring", "/traffic", "/change", "/backup"]) {
+  for (const path of ["", "/ring", "/traffic", "/usage", "/top", "/change", "/backup"]) {
     await check(`GET /v1/cluster${path}`, 200);
   }
   await check("GET /v1/namespaces", 200);

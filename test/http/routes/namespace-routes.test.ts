@@ -28,6 +28,10 @@ const DEFAULT = {
   valueBytesMax: VALUE_BYTES_MAX,
   maxAgeSeconds: null,
   strict: false,
+  bytesMax: null,
+  requestsPerSecondPerNode: null,
+  protected: false,
+  auditWrites: false,
 };
 
 describe("a namespace", () => {

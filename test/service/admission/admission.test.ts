@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import {
-  ADMISSION_LABELS_MAX,
   ADMISSION_WAITING_MAX,
+  NAMESPACE_LABELS_MAX,
   ADMISSION_WINDOW_UNITS as WINDOW,
 } from "../../../src/core/base/limits.ts";
 import { type Job, Scene } from "../../support/admission.ts";
@@ -277,10 +277,10 @@ describe("tenants", () => {
 
   test("have a bounded number of labels", async () => {
     const scene = new Scene({ isBacklogged: () => true });
-    for (let n = 0; n < ADMISSION_LABELS_MAX + 7; n++) scene.add({ namespace: `n${n}` });
+    for (let n = 0; n < NAMESPACE_LABELS_MAX + 7; n++) scene.add({ namespace: `n${n}` });
     await scene.pass(WAIT_MAX_MS);
     const refused = scene.metric("gyre_admission_refused_total");
-    expect(Object.keys(refused)).toHaveLength(ADMISSION_LABELS_MAX + 1);
+    expect(Object.keys(refused)).toHaveLength(NAMESPACE_LABELS_MAX + 1);
     expect(refused).toMatchObject({ n0: 1, "(other)": 7 });
   });
 });

@@ -4,7 +4,7 @@
 export const DELIMITERS = ["/:", "/", ":", ".", "-", "_", "|", "#", ""] as const;
 
 export interface Route {
-  readonly view?: "data" | "cluster" | "tokens" | undefined;
+  readonly view?: "data" | "cluster" | "usage" | "tokens" | undefined;
   readonly namespace?: string | undefined;
   readonly prefix?: string | undefined;
   readonly key?: string | undefined;
@@ -15,7 +15,7 @@ export function parseRoute(hash: string): Route {
   const [, view, namespace, search] = /^#\/(\w+)(?:\/([^?]*))?(?:\?(.*))?$/s.exec(hash) ?? [];
   const query = new URLSearchParams(search);
   return {
-    view: (["data", "cluster", "tokens"] as const).find((name) => name === view),
+    view: (["data", "cluster", "usage", "tokens"] as const).find((name) => name === view),
     namespace: namespace || undefined,
     prefix: query.get("prefix") || undefined,
     key: query.get("key") || undefined,

@@ -70,6 +70,10 @@ export function NewToken({ namespaces, reload }: Props) {
           metrics
         </label>
         <label>
+          <input type="checkbox" name="backup" />
+          backup, which reads all data
+        </label>
+        <label>
           <input type="checkbox" name="admin" />
           admin, which allows everything
         </label>

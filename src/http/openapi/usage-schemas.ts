@@ -1,0 +1,35 @@
+/** The schemas of usage and hot spots. */
+import { z } from "zod";
+import { list, primitives } from "./primitives.ts";
+
+export function usageSchemas({ text, int, number, flag } = primitives()) {
+  const missing = list({
+    id: text,
+    reason: z
+      .enum(["unreachable", "too-old", "counting"])
+      .describe("With `counting`, its requests are in the sum."),
+  }).describe("Members that are missing from the sum. Other owners count their keys, if any can.");
+  const usage = {
+    name: text,
+    keys: int.describe("Keys with a live value. Deleted and expired ones do not count."),
+    bytes: int.describe("Of one copy: those keys, their values and their metadata."),
+    complete: flag.describe(
+      "False if no owner has counted some shard. Both sizes are then too low.",
+    ),
+    requestsPerSecond: z
+      .object({ reads: number, writes: number, lists: number })
+      .describe("Over the last 5 to 15 seconds. A batch counts by its operations."),
+    refusalsPerSecond: z.object({ rateLimited: number, quotaExceeded: number, overloaded: number }),
+  };
+  const perSecond = number.describe("Estimated from samples. Refused requests count too.");
+  return {
+    NamespaceUsage: z.object({ ...usage, missing }),
+    Usage: z.object({ namespaces: list(usage), missing }),
+    Top: z.object({
+      keys: list({ namespace: text, key: text, perSecond }),
+      namespaces: list({ name: text, perSecond }),
+      tokens: list({ id: text.nullable().describe("Null for no token."), name: text, perSecond }),
+      missing,
+    }),
+  };
+}

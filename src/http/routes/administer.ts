@@ -1,0 +1,78 @@
+/** Runs an administrative request of any protocol as one operation of the service, and writes its audit event. */
+import type { Permit } from "../../core/access/permit.ts";
+import type { AuditOutcome } from "../../service/audit.ts";
+import { adminOperation } from "../../service/operation.ts";
+import { refusalOf } from "../../service/refusal.ts";
+import type { Service, Steps } from "../../service/service.ts";
+import type { HttpRequest } from "../message/http-request.ts";
+import { HttpProblem, problemOf } from "../message/problem.ts";
+
+/** What a handler adds to the audit event of its request, as soon as it knows it. */
+export interface AuditNote {
+  action: string;
+  target: string | null;
+  /** The fields that the request sets. Never a secret or a stored value. */
+  changes?: object;
+  /** Their values before. */
+  before?: object;
+  /** Names the act that the request is one of many for. Only its start, and its failures, are logged. */
+  series?: { readonly name: string; readonly isFirst: boolean };
+}
+
+export interface AdminSteps extends Steps {
+  readonly note: AuditNote;
+}
+
+export interface Administration {
+  /** The method and the path, with placeholders. */
+  readonly route: string;
+  readonly namespace: string | null;
+  /** The action in the audit log; null for none. By default a GET has none, and any other method its route. */
+  readonly audit: string | null | undefined;
+}
+
+/** Longer than any valid name. */
+const TARGET_CHARACTERS_MAX = 128;
+
+/** @throws what `work` throws. */
+export async function administer(
+  service: Service,
+  req: HttpRequest,
+  permit: Permit,
+  { route, namespace, audit = route.startsWith("GET ") ? null : route }: Administration,
+  work: (steps: AdminSteps) => Response | Promise<Response>,
+): Promise<Response> {
+  const note: AuditNote = {
+    action: audit ?? "",
+    target: namespace?.slice(0, TARGET_CHARACTERS_MAX) ?? null,
+  };
+  const record = (status: number, code?: string): void => {
+    const { action, target, changes, before, series } = note;
+    const outcome = outcomeOf(status);
+    if (audit === null) return;
+    if (outcome === "ok" && series !== undefined) {
+      const continues = service.audit.continues(`${action} ${permit.id} ${series.name}`);
+      if (continues && !series.isFirst) return;
+    }
+    service.audit.record({
+      ...{ action, target, tokenId: permit.id, requestId: req.requestId, outcome, status, code },
+      ...{ changes, before },
+    });
+  };
+  try {
+    const operation = adminOperation(permit, route, namespace);
+    const response = await service.compound(operation, (steps) => work({ ...steps, note }));
+    record(response.status);
+    return response;
+  } catch (error) {
+    const known = error instanceof HttpProblem ? error : refusalOf(error);
+    const { status, code } = known === null ? { status: 500, code: "internal" } : problemOf(known);
+    record(status, code);
+    throw error;
+  }
+}
+
+function outcomeOf(status: number): AuditOutcome {
+  if (status < 400) return "ok";
+  return status < 500 ? "refused" : "unknown";
+}

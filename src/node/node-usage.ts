@@ -1,0 +1,102 @@
+/** Joins the sizes of storage and the counts of the service: for peers, for quotas and for `/metrics`. */
+import type { Cluster } from "../cluster/cluster.ts";
+import type { PeerChannel } from "../cluster/peers/peer-channel.ts";
+import type { MemberUsage, UsageRequest } from "../cluster/usage/usage-messages.ts";
+import { counterOf, UsagePoll } from "../cluster/usage/usage-poll.ts";
+import type { NamespaceId } from "../core/base/ids.ts";
+import { QUOTA_POLL_MS } from "../core/base/limits.ts";
+import type { Metric } from "../core/base/metrics.ts";
+import type { Worker } from "../env/worker.ts";
+import type { Replication } from "../replication/replica/context.ts";
+import type { Service } from "../service/service.ts";
+import type { NamespaceSizes } from "../storage/rows/namespace-sizes.ts";
+import type { Late } from "./late.ts";
+import { UsageMetrics } from "./usage-metrics.ts";
+
+interface Parts {
+  readonly cluster: Cluster;
+  readonly client: PeerChannel;
+  readonly store: { readonly sizes: NamespaceSizes };
+  readonly replication: Pick<Replication, "clock" | "may">;
+  readonly service: Late<Service>;
+}
+
+export class NodeUsage implements Worker {
+  readonly name = "usage";
+  readonly poll: UsagePoll;
+  readonly #parts: Parts;
+  readonly #metrics = new UsageMetrics();
+  /** Of the namespaces with a quota, as of the last poll. */
+  #usedBytes = new Map<NamespaceId, number>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    const { client, cluster, service } = parts;
+    const local = {
+      usage: (request: UsageRequest) => this.#own(request),
+      hotSpots: () => service.get().meter.hotSpots(),
+    };
+    this.poll = new UsagePoll({ channel: client, membership: cluster, local });
+  }
+
+  /** At least this much, in the whole cluster. 0 while it is unknown. */
+  usedBytes(namespace: NamespaceId): number {
+    return this.#usedBytes.get(namespace) ?? 0;
+  }
+
+  async step(): Promise<number> {
+    const { cluster, service } = this.#parts;
+    service.get().meter.tick();
+    service.get().audit.tick();
+    this.#expire();
+    const layout = cluster.layout();
+    const limited = (layout?.document.namespaces ?? []).filter(
+      ({ id }) => cluster.settings.get(id).bytesMax !== null,
+    );
+    const usage = layout && limited.length > 0 ? await this.poll.usage(layout, limited) : null;
+    this.#usedBytes = new Map(usage?.namespaces.map(({ entry, bytes }) => [entry.id, bytes]));
+    return QUOTA_POLL_MS;
+  }
+
+  /** The sizes are this node's share, so that their sum over all nodes is one copy. */
+  collect(): Metric[] {
+    const { cluster, service } = this.#parts;
+    const { members = [], namespaces = [] } = cluster.layout()?.document ?? {};
+    const excluded = members.map(({ id }) => id).filter((id) => cluster.liveness(id) === "down");
+    const { rows } = this.#own({ namespaces: null, excluded });
+    const sizes = new Map(rows.map((row) => [row.namespace, row]));
+    return this.#metrics.collect(
+      namespaces.map(({ id, name }) => ({
+        ...{ id, name, size: sizes.get(id), totals: service.get().meter.totals(id) },
+        bytesMax: cluster.settings.get(id).bytesMax,
+      })),
+    );
+  }
+
+  #own({ namespaces, excluded }: UsageRequest): MemberUsage {
+    const { cluster, store, replication, service } = this.#parts;
+    const layout = cluster.layout();
+    if (layout === undefined) return { hasSizes: false, rows: [] };
+    this.#expire();
+    const { may } = replication;
+    const hasSizes = store.sizes.isCounted && may.showRows && may.countForScans && may.showAsAll;
+    const entries =
+      namespaces?.flatMap((id) => layout.namespaceById(id as NamespaceId) ?? []) ??
+      layout.document.namespaces;
+    const rows = entries.flatMap((entry) => {
+      const { keys, bytes } = store.sizes.of(
+        entry.id,
+        (partition) => hasSizes && counterOf(layout, entry, partition, excluded) === cluster.self,
+      );
+      const perSecond = service.get().meter.perSecond(entry.id);
+      const isIdle = keys === 0 && Object.values(perSecond).every((rate) => rate === 0);
+      return isIdle ? [] : [{ namespace: entry.id, keys, bytes, perSecond }];
+    });
+    return { hasSizes, rows };
+  }
+
+  #expire(): void {
+    const { store, replication } = this.#parts;
+    store.sizes.expire(replication.clock.nowForExpiryMs());
+  }
+}

@@ -1,0 +1,145 @@
+/** Counts the operations of each namespace, and applies its rate limit and its quota. */
+import { countsOf, type HotSpots, type OperationCounts } from "../cluster/usage/usage-messages.ts";
+import type { NamespaceId } from "../core/base/ids.ts";
+import { RATE_WINDOW_MS } from "../core/base/limits.ts";
+import type { NamespaceEntry } from "../core/layout/layout.ts";
+import type { ServiceDeps } from "./deps.ts";
+import { HotSpotSampler } from "./metering/hot-spots.ts";
+import { TokenBucket } from "./metering/token-bucket.ts";
+import type { ClientOperation } from "./operation.ts";
+import { quotaExceeded, type Refusal, rateLimited } from "./refusal.ts";
+
+type Deps = Pick<ServiceDeps, "env" | "membership" | "settings" | "usedBytes">;
+
+const ZEROS = countsOf(() => 0);
+
+class Account {
+  readonly entry: NamespaceEntry;
+  /** Since the node started. */
+  readonly totals = { ...ZEROS };
+  /** The totals at the start of the previous and of the current window. */
+  previous = ZEROS;
+  current = ZEROS;
+  readonly bucket = new TokenBucket();
+  /** The last refusal for the rate limit. It is reused, because making an error costs more than serving a get. */
+  limited: { readonly perSecond: number; readonly refusal: Refusal } | null = null;
+
+  constructor(entry: NamespaceEntry) {
+    this.entry = entry;
+  }
+}
+
+export class Meter {
+  readonly #deps: Deps;
+  readonly #accounts = new Map<NamespaceId, Account>();
+  readonly #sampler = new HotSpotSampler();
+  /** When the two windows began, by the monotonic clock. */
+  #previousMs: number;
+  #currentMs: number;
+
+  constructor(deps: Deps) {
+    this.#deps = deps;
+    this.#currentMs = deps.env.clock.monotonicMs();
+    this.#previousMs = this.#currentMs;
+  }
+
+  /** Null lets the operation in. A batch only has to find a token here: it pays for its items with `chargeBatch`. */
+  enter(operation: ClientOperation, isItem: boolean): Refusal | null {
+    const { kind, namespace, key, permit } = operation;
+    const account = this.#accountOf(namespace);
+    if (account === null) return null;
+    const { entry, totals } = account;
+    const { bytesMax, requestsPerSecondPerNode } = this.#deps.settings.get(entry.id);
+    const refusal =
+      requestsPerSecondPerNode === null || isItem
+        ? null
+        : this.#take(account, kind === "batch" ? 0 : 1, requestsPerSecondPerNode);
+    if (kind === "batch" && refusal === null) return null;
+    this.#sampler.note(entry.name, key, permit.id);
+    if (refusal !== null) return refusal;
+    if (bytesMax !== null && (kind === "put" || kind === "add")) {
+      const bytes = this.#deps.usedBytes(entry.id);
+      if (bytes > bytesMax) {
+        totals.quotaExceeded++;
+        return quotaExceeded(entry.name, bytes, bytesMax);
+      }
+    }
+    if (kind === "get" || kind === "explain") totals.reads++;
+    else if (kind === "list" || kind === "watch") totals.lists++;
+    else totals.writes++;
+    return null;
+  }
+
+  /** Null lets all items in. */
+  chargeBatch(namespace: string, items: number): Refusal | null {
+    const account = this.#accountOf(namespace);
+    if (account === null) return null;
+    const { requestsPerSecondPerNode: perSecond } = this.#deps.settings.get(account.entry.id);
+    return perSecond === null ? null : this.#take(account, Math.max(1, items), perSecond);
+  }
+
+  /** Admission control has refused an operation that was let in here. */
+  noteOverloaded(namespace: string): void {
+    const account = this.#accountOf(namespace);
+    if (account !== null) account.totals.overloaded++;
+  }
+
+  /** Call every few seconds. */
+  tick(): void {
+    const { env, membership } = this.#deps;
+    const nowMs = env.clock.monotonicMs();
+    if (nowMs - this.#currentMs < RATE_WINDOW_MS) return;
+    this.#previousMs = this.#currentMs;
+    this.#currentMs = nowMs;
+    this.#sampler.rotate();
+    for (const [id, account] of this.#accounts) {
+      if (membership.layout()?.namespaceById(id) === undefined) this.#accounts.delete(id);
+      account.previous = account.current;
+      account.current = { ...account.totals };
+    }
+  }
+
+  totals(namespace: NamespaceId): OperationCounts {
+    return this.#accounts.get(namespace)?.totals ?? ZEROS;
+  }
+
+  /** Since the previous window began. */
+  perSecond(namespace: NamespaceId): OperationCounts {
+    const account = this.#accounts.get(namespace);
+    if (account === undefined) return ZEROS;
+    const seconds = this.#seconds();
+    return countsOf((name) => (account.totals[name] - account.previous[name]) / seconds);
+  }
+
+  hotSpots(): HotSpots {
+    return this.#sampler.report(this.#seconds());
+  }
+
+  #seconds(): number {
+    return Math.max(1, (this.#deps.env.clock.monotonicMs() - this.#previousMs) / 1000);
+  }
+
+  #take(account: Account, count: number, perSecond: number): Refusal | null {
+    const waitMs = account.bucket.take(count, perSecond, this.#deps.env.clock.monotonicMs());
+    if (waitMs === 0) return null;
+    account.totals.rateLimited += Math.max(1, count);
+    const seconds = Math.ceil(waitMs / 1000);
+    const { limited } = account;
+    if (limited?.perSecond === perSecond && limited.refusal.retryAfterSeconds === seconds) {
+      return limited.refusal;
+    }
+    account.limited = { perSecond, refusal: rateLimited(account.entry.name, perSecond, seconds) };
+    return account.limited.refusal;
+  }
+
+  /** Null for a name that this node does not know. The operation itself finds out whether it exists. */
+  #accountOf(name: string): Account | null {
+    const entry = this.#deps.membership.layout()?.namespaceByName(name);
+    if (entry === undefined) return null;
+    const known = this.#accounts.get(entry.id);
+    if (known !== undefined) return known;
+    const account = new Account(entry);
+    this.#accounts.set(entry.id, account);
+    return account;
+  }
+}

@@ -1,0 +1,210 @@
+/** Counts the live keys and bytes of each namespace, in memory (docs/decisions/0085-usage-and-limits.md). */
+import { compareBytes, keyAfter, utf8Length } from "../../core/base/bytes.ts";
+import { type Key, positionOf, RING_POSITIONS } from "../../core/base/key.ts";
+import { dataOf } from "../../core/records/atomic-columns.ts";
+import { decodeHead } from "../../core/records/record-codec.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import { SqliteError } from "../../env/sqlite.ts";
+import type { Replaced, RowReader } from "./row-reader.ts";
+
+/** Rows per step, which takes a few ms. */
+const STEP_ROWS = 512;
+/** Keys that expire at about the same time share a count. It ends late by at most this share of their TTL... */
+const EXPIRY_SHARE = 1 / 32;
+/** ...or by this. */
+const EXPIRY_STEP_MIN_MS = 1024;
+/** A clock that has gone back further has expired keys that are live again. */
+const CLOCK_BACK_MS = 10_000;
+const NEVER = Number.POSITIVE_INFINITY;
+const NO_BYTES = new Uint8Array(0);
+
+export interface Size {
+  keys: number;
+  bytes: number;
+}
+
+/** What one row adds. */
+interface Share {
+  readonly namespace: number;
+  readonly partition: number;
+  /** When it stops counting, in ms since 1970. */
+  readonly endMs: number;
+  readonly bytes: number;
+}
+
+/** All namespaces below `namespace` are counted, and its keys below `start`. */
+interface Cursor {
+  readonly namespace: number;
+  readonly start: Uint8Array;
+}
+
+const FIRST: Cursor = { namespace: 0, start: NO_BYTES };
+const LAST: Cursor = { namespace: Number.POSITIVE_INFINITY, start: NO_BYTES };
+
+/** A scan builds the counts after each start, while writes go on. So no error in them outlives the process. */
+export class NamespaceSizes {
+  readonly #reader: Pick<RowReader, "scanHeads" | "namespaceAfter">;
+  /** By namespace, `endMs` and partition. Without empty entries. */
+  readonly #counts = new Map<number, Map<number, Map<number, Size>>>();
+  /** The changes of the open transaction. */
+  readonly #open: (readonly [Share, sign: number])[] = [];
+  #partitions = 0;
+  #cursor = FIRST;
+  #isBroken = false;
+  #expiredMs = 0;
+
+  constructor(reader: Pick<RowReader, "scanHeads" | "namespaceAfter">) {
+    this.#reader = reader;
+  }
+
+  get isCounted(): boolean {
+    return this.#cursor === LAST;
+  }
+
+  /** The sum over the chosen partitions. REQUIRES `isCounted`. */
+  of(namespace: number, isChosen: (partition: number) => boolean): Size {
+    const sum = { keys: 0, bytes: 0 };
+    for (const byPartition of this.#counts.get(namespace)?.values() ?? []) {
+      for (const [partition, { keys, bytes }] of byPartition) {
+        if (!isChosen(partition)) continue;
+        sum.keys += keys;
+        sum.bytes += bytes;
+      }
+    }
+    return sum;
+  }
+
+  /** Forgets the keys that have expired by now. */
+  expire(nowMs: number): void {
+    if (nowMs < this.#expiredMs - CLOCK_BACK_MS) this.#startAgain();
+    this.#expiredMs = Math.max(this.#expiredMs, nowMs);
+    for (const [namespace, byEnd] of this.#counts) {
+      for (const endMs of byEnd.keys()) if (endMs <= nowMs) byEnd.delete(endMs);
+      if (byEnd.size === 0) this.#counts.delete(namespace);
+    }
+  }
+
+  /** The open transaction replaces `before` with `after`. Null means no row. */
+  changed(key: Key, before: Replaced, after: CausalRecord | null): void {
+    if (!this.#hasPassed(key)) return;
+    // It is unknown what the old row had added.
+    if (before === "unknown") {
+      this.#startAgain();
+      return;
+    }
+    if (before !== null)
+      this.#change(key, "record" in before ? before.record : decodeHead(before.head), -1);
+    if (after !== null) this.#change(key, after, 1);
+  }
+
+  committed(): void {
+    this.#open.length = 0;
+  }
+
+  rolledBack(): void {
+    for (const [share, sign] of this.#open.splice(0).reverse()) this.#add(share, -sign);
+  }
+
+  /** Counts some rows. False when there is no more to do. REQUIRES no open transaction. */
+  step(partitions: number | undefined): boolean {
+    if (partitions === undefined || this.#isBroken) return false;
+    if (partitions !== this.#partitions) this.#startAgain();
+    this.#partitions = partitions;
+    try {
+      for (let left = STEP_ROWS; left > 0 && !this.isCounted; ) left -= 1 + this.#scan(left);
+    } catch (error) {
+      if (!(error instanceof SqliteError) || error.kind === "other") throw error;
+      // Unreadable pages. The other owners count instead, until the next start.
+      this.#isBroken = true;
+    }
+    return !(this.isCounted || this.#isBroken);
+  }
+
+  /** Returns the number of rows. */
+  #scan(limit: number): number {
+    const { namespace, start } = this.#cursor;
+    const { rows } = this.#reader.scanHeads({ namespace, start, end: null, reverse: false, limit });
+    for (const row of rows) {
+      if (row.state !== "record") continue;
+      const share = this.#shareOf(namespace, row.position, row.keyBytes, decodeHead(row.head));
+      if (share !== null) this.#add(share, 1);
+    }
+    const last = rows[limit - 1];
+    if (last !== undefined) this.#cursor = { namespace, start: keyAfter(last.keyBytes) };
+    else {
+      const next = this.#reader.namespaceAfter(namespace);
+      this.#cursor = next === null ? LAST : { namespace: next, start: NO_BYTES };
+    }
+    return rows.length;
+  }
+
+  #hasPassed({ namespace, bytes }: Key): boolean {
+    const cursor = this.#cursor;
+    return (namespace - cursor.namespace || compareBytes(bytes, cursor.start)) < 0;
+  }
+
+  #change({ namespace, hash, bytes }: Key, record: CausalRecord, sign: number): void {
+    const share = this.#shareOf(namespace, positionOf(hash), bytes, record);
+    if (share === null) return;
+    this.#add(share, sign);
+    this.#open.push([share, sign]);
+  }
+
+  /** Null for a row without a value. A key counts with all its values until the last one has expired. */
+  #shareOf(
+    namespace: number,
+    position: number,
+    key: Uint8Array,
+    record: CausalRecord,
+  ): Share | null {
+    let endMs = 0;
+    let bytes = key.length;
+    for (const { deleted, valueBytes, metadata, expiresAtMs, stamp } of dataOf(record).siblings) {
+      if (deleted) continue;
+      bytes += metadata === "" ? valueBytes : valueBytes + utf8Length(metadata);
+      endMs = Math.max(endMs, expiresAtMs === 0 ? NEVER : roundedExpiry(expiresAtMs, stamp / 1000));
+    }
+    if (endMs === 0) return null;
+    const partition = Math.floor(position / (RING_POSITIONS / this.#partitions));
+    return { namespace, partition, endMs, bytes };
+  }
+
+  #add({ namespace, partition, endMs, bytes }: Share, sign: number): void {
+    if (endMs <= this.#expiredMs) return;
+    const byEnd = mapIn(this.#counts, namespace);
+    const byPartition = mapIn(byEnd, endMs);
+    const size = byPartition.get(partition);
+    if (size === undefined) {
+      byPartition.set(partition, { keys: sign, bytes: sign * bytes });
+      return;
+    }
+    size.keys += sign;
+    size.bytes += sign * bytes;
+    if (size.keys !== 0) return;
+    byPartition.delete(partition);
+    if (byPartition.size === 0) byEnd.delete(endMs);
+  }
+
+  #startAgain(): void {
+    this.#counts.clear();
+    this.#open.length = 0;
+    this.#cursor = FIRST;
+    this.#expiredMs = 0;
+  }
+}
+
+/** It depends only on the row, so that an overwrite finds the count that the row was added to. */
+function roundedExpiry(expiresAtMs: number, writtenMs: number): number {
+  const lateMs = Math.max(EXPIRY_STEP_MIN_MS, (expiresAtMs - writtenMs) * EXPIRY_SHARE);
+  // The greatest power of two up to that, and at most 12 days.
+  const stepMs = 1 << (31 - Math.clz32(Math.min(lateMs, 2 ** 30)));
+  return Math.ceil(expiresAtMs / stepMs) * stepMs;
+}
+
+function mapIn<Value>(maps: Map<number, Map<number, Value>>, id: number): Map<number, Value> {
+  const known = maps.get(id);
+  if (known !== undefined) return known;
+  const map = new Map<number, Value>();
+  maps.set(id, map);
+  return map;
+}

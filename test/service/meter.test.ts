@@ -1,0 +1,189 @@
+/** Quotas, rate limits and hot spots, through every interface. */
+import { beforeEach, describe, expect, test } from "bun:test";
+import { CLOUDFLARE_NAMESPACES } from "../../src/http/message/paths.ts";
+import { Frequent } from "../../src/service/metering/frequent.ts";
+import { HotSpotSampler } from "../../src/service/metering/hot-spots.ts";
+import { TokenBucket } from "../../src/service/metering/token-bucket.ts";
+import { addToken, bearer } from "../support/access-tokens.ts";
+import { seededRandom } from "../support/cluster-world.ts";
+import { createHttpWorld, type HttpWorld, problemOf } from "../support/http-world.ts";
+
+const CF = CLOUDFLARE_NAMESPACES.replace("{account}", "a");
+const JSON_TYPE = { "content-type": "application/json" };
+let world: HttpWorld;
+
+beforeEach(async () => {
+  world = await createHttpWorld();
+});
+
+const send = (method: string, path: string, body: unknown): Promise<Response> =>
+  world.call(method, path, { headers: JSON_TYPE, body: JSON.stringify(body) });
+const set = (settings: object, name = "default") => send("PUT", `/v1/namespaces/${name}`, settings);
+const keys = (count: number): string[] => Array.from({ length: count }, (_, at) => `k${at}`);
+const gets = (count: number) =>
+  send("POST", "/v1/batch/default", { ops: keys(count).map((key) => ({ op: "get", key })) });
+const pairs = (count: number) => keys(count).map((key) => ({ key, value: "v" }));
+
+describe("a rate limit", () => {
+  const BOUND = { headers: { "gyre-binding": "default" } };
+  const WAYS: readonly [string, operations: number, () => Promise<Response>][] = [
+    ["gets", 1, () => world.call("GET", "/v1/kv/default/k")],
+    ["puts", 1, () => world.call("PUT", "/v1/kv/default/k", { body: "v" })],
+    ["lists", 1, () => world.call("GET", "/v1/keys/default")],
+    ["small batches", 7, () => gets(7)],
+    ["batches above the allowance", 60, () => gets(60)],
+    ["Cloudflare's puts", 1, () => world.call("PUT", `${CF}/default/values/k`, { body: "v" })],
+    ["Cloudflare's bulk puts", 30, () => send("PUT", `${CF}/default/bulk`, pairs(30))],
+    ["Cloudflare's bulk gets", 9, () => send("POST", `${CF}/default/bulk/get`, { keys: keys(9) })],
+    ["a binding's gets", 1, () => world.call("GET", "/k", BOUND)],
+  ];
+
+  test.each(WAYS)("admits %s at its rate", async (_name, operations, request) => {
+    await set({ requestsPerSecondPerNode: 20 });
+    const seconds = operations === 1 ? 15 : 60;
+    const gapMs = operations === 1 ? 25 : 200;
+    let admitted = 0;
+    for (let atMs = 0; atMs < seconds * 1000; atMs += gapMs) {
+      if ((await request()).status !== 429) admitted += operations;
+      world.advance(gapMs);
+    }
+    expect(Math.abs(admitted / seconds / 20 - 1)).toBeLessThan(0.1);
+  });
+
+  test("refuses with the time to wait, does nothing, and admits after that time", async () => {
+    await set({ requestsPerSecondPerNode: 10 });
+    expect((await gets(45)).status).toBe(200);
+    const refused = await world.call("PUT", "/v1/kv/default/k", { body: "v" });
+    expect([refused.status, refused.headers.get("retry-after")]).toEqual([429, "4"]);
+    expect(await problemOf(refused)).toMatchObject({ code: "rate_limited", indeterminate: false });
+    world.advance(4_000);
+    expect((await world.call("GET", "/v1/kv/default/k")).status).toBe(404);
+  });
+
+  test("admits one of several large batches that arrive together, and that one whole", async () => {
+    await set({ requestsPerSecondPerNode: 10 });
+    const bulk = () => send("PUT", `${CF}/default/bulk`, pairs(1_500));
+    const responses = await Promise.all([bulk(), bulk(), bulk()]);
+    expect(responses.map(({ status }) => status).sort()).toEqual([200, 429, 429]);
+  });
+
+  test("answers Cloudflare's clients with Cloudflare's code and text", async () => {
+    await set({ requestsPerSecondPerNode: 1 });
+    await gets(5);
+    const response = await world.call("GET", `${CF}/default/values/k`);
+    expect([response.status, response.headers.get("retry-after")]).toEqual([429, "5"]);
+    expect(await response.json()).toMatchObject({ success: false, errors: [{ code: 971 }] });
+    const statusLine = { statusMessage: "" };
+    await world.app.fetch(new Request("http://127.0.0.1:7070/k", BOUND), { statusLine });
+    expect(statusLine.statusMessage).toBe("Too Many Requests");
+  });
+
+  test("spares other namespaces and administration, and ends when it is lifted", async () => {
+    await set({}, "other");
+    await set({ requestsPerSecondPerNode: 1 });
+    await gets(500);
+    expect((await world.call("GET", "/v1/kv/other/k")).status).toBe(404);
+    expect((await set({ requestsPerSecondPerNode: null })).status).toBe(200);
+    expect((await world.call("GET", "/v1/kv/default/k")).status).toBe(404);
+  });
+
+  test("saves up no more than one second", () => {
+    const bucket = new TokenBucket();
+    const waits = keys(4).map(() => bucket.take(1, 2, 60_000));
+    expect(waits).toEqual([0, 0, 500, 500]);
+  });
+});
+
+describe("a quota", () => {
+  beforeEach(async () => {
+    await world.call("PUT", "/v1/kv/default/k", { body: "v" });
+    await set({ bytesMax: 100 });
+    world.usedBytes = 101;
+  });
+
+  test("refuses puts on every route, and stores nothing", async () => {
+    const put = await world.call("PUT", "/v1/kv/default/new", { body: "v" });
+    expect(await problemOf(put)).toMatchObject({ status: 409, code: "quota_exceeded" });
+    for (const response of [
+      await world.call("PUT", `${CF}/default/values/new`, { body: "v" }),
+      await send("PUT", `${CF}/default/bulk`, [{ key: "new", value: "v" }]),
+    ]) {
+      expect([response.status, response.headers.get("x-should-retry")]).toEqual([409, "false"]);
+      expect(await response.json()).toMatchObject({
+        errors: [{ gyre: { code: "quota_exceeded" } }],
+      });
+    }
+    expect((await world.call("GET", "/v1/kv/default/new")).status).toBe(404);
+  });
+
+  test("lets the reads and deletes of a batch pass", async () => {
+    const ops = [
+      { op: "put", key: "new", value: "" },
+      { op: "get", key: "k" },
+      { op: "delete", key: "old" },
+    ];
+    expect(await (await send("POST", "/v1/batch/default", { ops })).json()).toMatchObject({
+      results: [{ status: 409 }, { status: 200 }, { status: 204 }],
+    });
+  });
+
+  test("lifts at once when it is raised to the size", async () => {
+    await set({ bytesMax: 101 });
+    expect((await world.call("PUT", "/v1/kv/default/k", { body: "v" })).status).toBe(204);
+  });
+});
+
+describe("hot spots", () => {
+  test.each([20, 1_000, 50_000])(
+    "have a key with a twentieth of %d requests a second first",
+    (perSecond) => {
+      const { below } = seededRandom(perSecond);
+      const sampler = new HotSpotSampler();
+      for (let window = 0; window < 3; window++) {
+        sampler.rotate();
+        // It comes at a fixed distance, which a fixed stride could miss.
+        for (let at = 0; at < 5 * perSecond; at++)
+          sampler.note("shop", at % 20 === 0 ? "hot" : `k${below(100_000)}`, null);
+      }
+      const [first] = sampler.report(10).keys;
+      expect(first?.name).toBe("shop/hot");
+      expect(Math.abs(((first?.perSecond ?? 0) * 20) / perSecond - 1)).toBeLessThan(0.2);
+    },
+  );
+
+  test("take bounded memory", () => {
+    const sketch = new Frequent(8);
+    for (const key of keys(1_000)) sketch.add(key);
+    expect(sketch.counts.size).toBeLessThanOrEqual(8);
+  });
+
+  test("name the key, the namespace and the token, and end with the load", async () => {
+    const all = [{ allow: ["admin"], namespace: null, prefix: "" }] as const;
+    const token = addToken(world.access, all, { name: "web" });
+    const headers = bearer(token);
+    for (const _ of keys(3)) await world.call("GET", "/v1/kv/default/secret/key", { headers });
+    const top = async () => await (await world.call("GET", "/v1/cluster/top", { headers })).json();
+    expect(await top()).toMatchObject({
+      keys: [{ namespace: "default", key: "secret/key", perSecond: 3 }],
+      namespaces: [{ name: "default", perSecond: 3 }],
+      tokens: [{ id: token.split("_")[1], name: "web", perSecond: 3 }],
+    });
+    for (const _ of keys(2)) {
+      world.advance(5_000);
+      world.service.meter.tick();
+    }
+    expect(await top()).toMatchObject({ keys: [], namespaces: [], tokens: [] });
+  });
+});
+
+test.each([
+  ["bytesMax", 0],
+  ["bytesMax", "1GiB"],
+  ["requestsPerSecondPerNode", 0.5],
+  ["requestsPerSecondPerNode", -1],
+  ["protected", null],
+  ["auditWrites", "true"],
+])("%s refuses %j by its name", async (field, value) => {
+  const { status, detail } = await problemOf(await set({ [field]: value }));
+  expect([status, String(detail).includes(`"${field}"`)]).toEqual([400, true]);
+});
