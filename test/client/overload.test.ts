@@ -106,6 +106,24 @@ class Scene {
   }
 }
 
+describe("a rate limit", () => {
+  const limited = refusal(429, "rate_limited", {}, { "retry-after": "1" });
+
+  test("is waited for at the same server, however many calls it has refused", async () => {
+    const scene = new Scene((request) => (request.atMs < 5_000 ? [1, limited] : healthy(request)), {
+      timeoutMs: 10_000,
+    });
+    expect(await scene.gets(50)).toBe(50);
+    expect(new Set(scene.sent.map(({ host }) => host))).toEqual(new Set(["a"]));
+    expect(scene.sent.length).toBeLessThanOrEqual(50 * 6);
+  });
+
+  test("fails a call that it would hold beyond its timeout", async () => {
+    const scene = new Scene(() => [1, limited], { timeoutMs: 500 });
+    expect([await scene.gets(1), scene.sent.length]).toEqual([0, 1]);
+  });
+});
+
 describe("if all servers are overloaded", () => {
   test.each([
     ["at once", 0],

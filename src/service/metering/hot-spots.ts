@@ -3,8 +3,8 @@ import { busiest, type HotSpots } from "../../cluster/usage/usage-messages.ts";
 import { HOT_REPORTED_MAX, HOT_TRACKED_MAX } from "../../core/base/limits.ts";
 import { Frequent } from "./frequent.ts";
 
-/** About as many are taken in each window, however busy the node is. A key with 1 % of the traffic gets 40. */
-const SAMPLES_PER_WINDOW = 4096;
+/** About as many are taken in each window, however busy the node is. A key with 5 % of the traffic gets 50. */
+const SAMPLES_PER_WINDOW = 1024;
 
 interface Window extends Readonly<Record<keyof HotSpots, Frequent>> {
   /** A sample stands for this many operations. */

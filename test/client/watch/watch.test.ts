@@ -178,6 +178,17 @@ describe("reconnecting", () => {
     expect(await done).toEqual(["sync last"]);
   });
 
+  test("it waits for a rate limit at the same server", async () => {
+    const limited = refusal(429, "rate_limited", { "retry-after": "2" });
+    const script = new Script([limited, new Stream(sync("last"))]);
+    const done = read(script);
+    await script.advance();
+    await script.advance(1_999);
+    expect(script.asked).toEqual(["a"]);
+    await script.advance(1);
+    expect([await done, script.asked]).toEqual([["sync last"], ["a", "a"]]);
+  });
+
   test("it passes servers that lack the route, however few retries it has", async () => {
     const page = new Response("<html>", { headers: { "content-type": "text/html" } });
     const replies = [refusal(404, "route_not_found"), page, new Stream(sync("last"))];
