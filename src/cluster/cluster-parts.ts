@@ -129,7 +129,7 @@ export class ClusterParts {
     // Finding the cluster and staying in touch with it.
     this.recovery = new Recovery({ ...this.#consensus(), mayBeAlone: () => this.joining.isDone });
     this.joining = this.#makeJoining(newcomers);
-    this.clocks = new ClockMonitor(env, () => this.#layoutMembers().every(({ id }) => id === self));
+    this.clocks = new ClockMonitor(env, () => this.#isOnlyMember());
     this.gossip = this.#makeGossip();
     this.time = this.#makeTime();
     loadAddressBook(env, meta, members);
@@ -203,6 +203,12 @@ export class ClusterParts {
       own: this.own,
       announce: this.#announce,
     });
+  }
+
+  /** A node without a layout is not: it is about to hear the clocks of the cluster that it joins. */
+  #isOnlyMember(): boolean {
+    const members = this.#layoutMembers();
+    return members.length === 1 && members[0]?.id === this.options.self;
   }
 
   readonly own = (): MemberEntry => ownEntry(this);
