@@ -36,6 +36,7 @@ import { NodeUsage } from "./node/node-usage.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
+import { backupPositions, incrementPage } from "./replication/backup/increment-page.ts";
 import { localRead } from "./replication/get/local-read.ts";
 import type { ReadResponse } from "./replication/messages/data-messages.ts";
 import { quarantinePage } from "./replication/reaping/quarantine.ts";
@@ -348,6 +349,7 @@ function createHttpApp(
       () => plane.hub.collect(),
       () => service.admission.collect(),
       () => usage.collect(),
+      () => cluster.lastBackup.collect(),
     ],
     nodeInfo: () => ({
       version: VERSION,
@@ -355,6 +357,7 @@ function createHttpApp(
       antiEntropy: antiEntropy.view(),
       reaping: reaping.view(),
       restore: plane.gapCheck.view(),
+      lastBackupMs: cluster.lastBackup.atMs,
     }),
     acceptGaps: () => plane.gapCheck.accept(),
     ready: () => readiness(cluster, data.nodeId, plane.copyCheck, options.tls),
@@ -362,6 +365,9 @@ function createHttpApp(
     clusterBackup: {
       syncAll: () => cluster.syncAll(),
       page: (cursor) => backupPage(replication, cursor),
+      positions: () => backupPositions(replication),
+      changes: (since, cursor) => incrementPage(replication, since, cursor),
+      noteSuccess: () => cluster.lastBackup.record(),
       load: (restoreId, stream) => coordinator.load(restoreId, stream),
     },
     quarantine: (cursor) => quarantinePage(store, cursor),

@@ -1,7 +1,7 @@
 /** File access for the CLI, through node:fs on all runtimes. Errors name the path and the reason. */
 import { createHash, randomUUID } from "node:crypto";
 import { openAsBlob, read } from "node:fs";
-import { mkdir, open, readFile, rename, rm, stat } from "node:fs/promises";
+import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
 import type { CliFiles, FileWriter, Sha256 } from "../../src/cli/kit/platform.ts";
@@ -9,53 +9,59 @@ import type { CliFiles, FileWriter, Sha256 } from "../../src/cli/kit/platform.ts
 const READ_CHUNK_BYTES = 256 * 1024;
 
 export const cliFiles: CliFiles = {
-  readText: (path) =>
+  readText: (path) => named("read", path, () => unlessMissing(readFile(path, "utf8"))),
+  readBytes: (path) =>
     named("read", path, async () => {
-      try {
-        return await readFile(path, "utf8");
-      } catch (error) {
-        if (isMissing(error)) return undefined;
-        throw error;
-      }
+      const buffer = await unlessMissing(readFile(path));
+      return buffer && new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.length);
     }),
-  writeText: (path, text, options) =>
-    named("write", path, async () => {
-      const temporary = `${path}.${randomUUID()}.tmp`;
-      const file = await open(temporary, "wx", options?.secret === true ? 0o600 : 0o644);
-      try {
-        try {
-          await file.writeFile(text);
-          await file.sync();
-        } finally {
-          await file.close();
-        }
-        await rename(temporary, path);
-      } catch (error) {
-        await rm(temporary, { force: true });
-        throw error;
-      }
-      // Windows and some network file systems cannot sync a directory.
-      await syncDirectory(dirname(path)).catch(() => undefined);
+  writeText: replaceFile,
+  writeBytes: replaceFile,
+  list: (path) =>
+    named("list", path, async () => {
+      const entries = (await unlessMissing(readdir(path, { withFileTypes: true }))) ?? [];
+      return entries.map((entry) => ({ name: entry.name, isFolder: entry.isDirectory() }));
     }),
   openRead: (path) => named("read", path, () => openRead(path)),
   openBlob: (path) => named("read", path, () => openAsBlob(path)),
   openWrite: (path, keepBytes, options) =>
     named("write", path, () => openWrite(path, keepBytes, options?.secret === true)),
-  sizeBytes: (path) =>
-    named("access", path, async () => {
-      try {
-        return (await stat(path)).size;
-      } catch (error) {
-        if (isMissing(error)) return undefined;
-        throw error;
-      }
-    }),
+  sizeBytes: (path) => named("access", path, async () => (await unlessMissing(stat(path)))?.size),
   makeDirectory: (path) =>
     named("create the directory", path, async () => {
       await mkdir(path, { recursive: true, mode: 0o700 });
     }),
   remove: (path) => named("remove", path, () => rm(path, { force: true })),
+  removeEmptyDirectory: (path) =>
+    named("remove", path, async () => {
+      if ((await unlessMissing(readdir(path)))?.length === 0) await unlessMissing(rmdir(path));
+    }),
 };
+
+function replaceFile(
+  path: string,
+  data: string | Uint8Array,
+  options?: { readonly secret?: boolean },
+): Promise<void> {
+  return named("write", path, async () => {
+    const temporary = `${path}.${randomUUID()}.tmp`;
+    const file = await open(temporary, "wx", options?.secret === true ? 0o600 : 0o644);
+    try {
+      try {
+        await file.writeFile(data);
+        await file.sync();
+      } finally {
+        await file.close();
+      }
+      await rename(temporary, path);
+    } catch (error) {
+      await rm(temporary, { force: true });
+      throw error;
+    }
+    // Windows and some network file systems cannot sync a directory.
+    await syncDirectory(dirname(path)).catch(() => undefined);
+  });
+}
 
 /** Makes a rename durable. */
 async function syncDirectory(path: string): Promise<void> {
@@ -157,6 +163,11 @@ function reasonOf(error: unknown): string {
   return /^E[A-Z]+: (.+?), [a-z]+( '.*)?$/s.exec(message)?.[1] ?? message;
 }
 
-function isMissing(error: unknown): boolean {
-  return (error as { readonly code?: unknown } | null)?.code === "ENOENT";
+async function unlessMissing<T>(access: Promise<T>): Promise<T | undefined> {
+  try {
+    return await access;
+  } catch (error) {
+    if ((error as { readonly code?: unknown } | null)?.code === "ENOENT") return undefined;
+    throw error;
+  }
 }

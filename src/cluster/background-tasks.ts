@@ -64,6 +64,7 @@ export class BackgroundTasks {
   #gossip(): number {
     const { clusterId, identity, gossip, options, layouts, disk, members } = this.#parts;
     disk.check(options.fsyncMs(), members.others());
+    this.#parts.lastBackup.adopt(members.others());
     const silent = clusterId === undefined || identity.superseded || layouts.isRemoved;
     return silent ? options.config.gossipIntervalMs : gossip.round();
   }

@@ -36,6 +36,7 @@ import { DiskMonitor } from "./members/disk-monitor.ts";
 import { FirstContact } from "./members/first-contact.ts";
 import { Gossip } from "./members/gossip.ts";
 import { ProcessIdentity } from "./members/identity.ts";
+import { LastBackup } from "./members/last-backup.ts";
 import type { Liveliness, MemberEntry } from "./members/member-entry.ts";
 import { MemberList } from "./members/member-list.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
@@ -62,6 +63,7 @@ export class ClusterParts {
   readonly reachability: Reachability;
   readonly clocks: ClockMonitor;
   readonly disk: DiskMonitor;
+  readonly lastBackup: LastBackup;
   readonly time: TimeSource;
   readonly gossip: Gossip;
   readonly acceptor: Acceptor;
@@ -92,6 +94,7 @@ export class ClusterParts {
       options.onReplaced();
     });
     this.disk = new DiskMonitor(env.logger);
+    this.lastBackup = new LastBackup(meta, () => this.clocks.agreed().passedMs);
     this.firstContact = this.#makeFirstContact();
     this.layouts = this.#makeLayouts();
     this.clusterId = options.clusterId ?? this.layouts.clusterId();
@@ -358,11 +361,13 @@ interface OwnState {
   readonly layouts: LayoutStore;
   readonly clocks: ClockMonitor;
   readonly disk: DiskMonitor;
+  readonly lastBackup: LastBackup;
   readonly leaving: boolean;
 }
 
 /** The entry that this node gossips about itself. */
-function ownEntry({ options, identity, layouts, clocks, disk, leaving }: OwnState): MemberEntry {
+function ownEntry(state: OwnState): MemberEntry {
+  const { options, identity, layouts, clocks, disk, lastBackup, leaving } = state;
   const { self, config, load } = options;
   const { keys, bytes, hints } = load();
   const known = layouts.known();
@@ -391,7 +396,7 @@ function ownEntry({ options, identity, layouts, clocks, disk, leaving }: OwnStat
     replaces: asks ? replace : "",
     leaving,
     clockIsOff: clocks.isOff,
-    report: disk.report,
+    report: { ...disk.report, backupMs: lastBackup.atMs ?? undefined },
     takesPieces: true,
     knowsRebalance: true,
     knowsKinds: true,

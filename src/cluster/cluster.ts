@@ -15,6 +15,7 @@ import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
 import type { ClockMonitor } from "./members/clock-monitor.ts";
+import type { LastBackup } from "./members/last-backup.ts";
 import type { DiskReport } from "./members/member-report.ts";
 import type {
   CreateNamespaceOutcome,
@@ -161,6 +162,10 @@ export class Cluster implements Membership {
   /** This node's fsync time against its peers', as of the latest gossip round. */
   get disk(): DiskReport {
     return this.#parts.disk.report.disk;
+  }
+
+  get lastBackup(): LastBackup {
+    return this.#parts.lastBackup;
   }
 
   get time(): TimeSource {

@@ -143,6 +143,8 @@ export interface Disk {
   sideRowsOf(namespace: number, key: Uint8Array): SideRow[];
   /** Rows of one side table after the cursor, ordered by (position, namespace, key). */
   scanSideTable(sideTable: string, after: PositionCursor | null, limit: number): SideRow[];
+  /** Rows of all side tables after this key, ordered by (namespace, key, side table). */
+  sideRowsAfter(namespace: number, key: Uint8Array, limit: number): SideRow[];
   /** By side table; exact, and O(1) after opening. Empty side tables are omitted. */
   sideTableUsage(): ReadonlyMap<string, SideTableUsage>;
   /**

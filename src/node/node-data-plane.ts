@@ -8,6 +8,7 @@ import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
 import { scrubWorker } from "../replication/anti-entropy/scrub.ts";
 import { treeWorker } from "../replication/anti-entropy/tree-worker.ts";
 import { treeWorld } from "../replication/anti-entropy/tree-world.ts";
+import { incrementHandlers } from "../replication/backup/read-changes.ts";
 import { windowHandlers } from "../replication/backup/read-window.ts";
 import { Coordinator } from "../replication/coordinator.ts";
 import { DataGuard } from "../replication/data-guard.ts";
@@ -99,6 +100,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...antiEntropy.handlers(guard),
     ...transfer.handlers(guard),
     ...windowHandlers(r, guard),
+    ...incrementHandlers(r, guard),
   ];
   const repairWorkers = [treeWorker(r.env, trees), antiEntropy.worker(), scrub];
   const workers = (): Worker[] => [

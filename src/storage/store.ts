@@ -261,6 +261,8 @@ export class Store implements RecordStore {
 
   sideRowsOf: RecordStore["sideRowsOf"] = (key) => this.#sideRows.ofKey(key);
 
+  sideRowsAfter: RecordStore["sideRowsAfter"] = (name, limit) => this.#sideRows.after(name, limit);
+
   scanSideTable: RecordStore["scanSideTable"] = (sideTable, after, limit) =>
     this.#sideRows.scan(sideTable, after, limit);
 

@@ -144,6 +144,8 @@ export function diskSideTablesContract(name: string, makeFixture: () => DiskFixt
       expectAsides(disk.sideRowsOf(1, utf8Encode("k")), rows.slice(0, 2));
       expectAsides(disk.sideRowsOf(1, utf8Encode("l")), rows.slice(2));
       expect(disk.sideRowsOf(2, utf8Encode("k"))).toEqual([]);
+      expectAsides(disk.sideRowsAfter(0, utf8Encode("z"), 2), rows.slice(0, 2));
+      expectAsides(disk.sideRowsAfter(1, utf8Encode("k"), 10), rows.slice(2));
       expectAsides(disk.scanSideTable("hint/b", null, 10), rows.slice(1));
       expect([...disk.sideTableUsage()].sort()).toEqual([
         ["hint/a", { rows: 1, bytes: 11 }],

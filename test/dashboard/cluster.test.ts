@@ -35,6 +35,13 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     expect(await colour(".node.down .swatch")).not.toBe(before);
   });
 
+  test("says when the last backup succeeded", async () => {
+    await site.open("/#/cluster");
+    await user.see("#last-backup", "No cluster backup has been reported");
+    site.world.lastBackupMs = Date.now() - 3 * 3_600_000;
+    await user.see("#last-backup", "ended 3 h ago");
+  });
+
   test("names a slow disk in the header and on its node, until it has recovered", async () => {
     const report = (fsyncMs: number, isSlow: boolean): void => {
       const disk = { fsyncMs, peersFsyncMs: 0.42, isSlow };

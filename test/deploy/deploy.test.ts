@@ -268,6 +268,9 @@ describe("gyre.service", () => {
     try {
       writeFileSync(join(directory, "gyre.service"), runnable(unit));
       verify(directory, "gyre.service");
+      const backups = readFileSync(join(DEPLOY, "gyre-backup.service"), "utf8");
+      writeFileSync(join(directory, "gyre-backup.service"), runnable(backups));
+      verify(directory, "gyre-backup.service");
       writeFileSync(join(directory, "gyre@.service"), runnable(unit));
       mkdirSync(join(directory, "gyre@.service.d"));
       writeFileSync(join(directory, "gyre@.service.d", "one-a-core.conf"), runnable(oneACore));

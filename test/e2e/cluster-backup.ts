@@ -4,14 +4,13 @@
  *
  *     npm run e2e:backup -- [--runtime node|bun|deno] [--keys 200000]
  */
-import { spawn } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
-import { once } from "node:events";
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { readCommandLine } from "../support/command-line.ts";
-import { gyreCommand, RUNTIMES, type Runtime } from "./dev-cluster.ts";
+import { RUNTIMES, type Runtime } from "./dev-cluster.ts";
+import { measureCommand, peakMib } from "./measured-command.ts";
 import { ask, jsonOf, listAll, parallel, until } from "./requests.ts";
 import { ResizeLoad } from "./resize-load.ts";
 import { admitNewcomer, changeOf } from "./ring-orders.ts";
@@ -19,7 +18,6 @@ import { ServeCluster } from "./serve-cluster.ts";
 
 const BATCH_KEYS = 1_000;
 const LOAD_PER_SECOND = 100;
-const MEMORY_POLL_MS = 50;
 const MIB = 1024 * 1024;
 /** The keys that the load overwrites with rising numbers. */
 const REGISTER = "register-";
@@ -123,7 +121,7 @@ async function put(
   });
 }
 
-async function fillSpecial(url: string, largeBytes: readonly number[]): Promise<void> {
+export async function fillSpecial(url: string, largeBytes: readonly number[]): Promise<void> {
   await put(`${url}/v1/namespaces/shop`, JSON.stringify({ conflict: "siblings" }));
   for (const [index, bytes] of largeBytes.entries()) {
     await put(`${url}/v1/kv/shop/large-${index}`, new Uint8Array(randomBytes(bytes)));
@@ -138,7 +136,7 @@ async function fillSpecial(url: string, largeBytes: readonly number[]): Promise<
 /** By namespace and key: a register's number, or all that a get shows but for the dots. */
 type Contents = Map<string, string>;
 
-async function contentsOf(url: string, prefix = ""): Promise<Contents> {
+export async function contentsOf(url: string, prefix = ""): Promise<Contents> {
   const contents = new Map<string, string>();
   for (const namespace of ["default", "shop"]) {
     const keys = await listAll(url, namespace, prefix);
@@ -186,7 +184,7 @@ function describe(name: string, result: Result): string {
 }
 
 /** The load has written on, so the backup may hold further `added-` keys, and higher numbers in registers. */
-function differences(before: Contents, after: Contents): string[] {
+export function differences(before: Contents, after: Contents): string[] {
   const faults: string[] = [];
   for (const [key, was] of before) {
     const now = after.get(key);
@@ -199,45 +197,19 @@ function differences(before: Contents, after: Contents): string[] {
   return faults;
 }
 
-/** The most resident memory that the process has had, in MiB. 0 once it has ended. */
-function peakMib(pid: number | undefined): number {
-  try {
-    const kib = /VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
-    return Math.round(Number(kib ?? 0) / 1024);
-  } catch {
-    return 0;
-  }
-}
-
 async function gyre(
   { runtime, say }: BackupOptions,
   nodes: ServeCluster["nodes"],
   ...argv: string[]
 ): Promise<void> {
-  const [command, ...entry] = gyreCommand(runtime);
   const nodePeak = () => Math.max(...nodes.map(({ pid }) => peakMib(pid)));
   const nodesBefore = nodePeak();
-  const startMs = performance.now();
-  const child = spawn(command, [...entry, ...argv], { stdio: ["ignore", "pipe", "pipe"] });
-  let output = "";
-  let peak = 0;
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.on("data", (chunk) => {
-      output += chunk;
-    });
-  }
-  const polling = setInterval(() => {
-    peak = Math.max(peak, peakMib(child.pid));
-  }, MEMORY_POLL_MS);
-  const [code] = await once(child, "close");
-  clearInterval(polling);
-  if (code !== 0) throw new Error(`gyre ${argv.join(" ")} ended with ${code}: ${output}`);
-  const seconds = ((performance.now() - startMs) / 1000).toFixed(1);
+  const { output, seconds, mib } = await measureCommand(runtime, argv);
   const ofNodes =
     nodes.length === 0
       ? ""
       : `; that of the largest node rose from ${nodesBefore} to ${nodePeak()} MiB`;
-  say(`${output}gyre ${argv[0]}: ${seconds} s, peak memory ${peak} MiB${ofNodes}`);
+  say(`${output}gyre ${argv[0]}: ${seconds.toFixed(1)} s, peak memory ${mib} MiB${ofNodes}`);
 }
 
 async function main(): Promise<number> {

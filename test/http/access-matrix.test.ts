@@ -180,6 +180,20 @@ const ROWS: Readonly<Record<string, Row>> = {
   "POST /v1/cluster/backup/records": {
     ...{ target: `/v1/cluster/backup/records?restore=${"0".repeat(32)}`, status: 200, open: [] },
   },
+  "GET /v1/cluster/backup/positions": {
+    target: "/v1/cluster/backup/positions",
+    status: 200,
+    open: ["backup"],
+  },
+  "POST /v1/cluster/backup/changes": {
+    ...{ target: "/v1/cluster/backup/changes", body: '{"since":{},"cursor":null}' },
+    ...{ status: 200, open: ["backup"] },
+  },
+  "POST /v1/cluster/backup/success": {
+    target: "/v1/cluster/backup/success",
+    status: 200,
+    open: ["backup"],
+  },
   "GET /v1/cluster/backup/tokens": {
     target: "/v1/cluster/backup/tokens",
     status: 200,

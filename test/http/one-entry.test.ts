@@ -117,6 +117,9 @@ const ADMINISTRATION: readonly Row[] = [
   admin("GET /v1/cluster/backup"),
   admin("GET /v1/cluster/backup/records"),
   admin("POST /v1/cluster/backup/records", { query: `restore=${"0".repeat(32)}` }),
+  admin("GET /v1/cluster/backup/positions"),
+  admin("POST /v1/cluster/backup/changes", { body: '{"since":{},"cursor":null}' }),
+  admin("POST /v1/cluster/backup/success"),
   admin("GET /v1/cluster/backup/tokens"),
   admin("POST /v1/cluster/backup/tokens", { body: '{"tokens":[]}' }),
   admin("GET /v1/quarantine"),
@@ -170,7 +173,7 @@ const BINDING = [
 /** Reads of all data are audited too. A plan changes nothing. */
 function isAudited({ route, passages }: Row): boolean {
   if (!passages[0]?.startsWith(route) || route === "POST /v1/cluster/plan") return false;
-  return !route.startsWith("GET") || /backup\/|quarantine/.test(route);
+  return !route.startsWith("GET") || /backup\/(?!positions)|quarantine/.test(route);
 }
 
 async function filledWorld(): Promise<HttpWorld> {

@@ -277,6 +277,12 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "backup page with a gap": "page with a gap",
       "backup held a sloppy write": "write held that no majority of the owners acknowledged",
       "backup after a reap": "reaped write checked",
+      "full point": "full restore point checked",
+      increment: "increment checked",
+      "increment with a missing member": "increment while a member was missing",
+      "increment with a deletion": "increment with a deletion",
+      "increment while a key moved": "increment while a key's shard moved",
+      "increments compared at rest": "chain with increments compared with a full backup at rest",
     },
   },
 ];

@@ -74,6 +74,7 @@ export function observedDisk(
       if (old !== undefined) observer.deletedSideRow(old);
     },
     sideRowsOf: (namespace, key) => disk.sideRowsOf(namespace, key),
+    sideRowsAfter: (namespace, key, limit) => disk.sideRowsAfter(namespace, key, limit),
     scanSideTable: (sideTable, after, limit) => disk.scanSideTable(sideTable, after, limit),
     sideTableUsage: () => disk.sideTableUsage(),
     restored: (limit) => disk.restored(limit),

@@ -214,6 +214,8 @@ export interface SimOptions {
   readonly safetyMs: number;
   /** How many cluster backups begin during the faults. None by default. */
   readonly backups?: number;
+  /** An operator adds restore points from start to end. */
+  readonly hasChain?: true;
   readonly kinds?: KindOptions;
   readonly watch?: WatchOptions;
   readonly late?: LateOptions;

@@ -1,6 +1,7 @@
 /**
  * A profile selects the kind of world. `full` has everything but rebalancing, and in `ring` machines join and leave.
- * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds.
+ * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds,
+ * and `chain` adds restore points to `full` worlds and the small ones.
  * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
  */
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
@@ -14,7 +15,15 @@ import { drawWatch } from "./draw-watch.ts";
 import type { SimOptions } from "./options.ts";
 import { withOverload } from "./overload.ts";
 
-export type Profile = "full" | "smoke" | "ring" | "ring-smoke" | "backup" | "atomic" | "watch";
+export type Profile =
+  | "full"
+  | "smoke"
+  | "ring"
+  | "ring-smoke"
+  | "backup"
+  | "chain"
+  | "atomic"
+  | "watch";
 
 export const PROFILES = [
   "full",
@@ -22,6 +31,7 @@ export const PROFILES = [
   "ring",
   "ring-smoke",
   "backup",
+  "chain",
   "atomic",
   "watch",
 ] as const satisfies readonly Profile[];
@@ -49,6 +59,10 @@ export function drawWorld(seed: number, { profile, partitionKeys }: Variant): Si
 function drawProfile(seed: number, profile: Profile): SimOptions {
   if (profile === "backup") {
     return { ...drawProfile(seed, seed % 3 === 0 ? "ring" : "full"), backups: BACKUPS };
+  }
+  if (profile === "chain") {
+    const inner = (["full", "ring-smoke", "smoke", "ring-smoke"] as const)[seed % 4] ?? "full";
+    return { ...drawProfile(seed, inner), hasChain: true };
   }
   if (profile === "atomic") return drawKinds(seed);
   if (profile === "watch") return drawWatch(seed);

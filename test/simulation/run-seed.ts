@@ -20,6 +20,7 @@ import { drawWorld, type Profile } from "./profile.ts";
 import { Readers } from "./watch/readers.ts";
 import { Token } from "./watch/token.ts";
 import { Backups } from "./workload/backups.ts";
+import { Chain } from "./workload/chain.ts";
 import { Workload } from "./workload/workload.ts";
 import { World } from "./world.ts";
 
@@ -84,6 +85,8 @@ async function run(world: World): Promise<void> {
   workload.schedule(options.safetyMs);
   const backups = new Backups(world);
   backups.schedule(options.safetyMs);
+  const chain = options.hasChain && new Chain(world, world.nodes);
+  chain?.start();
   const readers = options.watch && new Readers(world, options.watch, token);
   await clock.run(world.nowMs + options.safetyMs);
   faults.stop();
@@ -105,6 +108,7 @@ async function run(world: World): Promise<void> {
   if (world.violations.length > 0) return;
   if (backups.open > 0)
     await clock.runUntil(() => backups.open === 0, 60_000, "every backup is complete");
+  await chain?.finish();
   judgeStrayRows(world);
   judgePlacement(world);
   if (workload.kinds === null) {

@@ -27,6 +27,7 @@ const SALTS = {
   "clocks of clients": 0x9b05688d,
   trials: 0x1f83d9ab,
   backups: 0x297a2d39,
+  chain: 0x27d4eb2f,
   "stale reads": 0x4cf5ad43,
   "levels of lists": 0x52dce729,
   "options of clocks": 0x71374491,

@@ -307,6 +307,10 @@ export class SimDisk {
         mine();
         return this.#side.ofKey(namespace, key);
       },
+      sideRowsAfter: (namespace, key, limit) => {
+        mine();
+        return this.#side.after(namespace, key, limit);
+      },
       scanSideTable: (sideTable, after, limit) => {
         mine();
         return this.#side.scan(sideTable, after, limit);

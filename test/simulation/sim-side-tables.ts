@@ -37,6 +37,15 @@ export class SimSideTables {
       .sort((a, b) => (a.sideTable < b.sideTable ? -1 : 1));
   }
 
+  after(namespace: number, key: Uint8Array, limit: number): SideRow[] {
+    const order = (a: SideRow, b: Pick<SideRow, "namespace" | "key">): number =>
+      a.namespace - b.namespace || compareBytes(a.key, b.key);
+    return this.rows()
+      .filter((row) => order(row, { namespace, key }) > 0)
+      .sort((a, b) => order(a, b) || (a.sideTable < b.sideTable ? -1 : 1))
+      .slice(0, limit);
+  }
+
   scan(sideTable: string, after: PositionCursor | null, limit: number): SideRow[] {
     return this.rows()
       .filter((row) => row.sideTable === sideTable)

@@ -201,6 +201,15 @@ function memoryFiles(stored: Map<string, Uint8Array>): CliFiles {
       stored.set(path, new TextEncoder().encode(text));
       return Promise.resolve();
     },
+    readBytes: (path) => Promise.resolve(stored.get(path)?.slice()),
+    writeBytes: (path, bytes) => Promise.resolve(void stored.set(path, bytes.slice())),
+    list: (folder) => {
+      const inside = [...stored.keys()].filter((path) => path.startsWith(`${folder}/`));
+      const parts = inside.map((path) => path.slice(folder.length + 1).split("/"));
+      const entries = new Map(parts.map(([name = "", below]) => [name, below !== undefined]));
+      return Promise.resolve(Array.from(entries, ([name, isFolder]) => ({ name, isFolder })));
+    },
+    removeEmptyDirectory: () => Promise.resolve(),
     openRead: (path) => {
       const bytes = stored.get(path);
       if (bytes === undefined)

@@ -27,6 +27,13 @@ export class FakeSideTables {
     return this.#rows.filter((row) => sameName(row.key, key));
   }
 
+  after(name: RowName, limit: number): readonly Row[] {
+    const order = (a: RowName, b: RowName) =>
+      a.namespace - b.namespace || compareBytes(a.bytes, b.bytes);
+    const rows = this.#rows.filter(({ key }) => order(key, name) > 0);
+    return rows.sort((a, b) => order(a.key, b.key)).slice(0, limit);
+  }
+
   scan(
     sideTable: string,
     after: PositionCursor | null,

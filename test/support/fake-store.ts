@@ -255,11 +255,14 @@ export class FakeStore implements RecordStore {
     return { rows, sequence: Math.max(0, ...rows.map((row) => row.sequence)), next };
   }
 
-  scanHeads({ namespace, start, limit }: ScanRequest): ReturnType<RecordStore["scanHeads"]> {
+  scanHeads(request: ScanRequest): ReturnType<RecordStore["scanHeads"]> {
+    const { namespace, start, end, limit, afterSequence = -1, skip = 0 } = request;
     const rows = [...this.rows.values()]
       .filter(({ key }) => key.namespace === namespace && compareBytes(key.bytes, start) >= 0)
+      .filter(({ key }) => end === null || compareBytes(key.bytes, end) < 0)
+      .filter(({ sequence }) => sequence > afterSequence)
       .sort((a, b) => compareBytes(a.key.bytes, b.key.bytes))
-      .slice(0, limit)
+      .slice(skip, skip + limit)
       .map((row) => this.#placed(row));
     return { rows, sequence: Math.max(0, ...rows.map((row) => row.sequence)) };
   }
@@ -312,6 +315,8 @@ export class FakeStore implements RecordStore {
   sideRowsOf(key: Key): readonly SideRowFound[] {
     return this.#side.ofKey(key);
   }
+
+  sideRowsAfter: RecordStore["sideRowsAfter"] = (name, limit) => this.#side.after(name, limit);
 
   scanSideTable(
     sideTable: string,

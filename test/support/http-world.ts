@@ -31,11 +31,13 @@ import type {
   NamespaceEntry,
   PlacementPolicy,
 } from "../../src/core/layout/layout.ts";
+import type { BackupPositions } from "../../src/core/records/backup-entry.ts";
 import type { Stamp } from "../../src/core/records/version.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import { createApp, type HttpApp } from "../../src/http/app.ts";
 import type { RequestInfo } from "../../src/http/message/http-request.ts";
+import type { BackupPage } from "../../src/replication/backup/merge-window.ts";
 import type { QuarantinedRow } from "../../src/replication/reaping/quarantine.ts";
 import { Service } from "../../src/service/service.ts";
 import { NO_WAITS } from "./admission.ts";
@@ -67,6 +69,7 @@ export interface HttpWorld {
   readonly audits: LogFields[];
   /** What the quota is compared with. */
   usedBytes: number;
+  lastBackupMs: number | null;
   /** Why the members do not support limits. */
   tooOld: string | null;
   /** The members that a sync of the settings has not reached. */
@@ -167,6 +170,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     warnings,
     audits,
     usedBytes: 0,
+    lastBackupMs: null,
     tooOld: null,
     unreached: [],
     settings: new Map(),
@@ -257,6 +261,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
         restoredRows: 0,
         quarantinedRows: 0,
       },
+      lastBackupMs: world.lastBackupMs,
       restore: {
         state: "complete",
         waitsFor: [],
@@ -293,8 +298,13 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     backup: options.backup ?? null,
     clusterBackup: {
       syncAll: () => Promise.resolve(world.unreached),
-      page: () =>
-        Promise.resolve({ status: "ok", entries: [], cursor: null, progress: 1, gaps: [] }),
+      page: emptyPage,
+      changes: emptyPage,
+      positions: () => Promise.resolve(POSITIONS),
+      noteSuccess: () => {
+        world.lastBackupMs = env.clock.wallMs();
+        return world.lastBackupMs;
+      },
       load: () => Promise.resolve({ status: "ok", entries: 0 }),
     },
     quarantine: (cursor) => {
@@ -449,6 +459,16 @@ export async function problemOf(response: Response): Promise<Record<string, unkn
     throw new Error("requestId differs");
   return problem;
 }
+
+function emptyPage(): Promise<BackupPage> {
+  const head = { cursor: null, progress: 1, gaps: [], incomplete: [] };
+  return Promise.resolve({ status: "ok", entries: [], ...head });
+}
+
+const POSITIONS: BackupPositions = {
+  members: { [NODE_A]: { database: "d".repeat(32), sequence: 7 }, [NODE_B]: null },
+  ...{ tooOld: [], fromMs: 1, toMs: 2, graceMs: 86_400_000, writeLifeMs: 120_000, forced: 0 },
+};
 
 function noPeers(): Promise<never> {
   return Promise.reject(new Error("this node has no peers"));

@@ -26,6 +26,11 @@ import {
 import { PASS } from "../../src/replication/atomic/pass-message.ts";
 import { VOTE } from "../../src/replication/atomic/vote-message.ts";
 import { WINDOW } from "../../src/replication/backup/backup-messages.ts";
+import {
+  CHANGED_KEYS,
+  KEY_ROWS,
+  POSITION,
+} from "../../src/replication/backup/increment-messages.ts";
 import { READ_SLICE } from "../../src/replication/bulk/read-slice-message.ts";
 import { SINGLES } from "../../src/replication/bulk/single-requests.ts";
 import { HELD } from "../../src/replication/handoff/held.ts";
@@ -94,6 +99,9 @@ export const MESSAGES = kindsOnly({
   traffic: TRAFFIC,
   usage: USAGE,
   hotSpots: HOT_SPOTS,
+  position: POSITION,
+  changedKeys: CHANGED_KEYS,
+  keyRows: KEY_ROWS,
 });
 
 /** Hides the codecs, whose types are private to their modules. */

@@ -39,6 +39,7 @@ import { DiskFullError } from "../../src/env/disk.ts";
 import type { DeadlineEnv } from "../../src/env/env.ts";
 import { AntiEntropy } from "../../src/replication/anti-entropy/anti-entropy.ts";
 import { treeWorld } from "../../src/replication/anti-entropy/tree-world.ts";
+import { incrementHandlers } from "../../src/replication/backup/read-changes.ts";
 import { windowHandlers } from "../../src/replication/backup/read-window.ts";
 import { Coordinator } from "../../src/replication/coordinator.ts";
 import { DataGuard } from "../../src/replication/data-guard.ts";
@@ -362,6 +363,7 @@ export class ReplicationCluster {
       ...antiEntropy.handlers(guard),
       ...shardTransfer.handlers(guard),
       ...windowHandlers(replication, guard),
+      ...incrementHandlers(replication, guard),
     ]);
     const parts = { store, replication, coordinator, trees, antiEntropy, shardTransfer };
     return { id: member.id, ...parts, handlers, sent };

@@ -1,21 +1,18 @@
 /** `gyre backup --cluster DIR`: writes all namespaces, keys and access tokens to this machine. */
-import type { Api } from "../../http/openapi/api.ts";
-import { jsonOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
-import { type Manifest, type Namespace, type StoredTokens, totalsOf } from "./backup-files.ts";
+import { type Manifest, type Namespace, totalsOf } from "./backup-files.ts";
 import { BackupOutput } from "./backup-output.ts";
-import { describeGap, describeUnreached, fetchPage } from "./backup-pages.ts";
 import {
-  BACKUP_PATH,
   type Catalog,
   CHECKPOINT_INTERVAL_MS,
   inSession,
   type Session,
   type SessionFlags,
 } from "./backup-session.ts";
+import { CompleteReads, reportSuccess } from "./complete-reads.ts";
 import { describeBackup, summaryOf } from "./verify-backup.ts";
 
 const PROGRESS_STEPS = 1000;
@@ -24,12 +21,6 @@ const RESUME = "run the command again, with --resume to keep what it has read";
 interface BackupFlags extends SessionFlags {
   readonly "allow-gaps"?: boolean | undefined;
   readonly resume?: boolean | undefined;
-}
-
-/** A response, and what may be missing from it. */
-interface Read<T> {
-  readonly value: T;
-  readonly gaps: readonly string[];
 }
 
 export async function backupCluster(
@@ -47,11 +38,10 @@ export async function backupCluster(
 
 async function run(session: Session, directory: string, flags: BackupFlags): Promise<Manifest> {
   const allowsGaps = flags["allow-gaps"] === true;
-  const readCatalog = () =>
-    complete(session, allowsGaps, session.catalog, ({ unreached }) => describeUnreached(unreached));
-  const first = await readCatalog();
+  const reads = new CompleteReads(session, allowsGaps, RESUME);
+  const first = await reads.catalog();
   // Fail now, and not after all the keys, if the caller may not read the tokens.
-  await readTokens(session, first.value, allowsGaps);
+  await reads.tokens(first.value);
   const output = await BackupOutput.open(
     session.platform,
     directory,
@@ -65,15 +55,16 @@ async function run(session: Session, directory: string, flags: BackupFlags): Pro
       );
     }
     output.addGaps(first.gaps);
-    await readPages(session, output, first.value, allowsGaps);
+    await readPages(session, reads, output, first.value);
   } finally {
     await output.close();
   }
-  const last = await readCatalog();
-  const tokens = await readTokens(session, last.value, allowsGaps);
+  const last = await reads.catalog();
+  const tokens = await reads.tokens(last.value);
   output.addGaps([...last.gaps, ...tokens.gaps]);
   const manifest = await output.finish(last.value, tokens.value);
   await session.platform.stderr.write(describeLeftOut(manifest, first.value, last.value));
+  if (manifest.gaps.length === 0) await reportSuccess(session);
   return manifest;
 }
 
@@ -93,9 +84,9 @@ function describeLeftOut({ namespaces }: Manifest, first: Catalog, last: Catalog
 
 async function readPages(
   session: Session,
+  reads: CompleteReads,
   output: BackupOutput,
   { namespaces }: Catalog,
-  allowsGaps: boolean,
 ): Promise<void> {
   const { platform } = session;
   const { state } = output;
@@ -105,12 +96,7 @@ async function readPages(
   try {
     while (!state.isRead) {
       if (session.isStopped()) throw new CliError(`Stopped after ${keys()}; ${RESUME}`);
-      const { value: page, gaps } = await complete(
-        session,
-        allowsGaps,
-        () => fetchPage(session, state.cursor),
-        (read) => read.gaps.flatMap((gap) => describeGap(gap, namespaces)),
-      );
+      const { value: page, gaps } = await reads.page(namespaces, state.cursor);
       await output.add(page, gaps);
       progress.update(page.progress * PROGRESS_STEPS, keys());
       if (platform.clock.monotonicMs() < checkpointMs) continue;
@@ -125,44 +111,4 @@ async function readPages(
     await progress.end(keys());
   }
   await output.checkpoint();
-}
-
-/** Reads until nothing may be missing, since a node may only be restarting. @throws CliError that names the gaps. */
-async function complete<T>(
-  session: Session,
-  allowsGaps: boolean,
-  read: () => Promise<T>,
-  gapsOf: (value: T) => readonly string[],
-): Promise<Read<T>> {
-  const backoff = session.backoff();
-  for (let attempt = 0; ; attempt++) {
-    const value = await read();
-    const gaps = gapsOf(value);
-    if (gaps.length === 0 || allowsGaps) return { value, gaps };
-    if (attempt === 1 && !session.isQuiet)
-      await session.platform.stderr.write(`waiting: ${gaps[0]}\n`);
-    await session.useNextServer();
-    if (!session.isStopped() && (await backoff.pause())) continue;
-    throw new CliError(
-      `The backup would be incomplete.\n${gaps.map((gap) => `  ${gap}\n`).join("")}` +
-        `When these nodes are back, ${RESUME}. To take what the other nodes hold, add --allow-gaps`,
-      { exitCode: EXIT.notReached },
-    );
-  }
-}
-
-/** A cluster without tokens has no admin token either, and needs none for a backup. */
-async function readTokens(
-  session: Session,
-  catalog: Catalog,
-  allowsGaps: boolean,
-): Promise<Read<StoredTokens>> {
-  if (catalog.tokens === 0) return { value: [], gaps: [] };
-  const { value, gaps } = await complete(
-    session,
-    allowsGaps,
-    () => session.read(session.admin, `${BACKUP_PATH}/tokens`, jsonOf<Api<"BackupTokens">>),
-    ({ unreached }) => describeUnreached(unreached),
-  );
-  return { value: value.tokens, gaps };
 }

@@ -1,7 +1,11 @@
 /** The directory of a cluster backup (docs/internals/backup-format.md). */
 import { z } from "zod";
 import { BACKUP_LINE_BYTES_MAX } from "../../core/base/limits.ts";
-import { type BackupEntry, decodeBackupEntry } from "../../core/records/backup-entry.ts";
+import {
+  type BackupEntry,
+  decodeBackupEntry,
+  valueBytesOfEntry,
+} from "../../core/records/backup-entry.ts";
 import { ByteStream } from "../../env/byte-stream.ts";
 import type { Platform, Sha256 } from "../kit/platform.ts";
 
@@ -13,6 +17,10 @@ export const SUMS_FILE = "SHA256SUMS";
 export const STATE_FILE = "unfinished.json";
 /** The files that SUMS_FILE covers, in its order. */
 export const SUMMED_FILES = [MANIFEST_FILE, TOKENS_FILE, RECORDS_FILE] as const;
+
+/** A gap may be a single key, so their list needs a bound. */
+const GAPS_MAX = 100;
+const MORE_GAPS = `More may be missing: only the first ${GAPS_MAX} gaps are listed`;
 
 export const SECRET = { secret: true } as const;
 export const BACKUP_VERSION = 1;
@@ -74,6 +82,11 @@ export const TOKENS = z.object({
 });
 export type StoredTokens = Readonly<z.infer<typeof TOKENS>["tokens"]>;
 
+export function withGaps(known: readonly string[], more: readonly string[]): string[] {
+  const all = [...new Set([...known, ...more])];
+  return all.length > GAPS_MAX ? [...all.slice(0, GAPS_MAX), MORE_GAPS] : all;
+}
+
 export function totalsOf(parts: readonly Totals[]): Totals {
   return parts.reduce(
     (all, { keys, bytes }) => ({ keys: all.keys + keys, bytes: all.bytes + bytes }),
@@ -106,11 +119,13 @@ export function sumOfText(platform: Platform, text: string): string {
   return sum.hex();
 }
 
+type ChunkReader = Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">;
+
 /** Reads the records of a backup in order. The caller consumes each entry's values from `stream`. */
 export class RecordsReader {
   readonly stream: ByteStream;
   readonly sizeBytes: number;
-  readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
+  readonly #reader: ChunkReader;
 
   /** `sum` gets every byte that is read. */
   static async open(platform: Platform, directory: string, sum?: Sha256): Promise<RecordsReader> {
@@ -118,7 +133,7 @@ export class RecordsReader {
     return new RecordsReader(sizeBytes, stream.getReader(), sum);
   }
 
-  constructor(sizeBytes: number, reader: ReadableStreamDefaultReader<Uint8Array>, sum?: Sha256) {
+  constructor(sizeBytes: number, reader: ChunkReader, sum?: Sha256) {
     this.sizeBytes = sizeBytes;
     this.#reader = reader;
     this.stream = new ByteStream(async () => {
@@ -140,4 +155,26 @@ export async function nextEntry(
 ): Promise<{ readonly entry: BackupEntry; readonly line: Uint8Array } | null> {
   const line = await stream.line(BACKUP_LINE_BYTES_MAX);
   return line === null ? null : { entry: decodeBackupEntry(line), line };
+}
+
+export interface StoredEntry {
+  readonly entry: BackupEntry;
+  readonly valueBytes: number;
+  /** The entry's line and its values. */
+  readonly bytes: Uint8Array;
+}
+
+/** Cuts the bytes into entries, which are views of them. @throws FormatError */
+export async function storedEntries(bytes: Uint8Array): Promise<StoredEntry[]> {
+  const stream = ByteStream.of(bytes);
+  const entries: StoredEntry[] = [];
+  let at = 0;
+  for (let next = await nextEntry(stream); next !== null; next = await nextEntry(stream)) {
+    const valueBytes = valueBytesOfEntry(next.entry);
+    await stream.skip(valueBytes);
+    const end = at + next.line.length + valueBytes;
+    entries.push({ entry: next.entry, valueBytes, bytes: bytes.subarray(at, end) });
+    at = end;
+  }
+  return entries;
 }

@@ -20,13 +20,11 @@ import {
   TOKENS_FILE,
   TOTALS,
   versionFor,
+  withGaps,
 } from "./backup-files.ts";
 import type { Page } from "./backup-pages.ts";
 import type { Catalog } from "./backup-session.ts";
 
-/** A gap may be a single key, so their list needs a bound. */
-const GAPS_MAX = 100;
-const MORE_GAPS = `More may be missing: only the first ${GAPS_MAX} gaps are listed`;
 /** A backup never overwrites a file, and is never mixed with a node's data or its backup. */
 const USED_FILES = [...SUMMED_FILES, SUMS_FILE, "gyre.db", "dev.json"];
 
@@ -101,9 +99,12 @@ export class BackupOutput {
   /** Leaves out the namespaces that were created after the start. */
   async add(page: Page, gaps: readonly string[]): Promise<void> {
     const { state } = this;
-    const entries = page.entries.filter(({ namespace }) => state.totals[namespace] !== undefined);
+    const entries = page.entries.filter(({ entry }) => state.totals[entry.namespace] !== undefined);
     await this.#writer.write(concatBytes(...entries.map((entry) => entry.bytes)));
-    for (const { namespace, valueBytes } of entries) {
+    for (const {
+      entry: { namespace },
+      valueBytes,
+    } of entries) {
       const { keys = 0, bytes: before = 0 } = state.totals[namespace] ?? {};
       state.totals[namespace] = { keys: keys + 1, bytes: before + valueBytes };
     }
@@ -113,8 +114,7 @@ export class BackupOutput {
   }
 
   addGaps(gaps: readonly string[]): void {
-    const all = [...new Set([...this.state.gaps, ...gaps])];
-    this.state.gaps = all.length > GAPS_MAX ? [...all.slice(0, GAPS_MAX), MORE_GAPS] : all;
+    this.state.gaps = withGaps(this.state.gaps, gaps);
   }
 
   async checkpoint(): Promise<void> {

@@ -3,37 +3,37 @@ import { GyreConnectionError } from "../../client/errors.ts";
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import { BACKUP_LINE_BYTES_MAX } from "../../core/base/limits.ts";
-import {
-  type BackupGap,
-  type BackupPageHead,
-  valueBytesOfEntry,
+import type {
+  BackupGap,
+  BackupPageHead,
+  MemberPositions,
 } from "../../core/records/backup-entry.ts";
 import { ByteStream } from "../../env/byte-stream.ts";
 import { terminalName } from "../kit/output.ts";
-import { type Namespace, nextEntry } from "./backup-files.ts";
+import { type Namespace, type StoredEntry, storedEntries } from "./backup-files.ts";
 import { BACKUP_PATH, type Session } from "./backup-session.ts";
 
 const NAMESPACES_NAMED_MAX = 5;
 
 export interface Page extends Omit<BackupPageHead, "entries"> {
-  readonly entries: readonly {
-    readonly namespace: number;
-    readonly valueBytes: number;
-    /** The entry's line and its values. */
-    readonly bytes: Uint8Array;
-  }[];
+  readonly entries: readonly StoredEntry[];
 }
 
 /** @throws GyreError; GyreConnectionError, also for a response that was cut off. */
-export function fetchPage(session: Session, cursor: string | null): Promise<Page> {
-  const target = `${BACKUP_PATH}/records${cursor === null ? "" : `?cursor=${cursor}`}`;
+export function fetchPage(
+  session: Session,
+  cursor: string | null,
+  since: MemberPositions | null,
+): Promise<Page> {
+  const records = `${BACKUP_PATH}/records${cursor === null ? "" : `?cursor=${cursor}`}`;
   return session.read(
     async () => session.client,
-    target,
+    since === null ? records : `${BACKUP_PATH}/changes`,
     ({ body, endpoint }) =>
       readPage(body).catch((cause: unknown) => {
         throw cause instanceof FormatError ? new GyreConnectionError(endpoint, { cause }) : cause;
       }),
+    since === null ? undefined : { since, cursor },
   );
 }
 
@@ -42,17 +42,8 @@ async function readPage(body: Uint8Array): Promise<Page> {
   const first = await stream.line(BACKUP_LINE_BYTES_MAX);
   if (first === null) throw new FormatError("The response is empty");
   const head = JSON.parse(utf8Decode(first)) as BackupPageHead;
-  const entries: Page["entries"][number][] = [];
-  let at = first.length;
-  while (entries.length < head.entries) {
-    const next = await nextEntry(stream);
-    if (next === null) throw new FormatError("The response was cut off");
-    const valueBytes = valueBytesOfEntry(next.entry);
-    await stream.skip(valueBytes);
-    const end = at + next.line.length + valueBytes;
-    entries.push({ namespace: next.entry.namespace, valueBytes, bytes: body.subarray(at, end) });
-    at = end;
-  }
+  const entries = await storedEntries(body.subarray(first.length));
+  if (entries.length !== head.entries) throw new FormatError("The response was cut off");
   return { ...head, entries };
 }
 

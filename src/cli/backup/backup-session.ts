@@ -1,6 +1,6 @@
 /** What a cluster backup and a restore share: their flags, their connection, and their retries. */
 
-import type { GyreClient, HttpResponse } from "../../client/client.ts";
+import type { GyreClient, HttpRequest, HttpResponse } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Api } from "../../http/openapi/api.ts";
@@ -57,11 +57,12 @@ export interface Session {
   backoff(): Backoff;
   /** REQUIRES: a catalog was read. @throws TargetChangedError if the server now belongs to another cluster. */
   retry<T>(request: () => Promise<T>): Promise<T>;
-  /** Like `retry`, for a GET. The response itself names its cluster, which saves a token the right to ask for that. */
+  /** Like `retry`, for a GET or a repeatable POST of `json`. A token needs no right to ask for the cluster's id. */
   read<T>(
     client: () => Promise<GyreClient>,
     target: string,
     parse: (response: HttpResponse) => T | Promise<T>,
+    json?: object,
   ): Promise<T>;
   /** For loading tokens, after which the cluster may refuse `client`. A new cluster is open, and is still detected. */
   retryClosing<T>(request: () => Promise<T>): Promise<T>;
@@ -121,9 +122,9 @@ export async function inSession<T>(
     backoff: () => createBackoff(platform, budgetMs, throttle),
     retry: (request) =>
       withRetries(session.backoff(), session, () => throttle.run(() => guard().run(request))),
-    read: (clientOf, target, parse) =>
+    read: (clientOf, target, parse, json) =>
       withRetries(session.backoff(), session, () =>
-        throttle.run(async () => await parse(await guardedGet(await clientOf(), target, guard))),
+        throttle.run(async () => await parse(await guarded(await clientOf(), target, json, guard))),
       ),
     retryClosing: (request) =>
       withRetries(session.backoff(), session, () =>
@@ -139,13 +140,17 @@ export async function inSession<T>(
   }
 }
 
-async function guardedGet(
+/** The response itself names its cluster. */
+async function guarded(
   client: GyreClient,
   target: string,
+  json: object | undefined,
   guard: (named?: string | null) => TargetGuard,
 ): Promise<HttpResponse> {
+  const request: Pick<HttpRequest, "method" | "body"> =
+    json === undefined ? { method: "GET" } : { method: "POST", body: JSON.stringify(json) };
   const response = await client
-    .send({ method: "GET", target, repeatable: true, accept: [200] })
+    .send({ ...request, target, repeatable: true, accept: [200] })
     .catch(async (error: unknown) => {
       // Another cluster may be why it was refused.
       if (!isRetryable(error)) await guard().confirm();

@@ -1,98 +1,144 @@
 import { backupData, type Manifest } from "../../offline/data-tools.ts";
-import { refuseFlags } from "../kit/arguments.ts";
+import { type ParsedArgs, refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { type ConnectionFlags, connect, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
+import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, printJson } from "../kit/output.ts";
 import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
+import { REPOSITORY_FILE } from "../repository/point.ts";
+import { isS3 } from "../repository/s3-address.ts";
 import { backupCluster } from "./backup-cluster.ts";
+import { hasFile } from "./backup-files.ts";
+import { backupPoints, POINT_ARGS } from "./backup-points.ts";
 import { SESSION_ARGS } from "./backup-session.ts";
 import { holdingsNote } from "./holdings-note.ts";
+import { listPoints } from "./list-points.ts";
 import { yieldingProgress } from "./verify.ts";
 
 /** The response comes only when the backup is complete, which takes a while for a large database. */
 const ONLINE_TIMEOUT_DEFAULT_MS = 3_600_000;
 
+const ARGS = {
+  cluster: {
+    type: "string",
+    valueHint: "PLACE",
+    description: "Write all data of the cluster to a directory here, or to s3://BUCKET/PREFIX",
+  },
+  ...POINT_ARGS,
+  list: {
+    type: "string",
+    valueHint: "PLACE",
+    description: "List the restore points of a repository",
+  },
+  "allow-gaps": {
+    type: "boolean",
+    description: "With --cluster: go on although nodes that are missing may hold further writes",
+  },
+  resume: {
+    type: "boolean",
+    description:
+      "With --cluster: continue an unfinished backup, which then lacks writes since its first start",
+  },
+  ...SESSION_ARGS,
+  data: { type: "string", valueHint: "DIR", description: "Data directory of a stopped node" },
+  to: {
+    type: "string",
+    valueHint: "DIR",
+    description: "With --data: the destination, a new or empty directory",
+  },
+  "with-secret": {
+    type: "boolean",
+    description: "With --data: include the secret that the node generated for itself",
+  },
+  ...SERVER_ARGS,
+  "timeout-ms": {
+    type: "string",
+    valueHint: "MS",
+    description: "How long to wait for a running node (default: 3600000; with --cluster, 120000)",
+  },
+  ...JSON_ARG,
+} as const;
+
+type Flags = ParsedArgs<typeof ARGS>;
+
 export function backupCommand(platform: Platform): Command {
   return makeCommand({
     name: "backup",
     description: "Back up the whole cluster with --cluster, or one node",
-    examples: ["gyre backup --cluster /mnt/backups/monday --url http://10.0.0.1:7070"],
-    args: {
-      cluster: {
-        type: "string",
-        valueHint: "DIR",
-        description: "Write all data of the cluster to this new directory here",
-      },
-      "allow-gaps": {
-        type: "boolean",
-        description:
-          "With --cluster: go on although nodes that are missing may hold further writes",
-      },
-      resume: {
-        type: "boolean",
-        description:
-          "With --cluster: continue an unfinished backup, which then lacks writes since its first start",
-      },
-      ...SESSION_ARGS,
-      data: { type: "string", valueHint: "DIR", description: "Data directory of a stopped node" },
-      to: {
-        type: "string",
-        valueHint: "DIR",
-        description: "With --data: the destination, a new or empty directory",
-      },
-      "with-secret": {
-        type: "boolean",
-        description: "With --data: include the secret that the node generated for itself",
-      },
-      ...SERVER_ARGS,
-      "timeout-ms": {
-        type: "string",
-        valueHint: "MS",
-        description:
-          "How long to wait for a running node (default: 3600000; with --cluster, 120000)",
-      },
-      ...JSON_ARG,
-    },
-    run: async (args) => {
-      const { data, to, cluster } = args;
-      if (cluster !== undefined) {
-        refuseFlags(
-          args,
-          ["data", "to", "with-secret"],
-          "is for the backup of one node, not for --cluster",
-        );
-        await checkPath(platform, "--cluster", cluster);
-        return await backupCluster(platform, cluster, args);
-      }
-      refuseFlags(args, ["allow-gaps", "resume", ...Object.keys(SESSION_ARGS)], "needs --cluster");
-      const withSecret = args["with-secret"] === true;
-      if ((data === undefined) !== (to === undefined)) {
-        throw usageError(
-          "--data and --to go together: a running node chooses the destination itself",
-        );
-      }
-      if (data === undefined && withSecret) {
-        throw usageError("--with-secret needs --data: a running node never reveals its secret");
-      }
-      if (data !== undefined) {
-        await checkPath(platform, "--data", data);
-        await refuseClusterDirectory(platform, data);
-      }
-      if (to !== undefined) await checkPath(platform, "--to", to);
-      const made =
-        data !== undefined && to !== undefined
-          ? {
-              path: to,
-              manifest: await offline(platform, data, to, withSecret, args.json === true),
-            }
-          : await online(platform, args);
-      if (args.json === true) await printJson(platform, { path: made.path, ...made.manifest });
-      else await platform.stdout.write(render(made.path, made.manifest));
-      return EXIT.done;
+    examples: [
+      "gyre backup --cluster /mnt/backups/monday --url http://10.0.0.1:7070",
+      "gyre backup --cluster s3://backups/gyre --every 15m --keep 30d --encrypt-to age1...",
+      "gyre backup --list s3://backups/gyre",
+    ],
+    args: ARGS,
+    run: (args) => {
+      if (args.list !== undefined) return list(platform, args.list, args);
+      return args.cluster === undefined
+        ? backupNode(platform, args)
+        : backupAll(platform, args.cluster, args);
     },
   });
+}
+
+async function list(platform: Platform, place: string, args: Flags): Promise<ExitCode> {
+  const others = Object.keys(ARGS).filter(
+    (name) => !["list", "json", "retry-seconds"].includes(name),
+  );
+  refuseFlags(args, others, "does not go with --list, which reads only the repository");
+  if (!isS3(place)) await checkPath(platform, "--list", place);
+  return await listPoints(platform, place, args);
+}
+
+async function backupAll(platform: Platform, place: string, args: Flags): Promise<ExitCode> {
+  refuseFlags(
+    args,
+    ["data", "to", "with-secret"],
+    "is for the backup of one node, not for --cluster",
+  );
+  if (!isS3(place)) await checkPath(platform, "--cluster", place);
+  if (
+    isS3(place) ||
+    Object.keys(POINT_ARGS).some((name) => args[name as keyof Flags] !== undefined)
+  ) {
+    refuseFlags(args, ["resume"], "is not for restore points: each run adds a new one");
+    return await backupPoints(platform, place, args);
+  }
+  if (await hasFile(platform, place, REPOSITORY_FILE)) {
+    throw usageError(`${place} is a repository of restore points. To add one, give --incremental`);
+  }
+  return await backupCluster(platform, place, args);
+}
+
+async function backupNode(platform: Platform, args: Flags): Promise<ExitCode> {
+  const { data, to } = args;
+  refuseFlags(
+    args,
+    ["allow-gaps", "resume", ...Object.keys({ ...SESSION_ARGS, ...POINT_ARGS })],
+    "needs --cluster",
+  );
+  const withSecret = args["with-secret"] === true;
+  if ((data === undefined) !== (to === undefined)) {
+    throw usageError("--data and --to go together: a running node chooses the destination itself");
+  }
+  if (data === undefined && withSecret) {
+    throw usageError("--with-secret needs --data: a running node never reveals its secret");
+  }
+  if (data !== undefined) {
+    await checkPath(platform, "--data", data);
+    await refuseClusterDirectory(platform, data);
+  }
+  if (to !== undefined) await checkPath(platform, "--to", to);
+  const made =
+    data !== undefined && to !== undefined
+      ? {
+          path: to,
+          manifest: await offline(platform, data, to, withSecret, args.json === true),
+        }
+      : await online(platform, args);
+  if (args.json === true) await printJson(platform, { path: made.path, ...made.manifest });
+  else await platform.stdout.write(render(made.path, made.manifest));
+  return EXIT.done;
 }
 
 async function offline(

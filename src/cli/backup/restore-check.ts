@@ -4,7 +4,7 @@ import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
 import { CliError } from "../kit/errors.ts";
 import { counted, terminalName } from "../kit/output.ts";
 import { startProgress } from "../kit/progress.ts";
-import { RecordsReader, type Totals } from "./backup-files.ts";
+import type { Totals } from "./backup-files.ts";
 import type { Session } from "./backup-session.ts";
 import {
   type Batch,
@@ -17,6 +17,7 @@ import {
 } from "./restore-batches.ts";
 import { readValues } from "./restore-reads.ts";
 import { numberIn } from "./restore-sequences.ts";
+import type { Backup } from "./verify-backup.ts";
 
 /** A value this close to its expiry is not looked for: by the cluster's clock it may have expired. */
 const EXPIRY_MARGIN_MS = 60_000;
@@ -53,11 +54,11 @@ interface Finding {
 /** Names on stderr each key that is not as in the backup. */
 export async function checkRestored(
   session: Session,
-  directory: string,
+  backup: Backup,
   options: CheckOptions,
 ): Promise<Checked> {
   const { platform } = session;
-  const reader = await RecordsReader.open(platform, directory);
+  const reader = await backup.openRecords();
   const progress = startProgress(platform, "check", reader.sizeBytes, session.isQuiet);
   const notRestored = new Map<string, Totals>();
   const checked: Checked = {

@@ -13,9 +13,9 @@ import { type PlanFlags, type Planned, planRestore } from "./restore-plan.ts";
 import { loadRecords } from "./restore-records.ts";
 import { type Restored, summarize } from "./restore-summary.ts";
 import { listTokens, loadTokens } from "./restore-tokens.ts";
-import { type Backup, checkRecords, openBackup } from "./verify-backup.ts";
+import type { Backup } from "./verify-backup.ts";
 
-interface RestoreFlags extends SessionFlags, PlanFlags {
+export interface RestoreFlags extends SessionFlags, PlanFlags {
   readonly "with-tokens"?: boolean | undefined;
   readonly resume?: string | undefined;
 }
@@ -31,7 +31,7 @@ const LAST_SETTINGS: Readonly<Record<string, unknown>> = {
 
 export async function restoreCluster(
   platform: Platform,
-  directory: string,
+  open: () => Promise<Backup>,
   flags: RestoreFlags,
 ): Promise<ExitCode> {
   if (flags.into !== undefined && flags.namespace === undefined) {
@@ -42,11 +42,11 @@ export async function restoreCluster(
       "--with-tokens restores the tokens of the whole cluster, so it does not go with --namespace",
     );
   }
-  const backup = await openBackup(platform, directory);
+  const backup = await open();
   const ifReplaced = "The restore is incomplete: check --url, and run the command again";
   const restored = await inSession(platform, flags, ifReplaced, (session) =>
     run(session, backup, flags),
-  );
+  ).finally(() => backup.close());
   await summarize(platform, backup, flags, restored);
   return restored.checked.notRestored.size === 0 ? EXIT.done : EXIT.failed;
 }
@@ -55,17 +55,16 @@ export async function restoreCluster(
 async function run(session: Session, backup: Backup, flags: RestoreFlags): Promise<Restored> {
   const { platform } = session;
   const target = await session.catalog();
-  const planned = planRestore(backup.manifest, target, flags);
+  const unchecked = planRestore(backup.manifest, target, flags);
   const withTokens = flags["with-tokens"] === true && backup.tokens.length > 0;
   if (withTokens) await listTokens(session);
-  const path =
-    flags.resume ?? `${backup.directory}/restore-${target.clusterId.slice(0, 8)}.journal`;
-  const subject = [backup.recordsSum, target.clusterId, flags.namespace, flags.into].join(" ");
+  const path = flags.resume ?? backup.journalPath(target.clusterId);
+  const subject = [backup.subject, target.clusterId, flags.namespace, flags.into].join(" ");
   const journal = await openRestoreJournal(platform, path, subject);
   const isBegun = Object.keys(journal.state.namespaces).length > 0;
   if (isBegun) refuseRenewed(journal, target);
-  else await refuseUnlessEmpty(session, target, planned, flags.namespace === undefined);
-  await checkRecords(session, backup);
+  else await refuseUnlessEmpty(session, target, unchecked, flags.namespace === undefined);
+  const planned = planRestore(await backup.check(session), target, flags);
   if (isBegun) {
     await platform.stderr.write(
       `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,
@@ -84,7 +83,7 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
 
 async function restoreKeys(
   session: Session,
-  { directory }: Backup,
+  backup: Backup,
   planned: readonly Planned[],
   journal: RestoreJournal,
   isResumed: boolean,
@@ -98,7 +97,7 @@ async function restoreKeys(
   );
   const confirmNamespaces = async () => refuseRenewed(journal, await session.catalog());
   try {
-    await loadRecords(session, directory, destinations, journal);
+    await loadRecords(session, backup, destinations, journal);
     // The check reads by name, and would list every key of a namespace that was created again.
     await confirmNamespaces();
     const options = {
@@ -106,7 +105,7 @@ async function restoreKeys(
       reloadsMissing: isResumed,
       restarted: new Set(state.restarted),
     };
-    const checked = await checkRestored(session, directory, options);
+    const checked = await checkRestored(session, backup, options);
     await confirmNamespaces();
     return checked;
   } catch (error) {

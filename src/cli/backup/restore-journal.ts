@@ -31,18 +31,28 @@ export interface RestoreJournal {
   remove(): Promise<void>;
 }
 
+const ADVICE = "remove it, or name another journal with --resume";
+
+/** A restore that was refused before it loaded a key leaves nothing to resume. */
+async function readBegun(platform: Platform, path: string): Promise<State | undefined> {
+  const stored = await readState(platform, path, JOURNAL, ADVICE);
+  return Object.keys(stored?.namespaces ?? {}).length > 0 ? stored : undefined;
+}
+
+/** "" if there is nothing to resume. @throws CliError for any other file. */
+export async function begunSubject(platform: Platform, path: string): Promise<string> {
+  return (await readBegun(platform, path))?.subject ?? "";
+}
+
 /** @throws CliError for the journal of another restore, or any other file. */
 export async function openRestoreJournal(
   platform: Platform,
   path: string,
   subject: string,
 ): Promise<RestoreJournal> {
-  const advice = "remove it, or name another journal with --resume";
-  const stored = await readState(platform, path, JOURNAL, advice);
-  // A restore that was refused before it loaded a key leaves nothing to resume.
-  const found = Object.keys(stored?.namespaces ?? {}).length > 0 ? stored : undefined;
+  const found = await readBegun(platform, path);
   if (found !== undefined && found.subject !== subject) {
-    throw usageError(`${path} belongs to a restore of another backup or namespace: ${advice}`);
+    throw usageError(`${path} belongs to a restore of another backup or namespace: ${ADVICE}`);
   }
   const id = bytesToHex(platform.random.bytes(16));
   const state = found ?? {

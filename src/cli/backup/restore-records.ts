@@ -2,21 +2,21 @@
 import { CliError } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
 import { startProgress } from "../kit/progress.ts";
-import { RecordsReader } from "./backup-files.ts";
 import { CHECKPOINT_INTERVAL_MS, type Session } from "./backup-session.ts";
 import { type Batch, type Destinations, isFull, loadItems, readBatch } from "./restore-batches.ts";
 import type { RestoreJournal } from "./restore-journal.ts";
 import { raiseSequences } from "./restore-sequences.ts";
+import type { Backup } from "./verify-backup.ts";
 
 export async function loadRecords(
   session: Session,
-  directory: string,
+  backup: Backup,
   destinations: Destinations,
   journal: RestoreJournal,
 ): Promise<void> {
   const { platform } = session;
   const { state } = journal;
-  const reader = await RecordsReader.open(platform, directory);
+  const reader = await backup.openRecords();
   const progress = startProgress(platform, "restore", reader.sizeBytes, session.isQuiet);
   const sending: { readonly batch: Batch; readonly done: Promise<void> }[] = [];
   let checkpointMs = 0;

@@ -2,14 +2,18 @@ import { type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
 import { refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
-import { EXIT, usageError } from "../kit/errors.ts";
+import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, isoTime, printJson, terminalName } from "../kit/output.ts";
 import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
+import { isS3 } from "../repository/s3-address.ts";
 import { isClusterBackup } from "./backup-files.ts";
 import { SESSION_ARGS } from "./backup-session.ts";
 import { holdingsNote } from "./holdings-note.ts";
+import { CHOICE_ARGS, isRepository, refuseChoice } from "./list-points.ts";
 import { restoreCluster } from "./restore-cluster.ts";
+import { openPoint } from "./restore-point.ts";
+import { openBackup } from "./verify-backup.ts";
 
 const CLUSTER_ARGS = {
   ...SERVER_ARGS,
@@ -41,7 +45,8 @@ const CLUSTER_ARGS = {
   resume: {
     type: "string",
     valueHint: "FILE",
-    description: "The journal that lets a restore resume (default: in the backup's directory)",
+    description:
+      "The journal that lets a restore resume (default: in the backup; for a repository, here)",
   },
   ...SESSION_ARGS,
 } as const;
@@ -51,10 +56,18 @@ export function restoreCommand(platform: Platform): Command {
     name: "restore",
     description:
       "Restore a cluster backup into a running cluster, or a node's backup into a data directory",
-    examples: ["gyre restore /mnt/backups/monday --namespace default --into monday"],
+    examples: [
+      "gyre restore /mnt/backups/monday --namespace default --into monday",
+      "gyre restore s3://backups/gyre --at 2026-03-01T09:00Z --identity-file key.txt",
+    ],
     args: {
-      backup: { type: "positional", required: true, description: "the backup's directory" },
+      backup: {
+        type: "positional",
+        required: true,
+        description: "a directory, or s3://BUCKET/PREFIX",
+      },
       ...CLUSTER_ARGS,
+      ...CHOICE_ARGS,
       data: {
         type: "string",
         valueHint: "DIR",
@@ -75,46 +88,61 @@ export function restoreCommand(platform: Platform): Command {
       ...JSON_ARG,
     },
     run: async (args) => {
-      await checkPath(platform, "BACKUP", args.backup);
-      if (await isClusterBackup(platform, args.backup)) {
+      if (!isS3(args.backup)) await checkPath(platform, "BACKUP", args.backup);
+      const hasPoints = await isRepository(platform, args.backup);
+      if (!hasPoints) refuseChoice(args, args.backup);
+      if (hasPoints || (await isClusterBackup(platform, args.backup))) {
         const why =
           "is for a node's backup. This is a cluster backup: start a cluster, and name it with --url";
         refuseFlags(args, ["data", "whole-cluster", "new-cluster"], why);
         if (args.resume !== undefined) await checkPath(platform, "--resume", args.resume);
-        return await restoreCluster(platform, args.backup, args);
+        const open = hasPoints ? openPoint : openBackup;
+        return await restoreCluster(platform, () => open(platform, args.backup, args), args);
       }
       refuseFlags(
         args,
         Object.keys(CLUSTER_ARGS),
         `needs a backup made with --cluster, and ${args.backup} is none`,
       );
-      if (args.data === undefined) {
-        throw usageError("Missing --data: the data directory to create from a node's backup");
-      }
-      await checkPath(platform, "--data", args.data);
-      const wholeCluster = args["whole-cluster"] === true;
-      const { backup, data, "new-cluster": newCluster } = args;
-      if (newCluster === "") {
-        throw usageError(
-          "Cannot make a new cluster without a name: give any word, such as --new-cluster drill",
-        );
-      }
-      const world = await platform.openDataWorld();
-      const manifest = await restoreData(world, { backup, data, wholeCluster, newCluster });
-      if (args.json === true) {
-        await printJson(platform, { path: data, ...manifest });
-        return EXIT.done;
-      }
-      const madeAt = isoTime(manifest.createdAtMs);
-      await platform.stdout.write(
-        `${data}: node ${manifest.nodeId} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
-          holdingsNote(manifest) +
-          nextStep(wholeCluster, newCluster) +
-          accessNote(manifest.access),
-      );
-      return EXIT.done;
+      return await restoreNode(platform, args);
     },
   });
+}
+
+interface NodeFlags {
+  readonly backup: string;
+  readonly data: string | undefined;
+  readonly "whole-cluster": boolean | undefined;
+  readonly "new-cluster": string | undefined;
+  readonly json: boolean | undefined;
+}
+
+async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCode> {
+  if (args.data === undefined) {
+    throw usageError("Missing --data: the data directory to create from a node's backup");
+  }
+  await checkPath(platform, "--data", args.data);
+  const wholeCluster = args["whole-cluster"] === true;
+  const { backup, data, "new-cluster": newCluster } = args;
+  if (newCluster === "") {
+    throw usageError(
+      "Cannot make a new cluster without a name: give any word, such as --new-cluster drill",
+    );
+  }
+  const world = await platform.openDataWorld();
+  const manifest = await restoreData(world, { backup, data, wholeCluster, newCluster });
+  if (args.json === true) {
+    await printJson(platform, { path: data, ...manifest });
+    return EXIT.done;
+  }
+  const madeAt = isoTime(manifest.createdAtMs);
+  await platform.stdout.write(
+    `${data}: node ${manifest.nodeId} as of ${madeAt}, ${counted(manifest.rows, "row")}\n` +
+      holdingsNote(manifest) +
+      nextStep(wholeCluster, newCluster) +
+      accessNote(manifest.access),
+  );
+  return EXIT.done;
 }
 
 /** A token revoked after the backup is valid again until the node learns of the revocation. */

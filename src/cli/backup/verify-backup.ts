@@ -32,12 +32,19 @@ const PROGRESS_EVERY_KEYS = 256;
 /** The backup cannot be used. */
 class DamagedBackupError extends CliError {}
 
+/** A cluster backup or a restore point, as a restore reads it. */
 export interface Backup {
-  readonly directory: string;
+  /** Its numbers of keys and bytes may be 0. `check` returns the true ones. */
   readonly manifest: Manifest;
   readonly tokens: StoredTokens;
-  /** The SHA-256 that the records should have. */
-  readonly recordsSum: string;
+  /** Identifies the records in a journal. */
+  readonly subject: string;
+  /** The default for a restore into this cluster. */
+  journalPath(cluster: string): string;
+  /** Reads every record. @throws CliError */
+  check(session: Pick<Session, "isQuiet" | "isStopped">): Promise<Manifest>;
+  openRecords(): Promise<RecordsReader>;
+  close(): Promise<void>;
 }
 
 /** `gyre verify DIR`. */
@@ -48,8 +55,7 @@ export async function verifyBackup(
 ): Promise<ExitCode> {
   try {
     const backup = await openBackup(platform, directory);
-    await checkRecords({ platform, isQuiet: isJson, isStopped: () => false }, backup);
-    const { manifest } = backup;
+    const manifest = await backup.check({ isQuiet: isJson, isStopped: () => false });
     if (isJson) await printJson(platform, { sound: true, ...summaryOf(directory, manifest) });
     else await platform.stdout.write(describeBackup(`${directory}: sound`, manifest));
     return EXIT.done;
@@ -84,15 +90,27 @@ export async function openBackup(platform: Platform, directory: string): Promise
       `${directory} is not a cluster backup of format ${BACKUP_VERSION} to ${BACKUP_VERSION_WITH_PARTITION_KEYS}: use the version of Gyre that made it`,
     );
   }
-  return { directory, manifest: manifest.data, ...tokens.data, recordsSum: sumOf(RECORDS_FILE) };
+  const recordsSum = sumOf(RECORDS_FILE);
+  return {
+    manifest: manifest.data,
+    ...tokens.data,
+    subject: recordsSum,
+    journalPath: (cluster) => `${directory}/restore-${cluster.slice(0, 8)}.journal`,
+    check: async (session) => {
+      await checkRecords({ ...session, platform }, directory, manifest.data, recordsSum);
+      return manifest.data;
+    },
+    openRecords: () => RecordsReader.open(platform, directory),
+    close: () => Promise.resolve(),
+  };
 }
 
-/** Reads every record. @throws CliError */
-export async function checkRecords(
+async function checkRecords(
   { platform, isQuiet, isStopped }: Pick<Session, "platform" | "isQuiet" | "isStopped">,
-  backup: Backup,
+  directory: string,
+  manifest: Manifest,
+  recordsSum: string,
 ): Promise<void> {
-  const { directory, manifest } = backup;
   if (!(await hasFile(platform, directory, RECORDS_FILE))) {
     throw damaged(directory, `${RECORDS_FILE} is missing`);
   }
@@ -122,7 +140,7 @@ export async function checkRecords(
     await reader.close();
     await progress.end(counted(keys, "key"));
   }
-  if (sum.hex() !== backup.recordsSum) throw notMatching(directory, RECORDS_FILE);
+  if (sum.hex() !== recordsSum) throw notMatching(directory, RECORDS_FILE);
   for (const { namespace, keys: want } of manifest.namespaces) {
     const found = keysOf.get(namespace.id) ?? 0;
     if (found !== want)
@@ -183,7 +201,10 @@ export function describeBackup(title: string, manifest: Manifest): string {
 }
 
 /** "" for none. */
-export function describeGaps({ gaps, startedAtMs }: Manifest): string {
+export function describeGaps({
+  gaps,
+  startedAtMs,
+}: Pick<Manifest, "gaps" | "startedAtMs">): string {
   if (gaps.length === 0) return "";
   const lines = gaps.map((gap) => `  ${terminalName(gap)}\n`).join("");
   return `The backup began at ${isoTime(startedAtMs)}, and has gaps:\n${lines}`;

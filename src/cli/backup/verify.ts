@@ -6,8 +6,11 @@ import { bootsText, counted, humanBytes, printJson, terminalName } from "../kit/
 import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
+import { isS3 } from "../repository/s3-address.ts";
 import { isClusterBackup } from "./backup-files.ts";
+import { CHOICE_ARGS, isRepository, refuseChoice } from "./list-points.ts";
 import { verifyBackup } from "./verify-backup.ts";
+import { verifyPoints } from "./verify-points.ts";
 
 /** Yields to the event loop on each update, so that progress is shown and a signal can end the command. */
 export function yieldingProgress(
@@ -31,17 +34,22 @@ export function yieldingProgress(
 export function verifyCommand(platform: Platform): Command {
   return makeCommand({
     name: "verify",
-    description: "Check a cluster backup, or a stopped node's data directory, read-only",
+    description: "Check a cluster backup, restore points, or a stopped node's data, read-only",
     args: {
       directory: {
         type: "positional",
         required: true,
-        description: "the backup or the data directory",
+        description: "the backup, s3://BUCKET/PREFIX, or the data directory",
       },
+      ...CHOICE_ARGS,
       ...JSON_ARG,
     },
     run: async (args) => {
-      await checkPath(platform, "DIRECTORY", args.directory);
+      if (!isS3(args.directory)) await checkPath(platform, "DIRECTORY", args.directory);
+      if (await isRepository(platform, args.directory)) {
+        return await verifyPoints(platform, args.directory, args);
+      }
+      refuseChoice(args, args.directory);
       if (await isClusterBackup(platform, args.directory)) {
         return await verifyBackup(platform, args.directory, args.json === true);
       }

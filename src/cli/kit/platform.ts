@@ -34,6 +34,16 @@ export interface CliFiles {
   readText(path: string): Promise<string | undefined>;
   /** Replaces the file atomically. `secret` sets mode 0600. */
   writeText(path: string, text: string, options?: { readonly secret?: boolean }): Promise<void>;
+  /** Undefined when there is no such file. */
+  readBytes(path: string): Promise<Uint8Array | undefined>;
+  /** As `writeText`. */
+  writeBytes(
+    path: string,
+    bytes: Uint8Array,
+    options?: { readonly secret?: boolean },
+  ): Promise<void>;
+  /** Empty when there is no such directory. */
+  list(path: string): Promise<readonly { readonly name: string; readonly isFolder: boolean }[]>;
   openRead(
     path: string,
   ): Promise<{ readonly sizeBytes: number; readonly stream: ReadableStream<Uint8Array> }>;
@@ -49,6 +59,8 @@ export interface CliFiles {
   sizeBytes(path: string): Promise<number | undefined>;
   makeDirectory(path: string): Promise<void>;
   remove(path: string): Promise<void>;
+  /** Does nothing if it is missing or not empty. */
+  removeEmptyDirectory(path: string): Promise<void>;
 }
 
 export interface ProgressBar {

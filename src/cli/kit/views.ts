@@ -11,7 +11,7 @@ export type NodeView = Optional<
 
 export type ClusterView = Optional<
   Omit<Api<"Cluster">, "nodes">,
-  "antiEntropy" | "reaping" | "restore"
+  "antiEntropy" | "reaping" | "restore" | "lastBackupMs"
 > & { readonly nodes: readonly NodeView[] };
 
 export type NamespaceView = Optional<Api<"Namespace">, "kind" | keyof NamespaceLimits>;

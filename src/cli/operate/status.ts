@@ -96,9 +96,14 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
     ...(cluster.reaping === undefined ? [] : reapingLines(cluster.reaping)),
     ...(cluster.restore === undefined ? [] : restoreLines(cluster.restore)),
+    ...(cluster.lastBackupMs === undefined ? [] : [backupLine(cluster.lastBackupMs)]),
     `Namespaces: ${namespaces.map((namespace) => namespace.name + policyNote(namespace)).join(", ") || "none yet"}`,
     "",
   ].join("\n");
+}
+
+function backupLine(atMs: number | null): string {
+  return `Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}`;
 }
 
 function stateText({ state, unreachable, refused, inLayout, clockIsOff, disk }: NodeView): string {

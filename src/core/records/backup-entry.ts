@@ -36,9 +36,37 @@ export interface BackupPageHead {
   readonly entries: number;
   /** Null on the last page. */
   readonly cursor: string | null;
-  /** The share of the ring that has been read, from 0 to 1. */
+  /** The share that has been read, from 0 to 1. */
   readonly progress: number;
   readonly gaps: readonly BackupGap[];
+  /** The members that have not shown all they hold, even if they are too few for a gap. Absent from older nodes. */
+  readonly incomplete?: readonly string[];
+}
+
+/** A point in the history of one member's database. */
+export interface MemberPosition {
+  /** In hex. */
+  readonly database: string;
+  readonly sequence: number;
+}
+
+/** By the id of each storage member; null if unknown. */
+export type MemberPositions = Readonly<Record<string, MemberPosition | null>>;
+
+/** The response of `GET /v1/cluster/backup/positions`. */
+export interface BackupPositions {
+  readonly members: MemberPositions;
+  /** Those that cannot list their changes. */
+  readonly tooOld: readonly string[];
+  /** The positions were taken between these times, by the cluster's clock. */
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** The shortest `--grace-ms` of the members that responded. */
+  readonly graceMs: number;
+  /** No write is acknowledged later than this after its first copy was stored. */
+  readonly writeLifeMs: number;
+  /** The number of forced layouts so far. */
+  readonly forced: number;
 }
 
 const NO_HASH = { hi: 0, lo: 0 };
@@ -67,6 +95,11 @@ function siblingJson(sibling: BackupSibling): object {
 export function backupTombstone(stamp: number): BackupSibling {
   const empty = { valueBytes: 0, valueHash: NO_HASH, contentType: "", metadata: "" };
   return { stamp, deleted: true, ...empty, expiresAtMs: 0 };
+}
+
+/** In an increment, an entry without a live sibling says that the key is gone. */
+export function isDeletion({ siblings }: BackupEntry): boolean {
+  return siblings.every(({ deleted }) => deleted);
 }
 
 /** The bytes that follow the entry's line. */

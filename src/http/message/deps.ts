@@ -6,11 +6,12 @@ import type { NamespaceSettingsStore } from "../../cluster/settings/namespace-se
 import type { MemberTraffic } from "../../cluster/traffic.ts";
 import type { UsagePoll } from "../../cluster/usage/usage-poll.ts";
 import type { MetricSource } from "../../core/base/metrics.ts";
+import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
 import type { ByteStream } from "../../env/byte-stream.ts";
 import type { Env } from "../../env/env.ts";
 import type { AntiEntropyView } from "../../replication/anti-entropy/anti-entropy-figures.ts";
-import type { BackupPageOutcome } from "../../replication/backup/backup-page.ts";
 import type { LoadOutcome } from "../../replication/backup/load-entries.ts";
+import type { BackupPageOutcome } from "../../replication/backup/merge-window.ts";
 import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
 import type { ReapingView } from "../../replication/reaping/reaping.ts";
 import type { RestoreView } from "../../replication/recovery/gap-check.ts";
@@ -26,6 +27,7 @@ export interface NodeInfo {
   readonly antiEntropy: AntiEntropyView;
   readonly reaping: ReapingView;
   readonly restore: RestoreView;
+  readonly lastBackupMs: number | null;
 }
 
 /** The part of the node's configuration that affects responses. */
@@ -42,6 +44,11 @@ export interface ClusterBackup {
   /** Fetches the newest layout, settings and tokens. Returns the silent members, if they may know newer ones. */
   syncAll(): Promise<readonly string[]>;
   page(cursor: string | null): Promise<BackupPageOutcome>;
+  /** Null before the cluster has formed. */
+  positions(): Promise<BackupPositions | null>;
+  changes(since: MemberPositions, cursor: string | null): Promise<BackupPageOutcome>;
+  /** Returns the time that was recorded. @throws DiskFullError */
+  noteSuccess(): number;
   /** @throws FormatError, DiskFullError, and whatever the stream throws. */
   load(restoreId: string, stream: ByteStream): Promise<LoadOutcome>;
 }

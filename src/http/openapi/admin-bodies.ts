@@ -159,6 +159,19 @@ export function storedTokensBody() {
   return object({ tokens: z.array(token, "a list of tokens") });
 }
 
+export function memberPositions() {
+  const id = z.string("32 hex digits").regex(/^[0-9a-f]{32}$/);
+  const position = object({ database: id, sequence: integer(0, Number.MAX_SAFE_INTEGER) });
+  return z
+    .record(id, position.nullable(), "positions by node id")
+    .describe("By storage member. Null if it is unknown.");
+}
+
+export function backupChangesBody() {
+  const cursor = z.string("that of the previous page, or null").nullable();
+  return object({ since: memberPositions(), cursor });
+}
+
 const node = () => z.string('a node, such as "129b5f54"');
 const nodes = (description: string) =>
   z.array(node(), 'a list of nodes, such as ["129b5f54"]').describe(description);

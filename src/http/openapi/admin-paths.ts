@@ -170,7 +170,7 @@ export function clusterBackupPaths(): Json {
         tag,
         summary: "One page of a cluster backup",
         description:
-          "Used by gyre backup --cluster. A line of JSON with entries, cursor, progress and gaps, and then the entries.",
+          "Used by gyre backup --cluster. A line of JSON with entries, cursor, progress, gaps and incomplete, and then the entries.",
         parameters: ["backupCursor"],
         responses: { 200: response("Complete unless it names gaps.", entries, ["Gyre-Cluster"]) },
         problems: [400, 403, 503],
@@ -186,6 +186,7 @@ export function clusterBackupPaths(): Json {
         problems: [400, 403, 404, 408, 413, 415, 503, 507],
       }),
     },
+    ...restorePointPaths(entries),
     "/v1/cluster/backup/tokens": {
       get: operation({
         id: "readBackupTokens",
@@ -206,6 +207,46 @@ export function clusterBackupPaths(): Json {
         body: json("StoredTokens"),
         responses: { 200: response("Stored by a majority of the voters.", json("LoadedTokens")) },
         problems: [400, 403, 408, 409, 413, 415, 503, 507],
+      }),
+    },
+  };
+}
+
+function restorePointPaths(entries: Json): Json {
+  const tag = "Operations";
+  return {
+    "/v1/cluster/backup/positions": {
+      get: operation({
+        id: "readBackupPositions",
+        tag,
+        summary: "How far each member's database has come",
+        responses: {
+          200: response("For a later increment.", json("BackupPositions"), ["Gyre-Cluster"]),
+        },
+        problems: [400, 403, 503],
+      }),
+    },
+    "/v1/cluster/backup/changes": {
+      post: operation({
+        id: "readBackupChanges",
+        tag,
+        summary: "One page of the keys that have changed since earlier positions",
+        description:
+          "Changes nothing. The page is like one of records. An entry with only a tombstone is a deleted key.",
+        body: json("BackupChangesRequest"),
+        responses: { 200: response("Complete unless it names gaps.", entries, ["Gyre-Cluster"]) },
+        problems: [400, 403, 408, 413, 415, 503],
+      }),
+    },
+    "/v1/cluster/backup/success": {
+      post: operation({
+        id: "reportBackupSuccess",
+        tag,
+        summary: "Report that a complete backup has ended now",
+        responses: {
+          200: response("Stored, and spread by gossip.", json("BackupSuccess"), ["Gyre-Cluster"]),
+        },
+        problems: [400, 403, 503, 507],
       }),
     },
   };

@@ -69,6 +69,17 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
       tokens: int.describe("The number of access tokens, revoked ones included."),
       unreached: z.array(text).describe("Members that may know newer settings or revocations."),
     }),
+    BackupPositions: z.object({
+      members: admin.memberPositions(),
+      tooOld: z.array(text).describe("Members that cannot list their changes."),
+      fromMs: int.describe("The positions were taken between this time and `toMs`."),
+      toMs: int,
+      graceMs: int.describe("The shortest time for which a member keeps tombstones."),
+      writeLifeMs: int.describe("The longest time from a write's first copy to its response."),
+      forced: int.describe("The number of forced layouts so far."),
+    }),
+    BackupChangesRequest: admin.backupChangesBody(),
+    BackupSuccess: z.object({ lastBackupMs: int }),
     StoredTokens: admin.storedTokensBody(),
     BackupTokens: admin.storedTokensBody().extend({
       unreached: z.array(text).describe("Members that may know newer revocations."),
@@ -103,6 +114,9 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         peers: list({ id: text, completedAtMs: int, rows: int }),
       }),
       reaping: reaping(),
+      lastBackupMs: int
+        .nullable()
+        .describe("When the last complete cluster backup ended. Null if none was reported."),
       restore: z
         .object({
           state: z.enum(["complete", "checking", "gaps"]),

@@ -10,8 +10,12 @@ const BODY_BYTES_MAX = 64 * 1024;
 const NAME_CHARACTERS_MAX = 64;
 
 /** An empty body counts as `{}`. @throws HttpProblem 400, naming the field and what it accepts. */
-export async function readAdminBody<T>(req: HttpRequest, schema: z.ZodType<T>): Promise<T> {
-  const json = parseJson(await readBody(req, BODY_BYTES_MAX));
+export async function readAdminBody<T>(
+  req: HttpRequest,
+  schema: z.ZodType<T>,
+  bytesMax = BODY_BYTES_MAX,
+): Promise<T> {
+  const json = parseJson(await readBody(req, bytesMax));
   const result = schema.safeParse(json, { jitless: true });
   if (result.success) return result.data;
   throw badRequest(explain(result.error.issues[0] as z.core.$ZodIssue, []));

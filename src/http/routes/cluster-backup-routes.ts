@@ -7,11 +7,13 @@ import { FormatError } from "../../core/base/errors.ts";
 import {
   BACKUP_LOAD_BODY_BYTES_MAX,
   BACKUP_LOAD_BYTES_AT_ONCE,
+  MEMBERS_MAX,
   TOKENS_MAX,
   UPLOAD_BYTES,
 } from "../../core/base/limits.ts";
 import { type BackupPageHead, encodeBackupEntry } from "../../core/records/backup-entry.ts";
 import { ByteStream } from "../../env/byte-stream.ts";
+import type { BackupPageOutcome } from "../../replication/backup/merge-window.ts";
 import { notFormed, refusalOfFailure } from "../../service/refusal.ts";
 import { announcedBytes, BodyStream } from "../body/body-stream.ts";
 import { reserveUpload } from "../body/value-body.ts";
@@ -26,7 +28,7 @@ import {
 } from "../message/http-request.ts";
 import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 import type { Segment } from "../message/segments.ts";
-import { storedTokensBody } from "../openapi/admin-bodies.ts";
+import { backupChangesBody, storedTokensBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
@@ -35,6 +37,8 @@ import { namespaceJson } from "./namespace-routes.ts";
 import type { AdminRoute, HttpParts, Route } from "./route.ts";
 
 const PATH = "/v1/cluster/backup";
+/** A position takes about 110 bytes. */
+const CHANGES_BODY_BYTES_MAX = 256 * MEMBERS_MAX;
 const RESTORE_ID = /^[0-9a-f]{32}$/;
 
 export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
@@ -45,6 +49,23 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
     {
       ...{ method: "GET", path: records, access: "backup", audit: "cluster.backup" },
       handler: (req, _permit, { note }) => readRecords(deps, req, note),
+    },
+    {
+      method: "GET",
+      path: `${PATH}/positions`,
+      access: "backup",
+      handler: (req) => readPositions(deps, req),
+    },
+    {
+      ...{ method: "POST", path: `${PATH}/changes`, access: "backup", audit: "cluster.backup" },
+      handler: (req, _permit, { note }) => readChanges(deps, req, note),
+    },
+    {
+      method: "POST",
+      path: `${PATH}/success`,
+      access: "backup",
+      audit: "cluster.backup-success",
+      handler: (req) => noteSuccess(deps, req),
     },
     {
       ...{ method: "POST", path: records, access: "admin", audit: "cluster.restore" },
@@ -92,15 +113,43 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
 async function readRecords(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
   const cursor = parseQuery(req.query, ["cursor"]).get("cursor") ?? null;
   note.series = { name: "", isFirst: cursor === null };
-  const page = await deps.clusterBackup.page(cursor);
+  return await pageResponse(deps, req, await deps.clusterBackup.page(cursor));
+}
+
+async function readPositions(deps: HttpDeps, req: HttpRequest): Promise<Response> {
+  parseQuery(req.query, []);
+  const positions = await deps.clusterBackup.positions();
+  if (positions === null) throw notFormed();
+  return backupJson(deps, req, positions satisfies Api<"BackupPositions">);
+}
+
+async function readChanges(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
+  parseQuery(req.query, []);
+  const { since, cursor } = await readAdminBody(req, backupChangesBody(), CHANGES_BODY_BYTES_MAX);
+  note.series = { name: "changes", isFirst: cursor === null };
+  return await pageResponse(deps, req, await deps.clusterBackup.changes(since, cursor));
+}
+
+function noteSuccess(deps: HttpDeps, req: HttpRequest): Response {
+  parseQuery(req.query, []);
+  if (deps.membership.layout()?.document.formed !== true) throw notFormed();
+  const lastBackupMs = deps.clusterBackup.noteSuccess();
+  return backupJson(deps, req, { lastBackupMs } satisfies Api<"BackupSuccess">);
+}
+
+async function pageResponse(
+  deps: HttpDeps,
+  req: HttpRequest,
+  page: BackupPageOutcome,
+): Promise<Response> {
   if (page.status === "bad-cursor")
     throw badRequest("Invalid cursor: want that of the previous page");
   if (page.status === "not-formed") throw notFormed();
   if (page.status !== "ok") {
     throw unavailable("The layout kept changing, or the owner of a value did not respond: retry");
   }
-  const { entries, progress, gaps } = page;
-  const head: BackupPageHead = { entries: entries.length, cursor: page.cursor, progress, gaps };
+  const { entries, cursor, progress, gaps, incomplete } = page;
+  const head: BackupPageHead = { entries: entries.length, cursor, progress, gaps, incomplete };
   const segments: Segment[] = [utf8Encode(`${JSON.stringify(head)}\n`)];
   for (const { entry, values } of entries) {
     segments.push(encodeBackupEntry(entry));

@@ -55,6 +55,7 @@ export class ClusterRoutes {
       antiEntropy: info.antiEntropy,
       reaping: info.reaping,
       restore: info.restore,
+      lastBackupMs: info.lastBackupMs,
       nodes: membership.members().map((member) => this.#nodeJson(member)),
     } satisfies Api<"Cluster">);
   }

@@ -26,7 +26,7 @@ import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import { lacksValue } from "../get/fetch-values.ts";
 import { decodeWireRecord, readHead } from "../messages/data-messages.ts";
-import { dataMessage } from "../messages/declaration.ts";
+import { type DataMessage, dataMessage } from "../messages/declaration.ts";
 
 /** Corruption can make a key longer than any valid one. */
 export const ROW_KEY_BYTES_MAX = 4096;
@@ -51,17 +51,21 @@ export interface WindowRow extends PositionCursor {
   readonly record: CausalRecord | null;
 }
 
-export interface WindowResponse {
+/** What a node says about how far its response can be trusted. */
+export interface Completeness {
+  /** The node may have lost rows or hints that it had acknowledged. */
+  readonly rebuilding: boolean;
+  /** Shards of the request, as `shardName`, for which the node is read but does not count. */
+  readonly lacking: readonly string[];
+}
+
+export interface WindowResponse extends Completeness {
   /** A key may appear several times, and some rows may lie after `end`. */
   readonly rows: readonly WindowRow[];
   /** The response is complete up to and including this row. Null if it covers the whole window. */
   readonly end: PositionCursor | null;
   /** How much of its limits the response has used, in percent. */
   readonly usedPercent: number;
-  /** The node may have lost rows or hints that it had acknowledged. */
-  readonly rebuilding: boolean;
-  /** Shards of the window, as `shardName`, for which the node is read but does not count. */
-  readonly lacking: readonly string[];
 }
 
 export function shardName(policy: string, partition: number): string {
@@ -76,8 +80,8 @@ export function compareCursors(a: PositionCursor, b: PositionCursor): number {
 }
 
 /** The earlier of two ends, where null is the end of the window. */
-export function earlier(a: PositionCursor | null, b: PositionCursor | null): PositionCursor | null {
-  return a === null || (b !== null && compareCursors(b, a) < 0) ? b : a;
+export function earlier<T>(a: T | null, b: T | null, order: (a: T, b: T) => number): T | null {
+  return a === null || (b !== null && order(b, a) < 0) ? b : a;
 }
 
 function cursorFields({ position, namespace, keyBytes }: PositionCursor): WireValue[] {
@@ -107,6 +111,13 @@ export const WINDOW_REQUEST = wireStruct<WindowRequest>({
   senders: list(text(128), MEMBERS_MAX),
 });
 
+export const WINDOW_RESPONSE: DataMessage<unknown, WindowResponse>["response"] = {
+  encode: encodeWindowResponse,
+  decode: (fields, _, hasher, from) => decodeWindowResponse(hasher, fields, from),
+};
+
+export const shardNames = list(text(128), ANY_LENGTH);
+
 export const WINDOW = dataMessage({
   id: 56,
   name: "window",
@@ -115,10 +126,7 @@ export const WINDOW = dataMessage({
   showsRows: true,
   recheck: true,
   request: WINDOW_REQUEST,
-  response: {
-    encode: encodeWindowResponse,
-    decode: (fields, _, hasher, from) => decodeWindowResponse(hasher, fields, from),
-  },
+  response: WINDOW_RESPONSE,
 });
 
 function encodeWindowResponse(response: WindowResponse): WireFields {
@@ -146,6 +154,6 @@ function decodeWindowResponse(hasher: Hasher, fields: WireFields, from: NodeId):
     end: fields[1] === null ? null : cursor.read(fields, 1, "end"),
     usedPercent: readInt(fields, 2, "usedPercent", 0, 100),
     rebuilding: readBoolean(fields, 3, "rebuilding"),
-    lacking: list(text(128), ANY_LENGTH).read(fields, 4, "lacking"),
+    lacking: shardNames.read(fields, 4, "lacking"),
   };
 }

@@ -21,6 +21,7 @@ import type { Needs } from "../replica/context.ts";
 import { hintTarget } from "../replica/hint-rows.ts";
 import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
 import {
+  compareCursors,
   earlier,
   shardName,
   WINDOW,
@@ -65,7 +66,7 @@ export async function readWindow(
   request: WindowRequest,
 ): Promise<WindowResponse> {
   // Both are checked first: a rebuild that ends during the scan does not make the earlier slices complete.
-  const lacking = request.owned ? lackingShards(r, layout, request) : [];
+  const lacking = request.owned ? lackingShards(r, layout, request.after.position, request.to) : [];
   let rebuilding = isRebuilding(r);
   // Hints come before rows, because handoff may turn a hint into a row of this node.
   const hintTables = [...r.store.sideTableUsage().keys()].filter(
@@ -82,7 +83,7 @@ export async function readWindow(
   let used = 0;
   for (const table of tables) {
     const read = await readTable(r, table, request, request.bytesMax / tables.length, rows);
-    end = earlier(end, read.end);
+    end = earlier(end, read.end, compareCursors);
     used = Math.max(used, read.used);
     rebuilding ||= read.isDamaged;
   }
@@ -90,18 +91,19 @@ export async function readWindow(
   return { rows, end, usedPercent: Math.ceil(100 * used), rebuilding, lacking };
 }
 
-function isRebuilding({ may }: WindowDeps): boolean {
+export function isRebuilding({ may }: WindowDeps): boolean {
   return !may.countForScans || !may.showAsAll;
 }
 
-function lackingShards(
+export function lackingShards(
   r: WindowDeps,
   layout: ActiveLayout,
-  { after, to }: WindowRequest,
+  from: number,
+  to: number,
 ): string[] {
   const lacking: string[] = [];
   for (const policy of Object.keys(layout.document.policies)) {
-    for (let p = partitionAt(layout, after.position); p <= partitionAt(layout, to); p++) {
+    for (let p = partitionAt(layout, from); p <= partitionAt(layout, to); p++) {
       const isRead = layout.owners(policy, p).reads.includes(r.self);
       if (isRead && !r.may.countForShard({ layout, policy, partition: p })) {
         lacking.push(shardName(policy, p));
@@ -175,6 +177,15 @@ function rowSlice(
   return { rows, next: scan.next };
 }
 
+/** Null for a row of a deleted namespace. */
+export function readOwnersOf(
+  layout: ActiveLayout,
+  { namespace, position }: Pick<PositionCursor, "namespace" | "position">,
+): readonly NodeId[] | null {
+  const policy = layout.namespaceById(namespace as NamespaceId)?.policy;
+  return policy === undefined ? null : layout.owners(policy, partitionAt(layout, position)).reads;
+}
+
 /** Undefined for a row that is not for this pass, and null for one that is unreadable. */
 function recordOf(
   r: WindowDeps,
@@ -182,10 +193,8 @@ function recordOf(
   { owned, senders }: WindowRequest,
   row: PlacedRow,
 ): CausalRecord | null | undefined {
-  const policy = layout.namespaceById(row.namespace as NamespaceId)?.policy;
-  if (policy === undefined) return undefined;
-  const { reads } = layout.owners(policy, partitionAt(layout, row.position));
-  if (reads.includes(r.self) !== owned) return undefined;
+  const reads = readOwnersOf(layout, row);
+  if (reads === null || reads.includes(r.self) !== owned) return undefined;
   const sends = !owned || senders.find((node) => reads.includes(node as NodeId)) === r.self;
   if (row.state === "record" && !sends && r.may.countForAllRows) return decodeHead(row.head);
   const key = keyOf(r, row.namespace, row.keyBytes);
@@ -197,7 +206,7 @@ function recordOf(
 }
 
 /** Keeps the record's large values for the reader. A record that might not fit a response is read separately. */
-function toSend(r: WindowDeps, record: CausalRecord): CausalRecord {
+export function toSend(r: WindowDeps, record: CausalRecord): CausalRecord {
   if (recordBytes(record) - largeBytesOf(record) > BACKUP_PAGE_BYTES) return withoutValues(record);
   r.underWay.keep(record, r.env.clock.monotonicMs() + READ_VALUE_KEPT_MAX_MS);
   return record;

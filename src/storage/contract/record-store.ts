@@ -206,6 +206,8 @@ export interface RecordStore {
   ): number;
   /** The key's rows in all side tables. Free while all side tables are empty. */
   sideRowsOf(key: Key): readonly SideRowFound[];
+  /** The rows of all side tables that follow this key, in key order. @throws SqliteError as `scan` */
+  sideRowsAfter(name: RowName, limit: number): readonly SideRowFound[];
   /** Scans one side table in ring order: (position, namespace, key). */
   scanSideTable(
     sideTable: string,

@@ -116,6 +116,11 @@ export class SideRows {
     return this.#rowsOf(key.namespace, key.bytes).map((row) => this.found(row, key));
   }
 
+  after({ namespace, bytes }: RowName, limit: number): readonly SideRowFound[] {
+    const rows = this.#pages.guard(() => this.#disk.sideRowsAfter(namespace, bytes, limit));
+    return rows.map((row) => this.found(row, null));
+  }
+
   scan(
     sideTable: string,
     after: PositionCursor | null,

@@ -201,6 +201,9 @@ export class SqliteDisk implements Disk {
   sideRowsOf: Disk["sideRowsOf"] = (namespace, key) =>
     this.#malformed.read(() => this.#side.ofKey(namespace, key));
 
+  sideRowsAfter: Disk["sideRowsAfter"] = (namespace, key, limit) =>
+    this.#malformed.read(() => this.#side.after(namespace, key, limit));
+
   scanSideTable: Disk["scanSideTable"] = (sideTable, after, limit) =>
     this.#malformed.read(() => this.#side.scan(sideTable, after, limit));
 

@@ -68,6 +68,10 @@ export class SqliteSideTables {
     return this.#statements.sideRowsOf.all(namespace, key).map(sideRow);
   }
 
+  after(namespace: number, key: Uint8Array, limit: number): SideRow[] {
+    return this.#statements.sideRowsAfter.all(namespace, key, limit).map(sideRow);
+  }
+
   scan(sideTable: string, after: PositionCursor | null, limit: number): SideRow[] {
     const [first, next] = this.#statements.scanSideTable as [SqliteStatement, SqliteStatement];
     const rows =

@@ -24,6 +24,7 @@ export interface Statements {
   readonly sizeSideRow: SqliteStatement;
   readonly deleteSideRow: SqliteStatement;
   readonly sideRowsOf: SqliteStatement;
+  readonly sideRowsAfter: SqliteStatement;
   /** From the beginning of a side table, and after a row. */
   readonly scanSideTable: readonly SqliteStatement[];
   readonly readSideTables: SqliteStatement;
@@ -38,6 +39,9 @@ export interface Statements {
 
 const SIDE_ROW_COLUMNS = `namespace, key, shelf, place, sequence, note, head, ${bodyIn("aside")} AS body`;
 const SIDE_ROW_BYTES = `length(head) - ${LOCAL_BYTES} + ${bodyBytesIn("aside")} + length(note)`;
+const SIDE_ROWS_OF = `SELECT ${SIDE_ROW_COLUMNS} FROM aside WHERE namespace = ? AND key = ? ORDER BY shelf`;
+const SIDE_ROWS_AFTER = `SELECT ${SIDE_ROW_COLUMNS} FROM aside
+  WHERE (namespace, key) > (?, ?) ORDER BY namespace, key, shelf LIMIT ?`;
 
 /** A corrupt id can exceed 2^53, and node:sqlite refuses to return such an integer. */
 const NAMESPACE_AFTER =
@@ -115,9 +119,8 @@ export function prepareStatements(database: SqliteDatabase): Statements {
     deleteSideRow: database.prepare(
       "DELETE FROM aside WHERE namespace = ? AND key = ? AND shelf = ?",
     ),
-    sideRowsOf: database.prepare(
-      `SELECT ${SIDE_ROW_COLUMNS} FROM aside WHERE namespace = ? AND key = ? ORDER BY shelf`,
-    ),
+    sideRowsOf: database.prepare(SIDE_ROWS_OF),
+    sideRowsAfter: database.prepare(SIDE_ROWS_AFTER),
     scanSideTable: [scanSideTable(""), scanSideTable(" AND (place, namespace, key) > (?, ?, ?)")],
     readSideTables: database.prepare(
       `SELECT shelf, count(*) AS rows, sum(${SIDE_ROW_BYTES}) AS bytes FROM aside GROUP BY shelf`,

@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { BACKUP_PAGE_BYTES } from "../../../src/core/base/limits.ts";
 import type { BackupGap } from "../../../src/core/records/backup-entry.ts";
-import {
-  type BackupPage,
-  type BackupPageOutcome,
-  backupPage,
-} from "../../../src/replication/backup/backup-page.ts";
+import { backupPage } from "../../../src/replication/backup/backup-page.ts";
+import type {
+  BackupPage,
+  BackupPageOutcome,
+} from "../../../src/replication/backup/merge-window.ts";
 import type { SideRecord } from "../../../src/storage/contract/record-store.ts";
 import { done, type HintCluster } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, readAll } from "../../support/large-cluster.ts";
@@ -150,7 +150,7 @@ describe("the pages of a cluster backup", () => {
     cluster.node(2).handlers.window = undefined as never;
     expect(problems((await backUp(cluster, cluster.node(0))).gaps)).toEqual([
       "1 is recovering from lost or damaged data",
-      "2 runs a version without cluster backups",
+      "2 runs a version without this kind of backup",
     ]);
   });
 

@@ -5,11 +5,11 @@ import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { RECEIPT_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { mergeRecords } from "../../../src/core/records/record.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
-import {
-  type BackupPage,
-  type BackupPageOutcome,
-  backupPage,
-} from "../../../src/replication/backup/backup-page.ts";
+import { backupPage } from "../../../src/replication/backup/backup-page.ts";
+import type {
+  BackupPage,
+  BackupPageOutcome,
+} from "../../../src/replication/backup/merge-window.ts";
 import { quarantinePage } from "../../../src/replication/reaping/quarantine.ts";
 import {
   QUARANTINE_SIDE_TABLE,

@@ -27,6 +27,9 @@ export class BackupPromise {
   readonly #name: string;
   readonly #owed = new Set<Op>();
 
+  /** When the oldest point that an increment builds on began. Null for a full backup. */
+  #chainStartMs: number | null = null;
+
   constructor(world: World, name: string) {
     this.#world = world;
     this.#name = name;
@@ -56,8 +59,9 @@ export class BackupPromise {
   }
 
   /** REQUIRES: the backup is complete, and no page had a gap. */
-  judge(entries: readonly BackedUpKey[]): void {
+  judge(entries: readonly BackedUpKey[], chainStartMs: number | null = null): void {
     const { ledger } = this.#world;
+    this.#chainStartMs = chainStartMs;
     const held = new Map<KeyState, readonly number[]>();
     for (const { namespace, name, values } of entries) {
       const key = ledger.keys.get(name);
@@ -74,8 +78,13 @@ export class BackupPromise {
     }
   }
 
+  /** An entry of a chain was read at some time since its full point began. */
   get #reading(): Reading {
-    return { id: this.#name, startMs: this.startMs, endMs: this.#world.nowMs };
+    return {
+      id: this.#name,
+      startMs: this.#chainStartMs ?? this.startMs,
+      endMs: this.#world.nowMs,
+    };
   }
 
   #judgeValue(key: KeyState, id: number): void {

@@ -9,10 +9,10 @@ import type { Stage } from "./stage.ts";
 import type { Message, Rule } from "./traffic.ts";
 
 /** Five nodes share one region, so that two of them are the key's fallbacks. */
-const WORLD = { regions: 1, copies: 3 };
+export const WORLD = { regions: 1, copies: 3 };
 const SLOPPY = "consistency=quorum";
 
-function rolesOf({ world, key }: Stage) {
+export function rolesOf({ world, key }: Stage) {
   const others = world.nodes.map(({ index }) => index).filter((one) => !key.owners.includes(one));
   return {
     owners: key.owners as readonly [number, number, number],
@@ -32,7 +32,7 @@ function beginBackup({ world }: Stage, at: number): () => boolean {
 }
 
 /** Only the two fallbacks have the write. Returns the rule that keeps them from handing it off. */
-async function writeToFallbacks(stage: Stage): Promise<Rule> {
+export async function writeToFallbacks(stage: Stage): Promise<Rule> {
   const { fallbacks } = rolesOf(stage);
   const apart = separate(stage, fallbacks);
   await stage.untilMissed();
@@ -41,6 +41,16 @@ async function writeToFallbacks(stage: Stage): Promise<Rule> {
   apart.lift();
   await stage.untilMissed();
   return handoff;
+}
+
+export async function handOff(stage: Stage, blocked: Rule): Promise<void> {
+  blocked.lift();
+  stage.letWritesReach(rolesOf(stage).owners);
+  await stage.until("no hint is left", () =>
+    stage.world.nodes.every(
+      ({ disk }) => !disk.sideRows().some(({ sideTable }) => isHintSideTable(sideTable)),
+    ),
+  );
 }
 
 function asksForHintsOfKey({ world, key }: Stage, { kind, fields }: Message): boolean {
@@ -72,13 +82,7 @@ export const BACKUP_SCHEDULES = [
       const late = stage.traffic.hold((message) => asksForHintsOfKey(stage, message));
       const isComplete = beginBackup(stage, rolesOf(stage).owners[0]);
       await stage.until("the backup asks for the hints", () => late.met() > 0);
-      handoff.lift();
-      stage.letWritesReach(rolesOf(stage).owners);
-      await stage.until("no hint is left", () =>
-        stage.world.nodes.every(
-          ({ disk }) => !disk.sideRows().some(({ sideTable }) => isHintSideTable(sideTable)),
-        ),
-      );
+      await handOff(stage, handoff);
       late.lift();
       await stage.expect("the backup is complete", isComplete);
     },

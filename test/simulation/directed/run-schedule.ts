@@ -12,6 +12,7 @@ import { BACKUP_SCHEDULES } from "./backups.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
+import { INCREMENT_SCHEDULES } from "./increments.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
 import { LIST_SCHEDULES } from "./lists.ts";
 import { OVERLOAD_SCHEDULES } from "./overload.ts";
@@ -38,6 +39,7 @@ export const SCHEDULES = [
   ...DECIDING_SCHEDULES,
   ...CLOCK_SCHEDULES,
   ...BACKUP_SCHEDULES,
+  ...INCREMENT_SCHEDULES,
   ...ROLLBACK_SCHEDULES,
   ...RESTART_WAIT_SCHEDULES,
   ...SYNC_SCHEDULES,

@@ -1,19 +1,14 @@
 /** An operator who takes cluster backups: each page from a random node, and again after a failure or a gap. */
-import { utf8Encode } from "../../../src/core/base/bytes.ts";
-import { type BackupPageHead, decodeBackupEntry } from "../../../src/core/records/backup-entry.ts";
+
 import { type BackedUpKey, BackupPromise } from "../checkers/backups.ts";
 import { urlOf } from "../client-call.ts";
-import { idOfValue } from "../history.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { World } from "../world.ts";
+import { askNode, isServing, pageOf, RESPONSE_DELAY_MS, type Reply } from "./backup-requests.ts";
 
 const PAGE_GAP_MAX_MS = 20;
 const RETRY_MAX_MS = 600;
-/** How often the operator checks whether the node that it waits for has died. */
-const CONNECTION_POLL_MS = 250;
-/** Responses are handled a moment later, in an order that does not depend on the runtime's streams. */
-const RESPONSE_DELAY_MS = 0.01;
 
 interface Backup {
   readonly id: number;
@@ -22,12 +17,6 @@ interface Backup {
   readonly promise: BackupPromise;
   readonly entries: BackedUpKey[];
   cursor: string | null;
-}
-
-/** `body` is null if the connection broke. */
-interface Reply {
-  readonly status: number;
-  readonly body: string | null;
 }
 
 export class Backups {
@@ -72,8 +61,7 @@ export class Backups {
   #ask(backup: Backup): void {
     const { clock, trace, nowMs } = this.#world;
     const { process } = backup.random.pick(backup.servers);
-    const node = process?.alive === true ? process.node : null;
-    if (process === null || node === null) {
+    if (!isServing(process)) {
       this.#askLater(backup, RETRY_MAX_MS);
       return;
     }
@@ -81,22 +69,8 @@ export class Backups {
     const query = backup.cursor === null ? "" : `cursor=${backup.cursor}`;
     trace.add(nowMs, `backup ${backup.id} at ${process.index} ${query}`);
     const request = new Request(urlOf(process.index, "/v1/cluster/backup/records", query));
-    let isOver = false;
-    const end = (reply: Reply): void => {
-      if (isOver) return;
-      isOver = true;
-      const delayMs = RESPONSE_DELAY_MS * (backup.id + 1);
-      clock.after(delayMs, () => this.#take(backup, reply));
-    };
-    const poll = (): void => {
-      if (!process.alive) end({ status: 0, body: null });
-      else if (!isOver) clock.after(CONNECTION_POLL_MS, poll);
-    };
-    poll();
-    process.deliver(async () => {
-      const response = await node.fetch(request);
-      const body = await response.text().catch(() => null);
-      if (process.alive) end({ status: response.status, body });
+    askNode(this.#world, process, request, (reply) => {
+      clock.after(RESPONSE_DELAY_MS * (backup.id + 1), () => this.#take(backup, reply));
     });
   }
 
@@ -129,21 +103,4 @@ export class Backups {
     }
     backup.promise.judge(backup.entries);
   }
-}
-
-/** Keys and values are ASCII, so their lengths in characters and in bytes are the same. */
-function pageOf(body: string): Omit<BackupPageHead, "entries"> & { entries: BackedUpKey[] } {
-  let at = 0;
-  const take = (length: number): string => {
-    at += length;
-    return body.slice(at - length, at);
-  };
-  const line = (): string => take(body.indexOf("\n", at) + 1 - at);
-  const head = JSON.parse(line()) as BackupPageHead;
-  const entries = Array.from({ length: head.entries }, () => {
-    const { namespace, key, siblings } = decodeBackupEntry(utf8Encode(line()));
-    const live = siblings.filter(({ deleted }) => !deleted);
-    return { namespace, name: key, values: live.map((one) => idOfValue(take(one.valueBytes))) };
-  });
-  return { ...head, entries };
 }

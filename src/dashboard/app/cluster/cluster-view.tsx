@@ -2,7 +2,7 @@ import { statusOf } from "../kit/api.ts";
 import { NodeName } from "../kit/node-name.tsx";
 import { Facts } from "../kit/parts.tsx";
 import type { Resource } from "../kit/resource.ts";
-import { bytes, counted, number, rounded } from "../model/format.ts";
+import { bytes, counted, dateTime, number, relative, rounded } from "../model/format.ts";
 import { type Cluster, countUp, type Member } from "./members.ts";
 import { Rebalance } from "./rebalance.tsx";
 import { Ring } from "./ring.tsx";
@@ -42,8 +42,22 @@ export function ClusterView({
           ))}
         </div>
       </section>
+      <LastBackup atMs={value.lastBackupMs} />
       <Ring cluster={value} />
     </div>
+  );
+}
+
+function LastBackup({ atMs }: { readonly atMs: number | null }) {
+  return (
+    <section class="stack">
+      <h2>Backups</h2>
+      <p id="last-backup" class="card">
+        {atMs === null
+          ? "No cluster backup has been reported."
+          : `The last complete cluster backup ended ${relative(atMs / 1000, Date.now())}, at ${dateTime(atMs / 1000)}.`}
+      </p>
+    </section>
   );
 }
 

@@ -1,0 +1,153 @@
+/** `gyre backup --cluster REPOSITORY`: adds a restore point, once or on a schedule, and applies the retention. */
+import { hideTokens } from "../../core/access/access-token.ts";
+import { retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
+import { explainClientError } from "../kit/client-errors.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
+import { counted, humanBytes, isoTime, printJson } from "../kit/output.ts";
+import type { Platform } from "../kit/platform.ts";
+import { parseRecipients } from "../repository/part-codec.ts";
+import { Repository } from "../repository/repository.ts";
+import { applyRetention } from "../repository/retention.ts";
+import { isS3 } from "../repository/s3-address.ts";
+import { type AddedPoint, addPoint, type PointOptions } from "./add-point.ts";
+import { hasFile, MANIFEST_FILE, STATE_FILE } from "./backup-files.ts";
+import { inSession, type SessionFlags } from "./backup-session.ts";
+import { reportSuccess } from "./complete-reads.ts";
+import { pointJson, storedBytes } from "./list-points.ts";
+import { describeGaps } from "./verify-backup.ts";
+
+const UNIT_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+/** A timer cannot be set for longer. */
+const EVERY_MAX_MS = 24 * UNIT_MS.d;
+
+export const POINT_ARGS = {
+  incremental: {
+    type: "boolean",
+    description: "With --cluster: keep a repository of restore points there, and add one",
+  },
+  every: {
+    type: "string",
+    valueHint: "TIME",
+    description: "Keep running, and add a restore point this often, as in 15m",
+  },
+  keep: {
+    type: "string",
+    valueHint: "TIME",
+    description: "Delete generations of restore points that are older, as in 30d",
+  },
+  "encrypt-to": {
+    type: "string",
+    valueHint: "KEYS",
+    description: "Encrypt restore points to these public age keys, separated by commas",
+  },
+} as const;
+
+interface PointFlags extends SessionFlags {
+  readonly "allow-gaps"?: boolean | undefined;
+  readonly every?: string | undefined;
+  readonly keep?: string | undefined;
+  readonly "encrypt-to"?: string | undefined;
+}
+
+interface Job extends PointOptions {
+  readonly repository: Repository;
+  readonly flags: PointFlags;
+  readonly keepMs: number | undefined;
+}
+
+export async function backupPoints(
+  platform: Platform,
+  place: string,
+  flags: PointFlags,
+): Promise<ExitCode> {
+  const everyMs = parseDuration("--every", flags.every);
+  if ((everyMs ?? 0) > EVERY_MAX_MS) throw usageError("Cannot use --every above 24d");
+  const keepMs = parseDuration("--keep", flags.keep);
+  const recipients = await parseRecipients(flags["encrypt-to"]);
+  for (const name of isS3(place) ? [] : [MANIFEST_FILE, STATE_FILE, "gyre.db", "dev.json"]) {
+    if (!(await hasFile(platform, place, name))) continue;
+    throw usageError(`${place} already holds ${name}: give the repository a directory of its own`);
+  }
+  const stop = watchForStop(platform);
+  try {
+    const options = { retryBudgetMs: retryBudgetMsOf(flags), isStopped: () => stop.asked };
+    const repository = new Repository(platform, place, options);
+    const job = { repository, flags, keepMs, recipients, allowsGaps: flags["allow-gaps"] === true };
+    if (everyMs === undefined) return await runOnce(platform, job);
+    await runEvery(platform, job, everyMs, options.isStopped);
+    return EXIT.done;
+  } finally {
+    stop.forget();
+  }
+}
+
+/** @throws CliError (usage) */
+function parseDuration(flag: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const [, count, unit] = /^([1-9]\d{0,5})([smhd])$/.exec(text) ?? [];
+  if (unit !== undefined) return Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS];
+  throw usageError(
+    `Cannot use ${flag} ${JSON.stringify(text)}, want a whole number and s, m (minutes), h or d, as in 15m`,
+  );
+}
+
+async function runOnce(platform: Platform, job: Job): Promise<ExitCode> {
+  const { repository, flags, keepMs } = job;
+  const added = await inSession(platform, flags, "No restore point was added", async (session) => {
+    const result = await addPoint(session, repository, job);
+    if (result.gaps.length === 0) await reportSuccess(session);
+    return result;
+  });
+  const { point, whyFull, gaps } = added;
+  if (flags.json === true) await printJson(platform, { ...pointJson(point), whyFull, gaps });
+  else await platform.stdout.write(describe(repository.store.name, added));
+  if (gaps.length > 0) return EXIT.notReached;
+  if (keepMs === undefined) return EXIT.done;
+  // One clock that is far ahead must not make everything old.
+  const nowMs = Math.min(point.finishedAtMs, platform.clock.wallMs());
+  for (const generation of await applyRetention(repository, point, keepMs, nowMs)) {
+    await platform.stderr.write(`deleted the generation ${generation}, as --keep says\n`);
+  }
+  return EXIT.done;
+}
+
+/** Until a stop signal. A run that takes longer than the interval delays the next one. */
+async function runEvery(
+  platform: Platform,
+  job: Job,
+  everyMs: number,
+  isStopped: () => boolean,
+): Promise<void> {
+  const { clock } = platform;
+  for (let isFirst = true; !isStopped(); isFirst = false) {
+    const dueMs = clock.monotonicMs() + everyMs;
+    try {
+      await runOnce(platform, job);
+    } catch (error) {
+      // A wrong command line would fail for ever.
+      if (isFirst && error instanceof CliError && error.exitCode === EXIT.usage) throw error;
+      const message = hideTokens((explainClientError(error) ?? (error as Error)).message);
+      await platform.stderr.write(`${isoTime(clock.wallMs())} backup failed: ${message}\n`);
+    }
+    if (isStopped()) return;
+    const { promise: due, resolve } = Promise.withResolvers<void>();
+    const timer = clock.after(Math.max(0, dueMs - clock.monotonicMs()), resolve);
+    const forget = platform.onStopSignal(() => resolve());
+    await due;
+    timer.cancel();
+    forget();
+  }
+}
+
+function describe(place: string, { point, whyFull, gaps }: AddedPoint): string {
+  const { id, entries, startedAtMs } = point;
+  const what =
+    whyFull === null ? counted(entries, "changed key") : `all ${counted(entries, "key")}`;
+  const how = point.recipients.length > 0 ? "encrypted" : "not encrypted";
+  return (
+    `${place}: added the restore point ${id} with ${what}, ${humanBytes(storedBytes(point))}, ${how}\n` +
+    (whyFull === null ? "" : `It is a full point, because ${whyFull}.\n`) +
+    (describeGaps({ gaps: [...gaps], startedAtMs }) ||
+      `It holds every write that was acknowledged at quorum before ${isoTime(startedAtMs)}.\n`)
+  );
+}

@@ -1,0 +1,140 @@
+/** Lists the restore points of a repository, and chooses one by the flags of `gyre restore` and `gyre verify`. */
+import { type BulkFlags, retryBudgetMsOf } from "../bulk/bulk-command.ts";
+import { refuseFlags } from "../kit/arguments.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
+import { humanBytes, isoTime, printJson, table } from "../kit/output.ts";
+import type { Platform } from "../kit/platform.ts";
+import {
+  POINTS_FOLDER,
+  type Point,
+  partsOf,
+  REPOSITORY_FILE,
+  timeOfId,
+} from "../repository/point.ts";
+import { type Listed, Repository } from "../repository/repository.ts";
+import { isS3 } from "../repository/s3-address.ts";
+import { hasFile } from "./backup-files.ts";
+
+export const CHOICE_ARGS = {
+  at: {
+    type: "string",
+    valueHint: "TIME",
+    description: "The newest restore point that had ended by then, as in 2026-03-01T09:00Z",
+  },
+  point: {
+    type: "string",
+    valueHint: "ID",
+    description: "This restore point, even if it has gaps",
+  },
+  "identity-file": {
+    type: "string",
+    valueHint: "FILE",
+    description: "The secret age key for encrypted restore points",
+  },
+} as const;
+
+export interface ChoiceFlags extends BulkFlags {
+  readonly at?: string | undefined;
+  readonly point?: string | undefined;
+  readonly "identity-file"?: string | undefined;
+}
+
+export async function isRepository(platform: Platform, place: string): Promise<boolean> {
+  if (isS3(place) || (await hasFile(platform, place, REPOSITORY_FILE))) return true;
+  return await hasFile(platform, place, POINTS_FOLDER);
+}
+
+/** For a place that is no repository. @throws CliError (usage) */
+export function refuseChoice(flags: Readonly<Record<string, unknown>>, place: string): void {
+  const why = `needs a repository of restore points, and ${place} is none`;
+  refuseFlags(flags, Object.keys(CHOICE_ARGS), why);
+}
+
+/** For reading, which any signal may end. */
+export function openRepository(platform: Platform, place: string, flags: BulkFlags): Repository {
+  const options = { retryBudgetMs: retryBudgetMsOf(flags), isStopped: () => false };
+  return new Repository(platform, place, options);
+}
+
+/** `gyre backup --list`. It reads only the manifests. */
+export async function listPoints(
+  platform: Platform,
+  place: string,
+  flags: BulkFlags,
+): Promise<ExitCode> {
+  const all = (await openRepository(platform, place, flags).allPoints()).reverse();
+  for (const { id, fault } of all) {
+    if (fault !== null) await platform.stderr.write(`warning: left out ${id}, because ${fault}\n`);
+  }
+  const points = all.flatMap(({ chain }) => chain[0] ?? []);
+  const rows = points.map((point) => [
+    point.id,
+    (point.parent === null ? "full" : "changes") + (point.gaps > 0 ? ", with gaps" : ""),
+    isoTime(point.startedAtMs),
+    isoTime(endOf(point)),
+    String(point.entries),
+    humanBytes(storedBytes(point)),
+    point.recipients.length > 0 ? "yes" : "no",
+  ]);
+  const head = ["POINT", "KIND", "BEGAN", "ENDED", "KEYS", "SIZE", "ENCRYPTED"];
+  if (flags.json === true) await printJson(platform, { points: points.map(pointJson) });
+  else await platform.stdout.write(rows.length > 0 ? table(head, rows) : "No restore point yet\n");
+  return EXIT.done;
+}
+
+/** Rounded up to the second that is shown, so that `--at` with that time finds the point. */
+export function endOf({ finishedAtMs }: Point): number {
+  return Math.ceil(finishedAtMs / 1000) * 1000;
+}
+
+export function storedBytes(point: Point): number {
+  return partsOf(point).reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+export function pointJson(point: Point): object {
+  const { id, generation, parent, startedAtMs, finishedAtMs, entries: keys, recipients } = point;
+  return {
+    ...{ id, generation, parent, startedAtMs, finishedAtMs, complete: point.gaps === 0 },
+    ...{ keys, bytes: storedBytes(point), recipients },
+  };
+}
+
+/** The chosen point and its ancestors. `all` is newest first. @throws CliError */
+export function chooseChain(all: readonly Listed[], flags: ChoiceFlags): readonly Point[] {
+  if (flags.at !== undefined && flags.point !== undefined) {
+    throw usageError("--at and --point both choose a restore point: give one of them");
+  }
+  const atMs = flags.at === undefined ? Number.POSITIVE_INFINITY : parseTime(flags.at);
+  // A damaged point is chosen too, so that nobody gets an older one without knowing.
+  const isDue = ({ id, point }: Listed): boolean =>
+    point === null ? timeOfId(id) <= atMs : point.gaps === 0 && point.finishedAtMs <= atMs;
+  const chosen = all.find(flags.point === undefined ? isDue : ({ id }) => id === flags.point);
+  if (chosen?.fault === null) return chosen.chain;
+  const advice = "`gyre backup --list` shows the restore points";
+  if (chosen !== undefined) {
+    throw new CliError(`Cannot use ${chosen.id}, because ${chosen.fault}. ${advice} for --point`);
+  }
+  if (flags.point !== undefined) {
+    throw usageError(`There is no restore point ${JSON.stringify(flags.point)}. ${advice}`);
+  }
+  const first = all.findLast(({ point }) => point?.gaps === 0)?.point ?? null;
+  if (first === null) throw new CliError(`There is no complete restore point. ${advice}`);
+  throw usageError(
+    `No restore point had ended by ${isoTime(atMs)}. The first one ended at ${isoTime(endOf(first))}`,
+  );
+}
+
+/** The zone is required: a restore must not depend on the settings of the machine. @throws CliError (usage) */
+function parseTime(text: string): number {
+  const match = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?)(Z|[+-]\d\d:\d\d)$/.exec(
+    text,
+  );
+  const [, day, time, zone] = match ?? [];
+  const atMs = Date.parse(`${day}T${time}${zone}`);
+  // Date.parse would take February 30 for a day in March.
+  const isReal = !Number.isNaN(atMs) && isoTime(Date.parse(`${day}T00:00Z`)).startsWith(`${day}`);
+  if (isReal) return atMs;
+  throw usageError(
+    `Cannot use --at ${JSON.stringify(text)}, want a time with its zone, as in 2026-03-01T09:00Z or 2026-03-01T10:00+01:00`,
+  );
+}

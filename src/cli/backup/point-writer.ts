@@ -1,0 +1,91 @@
+/** Writes the entries of one restore point in parts, and then its catalog and its manifest. */
+import { z } from "zod";
+import { utf8Encode } from "../../core/base/bytes.ts";
+import { CliError } from "../kit/errors.ts";
+import { manifestPath, type Part, type Point, REPOSITORY_VERSION } from "../repository/point.ts";
+import type { Repository } from "../repository/repository.ts";
+import { NAMESPACE, TOKENS } from "./backup-files.ts";
+
+/** Before compression. A part ends with the entry that reaches this. */
+const PART_BYTES = 8 * 1024 * 1024;
+
+/** All that a point holds besides its entries. Gaps may name keys, so this is a part too. */
+export const POINT_CATALOG = z.object({
+  namespaces: z.array(NAMESPACE).readonly(),
+  tokens: TOKENS.shape.tokens.readonly(),
+  gaps: z.array(z.string()).readonly(),
+});
+export type PointCatalog = z.infer<typeof POINT_CATALOG>;
+
+type Head = Pick<Point, "cluster" | "id" | "generation" | "parent" | "recipients">;
+type Tail = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "positions">;
+
+export class PointWriter {
+  entries = 0;
+  readonly #repository: Repository;
+  readonly #head: Head;
+  readonly #parts: Part[] = [];
+  #pending: Uint8Array[] = [];
+  #pendingBytes = 0;
+
+  constructor(repository: Repository, head: Head) {
+    this.#repository = repository;
+    this.#head = head;
+  }
+
+  /** Each is an entry's line with its values. */
+  async add(entries: readonly Uint8Array[]): Promise<void> {
+    for (const bytes of entries) {
+      this.entries++;
+      this.#pending.push(bytes);
+      this.#pendingBytes += bytes.length;
+      if (this.#pendingBytes >= PART_BYTES) await this.#flush();
+    }
+  }
+
+  /** @throws CliError if another command's retention has deleted the generation meanwhile. */
+  async finish(catalog: PointCatalog, tail: Tail, nowMs: () => number): Promise<Point> {
+    const repository = this.#repository;
+    await this.#flush();
+    const content = utf8Encode(`${JSON.stringify(catalog, null, 2)}\n`);
+    const catalogPart = await repository.writePart(this.#head, "catalog", content);
+    const point: Point = {
+      ...{ gyre: "restore point", version: REPOSITORY_VERSION, ...this.#head, ...tail },
+      ...{ finishedAtMs: nowMs(), entries: this.entries, gaps: catalog.gaps.length },
+      ...{ catalog: catalogPart, parts: this.#parts },
+    };
+    const missing = await repository.missingPart([point]);
+    if (missing !== undefined) throw lost(missing);
+    await repository.writeManifest(point);
+    const { generation, parent } = point;
+    if (parent === null || (await repository.manifest(generation, parent))) return point;
+    await repository.store.remove(manifestPath(point));
+    throw lost(manifestPath({ generation, id: parent }));
+  }
+
+  async #flush(): Promise<void> {
+    if (this.#pending.length === 0) return;
+    const content = joined(this.#pending);
+    this.#pending = [];
+    this.#pendingBytes = 0;
+    const label = String(this.#parts.length + 1).padStart(6, "0");
+    this.#parts.push(await this.#repository.writePart(this.#head, label, content));
+  }
+}
+
+function lost(path: string): CliError {
+  return new CliError(
+    `No restore point was added, because ${path} was deleted meanwhile. Is another backup with --keep writing there?`,
+  );
+}
+
+/** Too many for the arguments of one call. */
+export function joined(chunks: readonly Uint8Array[]): Uint8Array {
+  const all = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    all.set(chunk, at);
+    at += chunk.length;
+  }
+  return all;
+}

@@ -1,0 +1,38 @@
+/** Opens the restore point that `gyre restore REPOSITORY` is to load. It writes nothing to the repository. */
+import { urlsOf } from "../kit/connection.ts";
+import { isoTime } from "../kit/output.ts";
+import type { Platform } from "../kit/platform.ts";
+import { readIdentities } from "../repository/part-codec.ts";
+import type { Point } from "../repository/point.ts";
+import { sumOfText } from "./backup-files.ts";
+import { type ChoiceFlags, chooseChain, endOf, openRepository } from "./list-points.ts";
+import { ChainBackup } from "./point-records.ts";
+import type { RestoreFlags } from "./restore-cluster.ts";
+import { begunSubject } from "./restore-journal.ts";
+import type { Backup } from "./verify-backup.ts";
+
+/** @throws CliError */
+export async function openPoint(
+  platform: Platform,
+  place: string,
+  flags: ChoiceFlags & RestoreFlags,
+): Promise<Backup> {
+  const repository = openRepository(platform, place, flags);
+  const identities = await readIdentities(platform, flags["identity-file"]);
+  const { at, point, namespace, into } = flags;
+  const command = JSON.stringify([place, urlsOf(platform, flags), at, point, namespace, into]);
+  const journal =
+    flags.resume ?? `gyre-restore-${sumOfText(platform, command).slice(0, 8)}.journal`;
+  const all = await repository.allPoints();
+  // A restore of the newest point resumes with that point, although there may be a newer one by now.
+  const subject =
+    at === undefined && point === undefined ? await begunSubject(platform, journal) : "";
+  const begun = all.find(({ id }) => subject.startsWith(`${id} `))?.id;
+  const chain = chooseChain(all, { ...flags, point: begun ?? point });
+  const backup = await ChainBackup.open(platform, { repository, identities }, chain, journal);
+  const chosen = chain[0] as Point;
+  await platform.stderr.write(
+    `restore point ${chosen.id}, which began at ${isoTime(chosen.startedAtMs)} and ended at ${isoTime(endOf(chosen))}\n`,
+  );
+  return backup;
+}

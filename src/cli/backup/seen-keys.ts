@@ -1,0 +1,53 @@
+/** The keys of a chain's increments, each with the newest one that has it. They may be millions, so this is a file. */
+import { utf8Encode } from "../../core/base/bytes.ts";
+import type { BackupEntry } from "../../core/records/backup-entry.ts";
+import type { SqliteDatabase, SqliteStatement } from "../../env/sqlite.ts";
+import { CliError } from "../kit/errors.ts";
+import type { Platform } from "../kit/platform.ts";
+import { SECRET } from "./backup-files.ts";
+
+/** Each run builds the file anew, so it need not survive a crash. */
+const SCHEMA = `PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF; PRAGMA cache_size = -2048;
+  CREATE TABLE seen (namespace INTEGER, key BLOB, age INTEGER, PRIMARY KEY (namespace, key)) WITHOUT ROWID`;
+
+export class SeenKeys {
+  readonly #database: SqliteDatabase;
+  readonly #insert: SqliteStatement;
+  readonly #select: SqliteStatement;
+  readonly #removeFile: () => Promise<void>;
+
+  /** Replaces the file. @throws CliError */
+  static async open(platform: Platform, path: string): Promise<SeenKeys> {
+    await platform.files.writeText(path, "", SECRET).catch((cause: Error) => {
+      throw new CliError(`${cause.message}. Choose a path for the journal with --resume FILE`, {
+        cause,
+      });
+    });
+    const { driver } = await platform.openDataWorld();
+    return new SeenKeys(driver.open(path), () => platform.files.remove(path));
+  }
+
+  constructor(database: SqliteDatabase, removeFile: () => Promise<void>) {
+    database.exec(SCHEMA);
+    this.#database = database;
+    this.#insert = database.prepare("INSERT OR IGNORE INTO seen VALUES (?, ?, ?)");
+    this.#select = database.prepare("SELECT age FROM seen WHERE namespace = ? AND key = ?");
+    this.#removeFile = removeFile;
+  }
+
+  /** A key keeps the age with which it was first added. */
+  add(entries: readonly { readonly entry: BackupEntry }[], age: number): void {
+    this.#database.exec("BEGIN");
+    for (const { entry } of entries) this.#insert.run(entry.namespace, utf8Encode(entry.key), age);
+    this.#database.exec("COMMIT");
+  }
+
+  ageOf({ namespace, key }: BackupEntry): number | undefined {
+    return this.#select.get(namespace, utf8Encode(key))?.["age"] as number | undefined;
+  }
+
+  async remove(): Promise<void> {
+    this.#database.close();
+    await this.#removeFile();
+  }
+}

@@ -1,0 +1,208 @@
+/** The objects of a repository in an S3 bucket. It uses four requests, which all compatible servers have. */
+import { AwsV4Signer } from "aws4fetch";
+import { createBackoff, isTransient } from "../kit/backoff.ts";
+import { CliError, EXIT } from "../kit/errors.ts";
+import { terminalName } from "../kit/output.ts";
+import type { Platform } from "../kit/platform.ts";
+import type { Listing, ObjectStore } from "./object-store.ts";
+import { type S3Address, s3Address } from "./s3-address.ts";
+
+/** Enough for a part of 8 MiB at 30 KB a second. */
+const TIMEOUT_MS = 300_000;
+/** S3 refuses a signature that is 15 minutes off, and other servers one that is 5 minutes off. */
+const SKEW_MIN_MS = 60_000;
+const TRANSIENT_CODES = ["InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown"];
+const ENTITIES: Readonly<Record<string, string>> = {
+  amp: "&",
+  lt: "<",
+  gt: ">",
+  quot: '"',
+  apos: "'",
+};
+
+export interface S3Options {
+  readonly retryBudgetMs: number;
+  readonly isStopped: () => boolean;
+}
+
+interface S3Request {
+  readonly method: "GET" | "PUT" | "DELETE";
+  /** Null lists the bucket. */
+  readonly name: string | null;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+}
+
+interface Failure {
+  readonly reason: string;
+  readonly isTransient: boolean;
+}
+
+export class S3Store implements ObjectStore {
+  readonly name: string;
+  readonly #platform: Platform;
+  readonly #address: S3Address;
+  readonly #options: S3Options;
+  readonly #signingKeys = new Map<string, ArrayBuffer>();
+  /** The server's clock minus this machine's, once a signature was refused. */
+  #skewMs = 0;
+
+  /** @throws CliError (usage) */
+  constructor(platform: Platform, place: string, options: S3Options) {
+    this.#address = s3Address(platform.environment, place);
+    this.name = place.replace(/\/+$/, "");
+    this.#platform = platform;
+    this.#options = options;
+  }
+
+  get(name: string): Promise<Uint8Array | undefined> {
+    return this.#send({ method: "GET", name });
+  }
+
+  async put(name: string, body: Uint8Array): Promise<void> {
+    await this.#send({ method: "PUT", name, body });
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#send({ method: "DELETE", name });
+  }
+
+  /** A bucket has no folders of its own. */
+  removeFolder(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  async list(folder: string): Promise<Listing> {
+    const prefix = `${this.#address.prefix}${folder}/`;
+    const names: string[] = [];
+    const tokens = new Set<string>();
+    for (let token: string | undefined; ; ) {
+      const more = token === undefined ? {} : { "continuation-token": token };
+      const query = { "list-type": "2", delimiter: "/", prefix, ...more };
+      const xml = textOf(await this.#send({ method: "GET", name: null, query }));
+      names.push(...elements(xml, "Key"), ...elements(xml, "Prefix"));
+      // A page may be short or empty although more follow.
+      if (elements(xml, "IsTruncated")[0] !== "true") break;
+      [token] = elements(xml, "NextContinuationToken");
+      if (token === undefined || tokens.has(token)) {
+        throw new CliError(`Cannot list ${this.name}/${folder}: the server names no next page`);
+      }
+      tokens.add(token);
+    }
+    const inside = new Set(
+      names.flatMap((name) => (name.startsWith(prefix) && name.slice(prefix.length)) || []),
+    );
+    return {
+      objects: [...inside].filter((name) => !name.endsWith("/")),
+      folders: [...inside].filter((name) => name.endsWith("/")).map((name) => name.slice(0, -1)),
+    };
+  }
+
+  /** Undefined if there is no such object. All four requests can be repeated. */
+  async #send(request: S3Request): Promise<Uint8Array | undefined> {
+    const backoff = createBackoff(this.#platform, this.#options.retryBudgetMs);
+    for (let mayAdjustClock = true; ; ) {
+      const skewMs = this.#skewMs;
+      const outcome = await this.#attempt(request);
+      if (outcome === undefined || outcome instanceof Uint8Array) return outcome;
+      if (mayAdjustClock && skewMs !== this.#skewMs) {
+        mayAdjustClock = false;
+        continue;
+      }
+      if (outcome.isTransient && !this.#options.isStopped() && (await backoff.pause())) continue;
+      const act = { GET: "read", PUT: "write", DELETE: "delete" }[request.method];
+      const what =
+        request.name === null ? `list ${this.name}` : `${act} ${this.name}/${request.name}`;
+      throw new CliError(`Cannot ${what}: ${terminalName(outcome.reason)}`, {
+        exitCode: outcome.isTransient ? EXIT.notReached : EXIT.failed,
+      });
+    }
+  }
+
+  async #attempt(request: S3Request): Promise<Uint8Array | undefined | Failure> {
+    const { method, body } = request;
+    const signed = await this.#sign(request);
+    let response: Response;
+    let bytes: Uint8Array;
+    try {
+      response = await this.#platform.fetch(signed.url.href, {
+        ...{ method, headers: signed.headers, redirect: "manual" },
+        ...(body && { body: body as Uint8Array<ArrayBuffer> }),
+        signal: AbortSignal.timeout(TIMEOUT_MS),
+      });
+      bytes = new Uint8Array(await response.arrayBuffer());
+    } catch (error) {
+      const { message } = ((error as Error).cause ?? error) as Error;
+      return { reason: `no response from ${signed.url.origin} (${message})`, isTransient: true };
+    }
+    const isObject = method === "GET" && request.name !== null;
+    if (response.ok && isObject) return bytes;
+    const xml = textOf(bytes);
+    // S3 may report an error after it has sent the status 200.
+    const [code] = /<Error[\s>]/.test(xml) ? elements(xml, "Code") : [];
+    if (response.ok && code === undefined) {
+      const isWhole =
+        request.name === null ? /<\/ListBucketResult>\s*$/.test(xml) : xml.trim() === "";
+      return isWhole
+        ? bytes
+        : { reason: "the response is cut off, or not from S3", isTransient: true };
+    }
+    if (code === "NoSuchKey" && method !== "PUT" && request.name !== null) return undefined;
+    if (response.status === 400 || response.status === 403) this.#adjustClock(response);
+    return {
+      reason: this.#explain(response, code, xml),
+      isTransient: isTransient(response.status) || TRANSIENT_CODES.includes(code ?? ""),
+    };
+  }
+
+  #sign({ method, name, query = {}, body }: S3Request): ReturnType<AwsV4Signer["sign"]> {
+    const { url, prefix, region, credentials } = this.#address;
+    const path = name === null ? "" : `${prefix}${name}`.split("/").map(encoded).join("/");
+    const pairs = Object.entries(query).map((pair) => pair.map(encoded).join("="));
+    // With this header the server checks the body, which would otherwise be unsigned.
+    const sum = this.#platform.sha256();
+    if (body !== undefined) sum.update(body);
+    const now = new Date(this.#platform.clock.wallMs() + this.#skewMs);
+    return new AwsV4Signer({
+      ...{ ...credentials, method, region, service: "s3", cache: this.#signingKeys },
+      url: `${url}/${path}${pairs.length === 0 ? "" : `?${pairs.join("&")}`}`,
+      headers: { "x-amz-content-sha256": sum.hex() },
+      datetime: now.toISOString().replace(/[:-]|\.\d+/g, ""),
+    }).sign();
+  }
+
+  #adjustClock({ headers }: Response): void {
+    const skewMs = Date.parse(headers.get("date") ?? "") - this.#platform.clock.wallMs();
+    if (Math.abs(skewMs - this.#skewMs) > SKEW_MIN_MS) this.#skewMs = skewMs;
+  }
+
+  #explain({ status, headers }: Response, code: string | undefined, xml: string): string {
+    const { bucket, url, region } = this.#address;
+    const right = headers.get("x-amz-bucket-region") ?? elements(xml, "Region")[0] ?? region;
+    if (right !== region) return `the bucket is in the region ${right}. Set AWS_REGION=${right}`;
+    if (code === "NoSuchBucket") return `there is no bucket ${bucket} at ${new URL(url).origin}`;
+    if (code === undefined) return `${new URL(url).origin} has responded with the status ${status}`;
+    const said = `${code}: ${elements(xml, "Message")[0]?.slice(0, 200).replace(/\.$/, "") ?? status}`;
+    if (status !== 401 && status !== 403) return said;
+    return `${said}. Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and their rights`;
+  }
+}
+
+/** As signatures need it: all but the unreserved characters of RFC 3986. */
+function encoded(text: string): string {
+  const percent = (mark: string) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`;
+  return encodeURIComponent(text).replace(/[!'()*]/g, percent);
+}
+
+function textOf(bytes: Uint8Array | undefined): string {
+  return new TextDecoder().decode(bytes);
+}
+
+/** The texts of all elements with this name. Those that are read have no attributes and no children. */
+function elements(xml: string, name: string): string[] {
+  return Array.from(xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, "g")), ([, text = ""]) =>
+    text.replace(/&(?:#(\d{1,6}|x[\da-f]{1,5})|(amp|lt|gt|quot|apos));/gi, (all, number, entity) =>
+      number === undefined ? (ENTITIES[entity] ?? all) : String.fromCodePoint(Number(`0${number}`)),
+    ),
+  );
+}

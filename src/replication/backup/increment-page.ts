@@ -1,0 +1,184 @@
+/**
+ * One page of an incremental backup, in key order (docs/decisions/0086-restore-points.md). The members first name the
+ * keys that have changed since their positions. Those keys are then read from all members, as in a full backup.
+ */
+import { base64UrlDecode, base64UrlEncode } from "../../core/base/bytes.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import { RING_POSITIONS } from "../../core/base/key.ts";
+import { BACKUP_PAGE_ROWS } from "../../core/base/limits.ts";
+import { orNull } from "../../core/base/or-null.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import {
+  type BackupPositions,
+  backupTombstone,
+  type MemberPositions,
+} from "../../core/records/backup-entry.ts";
+import type { Needs } from "../replica/context.ts";
+import { keyOf } from "../replica/rows.ts";
+import { earlier, ROW_KEY_BYTES_MAX } from "./backup-messages.ts";
+import { Window } from "./gather-window.ts";
+import {
+  CHANGED_KEYS,
+  type ChangedKeysRequest,
+  compareKeys,
+  KEY_ROWS,
+  type KeyName,
+  POSITION,
+} from "./increment-messages.ts";
+import { MemberPoll, TOO_OLD } from "./member-poll.ts";
+import {
+  type BackupPage,
+  type BackupPageOutcome,
+  type Deps,
+  mergeWindow,
+  shardGaps,
+  underLayout,
+} from "./merge-window.ts";
+import { readChangedKeys, readKeyRows, readPosition } from "./read-changes.ts";
+
+/** Namespace ids begin at 1. */
+const BEFORE_ALL: KeyName = { namespace: 0, keyBytes: new Uint8Array(0) };
+/** Hints and orphaned rows first, then the owners' rows. See gather-window.ts. */
+const NAMING_PASSES = [false, true] as const;
+const READING_PASSES = [false, true] as const;
+
+interface Named {
+  /** In key order, each once. */
+  readonly names: readonly KeyName[];
+  /** The last key that they cover; null for all. */
+  readonly end: KeyName | null;
+}
+
+/** Null before the cluster has formed. */
+export async function backupPositions(
+  r: Deps & Needs<"graceMs" | "lifeMs">,
+): Promise<BackupPositions | null> {
+  const layout = r.membership.layout();
+  if (layout?.document.formed !== true) return null;
+  const fromMs = Math.floor(r.clock.nowForExpiryMs());
+  const poll = new MemberPoll(r, layout);
+  const responses = await poll.pass(
+    POSITION,
+    () => undefined,
+    () => readPosition(r),
+  );
+  const members = poll.storage.toSorted().map((node) => {
+    const response = responses.get(node);
+    return [node, response ? { database: response.database, sequence: response.sequence } : null];
+  });
+  return {
+    members: Object.fromEntries(members),
+    tooOld: poll.storage.filter((node) => poll.problems.get(node) === TOO_OLD),
+    fromMs,
+    toMs: Math.ceil(r.clock.nowForExpiryMs()),
+    graceMs: Math.min(r.graceMs, ...Array.from(responses.values(), ({ graceMs }) => graceMs)),
+    // A request lives no longer than a message, and its last message as long again.
+    writeLifeMs: 2 * r.lifeMs,
+    forced: layout.document.generation,
+  };
+}
+
+/** A cursor is a key, so it is valid on every node, under every layout, and for any time. */
+export async function incrementPage(
+  r: Deps,
+  since: MemberPositions,
+  text: string | null,
+): Promise<BackupPageOutcome> {
+  const after = text === null ? BEFORE_ALL : readCursor(text);
+  if (after === null) return { status: "bad-cursor" };
+  return await underLayout(r, async (layout) => {
+    // One poll for all four passes: a member that misses any of them counts as missing.
+    const window = new Window(new MemberPoll(r, layout), compareKeys);
+    const named = await nameKeys(r, layout, window, since, after);
+    if (named.names.length > 0) await readKeys(r, layout, window, named.names);
+    const merged = await mergeWindow(r, layout, window);
+    if (merged === null) return null;
+    const end = earlier<KeyName>(named.end, merged.end, compareKeys);
+    const gaps = [...shardGaps(layout, window, 0, RING_POSITIONS), ...merged.gaps];
+    const covered = named.names.filter((name) => end === null || compareKeys(name, end) <= 0);
+    return {
+      status: "ok",
+      entries: [...merged.entries, ...deletions(r, covered, merged.entries)],
+      cursor: end === null ? null : `${end.namespace}.${base64UrlEncode(end.keyBytes)}`,
+      progress: end === null ? 1 : 0,
+      gaps,
+      incomplete: merged.incomplete,
+    };
+  });
+}
+
+async function nameKeys(
+  r: Deps,
+  layout: ActiveLayout,
+  { poll, limits: { rowsMax } }: Window,
+  since: MemberPositions,
+  after: KeyName,
+): Promise<Named> {
+  let all: KeyName[] = [];
+  let end: KeyName | null = null;
+  for (const owned of NAMING_PASSES) {
+    const request: Omit<ChangedKeysRequest, "since"> = {
+      layoutVersion: layout.version,
+      owned,
+      after,
+      until: end,
+      rowsMax,
+    };
+    const responses = await poll.pass(
+      CHANGED_KEYS,
+      (node: NodeId) => ({ ...request, since: since[node] ?? null }),
+      (own) => readChangedKeys(r, layout, own),
+    );
+    for (const response of responses.values()) {
+      all = all.concat(response.names);
+      end = earlier<KeyName>(end, response.end, compareKeys);
+    }
+  }
+  const names = all
+    .filter((name) => compareKeys(name, after) > 0 && (end === null || compareKeys(name, end) <= 0))
+    .sort(compareKeys)
+    .filter((name, at, sorted) => compareKeys(name, sorted[at - 1] ?? after) > 0);
+  if (names.length <= BACKUP_PAGE_ROWS) return { names, end };
+  return { names: names.slice(0, BACKUP_PAGE_ROWS), end: names[BACKUP_PAGE_ROWS - 1] ?? null };
+}
+
+/** The changed row alone may be older than what the parent holds, so every member is asked. */
+async function readKeys(
+  r: Deps,
+  layout: ActiveLayout,
+  window: Window,
+  names: readonly KeyName[],
+): Promise<void> {
+  const { poll, limits } = window;
+  for (const owned of READING_PASSES) {
+    const request = { ...limits, layoutVersion: layout.version, owned, names, senders: poll.sound };
+    const responses = await poll.pass(
+      KEY_ROWS,
+      () => request,
+      (own) => readKeyRows(r, layout, own),
+    );
+    window.add(responses);
+  }
+}
+
+/** For the named keys without a live value. */
+function deletions(
+  r: Deps,
+  names: readonly KeyName[],
+  entries: BackupPage["entries"],
+): BackupPage["entries"] {
+  const live = new Set(entries.map(({ entry }) => `${entry.namespace}/${entry.key}`));
+  return names.flatMap(({ namespace, keyBytes }) => {
+    const key = keyOf(r, namespace, keyBytes)?.text;
+    if (key === undefined || live.has(`${namespace}/${key}`)) return [];
+    const entry = { namespace, key, siblings: [backupTombstone(0)] };
+    return [{ entry, values: [new Uint8Array(0)] }];
+  });
+}
+
+function readCursor(text: string): KeyName | null {
+  const match = /^(\d{1,15})\.([\w-]*)$/.exec(text);
+  const keyBytes = orNull(() => base64UrlDecode(match?.[2] ?? ""));
+  if (match === null || keyBytes === null || keyBytes.length > ROW_KEY_BYTES_MAX) return null;
+  return { namespace: Number(match[1]), keyBytes };
+}

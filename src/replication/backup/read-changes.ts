@@ -1,0 +1,254 @@
+/** Names this node's changed keys, and reads its rows of named keys, for an incremental backup. */
+import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import { keyAfter } from "../../core/base/bytes.ts";
+import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";
+import { type Key, positionOf, RING_POSITIONS } from "../../core/base/key.ts";
+import {
+  BACKUP_SLICE_HINTS,
+  BACKUP_SLICE_ROWS,
+  CHANGES_SCAN_SLICE_ROWS,
+  CHANGES_SCAN_SLICES_MAX,
+} from "../../core/base/limits.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { recordBytes, withoutValues } from "../../core/records/record.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
+import { nextTurn } from "../../env/worker.ts";
+import type { PlacedRow } from "../../storage/contract/record-store.ts";
+import { checkedLayout, type Guard } from "../messages/declaration.ts";
+import { notReady } from "../messages/refusals.ts";
+import type { Needs } from "../replica/context.ts";
+import { hintTarget, hintUsage, sideRowsIfHints } from "../replica/hint-rows.ts";
+import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
+import {
+  type Completeness,
+  earlier,
+  type WindowResponse,
+  type WindowRow,
+} from "./backup-messages.ts";
+import {
+  CHANGED_KEYS,
+  type ChangedKeys,
+  type ChangedKeysRequest,
+  compareKeys,
+  KEY_ROWS,
+  type KeyName,
+  type KeyRowsRequest,
+  POSITION,
+  type PositionResponse,
+} from "./increment-messages.ts";
+import {
+  isRebuilding,
+  lackingShards,
+  readOwnersOf,
+  toSend,
+  type WindowDeps,
+} from "./read-window.ts";
+
+export type ChangesDeps = WindowDeps & Needs<"graceMs">;
+
+const NO_BYTES = new Uint8Array(0);
+
+/** What the scans of one response have found. */
+interface Found {
+  readonly names: KeyName[];
+  /** A row was unreadable, so its key or its shard is unknown. */
+  isDamaged: boolean;
+}
+
+export function incrementHandlers(r: ChangesDeps, guard: Guard): MessageHandlers {
+  return [
+    guard.serve(POSITION, () => readPosition(r)),
+    guard.serve(CHANGED_KEYS, (request) => readChangedKeys(r, checkedLayout(r), request)),
+    guard.serve(KEY_ROWS, (request) => readKeyRows(r, checkedLayout(r), request)),
+  ];
+}
+
+export async function readPosition(r: ChangesDeps): Promise<PositionResponse> {
+  const { store, graceMs } = r;
+  if (!r.may.showRows) throw notReady("the database may be an old copy");
+  return await committed(r, () => ({
+    database: actorIdToHex(store.databaseId),
+    sequence: store.lastSequence(),
+    graceMs,
+  }));
+}
+
+/** REQUIRES: `may.showRows`. The caller checks afterwards that the layout is still the same. @throws SqliteError */
+export async function readChangedKeys(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  request: ChangedKeysRequest,
+): Promise<ChangedKeys> {
+  const before = completeness(r, layout, request.owned);
+  // The sequence of a damaged row is lost with it.
+  const names = r.rebuild.rows.map(({ key }) => nameOf(key));
+  const found: Found = { names, isDamaged: false };
+  // Hints come before rows, because handoff may turn a hint into a row of this node.
+  const hintsEnd = request.owned ? null : await scanHints(r, request, found);
+  const until = earlier(request.until, hintsEnd, compareKeys);
+  const rowsEnd = await scanRows(r, layout, { ...request, until }, found);
+  const rebuilding = before.rebuilding || found.isDamaged || isRebuilding(r);
+  return { ...before, rebuilding, names, end: earlier(hintsEnd, rowsEnd, compareKeys) };
+}
+
+/** Call it before reading: a rebuild that ends meanwhile does not make the earlier slices complete. */
+function completeness(r: WindowDeps, layout: ActiveLayout, owned: boolean): Completeness {
+  const lacking = owned ? lackingShards(r, layout, 0, RING_POSITIONS) : [];
+  return { rebuilding: isRebuilding(r), lacking };
+}
+
+function nameOf({ namespace, bytes }: Pick<Key, "namespace" | "bytes">): KeyName {
+  return { namespace, keyBytes: bytes };
+}
+
+/** Returns the last key that it covers; null for all. */
+async function scanHints(
+  r: WindowDeps,
+  { after, rowsMax }: ChangedKeysRequest,
+  found: Found,
+): Promise<KeyName | null> {
+  if (hintUsage(r.store).count === 0) return null;
+  let last = after;
+  for (let count = 0; count < rowsMax; count += BACKUP_SLICE_HINTS) {
+    const from = { namespace: last.namespace, bytes: last.keyBytes };
+    const rows = await committed(r, () => r.store.sideRowsAfter(from, BACKUP_SLICE_HINTS));
+    for (const { state, sideTable, key } of rows) {
+      if (state !== "record") found.isDamaged = true;
+      // A damaged key may be out of order, and must not turn the scan back.
+      else last = nameOf(key);
+      if (state === "record" && hintTarget(sideTable) !== null) found.names.push(last);
+    }
+    if (rows.length < BACKUP_SLICE_HINTS || found.isDamaged) return null;
+    await nextTurn(r.env.clock);
+  }
+  return last;
+}
+
+/** Returns the last key that it covers; null for all up to `until`. */
+async function scanRows(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  { owned, since, after, until, rowsMax }: ChangedKeysRequest,
+  found: Found,
+): Promise<KeyName | null> {
+  const { store } = r;
+  const isKnown =
+    since?.database === actorIdToHex(store.databaseId) && since.sequence <= store.lastSequence();
+  const afterSequence = isKnown ? since.sequence : 0;
+  let [count, slices] = [0, 0];
+  for (const { id: namespace } of layout.document.namespaces) {
+    let start: Uint8Array | null = namespace > after.namespace ? NO_BYTES : null;
+    if (namespace === after.namespace) start = keyAfter(after.keyBytes);
+    while (start !== null) {
+      if (until !== null && compareKeys({ namespace, keyBytes: start }, until) > 0) return null;
+      const from: KeyName = { namespace, keyBytes: start };
+      const { rows, last } = await committed(r, () => slice(r, from, afterSequence));
+      for (const row of rows) addRow(r, layout, owned, row, found);
+      // The rows of the other pass count too, so that both passes end at about the same key.
+      count += rows.length;
+      if (last === null) break;
+      const end = { namespace, keyBytes: last };
+      if (compareKeys(end, from) < 0) {
+        found.isDamaged = true;
+        return null;
+      }
+      slices += rows.length < BACKUP_SLICE_ROWS ? 1 : 0;
+      if (count >= rowsMax || slices >= CHANGES_SCAN_SLICES_MAX) return end;
+      start = keyAfter(last);
+      await nextTurn(r.env.clock);
+    }
+  }
+  return null;
+}
+
+/** SQLite passes over the unchanged rows. `last` is the last key that is covered; null at the end of the namespace. */
+function slice(
+  { store }: WindowDeps,
+  { namespace, keyBytes: start }: KeyName,
+  afterSequence: number,
+): { readonly rows: readonly PlacedRow[]; readonly last: Uint8Array | null } {
+  const range = { namespace, start, end: null, reverse: false };
+  const [bound] = store.scanHeads({ ...range, skip: CHANGES_SCAN_SLICE_ROWS - 1, limit: 1 }).rows;
+  const end = bound === undefined ? null : keyAfter(bound.keyBytes);
+  const { rows } = store.scanHeads({ ...range, end, afterSequence, limit: BACKUP_SLICE_ROWS });
+  return { rows, last: (rows[BACKUP_SLICE_ROWS - 1] ?? bound)?.keyBytes ?? null };
+}
+
+function addRow(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  owned: boolean,
+  { namespace, keyBytes, position, state }: PlacedRow,
+  found: Found,
+): void {
+  if (state !== "record") {
+    found.isDamaged = true;
+    noteUnreadable(r, { namespace, keyBytes });
+  } else if (readOwnersOf(layout, { namespace, position })?.includes(r.self) === owned) {
+    found.names.push({ namespace, keyBytes });
+  }
+}
+
+/** REQUIRES and @throws as `readChangedKeys` */
+export async function readKeyRows(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  request: KeyRowsRequest,
+): Promise<WindowResponse> {
+  const before = completeness(r, layout, request.owned);
+  const rows: WindowRow[] = [];
+  let end: WindowRow | null = null;
+  let bytes = 0;
+  for (let at = 0; at < request.names.length && end === null; at += BACKUP_SLICE_ROWS) {
+    if (at > 0) await nextTurn(r.env.clock);
+    const names = request.names.slice(at, at + BACKUP_SLICE_ROWS);
+    const found = await committed(r, () =>
+      rowsOfKeys(r, layout, { ...request, names, bytesMax: request.bytesMax - bytes }),
+    );
+    rows.push(...found.rows);
+    bytes += found.bytes;
+    if (bytes >= request.bytesMax) end = rows.at(-1) ?? null;
+  }
+  const rebuilding = before.rebuilding || isRebuilding(r);
+  return { ...before, rebuilding, rows, end, usedPercent: 0 };
+}
+
+/** Ends with the key that reaches `bytesMax`. */
+function rowsOfKeys(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  request: KeyRowsRequest,
+): { readonly rows: readonly WindowRow[]; readonly bytes: number } {
+  const rows: WindowRow[] = [];
+  let bytes = 0;
+  for (const { namespace, keyBytes } of request.names) {
+    const key = keyOf(r, namespace, keyBytes);
+    if (key === null) continue;
+    for (const record of recordsOf(r, layout, request, key)) {
+      rows.push({ position: positionOf(key.hash), namespace, keyBytes, record });
+      bytes += record === null ? 0 : recordBytes(record);
+    }
+    if (bytes >= request.bytesMax) break;
+  }
+  return { rows, bytes };
+}
+
+/** The key's hints and row, as far as they belong to this pass. Null stands for an unreadable one. */
+function recordsOf(
+  r: WindowDeps,
+  layout: ActiveLayout,
+  { owned, senders }: KeyRowsRequest,
+  key: Key,
+): (CausalRecord | null)[] {
+  const records = (owned ? [] : sideRowsIfHints(r.store, key))
+    .filter(({ sideTable }) => hintTarget(sideTable) !== null)
+    .map((hint) => (hint.state === "record" ? toSend(r, hint.record) : null));
+  const reads = readOwnersOf(layout, { namespace: key.namespace, position: positionOf(key.hash) });
+  if (reads === null || reads.includes(r.self) !== owned) return records;
+  const stored = r.store.peek(key);
+  if (stored.state === "unknown") r.rebuild.noteUnreadable(key);
+  if (stored.state === "unknown" || !r.may.countForRow(key)) return [...records, null];
+  if (stored.state !== "record") return records;
+  const sends = !owned || senders.find((node) => reads.includes(node as NodeId)) === r.self;
+  return [...records, sends ? toSend(r, stored.record) : withoutValues(stored.record)];
+}
