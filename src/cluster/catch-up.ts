@@ -15,6 +15,7 @@ import type { SettingsStore } from "./settings/settings-store.ts";
  */
 const PATIENCE_MS = 10_000;
 const PAUSE_MS = 100;
+const BEHIND_RETRIES = 10;
 
 /**
  * Waits for a majority of the voters, this node included. A majority has the newest layout and every revocation, while
@@ -73,6 +74,7 @@ interface Synced {
   readonly recovery: Recovery;
   readonly settings: SettingsStore;
   readonly tokens: AccessTokens;
+  readonly options: Pick<ClusterParts["options"], "env">;
 }
 
 /**
@@ -83,7 +85,7 @@ interface Synced {
  */
 export async function syncAll(
   membership: Pick<Membership, "self" | "layout" | "liveness">,
-  { recovery, settings, tokens }: Synced,
+  { recovery, settings, tokens, options }: Synced,
 ): Promise<readonly NodeId[]> {
   const storage = (): NodeId[] =>
     (membership.layout()?.document.members ?? [])
@@ -91,13 +93,20 @@ export async function syncAll(
       .map(({ id }) => id);
   const reached = new Set([membership.self]);
   const asked = storage().filter((id) => !reached.has(id) && membership.liveness(id) !== "down");
-  await Promise.allSettled(
-    asked.map(async (node) => {
+  const sync = async (node: NodeId, attemptsLeft: number): Promise<void> => {
+    try {
       await recovery.fetchFrom(node);
       await Promise.all([settings.exchange(node), tokens.syncWith(node)]);
       reached.add(node);
-    }),
-  );
+    } catch (error) {
+      // A layout that was just decided is still on its way to the peer.
+      if (attemptsLeft === 0 || !(error instanceof PeerError && error.code === "behind"))
+        throw error;
+      await sleep(options.env.clock, PAUSE_MS);
+      await sync(node, attemptsLeft - 1);
+    }
+  };
+  await Promise.allSettled(asked.map((node) => sync(node, BEHIND_RETRIES)));
   const missing = (nodes: readonly NodeId[]): NodeId[] => nodes.filter((id) => !reached.has(id));
   const sets = [storage(), membership.layout()?.document.voters ?? []];
   return sets.some((set) => missing(set).length >= majorityOf(set.length))

@@ -43,7 +43,7 @@ export class Meter {
     this.#previousMs = this.#currentMs;
   }
 
-  /** Null lets the operation in. A batch only has to find a token here: it pays for its items with `chargeBatch`. */
+  /** Null lets the operation in. A batch pays for one item here, and for the others with `chargeBatch`. */
   enter(operation: ClientOperation, isItem: boolean): Refusal | null {
     const { kind, namespace, key, permit } = operation;
     const account = this.#accountOf(namespace);
@@ -53,7 +53,7 @@ export class Meter {
     const refusal =
       requestsPerSecondPerNode === null || isItem
         ? null
-        : this.#take(account, kind === "batch" ? 0 : 1, requestsPerSecondPerNode);
+        : this.#take(account, 1, 1, requestsPerSecondPerNode);
     if (kind === "batch" && refusal === null) return null;
     this.#sampler.note(entry.name, key, permit.id);
     if (refusal !== null) return refusal;
@@ -70,12 +70,12 @@ export class Meter {
     return null;
   }
 
-  /** Null lets all items in. */
+  /** Null lets all items in. Only the debt of another batch refuses them: single requests could starve it otherwise. */
   chargeBatch(namespace: string, items: number): Refusal | null {
     const account = this.#accountOf(namespace);
     if (account === null) return null;
     const { requestsPerSecondPerNode: perSecond } = this.#deps.settings.get(account.entry.id);
-    return perSecond === null ? null : this.#take(account, Math.max(1, items), perSecond);
+    return perSecond === null ? null : this.#take(account, Math.max(0, items - 1), 0, perSecond);
   }
 
   /** Admission control has refused an operation that was let in here. */
@@ -119,10 +119,15 @@ export class Meter {
     return Math.max(1, (this.#deps.env.clock.monotonicMs() - this.#previousMs) / 1000);
   }
 
-  #take(account: Account, count: number, perSecond: number): Refusal | null {
-    const waitMs = account.bucket.take(count, perSecond, this.#deps.env.clock.monotonicMs());
+  #take(account: Account, count: number, needed: number, perSecond: number): Refusal | null {
+    const waitMs = account.bucket.take(
+      count,
+      needed,
+      perSecond,
+      this.#deps.env.clock.monotonicMs(),
+    );
     if (waitMs === 0) return null;
-    account.totals.rateLimited += Math.max(1, count);
+    account.totals.rateLimited++;
     const seconds = Math.ceil(waitMs / 1000);
     const { limited } = account;
     if (limited?.perSecond === perSecond && limited.refusal.retryAfterSeconds === seconds) {

@@ -109,7 +109,12 @@ describe("a shared cluster", () => {
     const actions = auditsOf(cluster.node(0).output).filter(
       ({ tokenName }) => tokenName === "nightly",
     );
-    expect(actions.map(({ action }) => action)).toEqual(["token.backup", "cluster.backup"]);
+    expect(actions.map(({ action }) => action)).toEqual([
+      "token.backup",
+      "cluster.backup",
+      "token.backup",
+      "cluster.backup-success",
+    ]);
   });
 
   test("imports through a rate limit that is smaller than a batch", async () => {

@@ -45,6 +45,13 @@ test("a change that may have taken effect has an unknown outcome", async () => {
   expect(world.audits).toMatchObject([{ outcome: "unknown", status: 503 }]);
 });
 
+test("a 503 that has changed nothing is a refusal", async () => {
+  await call("PUT", "/v1/namespaces/shop", {});
+  world.unreached = ["a".repeat(32)];
+  await call("DELETE", "/v1/namespaces/shop");
+  expect(world.audits[1]).toMatchObject({ outcome: "refused", status: 503 });
+});
+
 test("no event holds a token or a value, wherever a caller puts one", async () => {
   await call("PUT", "/v1/namespaces/default", { auditWrites: true });
   const created = await call("POST", "/v1/tokens", { name: token, grants: [{ allow: ["admin"] }] });

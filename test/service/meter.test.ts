@@ -67,6 +67,18 @@ describe("a rate limit", () => {
     expect(responses.map(({ status }) => status).sort()).toEqual([200, 429, 429]);
   });
 
+  test("admits a batch although single requests take all tokens while its body arrives", async () => {
+    await set({ requestsPerSecondPerNode: 3 });
+    const body = new TransformStream<Uint8Array, Uint8Array>();
+    const headers = { "content-type": "application/json" };
+    const init = { method: "POST", headers, body: body.readable, duplex: "half" };
+    const batch = world.app.fetch(new Request("http://127.0.0.1:7070/v1/batch/default", init));
+    while ((await world.call("GET", "/v1/kv/default/k")).status !== 429);
+    const ops = JSON.stringify({ ops: keys(5).map((key) => ({ op: "get", key })) });
+    await new Blob([ops]).stream().pipeTo(body.writable);
+    expect((await batch).status).toBe(200);
+  });
+
   test("answers Cloudflare's clients with Cloudflare's code and text", async () => {
     await set({ requestsPerSecondPerNode: 1 });
     await gets(5);
@@ -89,7 +101,7 @@ describe("a rate limit", () => {
 
   test("saves up no more than one second", () => {
     const bucket = new TokenBucket();
-    const waits = keys(4).map(() => bucket.take(1, 2, 60_000));
+    const waits = keys(4).map(() => bucket.take(1, 1, 2, 60_000));
     expect(waits).toEqual([0, 0, 500, 500]);
   });
 });

@@ -21,10 +21,11 @@ export interface RestoreFlags extends SessionFlags, PlanFlags {
 }
 
 /**
- * These are restored after the keys, and have their defaults until then. A rate limit would slow the check down, and a
- * protected namespace could not be deleted to start over.
+ * These are restored after the keys, and have their defaults until then. A quota would refuse to raise a sequence, a
+ * rate limit would slow the check down, and a protected namespace could not be deleted to start over.
  */
 const LAST_SETTINGS: Readonly<Record<string, unknown>> = {
+  bytesMax: null,
   requestsPerSecondPerNode: null,
   protected: false,
 };
@@ -161,8 +162,9 @@ async function createNamespaces(
       each,
       LAST_SETTINGS[each],
     ]);
-    const body = { ...settings, ...Object.fromEntries(postponed), policy, partitionKey };
-    ids[name] = (await putNamespace(session, name, body)).id;
+    // With all settings at first, so that a cluster that is too old for one refuses now.
+    ids[name] = (await putNamespace(session, name, { ...settings, policy, partitionKey })).id;
+    if (postponed.length > 0) await putNamespace(session, name, Object.fromEntries(postponed));
   }
   journal.state.namespaces = ids;
   await journal.save();

@@ -2,6 +2,7 @@
  * An add that reaches an atomic key before the restore does starts from 0, and a node keeps that newer value. Such a
  * sequence is raised to the backup's number, so that it stops handing out numbers that were used before.
  */
+import { GyreError } from "../../client/errors.ts";
 import { byteString } from "../../core/base/bytes.ts";
 import type { Session } from "./backup-session.ts";
 import { type Batch, type Item, idOf } from "./restore-batches.ts";
@@ -64,5 +65,8 @@ async function raise({ client }: Session, { into, entry, values }: Item): Promis
   if (contentType !== CREATED_BY_ADD || metadata !== undefined) return;
   const [present, wanted] = [numberIn(bytes), numberIn(values[0])];
   if (present === null || wanted === null || present >= wanted) return;
-  await client.add(entry.key, wanted - present, options);
+  await client.add(entry.key, wanted - present, options).catch((error: unknown) => {
+    // The quota of a namespace that existed before must not end the restore. The summary names the key.
+    if (!(error instanceof GyreError && error.code === "quota_exceeded")) throw error;
+  });
 }

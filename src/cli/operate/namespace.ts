@@ -43,9 +43,7 @@ export function namespaceListCommand(platform: Platform): Command {
     run: async (args) => {
       const client = await connect(platform, args);
       const view = await getJson<Listing>(client, "/v1/namespaces");
-      // Asking in vain would put a refusal in the audit log.
-      const mayAsk = view.grants?.some(({ allow }) => allow.includes("metrics")) ?? true;
-      const usage = mayAsk ? await readUsage(client) : null;
+      const usage = mayReadUsage(view) ? await readUsage(client) : null;
       const namespaces = withUsage(view.namespaces, usage);
       if (args.json === true)
         await printJson(platform, { ...view, namespaces, missing: usage?.missing });
@@ -54,6 +52,11 @@ export function namespaceListCommand(platform: Platform): Command {
       return EXIT.done;
     },
   });
+}
+
+/** Asking in vain would put a refusal in the audit log. */
+function mayReadUsage({ grants }: Listing): boolean {
+  return grants?.some(({ allow }) => allow.includes("metrics")) ?? true;
 }
 
 export function namespaceShowCommand(platform: Platform): Command {
@@ -67,7 +70,9 @@ export function namespaceShowCommand(platform: Platform): Command {
       const client = await connect(platform, args);
       const view = await find(client, name);
       if (view === undefined) throw missing(name);
-      const usage = view.protected === undefined ? null : await readUsage(client, name);
+      const mayAsk =
+        view.protected !== undefined && mayReadUsage(await getJson(client, "/v1/namespaces"));
+      const usage = mayAsk ? await readUsage(client, name) : null;
       const shown = withUsage([view], usage);
       if (args.json === true) await printJson(platform, { ...shown[0], missing: usage?.missing });
       else await platform.stdout.write(settingsTable(shown));

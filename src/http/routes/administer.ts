@@ -46,9 +46,9 @@ export async function administer(
     action: audit ?? "",
     target: namespace?.slice(0, TARGET_CHARACTERS_MAX) ?? null,
   };
-  const record = (status: number, code?: string): void => {
+  const record = (status: number, code?: string, isRefusal = status < 500): void => {
     const { action, target, changes, before, series } = note;
-    const outcome = outcomeOf(status);
+    const outcome = outcomeOf(status, isRefusal);
     if (audit === null) return;
     if (outcome === "ok" && series !== undefined) {
       const continues = service.audit.continues(`${action} ${permit.id} ${series.name}`);
@@ -66,13 +66,14 @@ export async function administer(
     return response;
   } catch (error) {
     const known = error instanceof HttpProblem ? error : refusalOf(error);
-    const { status, code } = known === null ? { status: 500, code: "internal" } : problemOf(known);
-    record(status, code);
+    const problem = known === null ? null : problemOf(known);
+    const { status, code } = problem ?? { status: 500, code: "internal" };
+    record(status, code, status < 500 || problem?.extra["indeterminate"] === false);
     throw error;
   }
 }
 
-function outcomeOf(status: number): AuditOutcome {
+function outcomeOf(status: number, isRefusal: boolean): AuditOutcome {
   if (status < 400) return "ok";
-  return status < 500 ? "refused" : "unknown";
+  return isRefusal ? "refused" : "unknown";
 }

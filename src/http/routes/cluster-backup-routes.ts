@@ -72,8 +72,11 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
       handler: (req, _permit, { note }) => loadRecords(deps, req, note),
     },
     {
-      ...{ method: "GET", path: tokens, access: "backup-always", audit: "token.backup" },
-      handler: (req, _permit, { note }) => readTokens(deps, req, note),
+      method: "GET",
+      path: tokens,
+      access: "backup-always",
+      audit: "token.backup",
+      handler: (req) => readTokens(deps, req),
     },
     {
       ...{ method: "POST", path: tokens, access: "admin-always", audit: "token.restore" },
@@ -210,11 +213,9 @@ async function loadRecords(deps: HttpDeps, req: HttpRequest, note: AuditNote): P
 }
 
 /** The caller may have read the catalog from another node, so this one catches up too. */
-async function readTokens(deps: HttpDeps, req: HttpRequest, note: AuditNote): Promise<Response> {
+async function readTokens(deps: HttpDeps, req: HttpRequest): Promise<Response> {
   parseQuery(req.query, []);
   const { access, clusterBackup } = deps;
-  // A backup reads them at its start and at its end.
-  note.series = { name: "", isFirst: false };
   const unreached = await clusterBackup.syncAll();
   const tokens = access
     .stored()

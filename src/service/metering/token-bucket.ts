@@ -6,12 +6,12 @@ export class TokenBucket {
   #tokens = Number.POSITIVE_INFINITY;
   #filledMs = 0;
 
-  /** Takes `count` tokens and returns 0 if at least one is there. Otherwise returns the ms until one will be. */
-  take(count: number, perSecond: number, nowMs: number): number {
+  /** Takes `count` tokens and returns 0 if `needed` are there. Otherwise returns the ms until one will be. */
+  take(count: number, needed: number, perSecond: number, nowMs: number): number {
     const earned = ((nowMs - this.#filledMs) * perSecond) / 1000;
     this.#tokens = Math.min(perSecond, this.#tokens + earned);
     this.#filledMs = nowMs;
-    if (this.#tokens < 1) return ((1 - this.#tokens) * 1000) / perSecond;
+    if (this.#tokens < needed) return ((1 - this.#tokens) * 1000) / perSecond;
     this.#tokens -= count;
     return 0;
   }
