@@ -67,6 +67,7 @@ function respond(
     case "GET /positions":
       return {
         members: {},
+        starts: ["s"],
         tooOld: [],
         fromMs: nowMs,
         toMs: nowMs,

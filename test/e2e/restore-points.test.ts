@@ -79,7 +79,9 @@ test("points are full beside a released node, and then increments that a backup 
     await gyre([...create, "admin", "admin"]),
     await gyre([...create, "backup", "job"]),
   ];
-  expect(await gyre([...backup, url(1)], { GYRE_TOKEN: job.token })).toMatchObject({ whyFull: null });
+  expect(await gyre([...backup, url(1)], { GYRE_TOKEN: job.token })).toMatchObject({
+    whyFull: null,
+  });
 
   const restore = [
     "restore",

@@ -132,6 +132,13 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     replace: "return null;",
   },
   {
+    name: "increment: other members need no full point",
+    schedule: "increment-lost-member",
+    file: POINT,
+    find: 'return "the storage nodes have changed";',
+    replace: "",
+  },
+  {
     name: "increment: the parent may be of any age",
     schedule: "increment-reaped",
     file: POINT,

@@ -466,6 +466,7 @@ function emptyPage(): Promise<BackupPage> {
 }
 
 const POSITIONS: BackupPositions = {
+  starts: ["e".repeat(32)],
   members: { [NODE_A]: { database: "d".repeat(32), sequence: 7 }, [NODE_B]: null },
   ...{ tooOld: [], fromMs: 1, toMs: 2, graceMs: 86_400_000, writeLifeMs: 120_000, forced: 0 },
 };

@@ -6,7 +6,7 @@ import { counted } from "../kit/output.ts";
 import { type Progress, startProgress } from "../kit/progress.ts";
 import { newPointId, type Point, timeOfId } from "../repository/point.ts";
 import { type PointSource, readPoint } from "../repository/read-point.ts";
-import type { Repository } from "../repository/repository.ts";
+import { chainOf, type Repository } from "../repository/repository.ts";
 import { type Namespace, withGaps } from "./backup-files.ts";
 import { BACKUP_PATH, type Catalog, type Session } from "./backup-session.ts";
 import { CompleteReads, lacksRoute } from "./complete-reads.ts";
@@ -41,8 +41,10 @@ export async function addPoint(
   const reads = new CompleteReads(session, options.allowsGaps, "run the command again");
   const { value: catalog } = await reads.catalog();
   await reads.tokens(catalog);
-  await repository.claim(catalog.clusterId);
+  const owner = await repository.cluster();
+  refuseOtherCluster(repository, owner ?? catalog.clusterId, catalog.clusterId);
   const past = await findParent(repository, catalog.clusterId, options);
+  if (owner === undefined) await repository.mark(catalog.clusterId);
   const source = new ClusterSource(session, reads, repository, past, options);
   try {
     const { start, whyFull, positions } = await readPoint(source, past.parent);
@@ -57,6 +59,7 @@ export async function addPoint(
         startedAtMs,
         fullAtMs: begun.parent?.fullAtMs ?? startedAtMs,
         forced: start?.forced ?? 0,
+        starts: start?.starts ?? [],
         positions,
       },
       () => source.nowMs(),
@@ -72,31 +75,44 @@ function isAmong(namespaces: readonly Namespace[]): (one: Pick<Namespace, "id">)
   return ({ id }) => ids.has(id);
 }
 
+function refuseOtherCluster({ store }: Repository, owner: string, cluster: string): void {
+  if (owner === cluster) return;
+  throw usageError(
+    `${store.name} holds the restore points of the cluster ${owner}, and this is the cluster ${cluster}. ` +
+      "Nothing was changed. Check --url, or give this cluster a place of its own",
+  );
+}
+
 async function findParent(
   repository: Repository,
   cluster: string,
   { recipients }: PointOptions,
 ): Promise<Past> {
   let idAfterMs = 0;
+  let fault: string | null = null;
   for (const generation of await repository.generations()) {
-    for (const { id, point, chain, fault } of await repository.pointsOf(generation)) {
+    for (const listed of await repository.pointsOf(generation)) {
+      const { id, point } = listed;
       idAfterMs = Math.max(idAfterMs, timeOfId(id));
-      if (point !== null && point.recipients.length > 0 && recipients.length === 0) {
+      fault ??= listed.fault;
+      if (point === null) continue;
+      refuseOtherCluster(repository, point.cluster, cluster);
+      if (point.recipients.length > 0 && recipients.length === 0) {
         throw usageError(
           `${repository.store.name} is encrypted: give --encrypt-to ${point.recipients.join(",")}, or back up to another place`,
         );
       }
-      if (point === null || fault !== null) return { parent: `${fault}`, idAfterMs };
-      if (point.gaps > 0 || point.cluster !== cluster) continue;
+      if (fault !== null) return { parent: fault, idAfterMs };
+      if (point.gaps > 0) continue;
       // One identity must open the whole chain.
       if (point.recipients.join() !== recipients.join()) {
         return { parent: "--encrypt-to has changed", idAfterMs };
       }
-      const missing = await repository.missingPart(chain);
+      const missing = await repository.missingPart(chainOf(listed));
       return { parent: missing === undefined ? point : `${missing} is missing`, idAfterMs };
     }
   }
-  return { parent: "there is no complete point yet", idAfterMs };
+  return { parent: fault ?? "there is no complete point yet", idAfterMs };
 }
 
 interface Begun {

@@ -63,6 +63,11 @@ export async function backupPoints(
   const everyMs = parseDuration("--every", flags.every);
   if ((everyMs ?? 0) > EVERY_MAX_MS) throw usageError("Cannot use --every above 24d");
   const keepMs = parseDuration("--keep", flags.keep);
+  if (flags.keep?.endsWith("m")) {
+    throw usageError(
+      `Cannot use --keep ${flags.keep}, which could mean minutes or months: want h or d, as in 180d`,
+    );
+  }
   const recipients = await parseRecipients(flags["encrypt-to"]);
   for (const name of isS3(place) ? [] : [MANIFEST_FILE, STATE_FILE, "gyre.db", "dev.json"]) {
     if (!(await hasFile(platform, place, name))) continue;
@@ -105,7 +110,13 @@ async function runOnce(platform: Platform, job: Job): Promise<ExitCode> {
   if (keepMs === undefined) return EXIT.done;
   // One clock that is far ahead must not make everything old.
   const nowMs = Math.min(point.finishedAtMs, platform.clock.wallMs());
-  for (const generation of await applyRetention(repository, point, keepMs, nowMs)) {
+  const deleted = await applyRetention(repository, point, keepMs, nowMs).catch((cause: Error) => {
+    throw new CliError(
+      `The restore point was added, but old ones were not deleted. ${cause.message}`,
+      { cause },
+    );
+  });
+  for (const generation of deleted) {
     await platform.stderr.write(`deleted the generation ${generation}, as --keep says\n`);
   }
   return EXIT.done;
@@ -127,7 +138,7 @@ async function runEvery(
       // A wrong command line would fail for ever.
       if (isFirst && error instanceof CliError && error.exitCode === EXIT.usage) throw error;
       const message = hideTokens((explainClientError(error) ?? (error as Error)).message);
-      await platform.stderr.write(`${isoTime(clock.wallMs())} backup failed: ${message}\n`);
+      await platform.stderr.write(`${isoTime(clock.wallMs())} error: ${message}\n`);
     }
     if (isStopped()) return;
     const { promise: due, resolve } = Promise.withResolvers<void>();

@@ -11,7 +11,7 @@ import {
   REPOSITORY_FILE,
   timeOfId,
 } from "../repository/point.ts";
-import { type Listed, Repository } from "../repository/repository.ts";
+import { chainOf, type Listed, Repository } from "../repository/repository.ts";
 import { isS3 } from "../repository/s3-address.ts";
 import { hasFile } from "./backup-files.ts";
 
@@ -66,7 +66,7 @@ export async function listPoints(
   for (const { id, fault } of all) {
     if (fault !== null) await platform.stderr.write(`warning: left out ${id}, because ${fault}\n`);
   }
-  const points = all.flatMap(({ chain }) => chain[0] ?? []);
+  const points = all.flatMap(({ point, fault }) => (fault === null && point) || []);
   const rows = points.map((point) => [
     point.id,
     (point.parent === null ? "full" : "changes") + (point.gaps > 0 ? ", with gaps" : ""),
@@ -109,7 +109,7 @@ export function chooseChain(all: readonly Listed[], flags: ChoiceFlags): readonl
   const isDue = ({ id, point }: Listed): boolean =>
     point === null ? timeOfId(id) <= atMs : point.gaps === 0 && point.finishedAtMs <= atMs;
   const chosen = all.find(flags.point === undefined ? isDue : ({ id }) => id === flags.point);
-  if (chosen?.fault === null) return chosen.chain;
+  if (chosen?.fault === null) return chainOf(chosen);
   const advice = "`gyre backup --list` shows the restore points";
   if (chosen !== undefined) {
     throw new CliError(`Cannot use ${chosen.id}, because ${chosen.fault}. ${advice} for --point`);

@@ -18,7 +18,7 @@ export const POINT_CATALOG = z.object({
 export type PointCatalog = z.infer<typeof POINT_CATALOG>;
 
 type Head = Pick<Point, "cluster" | "id" | "generation" | "parent" | "recipients">;
-type Tail = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "positions">;
+type Tail = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions">;
 
 export class PointWriter {
   entries = 0;

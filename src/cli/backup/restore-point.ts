@@ -1,5 +1,4 @@
 /** Opens the restore point that `gyre restore REPOSITORY` is to load. It writes nothing to the repository. */
-import { urlsOf } from "../kit/connection.ts";
 import { isoTime } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { readIdentities } from "../repository/part-codec.ts";
@@ -20,15 +19,14 @@ export async function openPoint(
   const repository = openRepository(platform, place, flags);
   const identities = await readIdentities(platform, flags["identity-file"]);
   const { at, point, namespace, into } = flags;
-  const command = JSON.stringify([place, urlsOf(platform, flags), at, point, namespace, into]);
+  const command = JSON.stringify([repository.store.name, at, point, namespace, into]);
   const journal =
     flags.resume ?? `gyre-restore-${sumOfText(platform, command).slice(0, 8)}.journal`;
   const all = await repository.allPoints();
-  // A restore of the newest point resumes with that point, although there may be a newer one by now.
-  const subject =
-    at === undefined && point === undefined ? await begunSubject(platform, journal) : "";
+  // A restore resumes with its point, although a newer one may qualify by now.
+  const subject = point === undefined ? await begunSubject(platform, journal) : "";
   const begun = all.find(({ id }) => subject.startsWith(`${id} `))?.id;
-  const chain = chooseChain(all, { ...flags, point: begun ?? point });
+  const chain = chooseChain(all, begun === undefined ? flags : { point: begun });
   const backup = await ChainBackup.open(platform, { repository, identities }, chain, journal);
   const chosen = chain[0] as Point;
   await platform.stderr.write(

@@ -1,4 +1,5 @@
 import { type DirectoryReport, verifyData } from "../../offline/data-tools.ts";
+import { RETRY_ARG } from "../bulk/bulk-command.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
@@ -42,6 +43,7 @@ export function verifyCommand(platform: Platform): Command {
         description: "the backup, s3://BUCKET/PREFIX, or the data directory",
       },
       ...CHOICE_ARGS,
+      ...RETRY_ARG,
       ...JSON_ARG,
     },
     run: async (args) => {

@@ -25,7 +25,7 @@ export interface ObjectStore {
 export function directoryStore(files: CliFiles, directory: string): ObjectStore {
   const pathOf = (name: string): string => `${directory}/${name}`;
   return {
-    name: directory,
+    name: directory.replace(/(?<=.)\/+$/, ""),
     get: (name) => files.readBytes(pathOf(name)),
     put: async (name, bytes) => {
       const path = pathOf(name);

@@ -6,6 +6,8 @@ import type { Platform } from "../kit/platform.ts";
 /** Loaded only for an encrypted repository. */
 const age = () => import("age-encryption");
 
+export class WrongIdentityError extends CliError {}
+
 export interface Identities {
   readonly path: string;
   readonly keys: readonly string[];
@@ -73,7 +75,9 @@ async function decrypt(
     return await decrypter.decrypt(bytes);
   } catch (cause) {
     if (!String(cause).includes("no identity matched")) throw cause;
-    throw new CliError(`${encrypted}, and ${identities.path} holds no key for that`, { cause });
+    throw new WrongIdentityError(`${encrypted}, and ${identities.path} holds no key for that`, {
+      cause,
+    });
   }
 }
 

@@ -40,6 +40,8 @@ const POINT = z.object({
   fullAtMs: count,
   /** The number of forced layouts before the start. */
   forced: count,
+  /** The processes of the members. */
+  starts: z.array(z.string()).readonly(),
   /** Up to where each member's rows are in the chain. Null if the members could not tell. */
   positions: z.record(z.string(), POSITION.nullable()).nullable(),
   recipients: z.array(z.string()).readonly(),

@@ -12,7 +12,7 @@ import type { Point, Position } from "./point.ts";
 const GENERATION_MS = 24 * 3_600_000;
 const CHANGED_KEYS_MAX = 1_000_000;
 
-export type Parent = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "positions">;
+export type Parent = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions">;
 
 export interface PointSource {
   /** Null if the node is too old to tell. */
@@ -70,6 +70,8 @@ function whyNoIncrement(parent: Parent | string, now: BackupPositions | null): s
     return "the last point is older than a third of --grace-ms";
   }
   if (now.toMs - parent.fullAtMs >= GENERATION_MS) return "the last full point is a day old";
+  // A database that is put back to an older state keeps its id, unless a peer notices.
+  if (!now.starts.some((start) => parent.starts.includes(start))) return "every node has restarted";
   // Rows that vanish with a database leave no tombstone, so no increment could name them.
   const members = Object.keys(now.members);
   if (members.sort().join() !== Object.keys(positions).sort().join()) {

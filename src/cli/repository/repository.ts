@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { orNull } from "../../core/base/or-null.ts";
-import { CliError, usageError } from "../kit/errors.ts";
+import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { directoryStore, type ObjectStore } from "./object-store.ts";
 import { type Identities, packPart, unpackPart } from "./part-codec.ts";
@@ -40,10 +40,16 @@ export interface Listed {
   readonly id: string;
   /** Null if the manifest is altered. */
   readonly point: Point | null;
-  /** The point and its ancestors, newest first. Empty with a fault. */
-  readonly chain: readonly Point[];
+  readonly parent: Listed | undefined;
   /** Why the manifests do not suffice to restore it. */
   readonly fault: string | null;
+}
+
+/** The point and its ancestors, newest first. REQUIRES: it has no fault. */
+export function chainOf(listed: Listed): Point[] {
+  const chain: Point[] = [];
+  for (let one: Listed | undefined = listed; one?.point; one = one.parent) chain.push(one.point);
+  return chain;
 }
 
 export class Repository {
@@ -72,18 +78,9 @@ export class Repository {
     );
   }
 
-  /** Makes it this cluster's repository, if it is new. @throws CliError if it is another cluster's. */
-  async claim(cluster: string): Promise<void> {
-    const owner = await this.cluster();
-    if (owner === undefined) {
-      const marker = { gyre: "backup repository", version: REPOSITORY_VERSION, cluster };
-      await this.store.put(REPOSITORY_FILE, utf8Encode(`${JSON.stringify(marker, null, 2)}\n`));
-    } else if (owner !== cluster) {
-      throw usageError(
-        `${this.store.name} holds the restore points of the cluster ${owner}, and this is the cluster ${cluster}. ` +
-          "Nothing was changed. Check --url, or give this cluster a place of its own",
-      );
-    }
+  async mark(cluster: string): Promise<void> {
+    const marker = { gyre: "backup repository", version: REPOSITORY_VERSION, cluster };
+    await this.store.put(REPOSITORY_FILE, utf8Encode(`${JSON.stringify(marker, null, 2)}\n`));
   }
 
   /** Those with objects in this folder, newest first. */
@@ -129,8 +126,7 @@ export class Repository {
         const path = manifestPath({ generation, id: parent });
         fault = before === undefined ? `${path} is missing` : before.fault;
       }
-      const chain = point === null || fault !== null ? [] : [point, ...(before?.chain ?? [])];
-      listed.set(id, { id, point, chain, fault });
+      listed.set(id, { id, point, parent: before, fault });
     }
     return [...listed.values()].reverse();
   }

@@ -22,10 +22,12 @@ export async function applyRetention(
   const deleted: string[] = [];
   for (const generation of [...all].filter((id) => id < newest.generation).sort()) {
     const [last] = await repository.pointIds(generation);
+    const point = last === undefined ? null : await repository.manifest(generation, last);
+    if (point && point.cluster !== newest.cluster) continue;
     const endMs =
       last === undefined
         ? timeOfId(generation) + UNFINISHED_KEPT_MS
-        : ((await repository.manifest(generation, last))?.finishedAtMs ?? timeOfId(last));
+        : (point?.finishedAtMs ?? timeOfId(last));
     if (nowMs - endMs <= keepMs) continue;
     if ((await deleteGeneration(repository, generation)) > 0) deleted.push(generation);
   }

@@ -56,6 +56,8 @@ export type MemberPositions = Readonly<Record<string, MemberPosition | null>>;
 /** The response of `GET /v1/cluster/backup/positions`. */
 export interface BackupPositions {
   readonly members: MemberPositions;
+  /** An id for the running process of each member that responded. */
+  readonly starts: readonly string[];
   /** Those that cannot list their changes. */
   readonly tooOld: readonly string[];
   /** The positions were taken between these times, by the cluster's clock. */

@@ -71,6 +71,7 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
     }),
     BackupPositions: z.object({
       members: admin.memberPositions(),
+      starts: z.array(text).describe("An id for the process of each member that responded."),
       tooOld: z.array(text).describe("Members that cannot list their changes."),
       fromMs: int.describe("The positions were taken between this time and `toMs`."),
       toMs: int,

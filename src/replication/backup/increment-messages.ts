@@ -36,6 +36,8 @@ export function compareKeys(a: KeyName, b: KeyName): number {
 
 export interface PositionResponse extends MemberPosition {
   readonly graceMs: number;
+  /** The actor id, in hex, which differs for each start. */
+  readonly start: string;
 }
 
 export interface ChangedKeysRequest extends Pick<WindowRequest, "layoutVersion" | "owned"> {
@@ -63,7 +65,8 @@ export interface KeyRowsRequest
 
 const NAME = { namespace: count, keyBytes: bytes(ROW_KEY_BYTES_MAX) };
 const name = struct<KeyName>(NAME);
-const PLACE = { database: mapped(exactBytes(16), bytesToHex, hexToBytes), sequence: count };
+const hexId = mapped(exactBytes(16), bytesToHex, hexToBytes);
+const PLACE = { database: hexId, sequence: count };
 
 export const POSITION = dataMessage({
   id: 83,
@@ -73,7 +76,7 @@ export const POSITION = dataMessage({
   layout: "in-handler",
   showsRows: true,
   request: noFields,
-  response: wireStruct<PositionResponse>({ ...PLACE, graceMs: count }),
+  response: wireStruct<PositionResponse>({ ...PLACE, graceMs: count, start: hexId }),
 });
 
 export const CHANGED_KEYS = dataMessage({

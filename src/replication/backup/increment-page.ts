@@ -68,6 +68,7 @@ export async function backupPositions(
   });
   return {
     members: Object.fromEntries(members),
+    starts: Array.from(responses.values(), ({ start }) => start),
     tooOld: poll.storage.filter((node) => poll.problems.get(node) === TOO_OLD),
     fromMs,
     toMs: Math.ceil(r.clock.nowForExpiryMs()),

@@ -70,6 +70,7 @@ export async function readPosition(r: ChangesDeps): Promise<PositionResponse> {
     database: actorIdToHex(store.databaseId),
     sequence: store.lastSequence(),
     graceMs,
+    start: actorIdToHex(store.actorId),
   }));
 }
 

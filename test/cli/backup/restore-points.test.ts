@@ -143,6 +143,14 @@ describe("a chain of encrypted points", async () => {
     expect(await contents(target, "default")).toEqual(await contents(source, "default"));
   });
 
+  test("is verified with a new key too, by its checksums", async () => {
+    const [bucket, next] = [new FakeS3(s3.objects), await generateIdentity()];
+    await json(source, bucket, ...BACKUP, "--encrypt-to", await identityToRecipient(next));
+    expect(await json(source, bucket, "verify", PLACE, "--identity-file", "key.txt")).toMatchObject(
+      { points: 4, notDecrypted: 1 },
+    );
+  });
+
   test("shows no name of a key or a namespace", () => {
     for (const [name, bytes] of s3.objects) {
       const text = Buffer.from(bytes).toString("latin1");
@@ -165,6 +173,11 @@ describe("a chain of encrypted points", async () => {
     }
     await fails(run, 1, "is no repository", ...RESTORE.with(1, "s3://bucket/q"));
     await fails(run, 2, "and this is the cluster", ...BACKUP, "--encrypt-to", recipient);
+    bucket.objects.delete("p/repository.json");
+    await fails(run, 2, "and this is the cluster", ...BACKUP, "--encrypt-to", recipient);
+    await fails(run, 2, "minutes or months", ...BACKUP, "--keep", "6m");
+    await fails(run, 1, "other.txt holds no key", "verify", PLACE, "--identity-file", "other.txt");
+    bucket.objects.set(`p/points/${first.id}/${third.id}.json`, Uint8Array.of(1));
     await fails(run, 2, "want public keys", ...BACKUP, "--encrypt-to", identity);
     await fails(run, 2, 'Cannot use --keep "30"', ...BACKUP, "--keep", "30");
     await fails(machine(source, bucket), 2, "is encrypted: give --encrypt-to", ...BACKUP);
@@ -315,6 +328,21 @@ describe("retention", async () => {
     expect(await verify(bucket)).toMatchObject({ points: 1 });
   });
 
+  test("during a verify is no damage", async () => {
+    const bucket = new FakeS3(s3.objects);
+    await json(source, bucket, ...RENEW);
+    bucket.intercept = async ({ url }, serve) => {
+      if (!url.includes("/parts/")) return serve();
+      bucket.intercept = (_, others) => others();
+      await json(source, bucket, ...RENEW, "--keep", "1s");
+      return serve();
+    };
+    expect(await json(source, bucket, "verify", PLACE)).toMatchObject({
+      points: 1,
+      notDecrypted: 1,
+    });
+  });
+
   test("two writers at once both add a point", async () => {
     const bucket = new FakeS3(s3.objects);
     await Promise.all([1, 2].map(() => json(source, bucket, ...BACKUP, "--keep", "1s")));
@@ -334,7 +362,7 @@ test("--every logs a failed run, tries the next, and ends with a signal", async 
     return serve();
   };
   await succeeds(run, ...BACKUP, "--every", "15m");
-  expect(run.errText()).toMatch(/^\S+Z backup failed: Cannot read s3:.* AccessDenied.*\n$/);
+  expect(run.errText()).toMatch(/^\S+Z error: Cannot read s3:.* AccessDenied.*\n$/);
   expect(run.outText().match(/added the restore point/g)).toHaveLength(2);
   expect(run.clock.monotonicMs()).toBeGreaterThanOrEqual(30 * 60_000);
 });

@@ -7,12 +7,14 @@ const HOUR_MS = 3_600_000;
 const NOW_MS = 100 * HOUR_MS;
 const OLD = { database: "d", sequence: 5, atMs: NOW_MS - HOUR_MS };
 const PARENT: Parent = {
+  starts: ["s", "t"],
   startedAtMs: OLD.atMs,
   fullAtMs: OLD.atMs,
   forced: 0,
   positions: { a: OLD },
 };
 const NOW: BackupPositions = {
+  starts: ["t", "u"],
   members: { a: { database: "d", sequence: 9 } },
   ...{
     tooOld: [],
@@ -42,6 +44,7 @@ test.each<[string, Parameters<typeof read>]>([
   ["a third of --grace-ms", [{ startedAtMs: NOW_MS - 8 * HOUR_MS - 1 }, {}]],
   ["clock has gone back", [{ startedAtMs: NOW_MS + 1 }, {}]],
   ["was forced", [{}, { forced: 1 }]],
+  ["every node has restarted", [{}, { starts: ["u", "v"] }]],
   ["a million keys", [{}, {}, { entries: 1_000_001 }]],
   ["a member runs a version without", [{}, null]],
   ["a member runs a version without", [{}, { tooOld: ["a"] }]],

@@ -2,7 +2,7 @@
 import { Chain } from "../workload/chain.ts";
 import { handOff, rolesOf, WORLD, writeToFallbacks } from "./backups.ts";
 import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
-import type { Stage } from "./stage.ts";
+import { ownedBy, type Stage } from "./stage.ts";
 import type { Rule } from "./traffic.ts";
 
 /** A write may wait for a held message while several points are taken. */
@@ -224,6 +224,21 @@ export const INCREMENT_SCHEDULES = [
       const points = await pointsAt(stage, third);
       stage.loseDatabase(first);
       await stage.untilMissed();
+      await points.begin((chain) => chain.compareAtRest())();
+    },
+  },
+  {
+    // The same with a member that is removed.
+    name: "increment-lost-member",
+    owners: [A, B, C],
+    async play(stage) {
+      withoutHints(stage);
+      await stage.tryWrite([A]);
+      const points = await pointsAt(stage, B);
+      await stage.destroy(A);
+      await stage.order({ ...ownedBy([B, C, D]), remove: [stage.world.node(A).id] });
+      await stage.until("the member is removed", () => stage.layout.members.length === 4);
+      await stage.reach("over");
       await points.begin((chain) => chain.compareAtRest())();
     },
   },

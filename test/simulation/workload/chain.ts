@@ -127,10 +127,17 @@ export class Chain {
       },
     };
     const { start, whyFull, positions } = await readPoint(source, last ?? "the first");
-    const { fromMs: startedAtMs, forced } = start as BackupPositions;
+    const { fromMs: startedAtMs, forced, starts } = start as BackupPositions;
     const parent = whyFull === null ? last : null;
     this.#last = {
-      ...{ image, startedAtMs, forced, positions, fullAtMs: parent?.fullAtMs ?? startedAtMs },
+      ...{
+        image,
+        startedAtMs,
+        forced,
+        starts,
+        positions,
+        fullAtMs: parent?.fullAtMs ?? startedAtMs,
+      },
       chainStartMs: parent?.chainStartMs ?? promise.startMs,
       increments: parent === null ? 0 : parent.increments + 1,
     };
