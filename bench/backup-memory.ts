@@ -76,7 +76,7 @@ function respond(
         forced: 0,
       };
     case "GET /v1/keys/default":
-      return { keys: [], cursor: null };
+      return { keys: [], complete: true };
     case "PUT /v1/namespaces/default":
       return NAMESPACE;
     case "POST /v1/batch/default": {

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type { FakePlatform, FakeServer } from "./cli-platform.ts";
 
-export const S3_ORIGIN = "http://127.0.0.1:9000";
+const S3_ORIGIN = "http://127.0.0.1:9000";
 /** So that every listing has several pages. */
 const PAGE_NAMES = 2;
 

@@ -82,8 +82,13 @@ describe("a suspicious path", () => {
   test.each(ODD)("%j is refused by the other commands", async (path) => {
     for (const args of [
       ["dev", "--data", path],
-      ["verify", path],
-      ["restore", path, "--data", "new"],
+      // These two read restore points from a bucket.
+      ...(path.startsWith("s3:")
+        ? []
+        : [
+            ["verify", path],
+            ["restore", path, "--data", "new"],
+          ]),
       ["restore", "backup", "--data", path],
       ["backup", "--data", path, "--to", "new"],
       ["backup", "--data", "data", "--to", path],

@@ -84,8 +84,8 @@ function reportOf(sequence: number): MemberReport {
 
 test("a report may have fields of a later version", () => {
   const fields = encodeEntry(entryOf({ report: reportOf(1) }));
-  const later = [...fields.slice(0, -1), [1, [300.5, null, true, 1024], "9.9.9"]];
-  expect(decodeEntry(later)).toEqual(entryOf({ report: reportOf(1) }));
+  const later = [...fields.slice(0, -1), [1, [300.5, null, true, 1024], 5, "9.9.9"]];
+  expect(decodeEntry(later)).toEqual(entryOf({ report: { ...reportOf(1), backupMs: 5 } }));
 });
 
 test("the newest report of a process is kept, in whichever entry it arrives", () => {
