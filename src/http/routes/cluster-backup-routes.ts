@@ -171,7 +171,7 @@ async function pageResponse(
   );
 }
 
-function backupJson(deps: HttpDeps, req: HttpRequest, value: object): Response {
+function backupJson(deps: HttpDeps, req: HttpRequest, value: unknown): Response {
   return respond(
     req,
     200,
