@@ -132,6 +132,7 @@ function here(script: string): string {
     .replaceAll("npx gyre ", "gyre ")
     .replaceAll("https://gyre.example", urlOf(1))
     .replaceAll(/^gyre (?=serve|dev)/gm, "gyre-until-stopped ")
+    .replaceAll(/^gyre (?=.* s3:\/\/)/gm, "gyre-with-a-bucket ")
     .replaceAll(/^gyre (?=token)/gm, "gyre-with-secrets ")
     .replaceAll(/^npx (.*)$/gm, `(cd '${ROOT}' && $1)`)
     .replaceAll(/(?<=\s)(?:deploy|runtimes)\//g, `${ROOT}/$&`)

@@ -46,6 +46,11 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
     why: "`gyre serve` and `gyre dev` run until they are stopped: documented-commands.test.ts starts those of docs/reference/cli.md",
     check: commandOf,
   },
+  "gyre-with-a-bucket": {
+    why: "needs an S3 server: `npm run e2e:s3` runs such commands against one",
+    check: commandOf,
+  },
+  "age-keygen": { why: "may not be installed: `npm run e2e:s3` runs it", check: () => [] },
   "gyre-with-secrets": {
     why: "the first token would close the cluster that all pages share: tokens.test.ts and proxies.test.ts create some at nodes of their own",
     check: commandOf,

@@ -119,7 +119,11 @@ export function sumOfText(platform: Platform, text: string): string {
   return sum.hex();
 }
 
-type ChunkReader = Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">;
+interface ChunkReader {
+  /** At the end there is no value. */
+  read(): Promise<{ readonly value?: Uint8Array | undefined }>;
+  cancel(): Promise<void>;
+}
 
 /** Reads the records of a backup in order. The caller consumes each entry's values from `stream`. */
 export class RecordsReader {
@@ -137,8 +141,8 @@ export class RecordsReader {
     this.sizeBytes = sizeBytes;
     this.#reader = reader;
     this.stream = new ByteStream(async () => {
-      const { done, value } = await reader.read();
-      if (done) return null;
+      const { value } = await reader.read();
+      if (value === undefined) return null;
       sum?.update(value);
       return value;
     });

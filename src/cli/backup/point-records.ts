@@ -123,11 +123,9 @@ export class ChainBackup implements Backup {
   /** The same bytes each time, so that the offsets of a journal stay valid. REQUIRES: `check` has ended. */
   openRecords(): Promise<RecordsReader> {
     const parts = this.#parts();
-    const read = async (): Promise<ReadableStreamReadResult<Uint8Array>> => {
-      const { done, value } = await parts.next();
-      return done
-        ? { done, value }
-        : { done: false, value: joined(value.map(({ bytes }) => bytes)) };
+    const read = async (): Promise<{ readonly value: Uint8Array | undefined }> => {
+      const { value: entries } = await parts.next();
+      return { value: entries && joined(entries.map(({ bytes }) => bytes)) };
     };
     const cancel = async (): Promise<void> => void (await parts.return(undefined));
     return Promise.resolve(new RecordsReader(this.#sizeBytes, { read, cancel }));
