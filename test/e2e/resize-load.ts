@@ -6,6 +6,9 @@ import { Phase } from "./resize-phase.ts";
 const BATCH_KEYS = 1_000;
 const REGISTERS = 64;
 const BATCHES_AT_ONCE = 2;
+/** Four restored nodes decide their rows in 45 s on a busy machine. Frequent batches that fail would slow them further. */
+const REBUILD_MS = 240_000;
+const REBUILD_POLL_MS = 1_000;
 const VALUE_BYTES = 100;
 /** Longer than the server's deadline, so a timeout means that the server never responded. */
 const TIMEOUT_MS = 10_000;
@@ -130,18 +133,23 @@ export class ResizeLoad {
     await parallel(starts, BATCHES_AT_ONCE, async (at) => {
       let asked = keys.slice(at * BATCH_KEYS, (at + 1) * BATCH_KEYS);
       // Restored nodes fail requests until they have contacted each other.
-      await until("every key to be served", async () => {
-        const ops = asked.map((key) => ({ op: "get", key }));
-        const results = await this.#batch(ops, at);
-        asked = asked.filter((key, i) => {
-          const { status = 503, value = "" } = results[i] ?? {};
-          if (status >= 500) return true;
-          if (Buffer.from(value, "base64").toString() !== valueFor(key))
-            this.lost.push(`get ${key}: ${status}, ${value.length} characters`);
-          return false;
-        });
-        return asked.length === 0 ? true : undefined;
-      });
+      await until(
+        "every key to be served",
+        async () => {
+          const ops = asked.map((key) => ({ op: "get", key }));
+          const results = await this.#batch(ops, at);
+          asked = asked.filter((key, i) => {
+            const { status = 503, value = "" } = results[i] ?? {};
+            if (status >= 500) return true;
+            if (Buffer.from(value, "base64").toString() !== valueFor(key))
+              this.lost.push(`get ${key}: ${status}, ${value.length} characters`);
+            return false;
+          });
+          return asked.length === 0 ? true : undefined;
+        },
+        REBUILD_MS,
+        REBUILD_POLL_MS,
+      );
     });
     for (const at of this.#registers.keys()) await this.#readRegister(at);
   }
