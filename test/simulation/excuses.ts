@@ -131,6 +131,12 @@ export const EXCUSES = {
       "The exception is a single-node cluster: moving its clock forward by an hour empties its sessions.",
     accepts: "a read that misses what its session had seen",
   },
+  "cursor on a single node": {
+    page: "docs/reference/api.md",
+    sentence:
+      "A cursor is valid for an hour. In a single-node cluster, moving the clock forward counts",
+    accepts: "a 422 for the next page of a list",
+  },
   "majority of the copies lost": {
     page: ATOMIC,
     sentence: "**Anything after a majority of a key's owners has lost its data**",

@@ -89,13 +89,24 @@ export class Desk {
    * or receives may look expired (docs/guides/sessions.md).
    */
   misdatesSessions(op: Op): boolean {
-    const { nodes, ring } = this.world;
-    const isMisdated = nodes.some(
-      ({ index, farthestMs }) =>
-        farthestMs > SESSION_LIFE_MS / 2 && ring?.wasAloneSince(index, op.startMs) === true,
-    );
+    const isMisdated = this.#wasAloneAndWrong(op);
     if (isMisdated) this.world.excuse("session on a single node", op.id);
     return isMisdated;
+  }
+
+  /** The same for the cursor that this page of a list has returned. */
+  misdatesCursor(op: Op): boolean {
+    const isMisdated = this.#wasAloneAndWrong(op);
+    if (isMisdated) this.world.excuse("cursor on a single node", op.id);
+    return isMisdated;
+  }
+
+  #wasAloneAndWrong({ startMs }: Op): boolean {
+    const { nodes, ring } = this.world;
+    return nodes.some(
+      ({ index, farthestMs }) =>
+        farthestMs > SESSION_LIFE_MS / 2 && ring?.wasAloneSince(index, startMs) === true,
+    );
   }
 
   /** Advances the client's session with this response, and checks the new token. */

@@ -99,6 +99,7 @@ export interface Listing {
 
 /** The previous page's cursor and last scanned key. */
 interface PreviousPage {
+  readonly op: Op;
   readonly cursor: string;
   readonly lastKey: string;
   readonly pages: number;
@@ -130,7 +131,8 @@ export function listPage(
   calls.onGivenUp(op, () => onStatus?.(0));
   calls.call([op], request, (response, body) => () => {
     calls.close(op, response.status === 200 ? "ok" : "fail", response.status, body.length);
-    judgeStatus(desk.report, "list", response.status, `list ${op.id}`);
+    const isExpired = response.status === 422 && before !== null && desk.misdatesCursor(before.op);
+    if (!isExpired) judgeStatus(desk.report, "list", response.status, `list ${op.id}`);
     onStatus?.(response.status);
     // The history has only the writes of plain keys.
     if (response.status !== 200 || key.kind !== "plain") return;
@@ -142,7 +144,7 @@ export function listPage(
     if (shown.cursor === undefined || upTo === null) return;
     const pages = (before?.pages ?? 0) + 1;
     world.count("page with a cursor");
-    nextPage(desk, listing, { cursor: shown.cursor, lastKey: upTo, pages });
+    nextPage(desk, listing, { op, cursor: shown.cursor, lastKey: upTo, pages });
   });
 }
 
