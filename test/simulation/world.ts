@@ -16,7 +16,7 @@ import { VirtualClock } from "../support/virtual-clock.ts";
 import { judgeReplaced } from "./checkers/conditions.ts";
 import { judgeNamed } from "./checkers/durable-values.ts";
 import { Losses } from "./checkers/losses.ts";
-import { ReapBook } from "./checkers/reaping.ts";
+import { ReapBook, reapingLifeMs } from "./checkers/reaping.ts";
 import type { Violation } from "./checkers/report.ts";
 import { takeScans } from "./checkers/scan-responses.ts";
 import { ClockBook } from "./clocks/clock-book.ts";
@@ -109,7 +109,7 @@ export class World {
       ledger: this.ledger,
       nodes: this.nodes,
       nowMs: () => this.nowMs,
-      lifeMs: options.reaping?.messageLifeMs ?? null,
+      lifeMs: reapingLifeMs(options),
       report,
     });
     this.atlas = new FaultAtlas(this.ledger, this.nodes, fewestOwners(options), () =>

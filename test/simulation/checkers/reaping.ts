@@ -3,8 +3,10 @@
  * flight. Such a value would come back as if it were new. Each such commit is checked against all disks, long before a
  * client could see the value again. Every later write is checked too.
  */
+
 import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
 import { equalBytes } from "../../../src/core/base/bytes.ts";
+import { GRACE_DEFAULT_MS, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { covers, descends, equalDots } from "../../../src/core/records/context.ts";
 import { decodeRecord } from "../../../src/core/records/record-codec.ts";
 import type { CausalRecord, Dot } from "../../../src/core/records/version.ts";
@@ -18,6 +20,7 @@ import { OWN_ROWS } from "../holdings.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { DiskObserver } from "../observed-disk.ts";
+import type { SimOptions } from "../options.ts";
 import { ownsNow } from "../ring/owner-sets.ts";
 import type { SimNode } from "../sim-node.ts";
 import { acksIn, type LeavingAck } from "./custody.ts";
@@ -31,6 +34,13 @@ const LIVES_OF_A_COPY = 2;
 const OLDEST_LIVES = 1.05;
 
 type Row = DiskRow | SideRow;
+
+/** The message lifetime if nodes can reap in this world, or null. A long wait outlasts even the default grace period. */
+export function reapingLifeMs({ reaping, late }: SimOptions): number | null {
+  if (reaping !== null) return reaping.messageLifeMs;
+  const waitsMs = (late?.pauseMs ?? 0) + (late?.idleMs ?? 0);
+  return waitsMs >= GRACE_DEFAULT_MS ? MESSAGE_LIFE_MS : null;
+}
 
 export interface ReapBookParts {
   readonly ledger: Ledger;
