@@ -16,7 +16,7 @@ import {
   type Totals,
   versionFor,
 } from "./backup-files.ts";
-import { joined, POINT_CATALOG, type PointCatalog } from "./point-writer.ts";
+import { POINT_CATALOG, type PointCatalog } from "./point-writer.ts";
 import { SeenKeys } from "./seen-keys.ts";
 import type { Backup } from "./verify-backup.ts";
 
@@ -154,4 +154,15 @@ function explainDamage(cause: unknown): never {
     `The restore point is damaged: ${cause.message}. \`gyre verify\` names the points that this affects`,
     { cause },
   );
+}
+
+/** Too many for the arguments of one call. */
+function joined(chunks: readonly Uint8Array[]): Uint8Array {
+  const all = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    all.set(chunk, at);
+    at += chunk.length;
+  }
+  return all;
 }

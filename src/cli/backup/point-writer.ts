@@ -6,7 +6,7 @@ import { manifestPath, type Part, type Point, REPOSITORY_VERSION } from "../repo
 import type { Repository } from "../repository/repository.ts";
 import { NAMESPACE, TOKENS } from "./backup-files.ts";
 
-/** Before compression. A part ends with the entry that reaches this. */
+/** Before compression. A larger entry is a part of its own. */
 const PART_BYTES = 8 * 1024 * 1024;
 
 /** All that a point holds besides its entries. Gaps may name keys, so this is a part too. */
@@ -25,7 +25,8 @@ export class PointWriter {
   readonly #repository: Repository;
   readonly #head: Head;
   readonly #parts: Part[] = [];
-  #pending: Uint8Array[] = [];
+  /** Entries are copied here, so that their pages become garbage at once. */
+  readonly #pending = new Uint8Array(PART_BYTES);
   #pendingBytes = 0;
 
   constructor(repository: Repository, head: Head) {
@@ -37,9 +38,12 @@ export class PointWriter {
   async add(entries: readonly Uint8Array[]): Promise<void> {
     for (const bytes of entries) {
       this.entries++;
-      this.#pending.push(bytes);
-      this.#pendingBytes += bytes.length;
-      if (this.#pendingBytes >= PART_BYTES) await this.#flush();
+      if (this.#pendingBytes + bytes.length > PART_BYTES) await this.#flush();
+      if (bytes.length > PART_BYTES) await this.#write(bytes);
+      else {
+        this.#pending.set(bytes, this.#pendingBytes);
+        this.#pendingBytes += bytes.length;
+      }
     }
   }
 
@@ -64,10 +68,11 @@ export class PointWriter {
   }
 
   async #flush(): Promise<void> {
-    if (this.#pending.length === 0) return;
-    const content = joined(this.#pending);
-    this.#pending = [];
+    if (this.#pendingBytes > 0) await this.#write(this.#pending.subarray(0, this.#pendingBytes));
     this.#pendingBytes = 0;
+  }
+
+  async #write(content: Uint8Array): Promise<void> {
     const label = String(this.#parts.length + 1).padStart(6, "0");
     this.#parts.push(await this.#repository.writePart(this.#head, label, content));
   }
@@ -77,15 +82,4 @@ function lost(path: string): CliError {
   return new CliError(
     `No restore point was added, because ${path} was deleted meanwhile. Is another backup with --keep writing there?`,
   );
-}
-
-/** Too many for the arguments of one call. */
-export function joined(chunks: readonly Uint8Array[]): Uint8Array {
-  const all = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const chunk of chunks) {
-    all.set(chunk, at);
-    at += chunk.length;
-  }
-  return all;
 }

@@ -82,6 +82,13 @@ async function decrypt(
 }
 
 async function transform(bytes: Uint8Array, through: GenericTransformStream): Promise<Uint8Array> {
-  const stream = new Blob([bytes as Uint8Array<ArrayBuffer>]).stream().pipeThrough(through);
+  // Not a Blob: on Node its copy of the bytes stays until a full garbage collection.
+  const source = new ReadableStream({
+    start: (controller) => {
+      controller.enqueue(bytes);
+      controller.close();
+    },
+  });
+  const stream = source.pipeThrough(through);
   return new Uint8Array(await new Response(stream).arrayBuffer());
 }
