@@ -69,6 +69,10 @@ export class FaultAtlas {
     return [...this.#ledger.rotten].some((copyId) => copyId.startsWith(`${node}/`));
   }
 
+  isRottenRow(row: DiskRow): boolean {
+    return this.#rottenRows.has(row);
+  }
+
   mayForgetRow(node: number, key: KeyState): boolean {
     if (this.#ledger.rotten.has(`${node}/${key.name}`)) return false;
     // A row that is not durable is only in memory yet.

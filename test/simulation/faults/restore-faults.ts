@@ -20,8 +20,10 @@ function backUp(kit: FaultKit, node: SimNode): void {
   if (node.role !== "storage") return;
   // A backup with corrupt rows would fail its own check.
   if (atlas.isRotten(node.index)) return;
-  // So would one with a row whose large value is corrupt or gone.
   const rows = [...kit.world.ledger.keys.values()].flatMap((key) => node.durableRowOf(key) ?? []);
+  // The image holds a corrupt row until its repair is durable.
+  if (rows.some((row) => atlas.isRottenRow(row))) return;
+  // A row whose large value is corrupt or gone fails that check too.
   if (node.valueFiles.wereUsed && rows.some((row) => node.lacksValue(row))) return;
   node.backups.push({ rows: node.disk.image(), files: node.valueFiles.image() });
   // Keep the oldest, because it may predate a reap.
