@@ -2,6 +2,7 @@
 
 import { Cluster } from "./cluster/cluster.ts";
 import type { ClockMonitor } from "./cluster/members/clock-monitor.ts";
+import type { ProcessReport } from "./cluster/members/member-report.ts";
 import { Keyring } from "./cluster/peers/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
@@ -16,9 +17,11 @@ import {
   PEER_CONNECTIONS_MAX,
   STALE_CACHE_BYTES_DEFAULT,
 } from "./core/base/limits.ts";
+import type { CountingLogger } from "./env/counting-logger.ts";
 import type { Disk } from "./env/disk.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
 import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
+import type { ProcessStats } from "./env/process-stats.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
@@ -26,6 +29,7 @@ import { type RunningWorker, startWorker } from "./env/worker.ts";
 import { createApp, type HttpApp } from "./http/app.ts";
 import { KV_PREFIX, WATCH_PREFIX } from "./http/message/paths.ts";
 import { FsyncTimes } from "./node/fsync-times.ts";
+import { healthMetrics } from "./node/health-metrics.ts";
 import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
@@ -34,6 +38,7 @@ import { createPeerListener } from "./node/node-peer-listener.ts";
 import { readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
+import { ProcessMetrics } from "./node/process-metrics.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
 import { backupPositions, incrementPage } from "./replication/backup/increment-page.ts";
@@ -68,7 +73,7 @@ export interface NodeData extends OnlyCopyData {
   setClusterId(id: ClusterId): void;
   readonly disk: Disk;
   /** Absent where the free space is unknown. */
-  readonly freeSpace?: () => { readonly freeBytes: number };
+  readonly freeSpace?: () => { readonly bytes: number; readonly freeBytes: number };
   readonly values: ValueFiles;
   /** How often this node was started, counted durably. */
   readonly incarnation: number;
@@ -121,6 +126,10 @@ export interface NodeOptions {
   readonly runtime: string;
   /** Absent without TLS between nodes. */
   readonly tls?: PeerTlsStatus;
+  /** Absent in the simulator. */
+  readonly processStats?: () => ProcessStats;
+  /** Counted from before the data was opened, which may log errors too. */
+  readonly logged?: Pick<CountingLogger, "collect">;
 }
 
 /**
@@ -129,20 +138,9 @@ export interface NodeOptions {
  */
 export function createNode(options: NodeOptions): GyreNode {
   const { config, env, data } = options;
-  const lifeMs = config.messageLifeMs ?? MESSAGE_LIFE_MS;
-  assert(config.requestTimeoutMs < lifeMs, "no request may outlive a message");
   const { promise: removed, resolve: onRemoved } = Promise.withResolvers<void>();
   let stopping = false;
-  const base: Base = {
-    ...options,
-    lifeMs,
-    wakeful: { ...env, clock: new WakefulClock(env.clock) },
-    keyring: new Keyring(env.crypto, config.secrets),
-    fsyncs: new FsyncTimes(env.clock),
-    cluster: new Late(),
-    dataPlane: new Late(),
-    service: new Late(),
-  };
+  const base = createBase(options);
   const store = openStore(base);
   const client = createPeerClient(base);
   const cluster = base.cluster.set(createMembership(base, store, client, onRemoved));
@@ -178,7 +176,13 @@ export function createNode(options: NodeOptions): GyreNode {
     admitPeer: peer.admit,
     start: () => {
       cluster.start();
-      const workers = [...plane.workers(), ...markWorkers, app.worker, usage];
+      const workers = [
+        ...plane.workers(),
+        ...markWorkers,
+        app.worker,
+        usage,
+        base.process ?? [],
+      ].flat();
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
     announceStop: () => cluster.announceStop(),
@@ -210,9 +214,27 @@ interface Base extends NodeOptions {
   readonly wakeful: DeadlineEnv;
   readonly keyring: Keyring;
   readonly fsyncs: FsyncTimes;
+  readonly process: ProcessMetrics | undefined;
   readonly cluster: Late<Cluster>;
   readonly dataPlane: Late<DataPlane>;
   readonly service: Late<Service>;
+}
+
+function createBase(options: NodeOptions): Base {
+  const { config, env } = options;
+  const lifeMs = config.messageLifeMs ?? MESSAGE_LIFE_MS;
+  assert(config.requestTimeoutMs < lifeMs, "no request may outlive a message");
+  return {
+    ...options,
+    lifeMs,
+    wakeful: { ...env, clock: new WakefulClock(env.clock) },
+    keyring: new Keyring(env.crypto, config.secrets),
+    fsyncs: new FsyncTimes(env.clock),
+    process: options.processStats && new ProcessMetrics(env.clock, options.processStats),
+    cluster: new Late(),
+    dataPlane: new Late(),
+    service: new Late(),
+  };
 }
 
 function openStore({ config, env, data, keyring, fsyncs, cluster }: Base): Store {
@@ -275,6 +297,7 @@ function createMembership(
       },
       freeBytes: () => data.freeSpace?.().freeBytes ?? 0,
       fsyncMs: () => base.fsyncs.typicalMs(store.syncPendingMs),
+      processReport: () => processReport(base),
       hasRows: () => store.usage().rows > 0,
       actorIsNew: data.forgotten === true,
     },
@@ -286,6 +309,24 @@ function createMembership(
   );
   cluster.onClusterId((id) => data.setClusterId(id));
   return cluster;
+}
+
+function processReport({ data, tls, dataPlane }: Base): ProcessReport {
+  const { bytes = 0, freeBytes = 0 } = data.freeSpace?.() ?? {};
+  return {
+    version: VERSION,
+    diskBytes: bytes,
+    freeBytes,
+    peerTls:
+      tls === undefined
+        ? null
+        : {
+            expiresAtMs: tls.expiresAtMs,
+            allowsPlain: tls.allowsPlain,
+            isReloadRefused: tls.isReloadRefused,
+          },
+    isRebuilding: dataPlane.get().replication.rebuild.any,
+  };
 }
 
 function admissionSignals(
@@ -311,6 +352,7 @@ function createHttpApp(
   const cluster = options.cluster.get();
   const { config, env, data, keyring } = options;
   const { backup } = data;
+  const ready = () => readiness(cluster, data.nodeId, plane.copyCheck, options.tls);
   const shared = {
     env,
     keyring,
@@ -342,6 +384,16 @@ function createHttpApp(
     access: cluster.access,
     config,
     counters: [
+      () =>
+        healthMetrics({
+          runtime: options.runtime,
+          process: processReport(options),
+          isReady: ready().ready,
+          hasCrashed: data.disk.uncleanStop === true,
+          members: cluster.members(),
+        }),
+      () => options.process?.collect() ?? [],
+      () => options.logged?.collect() ?? [],
       nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance }),
       () => diskMetrics(options.fsyncs, cluster.disk),
       () => antiEntropyMetrics(antiEntropy.figures, trees),
@@ -360,7 +412,7 @@ function createHttpApp(
       lastBackupMs: cluster.lastBackup.atMs,
     }),
     acceptGaps: () => plane.gapCheck.accept(),
-    ready: () => readiness(cluster, data.nodeId, plane.copyCheck, options.tls),
+    ready,
     backup: backup === undefined ? null : () => backup(VERSION, () => store.commitNow()),
     clusterBackup: {
       syncAll: () => cluster.syncAll(),

@@ -106,6 +106,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     import: ["kit", "bulk", "sources"],
     rebalance: ["kit", "bulk"],
     nodes: ["kit", "rebalance"],
+    doctor: ["kit", "rebalance"],
     operate: ["kit", "bulk"],
     repository: ["kit"],
     backup: ["kit", "bulk", "operate", "repository"],

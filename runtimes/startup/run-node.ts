@@ -3,6 +3,7 @@ import { resolve } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseSecrets, type ServeConfig } from "../../src/config/config.ts";
+import { CountingLogger } from "../../src/env/counting-logger.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { Files } from "../../src/env/files.ts";
 import type { Transport } from "../../src/env/transport.ts";
@@ -20,6 +21,7 @@ import type { ClientFetch, Listener } from "../http-server/listener.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
+import { processStats } from "../system/process-stats.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -63,8 +65,9 @@ export async function runNode(
   config: ServeConfig,
   world: World,
 ): Promise<StartedNode> {
-  const { env, hasFailed = () => false, isStopping = () => false } = world;
-  const { logger } = env;
+  const { hasFailed = () => false, isStopping = () => false } = world;
+  const logger = new CountingLogger(world.env.logger);
+  const env = { ...world.env, logger };
   expectFilesForStart();
   const sqlite = await parts.loadSqlite();
   const files = createSystemFiles(sqlite);
@@ -98,6 +101,7 @@ export async function runNode(
       env: { ...env, transport: withWan(transport) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
+      ...{ processStats, logged: logger },
       ...(tls !== null && { tls }),
     });
     // From here on the node closes the data itself.

@@ -1,5 +1,5 @@
 /** The limit on open files, which files and sockets share: how to stay below it, and how to report reaching it. */
-import { closeSync, openSync, readFileSync } from "node:fs";
+import { closeSync, openSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { devNull } from "node:os";
 import { OpenFilesError } from "../../src/env/files.ts";
 
@@ -22,6 +22,17 @@ function readLimit(): number | null {
     return found === null ? null : Number(found[1]);
   } catch {
     return null;
+  }
+}
+
+/** Each is null if unknown. */
+export function openFiles(): { readonly count: number | null; readonly limit: number | null } {
+  try {
+    // Since Linux 6.2 the size is the count, which saves listing thousands of sockets.
+    const count = statSync("/proc/self/fd").size || readdirSync("/proc/self/fd").length;
+    return { count, limit: LIMIT };
+  } catch (error) {
+    return { count: nameOpenFiles(error) instanceof OpenFilesError ? LIMIT : null, limit: LIMIT };
   }
 }
 

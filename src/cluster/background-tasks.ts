@@ -62,9 +62,8 @@ export class BackgroundTasks {
   }
 
   #gossip(): number {
-    const { clusterId, identity, gossip, options, layouts, disk, members } = this.#parts;
-    disk.check(options.fsyncMs(), members.others());
-    this.#parts.lastBackup.adopt(members.others());
+    const { clusterId, identity, gossip, options, layouts } = this.#parts;
+    this.#parts.refreshReport();
     const silent = clusterId === undefined || identity.superseded || layouts.isRemoved;
     return silent ? options.config.gossipIntervalMs : gossip.round();
   }

@@ -39,6 +39,7 @@ import { ProcessIdentity } from "./members/identity.ts";
 import { LastBackup } from "./members/last-backup.ts";
 import type { Liveliness, MemberEntry } from "./members/member-entry.ts";
 import { MemberList } from "./members/member-list.ts";
+import type { ProcessReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
@@ -84,6 +85,7 @@ export class ClusterParts {
   leaving = false;
   addressesChanged = false;
   readonly #decisions = new Serial();
+  #process: ProcessReport | undefined;
 
   constructor(options: ClusterOptions, worker: RebalanceWorker) {
     const { env, meta, channel, self, config, hasRows } = options;
@@ -212,6 +214,19 @@ export class ClusterParts {
   #isOnlyMember(): boolean {
     const members = this.#layoutMembers();
     return members.length === 1 && members[0]?.id === this.options.self;
+  }
+
+  /** As of the latest gossip round: entries are built far more often. */
+  get process(): ProcessReport {
+    this.#process ??= this.options.processReport();
+    return this.#process;
+  }
+
+  /** Call once per gossip round. */
+  refreshReport(): void {
+    this.disk.check(this.options.fsyncMs(), this.members.others());
+    this.lastBackup.adopt(this.members.others());
+    this.#process = undefined;
   }
 
   readonly own = (): MemberEntry => ownEntry(this);
@@ -362,12 +377,13 @@ interface OwnState {
   readonly clocks: ClockMonitor;
   readonly disk: DiskMonitor;
   readonly lastBackup: LastBackup;
+  readonly process: ProcessReport;
   readonly leaving: boolean;
 }
 
 /** The entry that this node gossips about itself. */
 function ownEntry(state: OwnState): MemberEntry {
-  const { options, identity, layouts, clocks, disk, lastBackup, leaving } = state;
+  const { options, identity, layouts, clocks, disk, lastBackup, process, leaving } = state;
   const { self, config, load } = options;
   const { keys, bytes, hints } = load();
   const known = layouts.known();
@@ -396,7 +412,7 @@ function ownEntry(state: OwnState): MemberEntry {
     replaces: asks ? replace : "",
     leaving,
     clockIsOff: clocks.isOff,
-    report: { ...disk.report, backupMs: lastBackup.atMs ?? undefined },
+    report: { ...disk.report, backupMs: lastBackup.atMs ?? 0, process },
     takesPieces: true,
     knowsRebalance: true,
     knowsKinds: true,

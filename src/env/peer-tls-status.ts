@@ -6,5 +6,7 @@ export interface PeerTlsStatus {
   readonly expiresAtMs: number;
   /** The files on disk are unusable, and the previous ones are still in use. */
   readonly isReloadRefused: boolean;
+  /** `--peer-allow-plain`. */
+  readonly allowsPlain: boolean;
   readonly failedHandshakes: number;
 }

@@ -1,5 +1,5 @@
 /** The durations of the log's fsyncs: all of them as a histogram, and the recent ones as one typical figure. */
-import type { Metric } from "../core/base/metrics.ts";
+import { Durations, type Metric } from "../core/base/metrics.ts";
 import type { Clock } from "../env/clock.ts";
 
 /** From a local SSD to a disk that stalls. */
@@ -28,8 +28,7 @@ interface Slot {
 
 export class FsyncTimes {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #counts = new Array<number>(BOUNDS_SECONDS.length + 1).fill(0);
-  #seconds = 0;
+  readonly #durations = new Durations(BOUNDS_SECONDS);
   readonly #latestMs: number[] = [];
   /** Oldest first. */
   #slots: Slot[] = [];
@@ -40,11 +39,7 @@ export class FsyncTimes {
 
   /** Call when an fsync has ended. */
   record(durationMs: number): void {
-    const seconds = durationMs / 1000;
-    const within = BOUNDS_SECONDS.findIndex((bound) => seconds <= bound);
-    const bucket = within < 0 ? BOUNDS_SECONDS.length : within;
-    this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
-    this.#seconds += seconds;
+    this.#durations.record(durationMs);
     if (this.#latestMs.push(durationMs) > LATEST) this.#latestMs.shift();
 
     const nowMs = this.#clock.monotonicMs();
@@ -85,13 +80,9 @@ export class FsyncTimes {
   }
 
   histogram(): Metric {
-    return {
-      type: "histogram",
-      name: "gyre_fsync_duration_seconds",
-      help: "Time of each fsync of the write-ahead log.",
-      value: this.#seconds,
-      bounds: BOUNDS_SECONDS,
-      counts: [...this.#counts],
-    };
+    return this.#durations.histogram(
+      "gyre_fsync_duration_seconds",
+      "Time of each fsync of the write-ahead log.",
+    );
   }
 }

@@ -60,6 +60,8 @@ test("a restored cluster gives up a member without a backup, and names the shard
   expect(new Set(await statuses())).toEqual(new Set([200, 503]));
   expect(await gyre("status", "--url", url)).toContain("no backup holds 8 shards");
   expect((await ask(`${url}/metrics`)).body.toString()).toContain("gyre_restore_gaps 8");
+  const examined = await gyre("doctor", "--url", url).catch(({ stdout }) => stdout);
+  expect(examined).toContain("SERIOUS (restore) No restored backup held 8 shards");
 
   await gyre("cluster", "accept-gaps", "--yes", "--url", url);
   expect(new Set(await statuses())).toEqual(new Set([200, 404]));

@@ -17,6 +17,7 @@ import type { Env } from "../../src/env/env.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import type { MetaStore, MetaValues } from "../../src/env/meta-store.ts";
 import type { Random } from "../../src/env/random.ts";
+import { VERSION } from "../../src/node/node-config.ts";
 import {
   byName,
   type HandlersByName,
@@ -255,6 +256,13 @@ export class ClusterWorld {
       }),
       freeBytes: () => live()?.freeBytes ?? 0,
       fsyncMs: () => live()?.fsyncMs ?? null,
+      processReport: () => ({
+        version: VERSION,
+        diskBytes: 0,
+        freeBytes: 0,
+        peerTls: null,
+        isRebuilding: false,
+      }),
       hasRows: () => (live()?.keys ?? 0) > 0,
       actorIsNew,
       mayVote: () => live()?.mayVote !== false,

@@ -3,7 +3,7 @@ import { TransportError } from "../../src/env/transport.ts";
 import { sleep } from "../../src/env/worker.ts";
 import type { NodeConfig } from "../../src/node/node-config.ts";
 import { seededRandom } from "./cluster-world.ts";
-import { LiveCluster } from "./live-cluster.ts";
+import { LiveCluster, type Surroundings } from "./live-cluster.ts";
 import { VirtualClock } from "./virtual-clock.ts";
 
 const NEAR_MS = 0.2;
@@ -30,16 +30,23 @@ export class DistantCluster {
     regions: readonly string[],
     roundTripMs: number,
     config: Partial<NodeConfig> = {},
+    adjust?: Surroundings["adjust"],
   ): Promise<DistantCluster> {
-    const cluster = new DistantCluster(regions, roundTripMs, config);
+    const cluster = new DistantCluster(regions, roundTripMs, config, adjust);
     await cluster.settle(cluster.live.ready());
     await cluster.pass(10_000);
     return cluster;
   }
 
-  constructor(regions: readonly string[], roundTripMs: number, config: Partial<NodeConfig> = {}) {
+  constructor(
+    regions: readonly string[],
+    roundTripMs: number,
+    config: Partial<NodeConfig> = {},
+    adjust?: Surroundings["adjust"],
+  ) {
     this.live = new LiveCluster(7070, regions, {
       clock: this.clock,
+      adjust,
       random: (index) => seededRandom(index + 1),
       config: { requestTimeoutMs: 5_000, gossipIntervalMs: 1_000, ...config },
       carry: async (from, to, timeoutMs, deliver) => {

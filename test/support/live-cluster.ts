@@ -10,7 +10,7 @@ import type { Random } from "../../src/env/random.ts";
 import { type Transport, TransportError } from "../../src/env/transport.ts";
 import { sleep } from "../../src/env/worker.ts";
 import type { NodeConfig } from "../../src/node/node-config.ts";
-import { createNode, type GyreNode } from "../../src/node.ts";
+import { createNode, type GyreNode, type NodeOptions } from "../../src/node.ts";
 import { SimDisk } from "../simulation/sim-disk.ts";
 import { SimValueFiles } from "../simulation/sim-value-files.ts";
 import type { FakeServer } from "./cli-platform.ts";
@@ -26,10 +26,12 @@ function ignore(): void {
 }
 
 /** What the nodes run on. */
-interface Surroundings {
+export interface Surroundings {
   readonly clock: Clock;
   readonly random: (index: number) => Random;
   readonly config?: Partial<NodeConfig>;
+  /** Changes what one node is made of. */
+  readonly adjust?: ((options: NodeOptions, index: number) => NodeOptions) | undefined;
   /** The network between two nodes. */
   readonly carry: <Response>(
     from: number,
@@ -104,9 +106,9 @@ export class LiveCluster {
   }
 
   #create(index: number, region: string, count: number): GyreNode {
-    const { clock, config } = this.#surroundings;
+    const { clock, config, adjust } = this.#surroundings;
     const random = this.#surroundings.random(index);
-    return createNode({
+    const options: NodeOptions = {
       runtime: "a test",
       config: {
         ...{ region, zone: "z1", weight: 1, role: "storage", url: this.url },
@@ -136,6 +138,7 @@ export class LiveCluster {
         ...{ disk: new SimDisk().open(), values: new SimValueFiles().open() },
         ...{ incarnation: 1, forgotten: false, setClusterId: ignore, close: ignore },
       },
-    });
+    };
+    return createNode(adjust?.(options, index) ?? options);
   }
 }

@@ -2,6 +2,7 @@
 import { hideTokens } from "../../core/access/access-token.ts";
 import { retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import { explainClientError } from "../kit/client-errors.ts";
+import { parseDuration } from "../kit/duration.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, isoTime, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -16,9 +17,8 @@ import { reportSuccess } from "./complete-reads.ts";
 import { pointJson, storedBytes } from "./list-points.ts";
 import { describeGaps } from "./verify-backup.ts";
 
-const UNIT_MS = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 /** A timer cannot be set for longer. */
-const EVERY_MAX_MS = 24 * UNIT_MS.d;
+const EVERY_MAX_MS = 24 * 86_400_000;
 
 export const POINT_ARGS = {
   incremental: {
@@ -87,15 +87,6 @@ export async function backupPoints(
 }
 
 /** @throws CliError (usage) */
-function parseDuration(flag: string, text: string | undefined): number | undefined {
-  if (text === undefined) return undefined;
-  const [, count, unit] = /^([1-9]\d{0,5})([smhd])$/.exec(text) ?? [];
-  if (unit !== undefined) return Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS];
-  throw usageError(
-    `Cannot use ${flag} ${JSON.stringify(text)}, want a whole number and s, m (minutes), h or d, as in 15m`,
-  );
-}
-
 async function runOnce(platform: Platform, job: Job): Promise<ExitCode> {
   const { repository, flags, keepMs } = job;
   const added = await inSession(platform, flags, "No restore point was added", async (session) => {

@@ -1,18 +1,24 @@
 /** The responses in which older nodes omit fields. For all others, use `Api`. */
 import type { NamespaceLimits } from "../../cluster/settings/namespace-settings.ts";
+import { versionText } from "../../core/base/version-text.ts";
 import type { Api } from "../../http/openapi/api.ts";
 
 type Optional<T, Key extends keyof T> = Omit<T, Key> & Partial<Pick<T, Key>>;
 
 export type NodeView = Optional<
   Api<"Cluster">["nodes"][number],
-  "inLayout" | "clockIsOff" | "openAnyway" | "hints"
+  "inLayout" | "clockIsOff" | "openAnyway" | "hints" | "peerUrl"
 >;
 
 export type ClusterView = Optional<
   Omit<Api<"Cluster">, "nodes">,
-  "antiEntropy" | "reaping" | "restore" | "lastBackupMs"
+  "antiEntropy" | "reaping" | "restore" | "lastBackupMs" | "isOpen"
 > & { readonly nodes: readonly NodeView[] };
+
+/** A released node reports no member's version, so all that is known is that it is old itself. */
+export function versionOf({ self, isOpen }: ClusterView, node: NodeView): string {
+  return versionText(isOpen === undefined && node.id === self ? null : node.version);
+}
 
 export type NamespaceView = Optional<Api<"Namespace">, "kind" | keyof NamespaceLimits>;
 

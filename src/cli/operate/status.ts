@@ -7,7 +7,7 @@ import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS, urlsOf } from "../kit/
 import { CliError, EXIT } from "../kit/errors.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { ClusterView, NamespaceView, NodeView } from "../kit/views.ts";
+import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
 import { policyText } from "./namespace-settings.ts";
 
 type RestoreView = Api<"Cluster">["restore"];
@@ -81,6 +81,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     String(node.keys),
     humanBytes(node.bytes),
     node.id.slice(0, 8),
+    versionOf(cluster, node),
   ]);
   const { version, state, formed } = cluster.layout;
   return [
@@ -88,7 +89,10 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     `${up} of ${nodes.length} nodes up in ${regions} ${regions === 1 ? "region" : "regions"}; layout version ${version}, ` +
       `${state}${changeNote(state, formed)}`,
     "",
-    table(["REGION", "ZONE", "STATE", "ROLE", "URL", "BOOTS", "KEYS", "BYTES", "ID"], rows),
+    table(
+      ["REGION", "ZONE", "STATE", "ROLE", "URL", "BOOTS", "KEYS", "BYTES", "ID", "VERSION"],
+      rows,
+    ),
     ...nodes.flatMap(troubleLines),
     ...nodes.flatMap(diskLines),
     ...openLines(nodes),

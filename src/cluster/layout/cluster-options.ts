@@ -3,6 +3,7 @@ import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
+import type { ProcessReport } from "../members/member-report.ts";
 import type { PeerChannel } from "../peers/peer-channel.ts";
 
 /** The part of the node's configuration that membership reads. */
@@ -60,6 +61,8 @@ export interface ClusterOptions {
   readonly freeBytes: () => number;
   /** The typical duration of a recent fsync; null if there were too few. */
   readonly fsyncMs: () => number | null;
+  /** Called once per gossip round. */
+  readonly processReport: () => ProcessReport;
   /** True also when the only rows are not committed yet. */
   readonly hasRows: () => boolean;
   /**

@@ -18,12 +18,13 @@ export function memberStatuses(
     const { id, region, zone, role, url, peerUrl, incarnation, clockIsOff, isOpenAnyway } = entry;
     const { keys, bytes, hints, report } = entry;
     const inLayout = current?.active.member(id) !== undefined;
-    const node = { id, region, zone, role, url, peerUrl, state, incarnation };
+    const node = { id, region, zone, role, url, peerUrl, state, incarnation, ...versionOf(entry) };
     const status = { ...node, keys, bytes, hints, clockIsOff, isOpenAnyway, inLayout };
     const unreachable = reachability.problem(id);
     const refused = refusalOf(entry, state, reachability, current);
     if (refused !== null) statuses.set(id, { ...status, state: "down", refused });
     else if (unreachable !== null) statuses.set(id, { ...status, state: "down", unreachable });
+    else if (state === "down" && entry.leaving) statuses.set(id, { ...status, isStopped: true });
     else if (state === "down" || report === undefined) statuses.set(id, status);
     else statuses.set(id, { ...status, report });
   };
@@ -51,6 +52,12 @@ export function memberStatuses(
   return [...statuses.values()].sort((a, b) =>
     a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region),
   );
+}
+
+/** An entry of the address book has no report. Its abilities show whether one will come. */
+function versionOf({ report, knowsLimits }: MemberEntry): Pick<MemberStatus, "version"> {
+  if (report?.process !== undefined) return { version: report.process.version };
+  return knowsLimits ? {} : { version: null };
 }
 
 /**

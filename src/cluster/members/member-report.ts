@@ -2,7 +2,7 @@
  * What a member reports about itself for the operator. It travels in the member's gossip entry, and no routing or
  * layout decision depends on it.
  */
-import { boolean, count, nullable, number, optional, struct } from "../peers/wire-struct.ts";
+import { boolean, count, nullable, number, optional, struct, text } from "../peers/wire-struct.ts";
 
 export interface DiskReport {
   /** The typical duration of a recent fsync; null if there were too few. */
@@ -12,19 +12,50 @@ export interface DiskReport {
   readonly isSlow: boolean;
 }
 
+export interface PeerTlsReport {
+  /** When the first certificate in the node's chain expires. */
+  readonly expiresAtMs: number;
+  readonly allowsPlain: boolean;
+  /** The files on disk are unusable, so the node would not start again. */
+  readonly isReloadRefused: boolean;
+}
+
+export interface ProcessReport {
+  readonly version: string;
+  /** The size and free space of the data directory's disk. Both are 0 if unknown. */
+  readonly diskBytes: number;
+  readonly freeBytes: number;
+  /** Null without TLS between nodes. */
+  readonly peerTls: PeerTlsReport | null;
+  readonly isRebuilding: boolean;
+}
+
 export interface MemberReport {
   /** Orders the reports of one process. The entry's counter cannot, because older nodes relay entries without them. */
   readonly sequence: number;
   readonly disk: DiskReport;
-  /** The latest success of a cluster backup that the member knows of, in ms since 1970. */
+  /** The latest success of a cluster backup that the member knows of, in ms since 1970; 0 for none. */
   readonly backupMs?: number | undefined;
+  readonly process?: ProcessReport | undefined;
 }
 
 const durationMs = nullable(number(0));
+const VERSION_CHARACTERS_MAX = 64;
 
-/** Both lists take new fields at their end, which older nodes ignore. */
+const processReport = struct<ProcessReport>({
+  version: text(VERSION_CHARACTERS_MAX),
+  diskBytes: number(0, Number.MAX_VALUE),
+  freeBytes: number(0, Number.MAX_VALUE),
+  peerTls: nullable(
+    struct<PeerTlsReport>({ expiresAtMs: count, allowsPlain: boolean, isReloadRefused: boolean }),
+  ),
+  isRebuilding: boolean,
+});
+
+/** All lists take new fields at their end, which older nodes ignore. */
 export const memberReport = struct<MemberReport>({
   sequence: count,
   disk: struct<DiskReport>({ fsyncMs: durationMs, peersFsyncMs: durationMs, isSlow: boolean }),
   backupMs: optional(count),
+  process: optional(processReport),
 });

@@ -29,6 +29,10 @@ export interface MemberStatus {
   readonly unreachable?: string;
   /** Set if it is running but its version, secret or options do not fit, with the reason. Its state is then "down". */
   readonly refused?: string;
+  /** Set if it announced its stop, as for a restart. Its state is then "down". */
+  readonly isStopped?: true;
+  /** Null if it is too old to report it. Absent while its report has not arrived. */
+  readonly version?: string | null;
   readonly incarnation: number;
   readonly keys: number;
   readonly bytes: number;

@@ -59,3 +59,28 @@ export function counter(name: string, help: string, value: number): Metric {
 export function gauge(name: string, help: string, value: number): Metric {
   return { type: "gauge", name: `gyre_${name}`, help, value };
 }
+
+/** Collects durations for a histogram in seconds. */
+export class Durations {
+  readonly #bounds: readonly number[];
+  readonly #counts: number[];
+  #seconds = 0;
+
+  constructor(boundsSeconds: readonly number[]) {
+    this.#bounds = boundsSeconds;
+    this.#counts = new Array<number>(boundsSeconds.length + 1).fill(0);
+  }
+
+  record(durationMs: number): void {
+    const seconds = durationMs / 1000;
+    const within = this.#bounds.findIndex((bound) => seconds <= bound);
+    const bucket = within < 0 ? this.#bounds.length : within;
+    this.#counts[bucket] = (this.#counts[bucket] ?? 0) + 1;
+    this.#seconds += seconds;
+  }
+
+  histogram(name: string, help: string): Metric {
+    const counts = [...this.#counts];
+    return { type: "histogram", name, help, value: this.#seconds, bounds: this.#bounds, counts };
+  }
+}

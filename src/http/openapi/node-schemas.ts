@@ -54,8 +54,23 @@ export function disk({ number, flag } = primitives()) {
         .nullable()
         .describe("The median of its peers. Null if none has a figure."),
       isSlow: flag.describe("Far slower than its peers' disks, or very slow by itself."),
+      bytes: number.optional().describe("Its size. Absent if unknown."),
+      freeBytes: number.optional(),
     })
     .describe("Absent for a node that is down, or too old to report it.");
+}
+
+export function peerTls({ int, flag } = primitives()) {
+  return z
+    .object({
+      expiresAtMs: int.describe("When the first certificate in its chain expires."),
+      allowsPlain: flag,
+      isReloadRefused: flag.describe(
+        "The files on disk are unusable, so it would not start again.",
+      ),
+    })
+    .nullable()
+    .describe("Null without TLS between nodes. Absent like `disk`.");
 }
 
 export function reaping({ text, int } = primitives()) {

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
 import * as admin from "./admin-bodies.ts";
 import { keySchemas, watchSchemas } from "./key-schemas.ts";
-import { disk, nodeSchemas, reaping, shardList } from "./node-schemas.ts";
+import { disk, nodeSchemas, peerTls, reaping, shardList } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
 import { usageSchemas } from "./usage-schemas.ts";
@@ -115,6 +115,9 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         peers: list({ id: text, completedAtMs: int, rows: int }),
       }),
       reaping: reaping(),
+      isOpen: flag.describe(
+        "The cluster has no access token yet, and nodes on loopback need none.",
+      ),
       lastBackupMs: int
         .nullable()
         .describe("When the last complete cluster backup ended. Null if none was reported."),
@@ -145,7 +148,14 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         openAnyway: flag,
         roundTripMs: number,
         hints: z.object({ count: int, bytes: int }),
+        peerUrl: text,
+        version: text
+          .nullable()
+          .optional()
+          .describe("Null for 0.2.0 or older. Absent while the node's report has not arrived."),
         disk: disk().optional(),
+        peerTls: peerTls().optional(),
+        isRebuilding: flag.optional().describe("It may lack writes, and does not count in reads."),
       }),
     }),
     Ring: z.object({

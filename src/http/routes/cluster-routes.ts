@@ -1,5 +1,6 @@
 /** `/v1/cluster`: the members, the ring, their traffic, and the replicas of one key. */
 
+import type { MemberReport } from "../../cluster/members/member-report.ts";
 import type { MemberStatus } from "../../cluster/members/membership.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
@@ -15,6 +16,13 @@ import type { AdminRoute, HttpParts, KeyParts, KeyRoute, Route } from "./route.t
 /** True while the cluster forms, during a rebalance, and until leaving nodes have left. */
 function isChanging({ formed, change }: LayoutDocument): boolean {
   return !formed || (change !== null && (change.round !== null || change.leaving.length > 0));
+}
+
+function reportJson({ disk, process }: MemberReport): Partial<Api<"Cluster">["nodes"][number]> {
+  if (process === undefined) return { disk };
+  const { diskBytes, freeBytes, peerTls, isRebuilding } = process;
+  const space = diskBytes === 0 ? {} : { bytes: diskBytes, freeBytes };
+  return { disk: { ...disk, ...space }, peerTls, isRebuilding };
 }
 
 export class ClusterRoutes {
@@ -37,7 +45,7 @@ export class ClusterRoutes {
   /** Works without a layout too, because tools poll it while a node joins. */
   #cluster(req: HttpRequest): Response {
     parseQuery(req.query, []);
-    const { membership, nodeInfo } = this.#parts.deps;
+    const { membership, nodeInfo, access } = this.#parts.deps;
     const document = membership.layout()?.document;
     const info = nodeInfo();
     return jsonResponse(req, 200, {
@@ -55,6 +63,7 @@ export class ClusterRoutes {
       antiEntropy: info.antiEntropy,
       reaping: info.reaping,
       restore: info.restore,
+      isOpen: access.openness() === "open",
       lastBackupMs: info.lastBackupMs,
       nodes: membership.members().map((member) => this.#nodeJson(member)),
     } satisfies Api<"Cluster">);
@@ -80,7 +89,9 @@ export class ClusterRoutes {
       openAnyway: member.isOpenAnyway,
       roundTripMs: isSelf ? 0 : Math.round(membership.roundTripMs(member.id) * 10) / 10,
       hints: member.hints,
-      ...(member.report !== undefined && { disk: member.report.disk }),
+      peerUrl: member.peerUrl,
+      ...(member.version !== undefined && { version: member.version }),
+      ...(member.report !== undefined && reportJson(member.report)),
     };
   }
 

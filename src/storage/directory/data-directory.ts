@@ -30,7 +30,7 @@ export interface DataDirectory {
   setOnlyCopy(isOnlyCopy: boolean): void;
   readonly disk: Disk;
   /** Absent if the runtime cannot measure free space. */
-  readonly freeSpace?: () => { readonly freeBytes: number };
+  readonly freeSpace?: () => { readonly bytes: number; readonly freeBytes: number };
   /** The files of large values. Removals during a backup are deferred until it ends. */
   readonly values: ValueFiles;
   /** How many times this directory has been opened, including this time. */

@@ -84,8 +84,13 @@ function reportOf(sequence: number): MemberReport {
 
 test("a report may have fields of a later version", () => {
   const fields = encodeEntry(entryOf({ report: reportOf(1) }));
-  const later = [...fields.slice(0, -1), [1, [300.5, null, true, 1024], 5, "9.9.9"]];
-  expect(decodeEntry(later)).toEqual(entryOf({ report: { ...reportOf(1), backupMs: 5 } }));
+  const later = [
+    ...fields.slice(0, -1),
+    [1, [300.5, null, true, 1024], 5, ["9.9.9", 8, 4, [7, true, false, 1], true, 1], 1],
+  ];
+  const peerTls = { expiresAtMs: 7, allowsPlain: true, isReloadRefused: false };
+  const process = { version: "9.9.9", diskBytes: 8, freeBytes: 4, peerTls, isRebuilding: true };
+  expect(decodeEntry(later)).toEqual(entryOf({ report: { ...reportOf(1), backupMs: 5, process } }));
 });
 
 test("the newest report of a process is kept, in whichever entry it arrives", () => {

@@ -1,0 +1,158 @@
+/** The checks of the cluster as a whole. */
+import { versionText } from "../../core/base/version-text.ts";
+import { counted, isoTime } from "../kit/output.ts";
+import { versionOf } from "../kit/views.ts";
+import { isBlocked, waitNote } from "../rebalance/render.ts";
+import { type Examined, type Finding, nameOf, some } from "./finding.ts";
+
+export function clusterFindings(examined: Examined): Finding[] {
+  const checks = [formation, restore, open, openAnyway, rebalance, backup, encryption, versions];
+  return checks.flatMap((check) => check(examined) ?? []);
+}
+
+/** What could not be examined, so that silence is not taken for health. */
+export function uncheckedNotes({ cluster, members }: Examined): string[] {
+  const topics = "disks, certificates, encryption";
+  if (cluster.isOpen === undefined) {
+    return [`${topics}, backups and versions, because this node runs ${versionText(null)}`];
+  }
+  const silent = members.filter(({ state, peerTls }) => state !== "down" && peerTls === undefined);
+  if (silent.length === 0) return [];
+  return [`${topics} and rebuilding of ${some(silent.map(nameOf))}, which sent no report`];
+}
+
+function isLocal(url: string | undefined): boolean {
+  return /^https?:\/\/(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/]|$)/.test(url ?? "");
+}
+
+function formation({ cluster: { layout }, members }: Examined): Finding | null {
+  if (layout.formed !== false) return null;
+  const joined = members.filter(({ role }) => role === "storage").length;
+  return {
+    check: "formation",
+    severity: "serious",
+    problem:
+      layout.version === 0
+        ? "This node has not joined a cluster, and serves nothing"
+        : `The cluster accepts no data yet: ${joined} of ${layout.expect} storage nodes have joined`,
+    advice: "Read the newest error in each node's log. All but the first node need:",
+    command: `gyre serve --cluster-secret-file FILE --join ${members[0]?.peerUrl ?? "PEER_URL"} ...`,
+  };
+}
+
+function restore({ cluster, commandLine }: Examined): Finding | null {
+  const { gaps, namespaces = [] } = cluster.restore ?? {};
+  if (gaps === undefined || gaps.count === 0) return null;
+  return {
+    check: "restore",
+    severity: "serious",
+    problem: `No restored backup held ${counted(gaps.count, "shard")}, so reads fail in: ${some(namespaces)}`,
+    advice: "Restore from other backups, or continue without that data:",
+    command: commandLine("cluster accept-gaps"),
+  };
+}
+
+function open({ cluster, members, hasToken, commandLine }: Examined): Finding | null {
+  // A released node does not say so, but it has just served this command.
+  const self = members.find(({ id }) => id === cluster.self);
+  if (!(cluster.isOpen ?? (!hasToken && self?.openAnyway !== true))) return null;
+  const isLocalOnly = members.every(({ url }) => url === "" || isLocal(url));
+  return {
+    check: "access",
+    severity: isLocalOnly ? "warning" : "serious",
+    problem: `The cluster has no access token, so ${isLocalOnly ? "every local program" : "anyone who reaches it"} can read and delete everything`,
+    advice: "Create the first token. From then on, every client needs one:",
+    command: commandLine("token create operator --allow admin --cluster-secret-file FILE"),
+  };
+}
+
+function openAnyway({ members, commandLine }: Examined): Finding | null {
+  const nodes = members.filter((node) => node.openAnyway === true);
+  if (nodes.length === 0) return null;
+  return {
+    check: "access",
+    severity: "serious",
+    problem: `Requests need no token at ${some(nodes.map(nameOf))}`,
+    advice:
+      "Give each application a token, then restart these nodes without --insecure-allow-anonymous:",
+    command: commandLine("token create NAME --namespace NAMESPACE"),
+  };
+}
+
+function rebalance({ change, commandLine }: Examined): Finding | null {
+  if (change?.state === "paused") {
+    return {
+      check: "rebalance",
+      severity: "warning",
+      problem: `A rebalance was stopped with ${counted(change.unitsLeft, "shard")} to go`,
+      advice: "To continue it:",
+      command: commandLine("cluster plan"),
+    };
+  }
+  if (change === null || change.state === "settled" || !isBlocked(change)) return null;
+  return {
+    check: "rebalance",
+    severity: "serious",
+    problem: `The rebalance is ${waitNote(change)}`,
+    advice: "This names each cause and its remedy:",
+    command: commandLine("cluster ring"),
+  };
+}
+
+function backup({ cluster, nowMs, backupAgeMaxMs, commandLine }: Examined): Finding | null {
+  const atMs = cluster.lastBackupMs;
+  if (atMs === undefined || (atMs !== null && nowMs - atMs <= backupAgeMaxMs)) return null;
+  return {
+    check: "backup",
+    severity: "warning",
+    problem:
+      atMs === null
+        ? "No cluster backup has been reported"
+        : `The last complete cluster backup ended at ${isoTime(atMs)}`,
+    advice: atMs === null ? "Schedule one:" : "Read the log of the backup job, or start one:",
+    command: commandLine("backup --cluster s3://BUCKET/PREFIX --every 15m --keep 30d"),
+  };
+}
+
+function encryption({ members }: Examined): Finding | null {
+  if (members.length < 2 || members.every(({ peerUrl }) => peerUrl === "" || isLocal(peerUrl))) {
+    return null;
+  }
+  const plain = members.filter(({ peerTls }) => peerTls === null);
+  const lenient = members.filter(({ peerTls }) => peerTls?.allowsPlain === true);
+  if (plain.length + lenient.length === 0) return null;
+  const flags = "--peer-cert node.pem --peer-key node.key --peer-ca ca.pem";
+  return {
+    check: "encryption",
+    severity: "warning",
+    ...(plain.length > 0
+      ? {
+          problem: `Keys and values travel unencrypted to and from ${some(plain.map(nameOf))}`,
+          advice:
+            "Restart the nodes one by one with certificates, as in docs/operations/encryption.md:",
+          command: `gyre serve ${flags} --peer-allow-plain ...`,
+        }
+      : {
+          problem: `Unencrypted peer connections are still accepted by ${some(lenient.map(nameOf))}`,
+          advice: "Restart these nodes one by one without --peer-allow-plain:",
+          command: `gyre serve ${flags} ...`,
+        }),
+  };
+}
+
+function versions({ cluster, members, commandLine }: Examined): Finding | null {
+  const known = members.filter(({ version }) => version !== undefined);
+  const names = [...new Set(known.map((node) => versionOf(cluster, node)))].sort();
+  if (names.length < 2) return null;
+  const groups = names.map((name) => {
+    const nodes = known.filter((node) => versionOf(cluster, node) === name);
+    return `${name} on ${some(nodes.map(({ id }) => id.slice(0, 8)))}`;
+  });
+  return {
+    check: "versions",
+    severity: "warning",
+    problem: `Members run different versions: ${groups.join("; ")}`,
+    advice: "Upgrade the rest one by one, as in docs/operations/upgrading.md. After each:",
+    command: commandLine("status --check"),
+  };
+}

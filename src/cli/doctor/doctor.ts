@@ -1,0 +1,121 @@
+/** `gyre doctor`: reads the state of a running cluster, and prints what is wrong or risky. It changes nothing. */
+import type { GyreClient } from "../../client/client.ts";
+import type { Api } from "../../http/openapi/api.ts";
+import { type Command, makeCommand } from "../kit/command.ts";
+import { connect, getJson, givenToken, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
+import { parseDuration } from "../kit/duration.ts";
+import { EXIT, usageError } from "../kit/errors.ts";
+import { counted, printJson, terminalName } from "../kit/output.ts";
+import type { Platform } from "../kit/platform.ts";
+import type { ChangeView, ClusterView, NamespaceView } from "../kit/views.ts";
+import { commandLineFor } from "../rebalance/submit.ts";
+import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
+import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
+import { nodeFindings } from "./node-checks.ts";
+import { placementFindings } from "./placement-checks.ts";
+
+/** A daily backup may start late and take a while. */
+const BACKUP_AGE_MAX_MS = 26 * 3_600_000;
+
+export function doctorCommand(platform: Platform): Command {
+  return makeCommand({
+    name: "doctor",
+    description: "Find what is wrong or risky in a cluster, and how to mend it",
+    args: {
+      "backup-within": {
+        type: "string",
+        valueHint: "DURATION",
+        description: "How old the last cluster backup may be (default: 26h)",
+      },
+      ignore: {
+        type: "string",
+        valueHint: "CHECK,...",
+        description: "Leave out these checks, for a risk that you have accepted",
+      },
+      ...SERVER_ARGS,
+      ...JSON_ARG,
+    },
+    examples: ["gyre doctor", "gyre doctor --backup-within 1h --ignore encryption --json"],
+    run: async (args) => {
+      const ignored = parseChecks(args.ignore);
+      const backupAgeMaxMs = parseDuration("--backup-within", args["backup-within"]);
+      const examined: Examined = {
+        ...(await readState(await connect(platform, args))),
+        hasToken: (await givenToken(platform, args)) !== undefined,
+        nowMs: platform.clock.wallMs(),
+        backupAgeMaxMs: backupAgeMaxMs ?? BACKUP_AGE_MAX_MS,
+        commandLine: commandLineFor(platform, args),
+      };
+      const findings = [clusterFindings, nodeFindings, placementFindings]
+        .flatMap((find) => find(examined))
+        .filter(({ check }) => !ignored.includes(check))
+        .sort((a, b) => urgency(a) - urgency(b));
+      const unchecked = uncheckedNotes(examined);
+      if (args.json === true) await printJson(platform, { findings, unchecked });
+      else await platform.stdout.write(render(findings, unchecked, examined.members.length));
+      return findings.some(({ severity }) => severity === "serious") ? EXIT.failed : EXIT.done;
+    },
+  });
+}
+
+/** @throws CliError (usage) */
+function parseChecks(text: string | undefined): Check[] {
+  return (text?.split(",") ?? []).map((name) => {
+    const check = CHECKS.find((known) => known === name);
+    if (check !== undefined) return check;
+    throw usageError(`Cannot ignore ${JSON.stringify(name)}, want any of ${CHECKS.join(", ")}`);
+  });
+}
+
+async function readState(
+  client: GyreClient,
+): Promise<Pick<Examined, "cluster" | "members" | "ring" | "namespaces" | "change">> {
+  const cluster = await getJson<ClusterView>(client, "/v1/cluster");
+  const members = cluster.nodes.filter(({ inLayout }) => inLayout !== false);
+  if (cluster.layout.formed === false) {
+    return { cluster, members, ring: null, namespaces: [], change: null };
+  }
+  const [ring, { namespaces }, change] = await Promise.all([
+    getJson<Api<"Ring">>(client, "/v1/cluster/ring"),
+    getJson<{ readonly namespaces: readonly NamespaceView[] }>(client, "/v1/namespaces"),
+    // Version 0.1.0 has no such route.
+    client.send({
+      method: "GET",
+      target: "/v1/cluster/change",
+      repeatable: true,
+      accept: [200, 404],
+    }),
+  ]);
+  return {
+    ...{ cluster, members, ring, namespaces },
+    change: change.status === 200 ? jsonOf<ChangeView>(change) : null,
+  };
+}
+
+/** Lower is more urgent. */
+function urgency({ severity, check }: Finding): number {
+  return (severity === "serious" ? 0 : CHECKS.length) + CHECKS.indexOf(check);
+}
+
+function render(
+  findings: readonly Finding[],
+  unchecked: readonly string[],
+  members: number,
+): string {
+  const serious = findings.filter(({ severity }) => severity === "serious").length;
+  const summary =
+    findings.length === 0
+      ? "nothing to mend"
+      : `${serious} serious, ${counted(findings.length - serious, "warning")}`;
+  const lines = [
+    ...findings.flatMap(({ severity, check, problem, advice, command }) => [
+      `${severity.toUpperCase()} (${check}) ${problem}`,
+      `  ${advice}`,
+      `    ${command}`,
+      "",
+    ]),
+    ...unchecked.map((note) => `Not checked: ${note}`),
+    `Examined ${counted(members, "member")}: ${summary}`,
+  ];
+  return lines.map((line) => `${terminalName(line)}\n`).join("");
+}

@@ -1,0 +1,108 @@
+/** The checks of one member, from what it gossips about itself. */
+import { humanBytes, isoTime } from "../kit/output.ts";
+import type { NodeView } from "../kit/views.ts";
+import { type Examined, type Finding, nameOf } from "./finding.ts";
+
+const DAY_MS = 86_400_000;
+/** The same thresholds as in deploy/monitoring/alerts.yaml. */
+const FREE_SHARE = { warning: 0.15, serious: 0.05 } as const;
+const CERTIFICATE_LEFT_MS = { warning: 14 * DAY_MS, serious: 3 * DAY_MS } as const;
+
+export function nodeFindings(examined: Examined): Finding[] {
+  return examined.members.flatMap((node) =>
+    node.state === "down"
+      ? [down(examined, node)]
+      : [diskSpace, diskSpeed, clock, expiry, refusedFiles, rebuilding].flatMap(
+          (check) => check(node, examined) ?? [],
+        ),
+  );
+}
+
+function down({ commandLine }: Examined, node: NodeView): Finding {
+  const reason = node.refused ?? node.unreachable;
+  return {
+    check: "members",
+    severity: "serious",
+    problem: `Member ${nameOf(node)} in ${node.region}/${node.zone} is down${reason === undefined ? "" : `. ${reason}`}`,
+    advice: `${reason === undefined ? "Start it again" : "Correct that, and restart it"}. If it will never return:`,
+    command: commandLine(`cluster remove ${node.id.slice(0, 8)}`),
+  };
+}
+
+function diskSpace(node: NodeView): Finding | null {
+  const { bytes, freeBytes } = node.disk ?? {};
+  if (bytes === undefined || freeBytes === undefined) return null;
+  const share = freeBytes / bytes;
+  if (share >= FREE_SHARE.warning) return null;
+  return {
+    check: "disk-space",
+    severity: share < FREE_SHARE.serious ? "serious" : "warning",
+    problem: `The disk of ${nameOf(node)} has ${humanBytes(freeBytes)} free, ${Math.floor(share * 100)} % of ${humanBytes(bytes)}`,
+    advice:
+      "Enlarge the disk, or move old backups off it. Or add a node, which takes over some data:",
+    command: `gyre serve --region ${node.region} --join ${node.peerUrl ?? "PEER_URL"} ...`,
+  };
+}
+
+function diskSpeed(node: NodeView): Finding | null {
+  if (node.disk?.isSlow !== true) return null;
+  const { fsyncMs, peersFsyncMs } = node.disk;
+  const duration = (ms: number | null): string => `${Number((ms ?? 0).toPrecision(3))} ms`;
+  const peers = peersFsyncMs === null ? "" : `, and ${duration(peersFsyncMs)} on its peers`;
+  return {
+    check: "disk-speed",
+    severity: "warning",
+    problem: `The disk of ${nameOf(node)} is slow: an fsync takes ${duration(fsyncMs)}${peers}`,
+    advice: "Check the disk's health, its I/O quota and what else uses it. On that machine:",
+    command: "iostat -x 1",
+  };
+}
+
+function clock(node: NodeView): Finding | null {
+  if (node.clockIsOff !== true) return null;
+  return {
+    check: "clocks",
+    severity: "serious",
+    problem: `The clock of ${nameOf(node)} is more than 5 s away from its peers' clocks`,
+    advice: "Synchronize it. On that machine:",
+    command: "timedatectl set-ntp true",
+  };
+}
+
+const RENEW = "openssl x509 -req -in node.csr -CA ca.pem -CAkey ca.key -days 365 -out node.pem";
+
+function expiry(node: NodeView, { nowMs }: Examined): Finding | null {
+  const atMs = node.peerTls?.expiresAtMs;
+  if (atMs === undefined || atMs - nowMs >= CERTIFICATE_LEFT_MS.warning) return null;
+  return {
+    check: "certificates",
+    severity: atMs - nowMs < CERTIFICATE_LEFT_MS.serious ? "serious" : "warning",
+    problem: `The peer certificate of ${nameOf(node)}, or its CA, ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
+    advice:
+      "Replace the file of --peer-cert, which needs no restart. For the CA, see docs/operations/encryption.md:",
+    command: RENEW,
+  };
+}
+
+function refusedFiles(node: NodeView): Finding | null {
+  if (node.peerTls?.isReloadRefused !== true) return null;
+  return {
+    check: "certificates",
+    severity: "serious",
+    problem: `The certificate files of ${nameOf(node)} are unusable, so it would not start again`,
+    advice: "Its log event peer-certificate-refused says why. To issue a new certificate:",
+    command: RENEW,
+  };
+}
+
+function rebuilding(node: NodeView, { commandLine }: Examined): Finding | null {
+  if (node.isRebuilding !== true) return null;
+  return {
+    check: "rebuilding",
+    severity: "serious",
+    problem: `Member ${nameOf(node)} is rebuilding its data, and does not count in reads`,
+    advice:
+      "It needs its co-owners, so stop no other node until it is done. To see which are down:",
+    command: commandLine("status"),
+  };
+}

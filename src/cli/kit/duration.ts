@@ -1,0 +1,13 @@
+import { usageError } from "./errors.ts";
+
+const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+
+/** `15m` in ms. Undefined when the flag was not given. @throws CliError (usage) */
+export function parseDuration(flag: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const [, count, unit] = /^([1-9]\d{0,5})([smhd])$/.exec(text) ?? [];
+  if (unit !== undefined) return Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS];
+  throw usageError(
+    `Cannot use ${flag} ${JSON.stringify(text)}, want a whole number and s, m (minutes), h or d, as in 15m`,
+  );
+}

@@ -1,0 +1,65 @@
+/** The metrics that say whether a node and its cluster are well: version, readiness, members and disk space. */
+import type { ProcessReport } from "../cluster/members/member-report.ts";
+import type { MemberStatus } from "../cluster/members/membership.ts";
+import { counter, gauge, type Metric } from "../core/base/metrics.ts";
+import { versionText } from "../core/base/version-text.ts";
+
+export interface Health {
+  readonly runtime: string;
+  readonly process: ProcessReport;
+  readonly isReady: boolean;
+  /** The previous process of this data directory did not stop cleanly. */
+  readonly hasCrashed: boolean;
+  readonly members: readonly MemberStatus[];
+}
+
+export function healthMetrics({
+  runtime,
+  process,
+  isReady,
+  hasCrashed,
+  members,
+}: Health): Metric[] {
+  const { version, diskBytes, freeBytes } = process;
+  const space = [
+    gauge("disk_size_bytes", "Size of the data directory's disk.", diskBytes),
+    gauge("disk_free_bytes", "Free space on the data directory's disk.", freeBytes),
+  ];
+  return [
+    {
+      ...gauge("build_info", "Always 1. The labels describe this node.", 1),
+      labels: { version, runtime },
+    },
+    gauge("ready", "1 while /readyz returns 200.", isReady ? 1 : 0),
+    counter(
+      "unclean_starts",
+      "1 if this process started after a crash, a kill, a power cut or a fail-stop.",
+      hasCrashed ? 1 : 0,
+    ),
+    ...(diskBytes === 0 ? [] : space),
+    ...memberMetrics(members.filter(({ inLayout }) => inLayout)),
+  ];
+}
+
+/** Only a member that is down gets a series of its own: one for each would be N² series in a cluster of N. */
+function memberMetrics(members: readonly MemberStatus[]): Metric[] {
+  const byState = (["up", "suspect", "down"] as const).map((state) => {
+    const count = members.filter((member) => member.state === state).length;
+    return { ...gauge("members", "Members, as this node sees them.", count), labels: { state } };
+  });
+  const versions = members.map(({ version }) => versionText(version));
+  const byVersion = [...new Set(versions)].sort().map((version) => {
+    const count = versions.filter((each) => each === version).length;
+    return {
+      ...gauge("member_versions", "Members that run this version.", count),
+      labels: { version },
+    };
+  });
+  const down = members
+    .filter(({ state }) => state === "down")
+    .map(({ id, url, isStopped }) => ({
+      ...gauge("member_down", "1 for each member that this node sees down.", 1),
+      labels: { member: id.slice(0, 8), url, reason: isStopped === true ? "stopped" : "failed" },
+    }));
+  return [...byState, ...byVersion, ...down];
+}

@@ -1,0 +1,242 @@
+/** Provokes the findings on whole nodes in virtual time. test/e2e/doctor.test.ts has those that need real files. */
+import { expect, test } from "bun:test";
+import type { Finding } from "../../../src/cli/doctor/finding.ts";
+import type { NodeConfig } from "../../../src/node/node-config.ts";
+import type { NodeOptions } from "../../../src/node.ts";
+import { SimDisk } from "../../simulation/sim-disk.ts";
+import { createFakePlatform } from "../../support/cli-platform.ts";
+import { DistantCluster } from "../../support/distant-cluster.ts";
+import { LIVE_SECRET } from "../../support/live-cluster.ts";
+
+const DAY_MS = 86_400_000;
+const GIB = 2 ** 30;
+const REGIONS = ["eu", "us", "ap"];
+
+type Adjust = (options: NodeOptions, index: number) => NodeOptions;
+
+/** A production node: its own zone and address, a certificate, and half of its disk free. */
+const healthy: Adjust = (options, index) => ({
+  ...options,
+  config: { ...options.config, zone: `z${index}`, peerUrl: `http://10.0.0.1:${index + 1}` },
+  data: { ...options.data, freeSpace: () => ({ bytes: 100 * GIB, freeBytes: 50 * GIB }) },
+  tls: {
+    ...{ trouble: () => null, failedHandshakes: 0, allowsPlain: false, isReloadRefused: false },
+    expiresAtMs: options.env.clock.wallMs() + 90 * DAY_MS,
+  },
+});
+
+const configured =
+  (config: Partial<NodeConfig>): Adjust =>
+  (options) => ({ ...options, config: { ...options.config, ...config } });
+
+const onSecond =
+  (adjust: Adjust): Adjust =>
+  (options, index) =>
+    index === 1 ? adjust(options, index) : options;
+
+/** A cluster with a token and a backup, unless `isBare`. */
+async function start(adjust: Adjust = (options) => options, regions = REGIONS, isBare = false) {
+  const cluster = await DistantCluster.start(regions, 2, {}, (options, index) =>
+    adjust(healthy(options, index), index),
+  );
+  const environment: Record<string, string> = {};
+  const run = async (...argv: string[]) => {
+    const platform = Object.assign(createFakePlatform(), { clock: cluster.clock, environment });
+    platform.servers.set(cluster.live.url, cluster.live.server);
+    platform.stored.set("secret", new TextEncoder().encode(LIVE_SECRET));
+    const code = await cluster.settle(platform.run(...argv));
+    return { code, out: platform.outText(), err: platform.errText() };
+  };
+  const succeed = async (...argv: string[]) => {
+    const { code, out, err } = await run(...argv);
+    expect([code, code === 0 ? "" : err]).toEqual([0, ""]);
+    return out;
+  };
+  const examine = async (...flags: string[]) => {
+    const { code, out } = await run("doctor", "--json", ...flags);
+    const { findings } = JSON.parse(out) as { findings: Finding[] };
+    expect(code).toBe(findings.some(({ severity }) => severity === "serious") ? 1 : 0);
+    return findings.map(({ severity, check, problem }) => `${severity} ${check}: ${problem}`);
+  };
+  if (!isBare) {
+    const create = ["token", "create", "operator", "--allow", "admin"];
+    environment["GYRE_TOKEN"] = await succeed(...create, "--cluster-secret-file", "secret");
+    await succeed("backup", "--cluster", "backups", "--incremental");
+  }
+  const idOf = (index: number) => cluster.live.nodes[index]?.nodeId.slice(0, 8) ?? "";
+  return { cluster, run, succeed, examine, idOf, environment };
+}
+
+const like = (...patterns: RegExp[]) => patterns.map((pattern) => expect.stringMatching(pattern));
+
+test.each([
+  ["three regions", REGIONS],
+  ["three zones of one region", ["eu", "eu", "eu"]],
+])(
+  "a healthy cluster in %s has no finding, and the right `metrics` is enough",
+  async (_, regions) => {
+    const { succeed, environment } = await start(undefined, regions);
+    environment["GYRE_TOKEN"] = await succeed("token", "create", "monitor", "--allow", "metrics");
+    expect(await succeed("doctor")).toBe("Examined 3 members: nothing to mend\n");
+  },
+);
+
+test("a member that is down comes before a warning, each with its command", async () => {
+  const { cluster, run, idOf } = await start();
+  cluster.silent.add(2);
+  await cluster.pass(30_000);
+  const url = cluster.live.url;
+  const { code, out } = await run("doctor", "--backup-within", "20s", "--url", url);
+  expect(out.replace(/2026-\S+/, "TIME").split("\n")).toEqual([
+    `SERIOUS (members) Member ${idOf(2)} (${url}) in ap/z2 is down`,
+    "  Start it again. If it will never return:",
+    `    gyre cluster remove ${idOf(2)} --url ${url}`,
+    "",
+    "WARNING (backup) The last complete cluster backup ended at TIME",
+    "  Read the log of the backup job, or start one:",
+    `    gyre backup --cluster s3://BUCKET/PREFIX --every 15m --keep 30d --url ${url}`,
+    "",
+    "Examined 3 members: 1 serious, 1 warning",
+    "",
+  ]);
+  expect(code).toBe(1);
+});
+
+test("an open cluster without a backup", async () => {
+  expect(await (await start(undefined, REGIONS, true)).examine()).toEqual(
+    like(/^warning access: .* every local program /, /^warning backup: No cluster backup/),
+  );
+  const { examine } = await start(configured({ url: "https://gyre.example" }), REGIONS, true);
+  expect(await examine("--ignore", "backup")).toEqual(like(/^serious access: .* anyone who/));
+  expect(await examine("--ignore", "backup,access")).toEqual([]);
+});
+
+const withTls =
+  (change: (nowMs: number) => object): Adjust =>
+  ({ tls, ...options }) => ({
+    ...options,
+    ...(tls && { tls: { ...tls, ...change(options.env.clock.wallMs()) } }),
+  });
+
+const withFree =
+  (gib: number): Adjust =>
+  (options) => ({
+    ...options,
+    data: { ...options.data, freeSpace: () => ({ bytes: 100 * GIB, freeBytes: gib * GIB }) },
+  });
+
+const withClockAhead: Adjust = ({ env, ...options }) => ({
+  ...options,
+  env: {
+    ...env,
+    clock: {
+      wallMs: () => env.clock.wallMs() + 60_000,
+      monotonicMs: () => env.clock.monotonicMs(),
+      after: (delayMs, act) => env.clock.after(delayMs, act),
+      endOfTurn: (act) => env.clock.endOfTurn(act),
+    },
+  },
+});
+
+test.each<[string, Adjust]>([
+  ["serious access: Requests need no token at", configured({ open: true })],
+  ["warning encryption: Keys and values travel", ({ tls: _, ...options }) => options],
+  ["warning encryption: Unencrypted peer", withTls(() => ({ allowsPlain: true }))],
+  ["warning certificates: The peer", withTls((nowMs) => ({ expiresAtMs: nowMs + 13 * DAY_MS }))],
+  ["serious certificates: The peer", withTls((nowMs) => ({ expiresAtMs: nowMs + 2 * DAY_MS }))],
+  ["serious certificates: The certificate files", withTls(() => ({ isReloadRefused: true }))],
+  ["warning disk-space: The disk of", withFree(14)],
+  ["serious disk-space: The disk of", withFree(4)],
+  ["serious clocks: The clock of", withClockAhead],
+])("another node is named in: %s", async (begins, adjust) => {
+  const { examine, idOf } = await start(onSecond(adjust));
+  expect(await examine()).toEqual(like(new RegExp(`^${begins}.*${idOf(1)}`)));
+});
+
+test("a slow disk", async () => {
+  const { cluster, succeed, examine, idOf } = await start(
+    onSecond((options) => {
+      const after = (done: () => void) => void options.env.clock.after(400, done);
+      const disk = new SimDisk().open({ after, block: () => undefined });
+      return { ...options, data: { ...options.data, disk } };
+    }),
+  );
+  for (let second = 0; second < 20; second++) {
+    await succeed("put", `key-${second}`, "value");
+    await cluster.pass(1_000);
+  }
+  expect(await examine()).toEqual(
+    like(new RegExp(`^warning disk-speed: .*${idOf(1)}.* an fsync takes 400 ms`)),
+  );
+});
+
+test.each<[string, string[], Adjust | undefined, RegExp]>([
+  ["one node", ["eu"], undefined, /^serious copies: .* default have 1 copy: .* loses data$/],
+  ["two nodes", ["eu", "us"], undefined, /^warning copies: .* 2 copies: .* without a quorum$/],
+  [
+    "one zone",
+    ["eu", "eu", "eu"],
+    configured({ zone: "a" }),
+    /^serious zones: The loss of zone eu\/a would take every copy of 100 % of the keys/,
+  ],
+  [
+    "two zones",
+    ["eu", "eu", "eu"],
+    onSecond(configured({ zone: "z2" })),
+    /^warning zones: The loss of zone eu\/z2 would leave 100 % .* without a quorum$/,
+  ],
+  [
+    "two regions",
+    ["eu", "us", "us"],
+    undefined,
+    /^warning regions: The loss of region us would leave 100 % .* without a quorum$/,
+  ],
+])("%s cannot survive a loss", async (_, regions, adjust, finding) => {
+  expect(await (await start(adjust, regions)).examine()).toEqual(like(finding));
+});
+
+test("a namespace that chose one copy is a warning, until it is deleted", async () => {
+  const { succeed, run, examine } = await start();
+  await succeed("namespace", "create", "cache", "--policy", "n=1");
+  expect(await examine()).toEqual(like(/^warning copies: Keys in the namespace cache have 1 copy/));
+  expect((await run("doctor")).out).toContain("    gyre cluster copies 3 --policy n=1\n");
+  await succeed("namespace", "delete", "cache", "--yes");
+  expect(await examine()).toEqual([]);
+});
+
+test("a rebalance that is blocked, and then stopped", async () => {
+  const { cluster, succeed, examine, idOf } = await start(undefined, ["eu", "eu", "eu", "eu"]);
+  cluster.silent.add(3);
+  await succeed("cluster", "leave", idOf(2), "--yes");
+  await cluster.pass(120_000);
+  expect(await examine()).toEqual(
+    like(
+      /^serious members/,
+      new RegExp(`^serious rebalance: The rebalance is blocked.*${idOf(3)}`),
+    ),
+  );
+  await succeed("cluster", "abort");
+  cluster.silent.clear();
+  await cluster.pass(30_000);
+  expect(await examine()).toEqual(like(/^warning rebalance: A rebalance was stopped/));
+});
+
+test("a cluster that waits for its nodes", async () => {
+  const cluster = new DistantCluster(["eu", "us"], 2, { bootstrapExpect: 3 });
+  for (const node of cluster.live.nodes) node.start();
+  await cluster.pass(10_000);
+  const platform = Object.assign(createFakePlatform(), { clock: cluster.clock });
+  platform.servers.set(cluster.live.url, cluster.live.server);
+  expect(await cluster.settle(platform.run("doctor"))).toBe(1);
+  expect(platform.outText()).toMatch(/^SERIOUS \(formation\) .* 2 of 3 storage nodes have joined/);
+});
+
+test.each([
+  ["--ignore", "backups", 'Cannot ignore "backups", want any of formation, '],
+  ["--ignore", "backup,", 'Cannot ignore ""'],
+  ["--backup-within", "1", 'Cannot use --backup-within "1"'],
+])("%s %s is refused", async (flag, value, message) => {
+  const platform = createFakePlatform();
+  expect(await platform.run("doctor", flag, value)).toBe(2);
+  expect(platform.errText()).toContain(message);
+});

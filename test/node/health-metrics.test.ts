@@ -1,0 +1,76 @@
+import { expect, test } from "bun:test";
+import { CountingLogger } from "../../src/env/counting-logger.ts";
+import { renderMetrics } from "../../src/http/response/metrics-text.ts";
+import { VERSION } from "../../src/node/node-config.ts";
+import { ProcessMetrics } from "../../src/node/process-metrics.ts";
+import { DistantCluster } from "../support/distant-cluster.ts";
+
+test("a node exports its readiness and disk, and names the member that is down", async () => {
+  const cluster = await DistantCluster.start(["eu", "us", "ap"], 2, {}, (options) => ({
+    ...options,
+    data: { ...options.data, freeSpace: () => ({ bytes: 900, freeBytes: 400 }) },
+  }));
+  const scrape = async () => {
+    const text = await cluster.settle(cluster.live.fetch("/metrics").then((got) => got.text()));
+    return text.split("\n").filter((line) => /^gyre_(?:member|ready|disk_\w+_bytes)/.test(line));
+  };
+  cluster.silent.add(1);
+  await cluster.settle(cluster.live.nodes[2]?.stop() ?? Promise.resolve());
+  cluster.silent.add(2);
+  await cluster.pass(30_000);
+  const down = (index: number, reason: string) =>
+    `gyre_member_down{member="${cluster.live.nodes[index]?.nodeId.slice(0, 8)}",url="${cluster.live.url}",reason="${reason}"} 1`;
+  expect(await scrape()).toEqual([
+    ...["gyre_ready 1", "gyre_disk_size_bytes 900", "gyre_disk_free_bytes 400"],
+    ...['gyre_members{state="up"} 1', 'gyre_members{state="suspect"} 0'],
+    ...['gyre_members{state="down"} 2', `gyre_member_versions{version="${VERSION}"} 3`],
+    ...[down(2, "stopped"), down(1, "failed")],
+  ]);
+});
+
+test("a node that waits for others is not ready", async () => {
+  const cluster = new DistantCluster(["eu"], 2, { bootstrapExpect: 3 });
+  cluster.live.nodes[0]?.start();
+  await cluster.pass(5_000);
+  expect(await cluster.total("gyre_ready")).toBe(0);
+});
+
+test("the event loop's delay is the lateness of a timer, and unknown figures are left out", async () => {
+  let nowMs = 5_000;
+  const metrics = new ProcessMetrics({ monotonicMs: () => nowMs }, () => ({
+    ...{ cpuSeconds: 1.5, residentBytes: 64, startedAtMs: 2_500 },
+    ...{ openFiles: null, openFilesMax: null },
+  }));
+  for (const lateMs of [0, 250, 0]) {
+    const pauseMs = await metrics.step();
+    nowMs += pauseMs + lateMs;
+  }
+  expect(renderMetrics([() => metrics.collect()]).match(/^(?!#|.*_bucket).+/gm)).toEqual([
+    ...["process_cpu_seconds_total 1.5", "process_resident_memory_bytes 64"],
+    ...["process_start_time_seconds 2.5", "gyre_event_loop_delay_seconds_sum 0.25"],
+    "gyre_event_loop_delay_seconds_count 2",
+  ]);
+});
+
+test("warnings and errors are counted by event, and every line is passed on", () => {
+  const lines: string[] = [];
+  const at = (level: string) => (event: string) => void lines.push(`${level} ${event}`);
+  const logger = new CountingLogger({
+    ...{ debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") },
+  });
+  logger.debug("a");
+  logger.info("b");
+  logger.audit("c", {});
+  logger.warn("d");
+  logger.warn("d");
+  logger.error("row-damaged");
+  expect(lines).toEqual(["debug a", "info b", "info c", "warn d", "warn d", "error row-damaged"]);
+  const counts = logger
+    .collect()
+    .map(({ labels, value }) => `${Object.values(labels ?? {})} ${value}`);
+  expect(counts.slice(0, 3)).toEqual([
+    "warn,d 2",
+    "error,row-damaged 1",
+    "error,database-damaged 0",
+  ]);
+});
