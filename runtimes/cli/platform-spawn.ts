@@ -1,7 +1,7 @@
 /** Spawns another instance of this program, as `gyre dev` does for each node. */
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync } from "node:fs";
-import { join, relative } from "node:path";
+import { delimiter, join, relative } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { shellWord } from "../../src/cli/kit/output.ts";
@@ -74,6 +74,8 @@ export async function spawnGyre(program: Program, options: SpawnOptions): Promis
 export function shellCommand(program: Program): string {
   const { entries, runtime } = program;
   const here = process.cwd();
+  const onPath = (process.env["PATH"] ?? "").split(delimiter).map((folder) => join(folder, "gyre"));
+  if (onPath.find((path) => existsSync(path)) === process.execPath) return "gyre";
   if (entries?.root === join(here, "node_modules/gyre/")) return "npx gyre";
   // In a checkout, npx finds the program and runs it on the Node that `npm start` installed.
   const byNpm = runtime === "node" && (process.env["npm_execpath"] ?? "") !== "";

@@ -57,9 +57,13 @@ function memberMetrics(members: readonly MemberStatus[]): Metric[] {
   });
   const down = members
     .filter(({ state }) => state === "down")
-    .map(({ id, url, isStopped }) => ({
+    .map(({ id, peerUrl, isStopped }) => ({
       ...gauge("member_down", "1 for each member that this node sees down.", 1),
-      labels: { member: id.slice(0, 8), url, reason: isStopped === true ? "stopped" : "failed" },
+      labels: {
+        member: id.slice(0, 8),
+        address: peerUrl,
+        reason: isStopped === true ? "stopped" : "failed",
+      },
     }));
   return [...byState, ...byVersion, ...down];
 }

@@ -61,7 +61,7 @@ test.skipIf(released === null)("a mixed cluster shows its versions", async () =>
       /^WARNING \(versions\) .*: 0.2.0 or older on \w{8}; \S+ on \w{8}, \w{8}$/m,
     );
     expect(stdout).toContain(
-      `(${old}), which sent no report\nExamined 3 members: 0 serious, 1 warning`,
+      `(${cluster.peerUrlOf(2)}), which sent no report\nExamined 3 members: 0 serious, 1 warning`,
     );
     expect(status).toBe(0);
     expect(doctor(old).stdout).toMatch(
@@ -100,7 +100,7 @@ test("a stop, a kill, a lost database and a certificate near its end all show", 
     // With a co-owner down, the rebuild cannot end.
     await cluster.node(1).stop();
     rmSync(join(cluster.dataOf(1), "gyre.db"));
-    const rebuilding = await cluster.restartFor(1, 0);
+    await cluster.restartFor(1, 0);
     await until("the rebuild to be reported", async () => {
       return (await ask(`${url}/v1/cluster`)).body.includes('"isRebuilding":true') || undefined;
     });
@@ -108,8 +108,8 @@ test("a stop, a kill, a lost database and a certificate near its end all show", 
     expect(
       stdout.match(/^SERIOUS \S+ Member \w+ \S+/gm)?.map((line) => line.replace(/Member \w+/, "")),
     ).toEqual([
-      `SERIOUS (members)  (${cluster.node(2).url})`,
-      `SERIOUS (rebuilding)  (${rebuilding.url})`,
+      `SERIOUS (members)  (${cluster.peerUrlOf(2)})`,
+      `SERIOUS (rebuilding)  (${cluster.peerUrlOf(1)})`,
     ]);
     expect(status).toBe(1);
   }).finally(() => rmSync(directory, { recursive: true }));

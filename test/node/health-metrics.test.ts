@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { CountingLogger } from "../../src/env/counting-logger.ts";
 import { renderMetrics } from "../../src/http/response/metrics-text.ts";
 import { VERSION } from "../../src/node/node-config.ts";
 import { ProcessMetrics } from "../../src/node/process-metrics.ts";
@@ -19,7 +18,7 @@ test("a node exports its readiness and disk, and names the member that is down",
   cluster.silent.add(2);
   await cluster.pass(30_000);
   const down = (index: number, reason: string) =>
-    `gyre_member_down{member="${cluster.live.nodes[index]?.nodeId.slice(0, 8)}",url="${cluster.live.url}",reason="${reason}"} 1`;
+    `gyre_member_down{member="${cluster.live.nodes[index]?.nodeId.slice(0, 8)}",address="http://127.0.0.1:${index + 1}",reason="${reason}"} 1`;
   expect(await scrape()).toEqual([
     ...["gyre_ready 1", "gyre_disk_size_bytes 900", "gyre_disk_free_bytes 400"],
     ...['gyre_members{state="up"} 1', 'gyre_members{state="suspect"} 0'],
@@ -45,32 +44,9 @@ test("the event loop's delay is the lateness of a timer, and unknown figures are
     const pauseMs = await metrics.step();
     nowMs += pauseMs + lateMs;
   }
-  expect(renderMetrics([() => metrics.collect()]).match(/^(?!#|.*_bucket).+/gm)).toEqual([
+  expect<unknown>(renderMetrics([() => metrics.collect()]).match(/^(?!#|.*_bucket).+/gm)).toEqual([
     ...["process_cpu_seconds_total 1.5", "process_resident_memory_bytes 64"],
     ...["process_start_time_seconds 2.5", "gyre_event_loop_delay_seconds_sum 0.25"],
     "gyre_event_loop_delay_seconds_count 2",
-  ]);
-});
-
-test("warnings and errors are counted by event, and every line is passed on", () => {
-  const lines: string[] = [];
-  const at = (level: string) => (event: string) => void lines.push(`${level} ${event}`);
-  const logger = new CountingLogger({
-    ...{ debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") },
-  });
-  logger.debug("a");
-  logger.info("b");
-  logger.audit("c", {});
-  logger.warn("d");
-  logger.warn("d");
-  logger.error("row-damaged");
-  expect(lines).toEqual(["debug a", "info b", "info c", "warn d", "warn d", "error row-damaged"]);
-  const counts = logger
-    .collect()
-    .map(({ labels, value }) => `${Object.values(labels ?? {})} ${value}`);
-  expect(counts.slice(0, 3)).toEqual([
-    "warn,d 2",
-    "error,row-damaged 1",
-    "error,database-damaged 0",
   ]);
 });

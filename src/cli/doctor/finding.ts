@@ -59,6 +59,7 @@ export function some(names: readonly string[]): string {
   return names.slice(0, NAMED_MAX).join(", ") + (more > 0 ? ` and ${more} more` : "");
 }
 
-export function nameOf({ id, url }: NodeView): string {
-  return url === "" ? id.slice(0, 8) : `${id.slice(0, 8)} (${url})`;
+/** With its peer address, because all nodes may advertise one client address. Released nodes tell only that one. */
+export function nameOf({ id, url, peerUrl = url }: NodeView): string {
+  return peerUrl === "" ? id.slice(0, 8) : `${id.slice(0, 8)} (${peerUrl})`;
 }

@@ -88,7 +88,7 @@ test("a member that is down comes before a warning, each with its command", asyn
   const url = cluster.live.url;
   const { code, out } = await run("doctor", "--backup-within", "20s", "--url", url);
   expect(out.replace(/2026-\S+/, "TIME").split("\n")).toEqual([
-    `SERIOUS (members) Member ${idOf(2)} (${url}) in ap/z2 is down`,
+    `SERIOUS (members) Member ${idOf(2)} (http://10.0.0.1:3) in ap/z2 is down`,
     "  Start it again. If it will never return:",
     `    gyre cluster remove ${idOf(2)} --url ${url}`,
     "",
