@@ -1,0 +1,513 @@
+# promtool test rules alerts.test.yaml
+# In most cases the instance "a" must fire, and "b" comes close but must not.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: GyreMemberDown
+    interval: 1m
+    input_series:
+      - { series: 'gyre_ready{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_ready{job="gyre",instance="b"}', values: 1x40 }
+      - { series: 'gyre_ready{job="gyre",instance="c"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="a",member="c",address="http://c",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="b",member="c",address="http://c",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="c",member="a",address="http://a",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="c",member="b",address="http://b",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="a",member="d",address="http://d",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="c",member="d",address="http://d",reason="failed"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="b",member="d",address="http://d",reason="stopped"}', values: 1x40 }
+    promql_expr_test:
+      - expr: count by (member) (ALERTS{alertname="GyreMemberDown",alertstate="firing"})
+        eval_time: 0m
+        exp_samples: []
+      - expr: count by (member) (ALERTS{alertname="GyreMemberDown",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{member="c"}', value: 1 }
+  - name: GyreMemberStopped
+    interval: 1m
+    input_series:
+      - { series: 'gyre_member_down{job="gyre",instance="a",member="c",address="http://c",reason="stopped"}', values: 1x40 }
+      - { series: 'gyre_member_down{job="gyre",instance="a",member="b",address="http://b",reason="stopped"}', values: 1x8 stale }
+    promql_expr_test:
+      - expr: count by (member) (ALERTS{alertname="GyreMemberStopped",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (member) (ALERTS{alertname="GyreMemberStopped",alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{member="c"}', value: 1 }
+  - name: GyreClusterUnreachable
+    interval: 1m
+    input_series:
+      - { series: 'up{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'up{job="gyre",instance="b"}', values: 1x4 0x40 }
+      - { series: 'up{job="nginx",instance="c"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="GyreClusterUnreachable",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="GyreClusterUnreachable",alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{job="gyre"}', value: 1 }
+  - name: GyreNodeNotReady
+    interval: 1m
+    input_series:
+      - { series: 'gyre_ready{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'gyre_ready{job="gyre",instance="b"}', values: 1x8 0 0 1x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreNodeNotReady",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyrePutsFailing
+    interval: 1m
+    input_series:
+      - { series: 'gyre_puts_indeterminate_total{job="gyre",instance="a"}', values: 0+11x40 }
+      - { series: 'gyre_puts_indeterminate_total{job="gyre",instance="b"}', values: 0+9x40 }
+      - { series: 'gyre_puts_total{job="gyre",instance="a"}', values: 0+1000x40 }
+      - { series: 'gyre_puts_total{job="gyre",instance="b"}', values: 0+1000x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyrePutsFailing",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreGetsFailing
+    interval: 1m
+    input_series:
+      - { series: 'gyre_gets_without_quorum_total{job="gyre",instance="a"}', values: 0+11x40 }
+      - { series: 'gyre_gets_without_quorum_total{job="gyre",instance="b"}', values: 0+9x40 }
+      - { series: 'gyre_gets_total{job="gyre",instance="a"}', values: 0+1000x40 }
+      - { series: 'gyre_gets_total{job="gyre",instance="b"}', values: 0+1000x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreGetsFailing",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreDiskFull
+    interval: 1m
+    input_series:
+      - { series: 'gyre_disk_free_bytes{job="gyre",instance="a"}', values: 4x40 }
+      - { series: 'gyre_disk_free_bytes{job="gyre",instance="b"}', values: 6x40 }
+      - { series: 'gyre_disk_size_bytes{job="gyre",instance="a"}', values: 100x40 }
+      - { series: 'gyre_disk_size_bytes{job="gyre",instance="b"}', values: 100x40 }
+      - { series: 'gyre_disk_full_total{job="gyre",instance="c"}', values: 0x9 1x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDiskFull",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="c"}', value: 1 }
+  - name: GyreDataDamaged
+    interval: 1m
+    input_series:
+      - { series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="row-damaged"}', values: 0x9 1x30 }
+      - { series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="row-damaged"}', values: 3x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDataDamaged",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreClockWrong
+    interval: 1m
+    input_series:
+      - { series: 'gyre_clock_is_off{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_clock_is_off{job="gyre",instance="b"}', values: 1 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreClockWrong",alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreClockJumped
+    interval: 1m
+    input_series:
+      - { series: 'gyre_clock_jumps_total{job="gyre",instance="a"}', values: 0x9 1x30 }
+      - { series: 'gyre_clock_jumps_total{job="gyre",instance="b"}', values: 3x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreClockJumped",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreFutureTimestamps
+    interval: 1m
+    input_series:
+      - { series: 'gyre_future_stamps_total{job="gyre",instance="a"}', values: 0x9 1x30 }
+      - { series: 'gyre_future_stamps_total{job="gyre",instance="b"}', values: 3x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreFutureTimestamps",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreDuplicateNodeId, logged again by the next process
+    interval: 1m
+    input_series:
+      - { series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="node-id-in-use"}', values: 1x40 }
+      - { series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="node-id-in-use"}', values: 1x40 }
+      - { series: 'process_start_time_seconds{job="gyre",instance="a"}', values: 0x29 1800x10 }
+      - { series: 'process_start_time_seconds{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDuplicateNodeId",alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+      - expr: count by (instance) (ALERTS{alertname="GyreDuplicateNodeId",alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreDatabaseIsACopy
+    interval: 1m
+    input_series:
+      - { series: 'gyre_actors_renewed_total{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_actors_renewed_total{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDatabaseIsACopy",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreNodeNotScraped
+    interval: 1m
+    input_series:
+      - { series: 'up{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'up{job="gyre",instance="b"}', values: 1x8 0x8 1x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreNodeNotScraped",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreNodeCrashed
+    interval: 1m
+    input_series:
+      - { series: 'gyre_unclean_starts_total{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_unclean_starts_total{job="gyre",instance="b"}', values: 1x40 }
+      - { series: 'process_start_time_seconds{job="gyre",instance="a"}', values: 1800x40 }
+      - { series: 'process_start_time_seconds{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreNodeCrashed",alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreErrorsLogged
+    interval: 1m
+    input_series:
+      - { series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="request-failed"}', values: _x19 1x20 }
+      - { series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="request-failed"}', values: 1x40 }
+      - { series: 'gyre_log_events_total{job="gyre",instance="c",level="warn",event="member-down"}', values: 0+1x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreErrorsLogged",alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreDiskFilling
+    interval: 1m
+    input_series:
+      - { series: 'gyre_disk_free_bytes{job="gyre",instance="a"}', values: 14x40 }
+      - { series: 'gyre_disk_free_bytes{job="gyre",instance="b"}', values: 16x40 }
+      - { series: 'gyre_disk_size_bytes{job="gyre",instance="a"}', values: 100x40 }
+      - { series: 'gyre_disk_size_bytes{job="gyre",instance="b"}', values: 100x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDiskFilling",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreDiskSlow
+    interval: 1m
+    input_series:
+      - { series: 'gyre_disk_is_slow{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_disk_is_slow{job="gyre",instance="b"}', values: 1 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDiskSlow",alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreDiskStalls
+    interval: 1m
+    input_series:
+      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="0.5"}', values: 0+90x40 }
+      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="0.5"}', values: 0+100x40 }
+      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="1"}', values: 0+100x40 }
+      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="1"}', values: 0+100x40 }
+      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="+Inf"}', values: 0+100x40 }
+      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="+Inf"}', values: 0+100x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDiskStalls",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreDiskCorrupts
+    interval: 1m
+    input_series:
+      - { series: 'gyre_anti_entropy_scrub_rows_unreadable_total{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'gyre_anti_entropy_scrub_rows_unreadable_total{job="gyre",instance="b"}', values: 0x40 }
+      - { series: 'gyre_hints_unreadable_total{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_hints_unreadable_total{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreDiskCorrupts",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreOverloaded
+    interval: 1m
+    input_series:
+      - { series: 'gyre_admission_refused_total{job="gyre",instance="a"}', values: 0+1x40 }
+      - { series: 'gyre_admission_refused_total{job="gyre",instance="b"}', values: 0x8 1x30 }
+      - { series: 'gyre_admission_abandoned_total{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'gyre_admission_abandoned_total{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreOverloaded",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreEventLoopSlow
+    interval: 1m
+    input_series:
+      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="0.25"}', values: 0+80x40 }
+      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="0.25"}', values: 0+95x40 }
+      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="0.5"}', values: 0+100x40 }
+      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="0.5"}', values: 0+100x40 }
+      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="+Inf"}', values: 0+100x40 }
+      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="+Inf"}', values: 0+100x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreEventLoopSlow",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreOpenFilesHigh
+    interval: 1m
+    input_series:
+      - { series: 'process_open_fds{job="gyre",instance="a"}', values: 71x40 }
+      - { series: 'process_open_fds{job="gyre",instance="b"}', values: 69x40 }
+      - { series: 'process_max_fds{job="gyre",instance="a"}', values: 100x40 }
+      - { series: 'process_max_fds{job="gyre",instance="b"}', values: 100x40 }
+      - { series: 'gyre_build_info{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_build_info{job="gyre",instance="b"}', values: 1x40 }
+      - { series: 'process_open_fds{job="gyre",instance="c"}', values: 99x40 }
+      - { series: 'process_max_fds{job="gyre",instance="c"}', values: 100x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreOpenFilesHigh",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreNamespaceLimited
+    interval: 1m
+    input_series:
+      - { series: 'gyre_namespace_refused_total{job="gyre",instance="a",namespace="shop",reason="rate_limited"}', values: 0+1x40 }
+      - { series: 'gyre_namespace_refused_total{job="gyre",instance="a",namespace="calm",reason="rate_limited"}', values: 7x40 }
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS{alertname="GyreNamespaceLimited",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{namespace="shop"}', value: 1 }
+  - name: GyreBackupStale
+    interval: 1m
+    input_series:
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a"}', values: 60x1600 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b"}', values: 0x1600 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-new",instance="a"}', values: 0x1600 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="GyreBackupStale",alertstate="firing"})
+        eval_time: 1560m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="GyreBackupStale",alertstate="firing"})
+        eval_time: 1570m
+        exp_samples:
+          - { labels: '{job="gyre"}', value: 1 }
+  - name: GyreBackupMissing
+    interval: 1m
+    input_series:
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a"}', values: 60x1600 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b"}', values: 0x1600 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-new",instance="a"}', values: 0x1600 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="GyreBackupMissing",alertstate="firing"})
+        eval_time: 1550m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="GyreBackupMissing",alertstate="firing"})
+        eval_time: 1570m
+        exp_samples:
+          - { labels: '{job="gyre-new"}', value: 1 }
+  - name: GyrePeerTlsFailing
+    interval: 1m
+    input_series:
+      - { series: 'gyre_peer_tls_failures_total{job="gyre",instance="a"}', values: 0+1x40 }
+      - { series: 'gyre_peer_tls_failures_total{job="gyre",instance="b"}', values: 7x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyrePeerTlsFailing",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreCertificateUnusable
+    interval: 1m
+    input_series:
+      - { series: 'gyre_peer_certificate_refused{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_peer_certificate_refused{job="gyre",instance="b"}', values: 1 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreCertificateUnusable",alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreCertificateExpiring
+    interval: 1m
+    input_series:
+      - { series: 'gyre_peer_certificate_expiry_timestamp_seconds{job="gyre",instance="a"}', values: 1123200x40 }
+      - { series: 'gyre_peer_certificate_expiry_timestamp_seconds{job="gyre",instance="b"}', values: 1296000x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreCertificateExpiring",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreHintsGrowing
+    interval: 1m
+    input_series:
+      - { series: 'gyre_hints{job="gyre",instance="a"}', values: 0+1x40 }
+      - { series: 'gyre_hints{job="gyre",instance="b"}', values: 0x10 50 0x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreHintsGrowing",alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreHintsRefused
+    interval: 1m
+    input_series:
+      - { series: 'gyre_hints_refused_total{job="gyre",instance="a"}', values: 0x9 1x30 }
+      - { series: 'gyre_hints_refused_total{job="gyre",instance="b"}', values: 3x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreHintsRefused",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreRebalanceStalled
+    interval: 1m
+    input_series:
+      - { series: 'gyre_units_to_copy{job="gyre",instance="a"}', values: 9x40 }
+      - { series: 'gyre_units_to_copy{job="gyre",instance="b"}', values: 90-1x40 }
+      - { series: 'gyre_log_events_total{job="gyre",instance="c",level="warn",event="rebalance-stalled"}', values: 0+1x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreRebalanceStalled",alertstate="firing"})
+        eval_time: 36m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="c"}', value: 1 }
+  - name: GyreRebuilding
+    interval: 1m
+    input_series:
+      - { series: 'gyre_in_doubt{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_in_doubt{job="gyre",instance="b"}', values: 1x20 0x20 }
+      - { series: 'gyre_rows_in_doubt{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'gyre_rows_in_doubt{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreRebuilding",alertstate="firing"})
+        eval_time: 31m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreRestoreGaps
+    interval: 1m
+    input_series:
+      - { series: 'gyre_restore_gaps{job="gyre",instance="a"}', values: 8x40 }
+      - { series: 'gyre_restore_gaps{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreRestoreGaps",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreWatchesStalling
+    interval: 1m
+    input_series:
+      - { series: 'gyre_watch_stalls_total{job="gyre",instance="a"}', values: 0+1x40 }
+      - { series: 'gyre_watch_stalls_total{job="gyre",instance="b"}', values: 7x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreWatchesStalling",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreTreesNotBuilt
+    interval: 1m
+    input_series:
+      - { series: 'gyre_anti_entropy_trees_built{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'gyre_anti_entropy_trees_built{job="gyre",instance="b"}', values: 0x10 1x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreTreesNotBuilt",alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreRepairStalled
+    interval: 1m
+    input_series:
+      - { series: 'gyre_anti_entropy_last_round_timestamp_seconds{job="gyre",instance="a"}', values: 0x40 }
+      - { series: 'gyre_anti_entropy_last_round_timestamp_seconds{job="gyre",instance="b"}', values: 0+60x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreRepairStalled",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreVersionsMixed
+    interval: 1m
+    input_series:
+      - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.3.0"}', values: 2x1600 }
+      - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.2.0 or older"}', values: 1x1600 }
+      - { series: 'gyre_member_versions{job="gyre-new",instance="a",version="0.3.0"}', values: 2x1600 }
+      - { series: 'gyre_member_versions{job="gyre-new",instance="a",version="unknown"}', values: 1x1600 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="GyreVersionsMixed",alertstate="firing"})
+        eval_time: 1450m
+        exp_samples:
+          - { labels: '{job="gyre"}', value: 1 }
+  - name: GyreReapingPostponed
+    interval: 1m
+    input_series:
+      - { series: 'gyre_reaps_postponed_total{job="gyre",instance="a"}', values: 0+1x1600 }
+      - { series: 'gyre_reaps_postponed_total{job="gyre",instance="b"}', values: 0+1x600 600x1000 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreReapingPostponed",alertstate="firing"})
+        eval_time: 1500m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreReplicasDiverge
+    interval: 1m
+    input_series:
+      - { series: 'gyre_anti_entropy_rows_received_total{job="gyre",instance="a"}', values: 0+1x1600 }
+      - { series: 'gyre_anti_entropy_rows_received_total{job="gyre",instance="b"}', values: 0+1x600 600x1000 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreReplicasDiverge",alertstate="firing"})
+        eval_time: 1500m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreTreeMismatch
+    interval: 1m
+    input_series:
+      - { series: 'gyre_anti_entropy_tree_mismatches_total{job="gyre",instance="a"}', values: 1x40 }
+      - { series: 'gyre_anti_entropy_tree_mismatches_total{job="gyre",instance="b"}', values: 0x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreTreeMismatch",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreWatchersHigh
+    interval: 1m
+    input_series:
+      - { series: 'gyre_watchers{job="gyre",instance="a"}', values: 8001x40 }
+      - { series: 'gyre_watchers{job="gyre",instance="b"}', values: 8000x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreWatchersHigh",alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreWatchersEvicted
+    interval: 1m
+    input_series:
+      - { series: 'gyre_watch_evictions_total{job="gyre",instance="a"}', values: 0+1x80 }
+      - { series: 'gyre_watch_evictions_total{job="gyre",instance="b"}', values: 0+1x20 20x60 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreWatchersEvicted",alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreHintsDegraded
+    interval: 1m
+    input_series:
+      - { series: 'gyre_hints_degraded_total{job="gyre",instance="a"}', values: 0x9 1x30 }
+      - { series: 'gyre_hints_degraded_total{job="gyre",instance="b"}', values: 3x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreHintsDegraded",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
