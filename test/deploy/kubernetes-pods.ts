@@ -1,4 +1,5 @@
-/** The pods that deploy/kubernetes.yaml makes, as Kubernetes would start them. */
+/** The pods of deploy/kubernetes.yaml and of the Helm chart, as Kubernetes would start them. */
+import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { parseAllDocuments } from "yaml";
@@ -20,7 +21,7 @@ interface Container {
   readonly readinessProbe: Probe;
 }
 
-interface Part {
+export interface Part {
   readonly kind: string;
   readonly metadata: { readonly name: string };
   readonly spec: {
@@ -37,9 +38,18 @@ interface Part {
 }
 
 const FILE = resolve(import.meta.dirname, "../../deploy/kubernetes.yaml");
+export const CHART = resolve(import.meta.dirname, "../../deploy/helm/gyre");
 
-export function readParts(): Part[] {
-  return parseAllDocuments(readFileSync(FILE, "utf8")).map((each) => each.toJS() as Part);
+export function readParts(text = readFileSync(FILE, "utf8")): Part[] {
+  return parseAllDocuments(text).flatMap((each) => (each.toJS() as Part | null) ?? []);
+}
+
+/** The chart as the release `gyre`, with these arguments of `--set`. @throws Error with Helm's message. */
+export function renderChart(...values: string[]): string {
+  const flags = ["image.repository=gyre", ...values].flatMap((value) => ["--set", value]);
+  const done = spawnSync("helm", ["template", "gyre", CHART, ...flags], { encoding: "utf8" });
+  if (done.status !== 0) throw new Error(`Cannot render the chart: ${done.error ?? done.stderr}`);
+  return done.stdout;
 }
 
 export interface Pod {
@@ -49,15 +59,15 @@ export interface Pod {
 }
 
 /** The pods in ordinal order. `replicas` defaults to the manifest's value. */
-export function planPods(replicas?: number): Pod[] {
-  const set = readParts().find((part) => part.kind === "StatefulSet");
+export function planPods(replicas?: number, parts = readParts()): Pod[] {
+  const set = parts.find((part) => part.kind === "StatefulSet");
   if (set === undefined) throw new Error("No StatefulSet");
   const [container] = set.spec.template.spec.containers;
   return Array.from({ length: replicas ?? set.spec.replicas }, (_, index) => {
     const name = `${set.metadata.name}-${index}`;
     const environment: Record<string, string> = {};
     // $(NAME) expands to a variable defined earlier.
-    for (const { name: variable, value = name } of container.env)
+    for (const { name: variable, value = variable === "POD_NAME" ? name : "" } of container.env)
       environment[variable] = value.replaceAll(
         /\$\((\w+)\)/g,
         (_, given) => environment[given] ?? "",

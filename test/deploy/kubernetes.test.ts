@@ -1,39 +1,85 @@
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { parseAllDocuments } from "yaml";
+import { Ajv } from "ajv";
+import { parse, parseAllDocuments } from "yaml";
 import { resolveServeConfig } from "../../src/config/config.ts";
-import { planPods, readParts } from "./kubernetes-pods.ts";
+import { VERSION } from "../../src/node/node-config.ts";
+import { CHART, type Part, type Pod, planPods, readParts, renderChart } from "./kubernetes-pods.ts";
 
-test("each pod has addresses of its own, under the Service that names the nodes", () => {
-  const pods = planPods();
-  const names = readParts().find((part) => part.kind === "StatefulSet")?.spec.serviceName;
-  const urls = pods.map(({ environment }) => {
-    const config = resolveServeConfig({ flags: {}, environment, file: null });
-    expect(config.warnings).toEqual([]);
-    // Kubernetes starts the second pod when the first is ready.
-    expect(config.node.bootstrapExpect).toBe(1);
-    return config.node.peerUrl;
+const hasHelm = spawnSync("helm", ["version"]).status === 0;
+const chart = (...values: string[]) => readParts(renderChart(...values));
+
+describe("kubernetes.yaml", () => checkPods(readParts));
+describe.skipIf(!hasHelm)("the rendered chart", () => checkPods(chart));
+
+function checkPods(parts: () => Part[]): void {
+  test("each pod has addresses of its own, under the Service that names the nodes", () => {
+    const pods = planPods(undefined, parts());
+    const names = parts().find((part) => part.kind === "StatefulSet")?.spec.serviceName;
+    const urls = pods.map(({ environment }) => {
+      const config = resolveServeConfig({ flags: {}, environment, file: null });
+      expect(config.warnings).toEqual([]);
+      // Kubernetes starts the second pod when the first is ready.
+      expect(config.node.bootstrapExpect).toBe(1);
+      return config.node.peerUrl;
+    });
+    expect(urls).toEqual(pods.map(({ name }) => `http://${name}.${names}:7071`));
+    expect(parts().map((part) => `${part.kind} ${part.metadata.name}`)).toContain(
+      `Service ${names}`,
+    );
   });
-  expect(urls).toEqual(pods.map(({ name }) => `http://${name}.${names}:7071`));
-  expect(readParts().map((part) => `${part.kind} ${part.metadata.name}`)).toContain(
-    `Service ${names}`,
-  );
-});
 
-test("pods start one after another", () => {
-  const set = readParts().find((part) => part.kind === "StatefulSet");
-  expect(set?.spec.podManagementPolicy).toBe("OrderedReady");
-});
+  test("pods start one after another", () => {
+    const set = parts().find((part) => part.kind === "StatefulSet");
+    expect(set?.spec.podManagementPolicy).toBe("OrderedReady");
+  });
 
-test("a pod keeps serving before it stops, and then has the 15 s that a stop may take", () => {
-  const pod = readParts().find((part) => part.kind === "StatefulSet")?.spec.template.spec;
-  const [program, seconds] = pod?.containers[0].lifecycle.preStop.exec.command ?? [];
-  expect(program).toBe("sleep");
-  expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(Number(seconds) + 15);
-});
+  test("a pod keeps serving before it stops, and then has the 15 s that a stop may take", () => {
+    const pod = parts().find((part) => part.kind === "StatefulSet")?.spec.template.spec;
+    const [program, seconds] = pod?.containers[0].lifecycle.preStop.exec.command ?? [];
+    expect(program).toBe("sleep");
+    expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(Number(seconds) + 15);
+  });
+
+  test("the probes use the health listener, which responds even on a busy node", () => {
+    for (const { container, environment } of planPods(undefined, parts())) {
+      const health = container.ports.find((port) => port.name === "health")?.containerPort;
+      expect(environment["GYRE_HEALTH_LISTEN"]).toBe(`0.0.0.0:${health}`);
+      const { startupProbe, livenessProbe, readinessProbe } = container;
+      const asked = [startupProbe, livenessProbe, readinessProbe].map((probe) => probe.httpGet);
+      expect(asked.map(({ path, port }) => `${port}${path}`)).toEqual([
+        ...["health/livez", "health/livez", "health/readyz"],
+      ]);
+    }
+  });
+}
+
+/** Runs each pod's script with a stand-in for the program, which prints one variable. */
+function variableAtStart(pods: readonly Pod[], name: string, more: Record<string, string> = {}) {
+  const directory = mkdtempSync(join(tmpdir(), "gyre-pods-"));
+  try {
+    const scripts = {
+      node: `echo "$${name}"`,
+      gyre: `echo "$${name}"`,
+      getent: '[ "$2" = "$RESOLVES" ]',
+    };
+    for (const [program, script] of Object.entries(scripts)) {
+      writeFileSync(join(directory, program), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+    }
+    return pods.map(({ container, environment }) => {
+      const [shell = "", ...args] = [...container.command, ...container.args];
+      const env = { ...environment, ...more, PATH: `${directory}:/usr/bin:/bin` };
+      return spawnSync(shell, args, { env, encoding: "utf8" }).stdout.trim();
+    });
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+const SEEDS = "http://gyre-0.gyre-nodes:7071,http://gyre-1.gyre-nodes:7071";
 
 test("the manifest decides the number of nodes, and the guard covers its StatefulSet", () => {
   const read = (name: string) =>
@@ -52,34 +98,106 @@ test("the manifest decides the number of nodes, and the guard covers its Statefu
   expect(binding.spec).toEqual({ policyName: policy.metadata.name, validationActions: ["Deny"] });
 });
 
-test("the probes use the health listener, which responds even on a busy node", () => {
-  for (const { container, environment } of planPods()) {
-    const health = container.ports.find((port) => port.name === "health")?.containerPort;
-    expect(environment["GYRE_HEALTH_LISTEN"]).toBe(`0.0.0.0:${health}`);
-    const { startupProbe, livenessProbe, readinessProbe } = container;
-    const asked = [startupProbe, livenessProbe, readinessProbe].map((probe) => probe.httpGet);
-    expect(asked.map(({ path, port }) => `${port}${path}`)).toEqual([
-      ...["health/livez", "health/livez", "health/readyz"],
-    ]);
-  }
+test("the first pod creates the cluster unless FIRST_JOIN is set, and the others always join", () => {
+  expect(variableAtStart(planPods(), "GYRE_JOIN")).toEqual(["", SEEDS, SEEDS]);
+  const other = "http://gyre-1.gyre-nodes:7071";
+  expect(variableAtStart(planPods(), "GYRE_JOIN", { FIRST_JOIN: other })).toEqual([
+    other,
+    SEEDS,
+    SEEDS,
+  ]);
 });
 
-test("the first pod creates the cluster unless FIRST_JOIN is set, and the others always join", () => {
-  const directory = mkdtempSync(join(tmpdir(), "gyre-pods-"));
-  try {
-    writeFileSync(join(directory, "node"), '#!/bin/sh\necho "$GYRE_JOIN"\n');
-    chmodSync(join(directory, "node"), 0o755);
-    const joined = (more: Record<string, string>) =>
-      planPods().map(({ container, environment }) => {
-        const [shell = "", ...args] = [...container.command, ...container.args];
-        const env = { ...environment, ...more, PATH: `${directory}:/usr/bin:/bin` };
-        return spawnSync(shell, args, { env, encoding: "utf8" }).stdout.trim();
+test("the chart has the program's version, and its defaults fit its schema", () => {
+  const read = (name: string) => parse(readFileSync(join(CHART, name), "utf8"));
+  expect(read("Chart.yaml")).toMatchObject({ version: VERSION, appVersion: VERSION });
+  const validate = new Ajv({ strict: false }).compile(read("values.schema.json"));
+  expect([validate(read("values.yaml")), validate.errors]).toEqual([true, null]);
+});
+
+describe.skipIf(!hasHelm)("the chart", () => {
+  const pods = (...values: string[]) => planPods(undefined, chart(...values));
+  const ALL = [
+    "monitoring.enabled=true,monitoring.tokenSecret=metrics,peerTls.existingSecret=tls",
+    "backup.enabled=true,backup.repository=s3://b/p,backup.tokenSecret=t,backup.credentialsSecret=aws",
+  ];
+
+  test("passes helm lint", () => {
+    const flags = ["image.repository=gyre", ...ALL].flatMap((value) => ["--set", value]);
+    const { status, stdout } = spawnSync("helm", ["lint", "--strict", CHART, ...flags]);
+    expect([status, String(stdout)]).toEqual([0, expect.stringContaining("0 chart(s) failed")]);
+  });
+
+  test("renders the same twice, without a secret, and says how to create that", () => {
+    const text = renderChart(...ALL);
+    expect(renderChart(...ALL)).toBe(text);
+    expect(text).toContain("create secret generic gyre-cluster-secret");
+    expect(
+      readParts(text)
+        .map(({ kind }) => kind)
+        .sort(),
+    ).toEqual([
+      ...[
+        "CronJob",
+        "NetworkPolicy",
+        "PodDisruptionBudget",
+        "PrometheusRule",
+        "Service",
+        "Service",
+      ],
+      ...[
+        "ServiceMonitor",
+        "StatefulSet",
+        "ValidatingAdmissionPolicy",
+        "ValidatingAdmissionPolicyBinding",
+      ],
+    ]);
+  });
+
+  test("requires tokens, and otherwise admits only labelled pods", () => {
+    const isOpen = (...values: string[]) =>
+      pods(...values).map(({ environment }) => {
+        const { node } = resolveServeConfig({ flags: {}, environment, file: null });
+        return node.open || node.loopbackOnly;
       });
-    const all = "http://gyre-0.gyre-nodes:7071,http://gyre-1.gyre-nodes:7071";
-    expect(joined({})).toEqual(["", all, all]);
-    const other = "http://gyre-1.gyre-nodes:7071";
-    expect(joined({ FIRST_JOIN: other })).toEqual([other, all, all]);
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+    expect([isOpen()[0], renderChart().includes("gyre-client")]).toEqual([false, false]);
+    const open = "allowAnonymous=true";
+    expect([isOpen(open)[0], renderChart(open).includes("gyre-client")]).toEqual([true, true]);
+  });
+
+  test("lets only a first pod that is alone create a cluster", () => {
+    expect(variableAtStart(pods(), "GYRE_JOIN")).toEqual(["", SEEDS, SEEDS]);
+    expect(variableAtStart(pods(), "GYRE_JOIN", { RESOLVES: "gyre-1.gyre-nodes" })[0]).toBe(SEEDS);
+    expect(variableAtStart(pods("createCluster=false"), "GYRE_JOIN")[0]).toBe(SEEDS);
+    expect(
+      variableAtStart(pods("join={http://a.eu:7071}", "advertiseDomain=us"), "GYRE_JOIN")[0],
+    ).toBe("http://gyre-0.us:7071,http://gyre-1.us:7071,http://a.eu:7071");
+  });
+
+  test("takes the zone from the machine, and otherwise gives each pod its own", () => {
+    expect(variableAtStart(pods(), "GYRE_ZONE")).toEqual(["gyre-0", "gyre-1", "gyre-2"]);
+    expect(variableAtStart(pods(), "GYRE_ZONE", { POD_ZONE: "EU.west_1a" })[0]).toBe("eu-west-1a");
+  });
+
+  test("holds the alert rules, with its own links and age of backups", () => {
+    const values = "monitoring.docsUrl=https://wiki.example/gyre/,monitoring.backupAgeSeconds=3600";
+    const rules = readFileSync(join(CHART, "alerts.yaml"), "utf8")
+      .replaceAll(": docs/", ": https://wiki.example/gyre/")
+      .replace("93600", "3600");
+    expect(chart(...ALL, values).find(({ kind }) => kind === "PrometheusRule")?.spec).toEqual(
+      parse(rules),
+    );
+  });
+
+  test.each([
+    ["image.repository=", "Set image.repository"],
+    ["replica=4", "'replica' not allowed"],
+    ["region=EU", "/region"],
+    ["backup.enabled=true", "/backup/repository"],
+    ["monitoring.enabled=true", "/monitoring/tokenSecret"],
+    ["env.GYRE_REGION=eu", "env.GYRE_REGION is set by the chart"],
+    ["guard.shrinkTo=2", "guard.shrinkTo differs from replicas"],
+  ])("refuses %s", (value, message) => {
+    expect(() => renderChart(value)).toThrow(message);
+  });
 });

@@ -3,18 +3,16 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import process from "node:process";
+import { join } from "node:path";
 import { type Pod, planPods } from "../deploy/kubernetes-pods.ts";
 import { gyreCommand } from "./dev-cluster.ts";
-import { freePorts } from "./ports.ts";
+import { LocalPods } from "./local-pods.ts";
 import { ask } from "./requests.ts";
 import { admitNewcomer } from "./ring-orders.ts";
-import { ServeNode } from "./serve-node.ts";
+import type { ServeNode } from "./serve-node.ts";
 
 setDefaultTimeout(300_000);
 
-const BIN = resolve(import.meta.dirname, "../../node_modules/.bin");
 /** Returns what the command has printed. */
 function gyre(...words: string[]): string {
   const [program, ...prefix] = gyreCommand("node");
@@ -25,38 +23,15 @@ function gyre(...words: string[]): string {
   return stdout;
 }
 
-const PORTS = ["7070", "7071", "7072"];
-
 test("the pods form one cluster, and the first restarts with FIRST_JOIN set", async () => {
   const directory = mkdtempSync(join(tmpdir(), "gyre-kubernetes-"));
   const secret = join(directory, "cluster-secret");
   writeFileSync(secret, `${"ab".repeat(32)}\n`);
   const pods = planPods();
   // Includes ports for the pod that is added later.
-  const free = await freePorts((pods.length + 1) * PORTS.length);
-  /** Maps an address such as `gyre-1.gyre-nodes:7071` to a local one. `0.0.0.0` is the pod itself. */
-  const here = (value: string, self: string): string =>
-    value.replaceAll(/([\w.-]+):(707\d)/g, (_, host: string, port: string) => {
-      const name = host === "0.0.0.0" ? self : host.split(".")[0];
-      const pod = Number(name?.split("-")[1]);
-      return `127.0.0.1:${free[pod * PORTS.length + PORTS.indexOf(port)]}`;
-    });
-  const start = ({ name, container, environment }: Pod, more: Record<string, string>) => {
-    const given = Object.entries({ ...environment, ...more });
-    return new ServeNode(
-      name,
-      `http://${here("0.0.0.0:7070", name)}`,
-      [...container.command, ...container.args],
-      [],
-      {
-        ...Object.fromEntries(given.map(([key, value]) => [key, here(value, name)])),
-        PATH: `${BIN}:${process.env["PATH"]}`,
-        GYRE_DATA: join(directory, name),
-        GYRE_CLUSTER_SECRET_FILE: secret,
-        GYRE_UNTIL_STDIN_CLOSES: "true",
-      },
-    );
-  };
+  const local = await LocalPods.create(pods.length + 1, directory);
+  const start = (pod: Pod, more: Record<string, string>) =>
+    local.start(pod, { ...more, GYRE_CLUSTER_SECRET_FILE: secret });
   const nodes: ServeNode[] = [];
   try {
     for (const pod of pods) {

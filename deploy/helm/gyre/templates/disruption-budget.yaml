@@ -1,0 +1,11 @@
+# Draining machines evicts one node at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "gyre.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "gyre.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "gyre.selector" . | nindent 6 }}

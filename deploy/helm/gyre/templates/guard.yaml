@@ -1,0 +1,39 @@
+{{- if .Values.guard.enabled }}
+{{- $name := include "gyre.name" . }}
+{{- $policy := printf "%s.%s.keeps-its-nodes" $name .Release.Namespace }}
+# Rejects an upgrade, a rollback or a `kubectl scale` that would take nodes away.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $policy }}
+  labels: {{- include "gyre.labels" . | nindent 4 }}
+spec:
+  matchConstraints:
+    namespaceSelector:
+      matchLabels: { kubernetes.io/metadata.name: {{ .Release.Namespace | quote }} }
+    resourceRules:
+      - apiGroups: [apps]
+        apiVersions: [v1]
+        resources: [statefulsets, statefulsets/scale]
+        resourceNames: [{{ $name }}]
+        operations: [UPDATE]
+  variables:
+    - { name: before, expression: "oldObject.spec.?replicas.orValue(0)" }
+    - { name: after, expression: "object.spec.?replicas.orValue(0)" }
+  validations:
+    - expression: >-
+        variables.after >= variables.before ||
+        object.metadata.?annotations[?'gyre/shrink-to'].orValue('') == string(variables.after)
+      messageExpression: >-
+        'Gyre runs ' + string(variables.before) + ' nodes, and this change would leave ' + string(variables.after) +
+        '. Set replicas to ' + string(variables.before) + ', or shrink the cluster as docs/operations/kubernetes.md describes'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $policy }}
+  labels: {{- include "gyre.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $policy }}
+  validationActions: [Deny]
+{{- end }}

@@ -1,0 +1,40 @@
+{{- with .Values.monitoring }}
+{{- if .enabled }}
+{{- $name := include "gyre.name" $ }}
+{{- $labels := merge (include "gyre.labels" $ | fromYaml) .labels }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ $name }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{ toJson $labels }}
+spec:
+  selector:
+    matchLabels: {{- include "gyre.selector" $ | nindent 6 }}
+  endpoints:
+    - port: health
+      interval: 15s
+      authorization:
+        credentials: { name: {{ quote .tokenSecret }}, key: token }
+      # Gyre's label `namespace` must not be replaced by that of Kubernetes.
+      honorLabels: true
+      relabelings:
+        - { targetLabel: job, replacement: {{ printf "%s/%s" $.Release.Namespace $name | quote }} }
+        # A restarted pod has a new address, but is the same node.
+        - { targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
+{{- if .rules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ $name }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{ toJson $labels }}
+spec:
+  {{- $.Files.Get "alerts.yaml"
+    | replace "runbook_url: docs/" (printf "runbook_url: %s/" (trimSuffix "/" .docsUrl))
+    | replace "> 93600" (printf "> %d" (int .backupAgeSeconds))
+    | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- end }}

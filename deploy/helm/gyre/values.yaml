@@ -1,0 +1,95 @@
+# docs/operations/kubernetes.md explains how to install, grow, shrink and join regions.
+
+image:
+  # Required, because no image is published. Build one from the released files.
+  repository: ""
+  # Default: the chart's version.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# Before you lower this, the highest-numbered nodes must leave the cluster, and `guard.shrinkTo` must confirm it.
+replicas: 3
+region: main
+
+# Lets the first pod create a cluster if its volume is empty. Set it to false once the cluster exists.
+createCluster: true
+# Peer URLs of nodes in other Kubernetes clusters. With any, no pod creates a cluster.
+join: []
+# Other nodes reach a pod at POD.advertiseDomain. Default: the headless Service, which works in this namespace only.
+advertiseDomain: ""
+
+clusterSecret:
+  # A Secret with the key `cluster-secret`. Without it, `helm install` generates one, but `helm template` does not.
+  existingSecret: ""
+
+# True lets requests in without an access token.
+allowAnonymous: false
+
+peerTls:
+  # A Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager writes it. It turns on TLS between nodes.
+  existingSecret: ""
+
+# Further options of `gyre serve`, such as `GYRE_CACHE_BYTES: 512MiB`.
+env: {}
+
+# Kubernetes allows no change to these after the install.
+storage:
+  size: 20Gi
+  className: ""
+
+resources:
+  requests: { cpu: "1", memory: 512Mi }
+  limits: { memory: 2Gi }
+
+# `required` leaves a pod pending rather than crowd a zone. It needs a zone label on the machines.
+zoneSpread: preferred
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+guard:
+  # Rejects a change that would take nodes away. Needs Kubernetes 1.30, and the right to create cluster-wide objects.
+  enabled: true
+  # Set this to the new `replicas` for the one upgrade that shrinks the cluster.
+  shrinkTo: null
+
+networkPolicy:
+  enabled: true
+  # Who may reach the client port, as `from` of a NetworkPolicy. Default: everyone, or with `allowAnonymous` only pods
+  # with the label `gyre-client: "true"`.
+  clientsFrom: []
+  # Who may reach the peer port besides this release's pods: the nodes of other regions.
+  peersFrom: []
+
+# Needs the Prometheus Operator.
+monitoring:
+  enabled: false
+  # A Secret whose key `token` has the right `metrics`.
+  tokenSecret: ""
+  # The rules cover every Gyre cluster that a Prometheus scrapes, so one release should have them.
+  rules: true
+  # The labels by which your Prometheus selects ServiceMonitors and PrometheusRules.
+  labels: {}
+  # Where you serve the folder `docs`, for the links in alerts.
+  docsUrl: docs
+  # GyreBackupStale fires when the last backup is older than this.
+  backupAgeSeconds: 93600
+
+backup:
+  enabled: false
+  # s3://BUCKET/PREFIX
+  repository: ""
+  schedule: "*/15 * * * *"
+  keep: 30d
+  # Public keys of age. Without any, backups are not encrypted.
+  encryptTo: []
+  # A Secret whose key `token` has the right `backup`.
+  tokenSecret: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and if needed AWS_REGION and AWS_ENDPOINT_URL.
+  credentialsSecret: ""
+  resources:
+    requests: { cpu: 100m, memory: 512Mi }
+    limits: { memory: 1Gi }

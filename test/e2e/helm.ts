@@ -1,0 +1,230 @@
+/**
+ * Installs and upgrades the chart at a real Kubernetes API server, and runs the pods that it stores as local processes.
+ * No kubelet, scheduler or network plugin runs.
+ *
+ *     npm run e2e:helm [-- --chart FILE]
+ *
+ * Needs `helm`, `kube-apiserver`, `kubectl`, `etcd` and `weed` on the PATH:
+ * `micromamba create -p DIR -c conda-forge kubernetes-helm kubernetes-server kubernetes-client etcd seaweedfs`.
+ */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { generateKeyPairSync, randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { generateIdentity, identityToRecipient } from "age-encryption";
+import { CHART, planPods, readParts } from "../deploy/kubernetes-pods.ts";
+import { readCommandLine } from "../support/command-line.ts";
+import { installGyre } from "./installed-gyre.ts";
+import { LocalPods } from "./local-pods.ts";
+import { freePorts } from "./ports.ts";
+import { ask, until } from "./requests.ts";
+import { BUCKET, startSeaweed } from "./seaweed.ts";
+import { responds, startServer } from "./third-party.ts";
+
+const { chart = CHART } = await readCommandLine({
+  name: "npm run e2e:helm --",
+  description:
+    "Installs the chart at a Kubernetes API server, and runs its pods as local processes",
+  options: {
+    chart: {
+      type: "text",
+      hint: "FILE",
+      description: "A packaged chart, instead of deploy/helm/gyre",
+    },
+  },
+});
+
+const directory = mkdtempSync(join(tmpdir(), "gyre-helm-"));
+const at = (name: string): string => join(directory, name);
+const stops: (() => Promise<unknown>)[] = [];
+
+function attempt([program = "", ...args]: readonly string[], more: object = {}, input = "") {
+  const env = { ...process.env, KUBECONFIG: at("kubeconfig"), HOME: directory, ...more };
+  const { status, stdout, stderr } = spawnSync(program, args, { env, input, encoding: "utf8" });
+  return { status, stdout, stderr };
+}
+
+function run(command: readonly string[], more?: object, input?: string): string {
+  const { status, stdout, stderr } = attempt(command, more, input);
+  assert.equal(status, 0, `${command.join(" ")}: ${stdout}${stderr}`);
+  return stdout;
+}
+
+const kubectl = (...args: string[]): string[] => ["kubectl", "-n", "shop", ...args];
+
+const helm = (...values: string[]): string[] => [
+  ...["helm", "upgrade", "--install", "gyre", chart, "-n", "shop", "--create-namespace"],
+  ...["image.repository=gyre", ...values].flatMap((value) => ["--set", value]),
+];
+
+const readSecret = (): string =>
+  atob(
+    run(kubectl("get", "secret", "gyre-cluster-secret", "-o", "jsonpath={.data.cluster-secret}")),
+  );
+
+async function startKubernetes(): Promise<void> {
+  const [client, peer, port] = await freePorts(3);
+  const etcd = `http://127.0.0.1:${client}`;
+  const flags = [`--listen-client-urls=${etcd}`, `--advertise-client-urls=${etcd}`];
+  const etcdCommand = ["etcd", ...flags, `--listen-peer-urls=http://127.0.0.1:${peer}`];
+  stops.push(await startServer(etcdCommand, directory, () => responds(`${etcd}/health`)));
+  const token = randomBytes(16).toString("hex");
+  writeFileSync(at("tokens.csv"), `${token},operator,1,system:masters\n`);
+  const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
+  writeFileSync(at("key.pem"), privateKey.export({ type: "pkcs1", format: "pem" }));
+  const cluster = {
+    server: `https://127.0.0.1:${port}`,
+    "certificate-authority": at("apiserver.crt"),
+  };
+  const config = {
+    clusters: [{ name: "a", cluster }],
+    users: [{ name: "a", user: { token } }],
+    contexts: [{ name: "a", context: { cluster: "a", user: "a" } }],
+    "current-context": "a",
+  };
+  writeFileSync(at("kubeconfig"), JSON.stringify(config), { mode: 0o600 });
+  const server = [
+    ...["kube-apiserver", `--etcd-servers=${etcd}`, "--cert-dir=.", "--token-auth-file=tokens.csv"],
+    ...["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", `--secure-port=${port}`],
+    ...["--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24"],
+    ...["--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem"],
+    "--service-account-issuer=https://127.0.0.1",
+  ];
+  const isReady = () => attempt(["kubectl", "get", "--raw", "/readyz"]).status === 0;
+  stops.push(await startServer(server, directory, isReady));
+}
+
+/** Stand-ins for the Prometheus Operator's definitions, which accept any fields. */
+function defineMonitoringKinds(): void {
+  for (const kind of ["ServiceMonitor", "PrometheusRule"]) {
+    const [plural, group] = [`${kind.toLowerCase()}s`, "monitoring.coreos.com"];
+    const schema = {
+      openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true },
+    };
+    const versions = [{ name: "v1", served: true, storage: true, schema }];
+    const definition = {
+      ...{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+      metadata: { name: `${plural}.${group}` },
+      spec: { group, scope: "Namespaced", names: { kind, plural }, versions },
+    };
+    run(kubectl("apply", "-f", "-"), {}, JSON.stringify(definition));
+  }
+}
+
+async function checkGuard(): Promise<void> {
+  const scale = kubectl("scale", "statefulset/gyre", "--replicas=0", "--dry-run=server");
+  await until(
+    "the guard to take effect",
+    () => attempt(scale).stderr.includes("Gyre runs 3 nodes") || undefined,
+  );
+  run(helm("replicas=5"));
+  assert.match(attempt(helm()).stderr, /Gyre runs 5 nodes, and this change would leave 3/);
+  run(helm("replicas=4", "guard.shrinkTo=4"));
+  assert.match(attempt(helm()).stderr, /Gyre runs 4 nodes/);
+  run(helm("replicas=3", "guard.shrinkTo=3"));
+  console.log("the guard refuses to shrink, unless guard.shrinkTo confirms it");
+}
+
+function checkSecret(secret: string): void {
+  assert.match(secret, /^[0-9a-f]{64}\n$/);
+  assert.equal(readSecret(), secret);
+  run(["helm", "uninstall", "gyre", "-n", "shop"]);
+  run(helm());
+  assert.equal(readSecret(), secret);
+  run(kubectl("delete", "secret", "gyre-cluster-secret"));
+  assert.match(attempt(helm()).stderr, /The Secret gyre-cluster-secret is missing/);
+  run(
+    kubectl(
+      "create",
+      "secret",
+      "generic",
+      "gyre-cluster-secret",
+      `--from-file=cluster-secret=${at("secret")}`,
+    ),
+  );
+  run(helm());
+  assert.equal(readSecret(), secret);
+  console.log("the secret survives upgrades and a reinstall, and a missing one is not replaced");
+}
+
+/** Returns a function that runs a command as `kubectl exec gyre-0` would. */
+async function startPods(local: LocalPods) {
+  writeFileSync(at("bin/getent"), "#!/bin/sh\nexit 2\n", { mode: 0o755 });
+  const pods = planPods(
+    undefined,
+    readParts(run(kubectl("get", "statefulset/gyre", "-o", "yaml"))),
+  );
+  for (const pod of pods) {
+    const node = local.start(pod, { GYRE_CLUSTER_SECRET_FILE: at("secret") });
+    stops.push(() => node.stop());
+    await node.ready(120_000);
+  }
+  const url = `http://${local.here("gyre:7070", "gyre-0")}`;
+  return (token: string, ...words: string[]): string =>
+    run([at("bin/gyre"), ...words], { GYRE_URL: url, GYRE_TOKEN: token }).trim();
+}
+
+async function runBackupJob(local: LocalPods, token: string): Promise<void> {
+  const seaweed = await startSeaweed("weed", at("seaweed"));
+  stops.push(seaweed.stop);
+  const path = "jsonpath={.spec.jobTemplate.spec.template.spec.containers[0]}";
+  const { command, args, env } = JSON.parse(run(kubectl("get", "cronjob/gyre-backup", "-o", path)));
+  assert.deepEqual(env[1].valueFrom.secretKeyRef, { name: "backup-token", key: "token" });
+  const variables = { [env[0].name]: local.here(env[0].value, "gyre-1"), [env[1].name]: token };
+  run([...command, ...args], { ...variables, ...seaweed.environment("writer"), PATH: local.path });
+}
+
+try {
+  await startKubernetes();
+  defineMonitoringKinds();
+  console.log(run(helm()));
+  const secret = readSecret();
+  writeFileSync(at("secret"), secret);
+  await checkGuard();
+  checkSecret(secret);
+  run(
+    helm(
+      "monitoring.enabled=true,monitoring.tokenSecret=metrics-token",
+      `backup.enabled=true,backup.repository=s3://${BUCKET}/gyre,backup.tokenSecret=backup-token`,
+      `backup.credentialsSecret=aws,backup.encryptTo={${await identityToRecipient(await generateIdentity())}}`,
+    ),
+  );
+  installGyre(directory);
+  const local = await LocalPods.create(3, directory);
+  const gyre = await startPods(local);
+  const admin = gyre(
+    "",
+    "token",
+    "create",
+    "operator",
+    "--allow",
+    "admin",
+    "--cluster-secret-file",
+    at("secret"),
+  );
+  // Not before the first token, because these pods listen on loopback.
+  assert.equal(
+    (await ask(`http://${local.here("gyre-0:7070", "")}/v1/kv/default/key`)).status,
+    401,
+  );
+  gyre(admin, "cluster", "ring", "--wait");
+  gyre(admin, "put", "key", "value", "--consistency", "all");
+  const authorization = `Bearer ${gyre(admin, "token", "create", "prometheus", "--allow", "metrics")}`;
+  const scraped = await fetch(`http://${local.here("gyre-2:7072", "")}/metrics`, {
+    headers: { authorization },
+  });
+  assert.match(await scraped.text(), /^gyre_members\{state="up"\} 3$/m);
+  await runBackupJob(local, gyre(admin, "token", "create", "backups", "--allow", "backup"));
+  const examined = await until("the backup to be known", () => {
+    const text = gyre(admin, "doctor", "--ignore", "disk-space");
+    return text.includes("(backup)") ? undefined : text;
+  });
+  assert.equal(examined, "Examined 3 members: nothing to mend");
+  console.log("the pods form a cluster that needs tokens, and the backup job adds a restore point");
+} finally {
+  for (const stop of stops.reverse()) await stop();
+  rmSync(directory, { recursive: true, force: true });
+}
