@@ -1,11 +1,11 @@
 /**
- * `npm run build:node`: builds dist/gyre-node, a Node "single executable application" that embeds Gyre and
- * better-sqlite3. See docs/decisions/0007-single-executables.md.
+ * `npm run build:node [-- FILE]`: builds dist/gyre-node, a Node "single executable application" that embeds Gyre
+ * and better-sqlite3. See docs/decisions/0007-single-executables.md.
  */
 import { spawnSync } from "node:child_process";
 import { chmodSync, copyFileSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { build } from "esbuild";
 import { NODE_FLAGS } from "../runtimes/cli/node-flags.ts";
 
@@ -13,8 +13,9 @@ import { NODE_FLAGS } from "../runtimes/cli/node-flags.ts";
 const FUSE = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
 
 const ROOT = resolve(import.meta.dirname, "..");
-const WORK = join(ROOT, ".cache", "build-node");
-const OUTPUT = join(ROOT, "dist", "gyre-node");
+const OUTPUT = resolve(process.argv[2] ?? join(ROOT, "dist", "gyre-node"));
+/** Two builds may run at once. */
+const WORK = join(ROOT, ".cache", "build-node", basename(OUTPUT));
 
 mkdirSync(WORK, { recursive: true });
 mkdirSync(dirname(OUTPUT), { recursive: true });
@@ -44,7 +45,8 @@ function embed(): void {
   const blob = join(WORK, "gyre.blob");
   const config = join(WORK, "sea.json");
   const settings = {
-    main: join(WORK, "gyre.cjs"),
+    // Relative, because the executable keeps it, and shows it in stack traces.
+    main: "gyre.cjs",
     output: blob,
     disableExperimentalSEAWarning: true,
     useCodeCache: false,
@@ -61,7 +63,10 @@ function embed(): void {
 
 /** Shows output only on failure, because postject warns about section names in every Node binary. */
 function run(program: string, args: readonly string[]): void {
-  const done = spawnSync(join(ROOT, "node_modules", ".bin", program), args, { encoding: "utf8" });
+  const done = spawnSync(join(ROOT, "node_modules", ".bin", program), args, {
+    cwd: WORK,
+    encoding: "utf8",
+  });
   if (done.status === 0) return;
   throw new Error(`Cannot run ${program} ${args.join(" ")}: ${done.stdout}${done.stderr}`, {
     cause: done.error,

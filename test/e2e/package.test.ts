@@ -1,4 +1,4 @@
-/** Installs Gyre as a package, from a tarball and from a git URL, into empty folders. */
+/** Builds a release, and installs Gyre as a package, from its tarball and from a git URL, into empty folders. */
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
@@ -21,6 +21,12 @@ import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
 import { DevCluster, freeDevPort } from "./dev-cluster.ts";
 import { freePorts } from "./ports.ts";
+import {
+  expectBundledToBeListed,
+  expectClusterOf,
+  expectFilesAndSums,
+  TARBALL,
+} from "./released-files.ts";
 
 setDefaultTimeout(600_000);
 
@@ -33,6 +39,7 @@ const JEST = "jest@30.5.2";
 const VITE = join(ROOT, "node_modules/vite/dist/node/index.js");
 
 const folder = mkdtempSync(join(tmpdir(), "gyre-package-"));
+const release = join(folder, "release");
 const app = join(folder, "app");
 
 /** The declarations must keep the buffer type of a value's bytes, or `new Blob` does not compile. */
@@ -133,8 +140,8 @@ console.log(loads, error instanceof GyreError);
 `;
 
 /** Runs a pinned runtime, or a program at an absolute path, and returns its output. */
-function run([program = "", ...args]: readonly string[], cwd = app): string {
-  return execFileSync(resolve(PINNED, program), args, { cwd, encoding: "utf8", timeout: 120_000 });
+function run([program = "", ...args]: readonly string[], cwd = app, timeout = 120_000): string {
+  return execFileSync(resolve(PINNED, program), args, { cwd, encoding: "utf8", timeout });
 }
 
 function npm(at: string, ...args: string[]): string {
@@ -163,9 +170,8 @@ function nodeOf(version: string): string {
 }
 
 beforeAll(() => {
-  npm(ROOT, "pack", "--pack-destination", folder);
-  const [tarball = ""] = readdirSync(folder).filter((name) => name.endsWith(".tgz"));
-  npm(emptyFolder("app"), "install", join(folder, tarball));
+  run(["node", "scripts/release.mjs", "--out", release], ROOT, 600_000);
+  npm(emptyFolder("app"), "install", join(release, TARBALL));
   writeFileSync(
     join(app, "app.mjs"),
     `import { createClient } from "gyre/client";
@@ -215,11 +221,33 @@ async function tryCluster(program: readonly [string, ...string[]], client: strin
   }
 }
 
+describe("the released files", () => {
+  test("are complete, and match their checksums", () => expectFilesAndSums(release));
+
+  test("list all that is bundled, with its licence", () => expectBundledToBeListed(release));
+
+  test("form a cluster outside the checkout", () =>
+    expectClusterOf(release, [join(PINNED, "node"), join(app, "node_modules/gyre/bin/gyre.mjs")]));
+
+  test("are not built over other files", () => {
+    expect(() => run(["node", "scripts/release.mjs", "--out", app], ROOT)).toThrow("new or empty");
+  });
+});
+
 describe("the packed package, installed in an empty folder", () => {
   test("contains no sources, tests or runtimes", () => {
     const inside = readdirSync(join(app, "node_modules", "gyre"));
     expect(inside.sort()).toEqual(
-      ["CHANGELOG.md", "LICENSE", "README.md", "bin", "dist", "docs", "package.json"].sort(),
+      [
+        "CHANGELOG.md",
+        "LICENSE",
+        "README.md",
+        "SECURITY.md",
+        "bin",
+        "dist",
+        "docs",
+        "package.json",
+      ].sort(),
     );
     for (const name of ["node", "bun", "deno", "vitest", "typescript"])
       expect(existsSync(join(app, "node_modules", name))).toBe(false);
