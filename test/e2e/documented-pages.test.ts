@@ -86,9 +86,17 @@ beforeAll(async () => {
     ...["usr/local/bin", "var/lib/gyre"],
   ];
   for (const folder of folders) mkdirSync(join(system, folder), { recursive: true });
-  // A placeholder for the output of `npm run build:node`.
+  // Placeholders for the executables, and for the certificates of another page.
   mkdirSync(join(directory, "dist"));
-  writeFileSync(join(directory, "dist/gyre-node"), "");
+  for (const name of [
+    "dist/gyre-node",
+    "gyre-0-node-linux-x64",
+    "ca.pem",
+    "node.pem",
+    "node.key",
+  ]) {
+    writeFileSync(join(directory, name), "");
+  }
 });
 afterAll(async () => {
   await cluster.stop();
@@ -159,8 +167,9 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
   for (const page of PAGES.filter((each) => textIn(each, "sh") !== "")) {
     // These need a source to import from, so moving-in.test.ts runs them.
     if (page.startsWith("docs/guides/moving-in/")) continue;
-    // The systemd section uses Linux-only options of install and chown.
-    test.skipIf(page === "deploy/README.md" && process.platform !== "linux")(page, () => {
+    // The steps for systemd use Linux-only options of install, chown and sed.
+    const needsLinux = ["deploy/README.md", "docs/operations/production.md"].includes(page);
+    test.skipIf(needsLinux && process.platform !== "linux")(page, () => {
       for (const file of [faults, calls]) rmSync(file, { force: true });
       const script = here(textIn(page, "sh"));
       const { status, stdout, stderr } = run("bash", "-O", "expand_aliases", "-euc", script);
@@ -231,7 +240,7 @@ describe.skipIf(TOOLS.length < 3)("the JavaScript of", () => {
 const TYPED = ["docs/reference/cli.md", "docs/operations/rebalancing.md"];
 
 test("every documented command is in a block that a test runs", () => {
-  const command = /^ *(?:\$ )?(?:curl|gyre|npx|npm|node|bun|deno|docker|kubectl|systemctl) /m;
+  const command = /^ *(?:\$ )?(?:curl|gyre|npx|npm|node|bun|deno|docker|kubectl|helm|systemctl) /m;
   const unseen = PAGES.flatMap((page) => {
     const blocks = blocksOf(page).filter(({ language, text }) => {
       if (language === "" && TYPED.includes(page) && text.startsWith("$ ")) return false;

@@ -6,6 +6,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parse } from "yaml";
+import { VERSION } from "../../src/node/node-config.ts";
 import { gyreCommand } from "./dev-cluster.ts";
 
 const ROOT = resolve(import.meta.dirname, "../..");
@@ -24,6 +25,13 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
     why: "needs a Kubernetes cluster. kubernetes.test.ts runs the pods' commands as processes",
     check: (words) => [...objectsOf(words), ...commandInside(words, /^--$/)],
   },
+  helm: {
+    why: "needs a Kubernetes cluster: `npm run e2e:helm` installs the chart at an API server",
+    check: (words) =>
+      words.includes(`gyre-${VERSION}-chart.tgz`) ? [] : ["that is not this version's chart"],
+  },
+  sha256sum: { why: "needs a release: package.test.ts checks its sums", check: () => [] },
+  tar: { why: "needs a release: package.test.ts opens its archives", check: () => [] },
   systemctl: {
     why: "needs systemd as the first process. test/deploy has systemd-analyze read the unit, where there is one",
     check: (words) => {
@@ -132,6 +140,8 @@ function servicesOf(words: readonly string[]): readonly string[] {
 /** Every object named after the project, and every secret key, must appear in the manifest. */
 function objectsOf(words: readonly string[]): readonly string[] {
   const manifest = readFileSync(join(ROOT, "deploy/kubernetes.yaml"), "utf8");
+  // The operator chooses the names of the chart's other secrets.
+  if (words.some((word) => word.startsWith("--from-literal="))) return [];
   return words
     .flatMap(
       (word) =>
