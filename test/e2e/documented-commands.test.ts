@@ -95,7 +95,9 @@ async function run(command: string) {
     stdio: ["ignore", "pipe", "pipe"],
   });
   if (command.startsWith("gyre backup")) backup = stdout.split(":")[0] ?? "";
-  return { status, lines: `${stdout}${stderr}`.trimEnd().split("\n") };
+  // Behind a wrapper script, the program does not know its name, and suggests commands by its path.
+  const output = `${stdout}${stderr}`.replaceAll(/^( +)\S.* \S*runtimes\/\w+\.[jt]s /gm, "$1gyre ");
+  return { status, lines: output.trimEnd().split("\n") };
 }
 
 /** Its directory is then that of a node which did not stop in order. */

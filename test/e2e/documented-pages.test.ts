@@ -64,6 +64,11 @@ const ENDINGS: Readonly<Record<string, string>> = {
   "docs/guides/conflicts.md": "milk, bread, eggs",
 };
 
+/** Undoes what a page leaves in the shared cluster, and would make another page fail. */
+const CLEANUPS: Readonly<Record<string, string>> = {
+  "docs/operations/production.md": "gyre namespace set shop --protected false\n",
+};
+
 const directory = mkdtempSync(join(tmpdir(), "gyre-pages-"));
 const faults = join(directory, "faults");
 const calls = join(directory, "calls");
@@ -171,7 +176,7 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
     const needsLinux = ["deploy/README.md", "docs/operations/production.md"].includes(page);
     test.skipIf(needsLinux && process.platform !== "linux")(page, () => {
       for (const file of [faults, calls]) rmSync(file, { force: true });
-      const script = here(textIn(page, "sh"));
+      const script = here(textIn(page, "sh") + (CLEANUPS[page] ?? ""));
       const { status, stdout, stderr } = run("bash", "-O", "expand_aliases", "-euc", script);
       const found = existsSync(faults) ? readFileSync(faults, "utf8") : "";
       expect({ status, found, stderr: status === 0 ? "" : stderr }).toEqual({

@@ -142,7 +142,8 @@ function objectsOf(words: readonly string[]): readonly string[] {
   const manifest = readFileSync(join(ROOT, "deploy/kubernetes.yaml"), "utf8");
   // The operator chooses the names of the chart's other secrets.
   if (words.some((word) => word.startsWith("--from-literal="))) return [];
-  return words
+  // What follows `--` is a command inside the pod.
+  return (words.includes("--") ? words.slice(0, words.indexOf("--")) : words)
     .flatMap(
       (word) =>
         // A pod's volume claim is named `data-` plus the pod's name.

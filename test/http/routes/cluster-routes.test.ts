@@ -35,6 +35,7 @@ describe("GET /v1/cluster", () => {
       zone: "z1",
       role: "storage",
       url: "http://eu.test",
+      peerUrl: "",
       state: "up",
       incarnation: 4,
       keys: 10,
