@@ -174,7 +174,8 @@ export class Cluster implements Membership {
 
   members(): readonly MemberStatus[] {
     const { members, reachability, layouts } = this.#parts;
-    return memberStatuses(this.#parts.own(), members, reachability, layouts.current());
+    const nowMs = this.#options.env.clock.monotonicMs();
+    return memberStatuses(this.#parts.own(), members, reachability, layouts.current(), nowMs);
   }
 
   /**

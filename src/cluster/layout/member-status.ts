@@ -1,6 +1,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
+import { UNANSWERED_DOWN_MS } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import type { MemberList } from "../members/member-list.ts";
+import type { Member, MemberList } from "../members/member-list.ts";
 import type { Liveness, MemberStatus } from "../members/membership.ts";
 import type { Reachability } from "../members/reachability.ts";
 import { lackedFeature } from "./layout-features.ts";
@@ -12,6 +13,7 @@ export function memberStatuses(
   members: MemberList,
   reachability: Reachability,
   current: AdoptedLayout | undefined,
+  nowMs: number,
 ): MemberStatus[] {
   const statuses = new Map<NodeId, MemberStatus>();
   const add = (entry: MemberEntry, state: Liveness): void => {
@@ -30,7 +32,9 @@ export function memberStatuses(
   };
   add(own, "up");
   const removed = new Set(current?.document.removed);
-  for (const { entry, state } of members.others()) {
+  for (const member of members.others()) {
+    const { entry } = member;
+    const state = reportedState(member, nowMs);
     // An isolated node still considers removed nodes alive.
     if (removed.has(entry.id)) continue;
     // A node that asked to join and went away again is not shown.
@@ -52,6 +56,11 @@ export function memberStatuses(
   return [...statuses.values()].sort((a, b) =>
     a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region),
   );
+}
+
+/** The last running node cannot tell that the others are dead, and keeps routing to them. The operator must still know. */
+function reportedState({ state, isUnanswered, roseMs }: Member, nowMs: number): Liveness {
+  return isUnanswered === true && nowMs - roseMs >= UNANSWERED_DOWN_MS ? "down" : state;
 }
 
 /** An entry of the address book has no report. Its abilities show whether one will come. */

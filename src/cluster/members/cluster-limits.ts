@@ -31,6 +31,8 @@ export const PROBE_TIMEOUT_MS = 1_000;
 export const REACH_PROBE_MS = 2_000;
 /** Such a node counts as unreachable after this many failed probes in a row. A local stall can fail only one. */
 export const UNREACHABLE_PROBES = 4;
+/** A node that hears from nobody suspects nobody. It still reports a member as down after this much silence. */
+export const UNANSWERED_DOWN_MS = 15_000;
 /** How often to check for overdue members and expired suspicions. */
 export const SUSPICION_TICK_MS = 250;
 

@@ -11,7 +11,7 @@ import {
 } from "./member-entry.ts";
 import type { Liveness } from "./membership.ts";
 
-/** Owned by the list; `state` and `suspectUntilMs` are set by Suspicion. */
+/** Owned by the list; `state`, `suspectUntilMs` and `isUnanswered` are set by Suspicion. */
 export interface Member {
   entry: MemberEntry;
   state: Liveness;
@@ -19,6 +19,8 @@ export interface Member {
   roseMs: number;
   /** When an unrefuted suspicion makes it down; meaningful while `state` is suspect. */
   suspectUntilMs: number;
+  /** Since its last sign of life, neither it nor any helper has responded to a probe. The fault may be local. */
+  isUnanswered?: boolean;
 }
 
 export interface MemberListHooks {
@@ -98,6 +100,7 @@ export class MemberList {
     this.#detector.rise(member.entry.id, nowMs);
     member.roseMs = nowMs;
     member.state = "up";
+    member.isUnanswered = false;
   }
 
   #add(entry: MemberEntry, nowMs: number): boolean {

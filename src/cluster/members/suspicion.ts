@@ -123,6 +123,7 @@ export class Suspicion {
         members.revive(member, nowMs);
       } else if (reports.length > 0 && !reports.includes("not-reached")) {
         this.#health.worsen();
+        member.isUnanswered = true;
         env.logger.warn("nobody-answers-me", { about: entry.id, health: this.#health.value });
       } else if (member.state === "up") {
         this.#suspect(member, nowMs);

@@ -226,6 +226,22 @@ describe("failure detection", () => {
     );
   });
 
+  // The survivor took it for a local fault, and reported three members up for ever.
+  test("the survivor of two simultaneous deaths reports both as down, until they return", async () => {
+    const world = await steadyWorld(3);
+    const { cluster } = nodeAt(world, 0);
+    const dead = world.nodes.slice(1);
+    const down = () => cluster.members().filter(({ state }) => state === "down").length;
+    for (const node of dead) world.kill(node);
+    await world.runFor(10_000);
+    expect(down()).toBe(0);
+    await world.runFor(10_000);
+    expect(down()).toBe(2);
+    expect(dead.map(({ id }) => cluster.liveness(id))).toEqual(["up", "up"]);
+    for (const node of dead) world.restart(node);
+    await world.until(() => down() === 0, 20_000, "all up");
+  });
+
   test("a node that stops gracefully is down for its peers at once", async () => {
     const world = await steadyWorld(4);
     const leaver = nodeAt(world, 3);
