@@ -78,6 +78,13 @@ export class LiveCluster {
     }
   }
 
+  /** Starts one more node, which joins the first. */
+  add(region: string): void {
+    const node = this.#create(this.nodes.length, region, 1);
+    this.nodes.push(node);
+    node.start();
+  }
+
   async fetch(target: string, init: RequestInit = {}, at = 0): Promise<Response> {
     return await (this.nodes[at] as GyreNode).fetch(new Request(this.url + target, init));
   }

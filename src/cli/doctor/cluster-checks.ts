@@ -6,7 +6,10 @@ import { isBlocked, waitNote } from "../rebalance/render.ts";
 import { type Examined, type Finding, nameOf, some } from "./finding.ts";
 
 export function clusterFindings(examined: Examined): Finding[] {
-  const checks = [formation, restore, open, openAnyway, rebalance, backup, encryption, versions];
+  const checks = [
+    ...[formation, waiting, restore, open, openAnyway],
+    ...[rebalance, backup, encryption, versions],
+  ];
   return checks.flatMap((check) => check(examined) ?? []);
 }
 
@@ -40,6 +43,18 @@ function formation({ cluster: { layout }, members }: Examined): Finding | null {
   };
 }
 
+function waiting({ cluster, commandLine }: Examined): Finding | null {
+  const nodes = cluster.nodes.filter(({ inLayout }) => inLayout === false);
+  if (cluster.layout.formed === false || nodes.length === 0) return null;
+  return {
+    check: "formation",
+    severity: "warning",
+    problem: `Not a member yet: ${some(nodes.map(nameOf))}`,
+    advice: "A new node is added within two minutes. If it is not, this says why:",
+    command: commandLine("cluster ring"),
+  };
+}
+
 function restore({ cluster, commandLine }: Examined): Finding | null {
   const { gaps, namespaces = [] } = cluster.restore ?? {};
   if (gaps === undefined || gaps.count === 0) return null;
@@ -52,16 +67,18 @@ function restore({ cluster, commandLine }: Examined): Finding | null {
   };
 }
 
-function open({ cluster, members, hasToken, commandLine }: Examined): Finding | null {
+function open({ cluster, members, change, hasToken, commandLine }: Examined): Finding | null {
   // A released node does not say so, but it has just served this command.
   const self = members.find(({ id }) => id === cluster.self);
   if (!(cluster.isOpen ?? (!hasToken && self?.openAnyway !== true))) return null;
+  // Only version 0.1.0 has formed a cluster and cannot rebalance.
+  const hasNoTokens = change === null && cluster.layout.formed !== false;
   const isLocalOnly = members.every(({ url }) => url === "" || isLocal(url));
   return {
     check: "access",
     severity: isLocalOnly ? "warning" : "serious",
     problem: `The cluster has no access token, so ${isLocalOnly ? "every local program" : "anyone who reaches it"} can read and delete everything`,
-    advice: "Create the first token. From then on, every client needs one:",
+    advice: `${hasNoTokens ? "Upgrade every node, because 0.1.0 has no tokens. Then create" : "Create"} the first token. From then on, every client needs one:`,
     command: commandLine("token create operator --allow admin --cluster-secret-file FILE"),
   };
 }

@@ -5,6 +5,7 @@ import type { ChangeView, ClusterView, NamespaceView, NodeView } from "../kit/vi
 /** In the order in which findings of one severity are shown. `--ignore` and `--json` use these names. */
 export const CHECKS = [
   "formation",
+  "quorum",
   "members",
   "restore",
   "disk-space",

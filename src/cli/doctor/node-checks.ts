@@ -18,14 +18,29 @@ export function nodeFindings(examined: Examined): Finding[] {
   );
 }
 
-function down({ commandLine }: Examined, node: NodeView): Finding {
+function down({ cluster, members, commandLine }: Examined, node: NodeView): Finding {
   const reason = node.refused ?? node.unreachable;
+  const id = node.id.slice(0, 8);
+  const problem = `Member ${nameOf(node)} in ${node.region}/${node.zone} is down${reason === undefined ? "" : `. ${reason}`}`;
+  // Such as a pod with a new volume.
+  const successor = cluster.nodes.find(
+    ({ inLayout, peerUrl }) =>
+      inLayout === false && peerUrl !== undefined && peerUrl === node.peerUrl,
+  );
+  if (successor !== undefined) {
+    return {
+      ...{ check: "members", severity: "serious", problem },
+      advice: "A node without its data waits at its address. If the data is lost:",
+      command: commandLine(`cluster replace ${id} ${successor.id.slice(0, 8)}`),
+    };
+  }
+  const join = members.find(({ state }) => state === "up")?.peerUrl;
   return {
     check: "members",
     severity: "serious",
-    problem: `Member ${nameOf(node)} in ${node.region}/${node.zone} is down${reason === undefined ? "" : `. ${reason}`}`,
-    advice: `${reason === undefined ? "Start it again" : "Correct that, and restart it"}. If it will never return:`,
-    command: commandLine(`cluster remove ${node.id.slice(0, 8)}`),
+    problem,
+    advice: `${reason === undefined ? "Start it again" : "Correct that, and restart it"}. If it will never return, start a new node in its place:`,
+    command: `gyre serve --replace ${id} --join ${join ?? "PEER_URL"} ...`,
   };
 }
 

@@ -1,4 +1,4 @@
-/** Finds the nodes, zones and regions whose loss would take data or a quorum with it. */
+/** Finds the keys without a quorum, and the nodes, zones and regions whose loss would take data or a quorum with it. */
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
 import { counted, shellWord } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
@@ -19,8 +19,8 @@ interface Policy {
 export function placementFindings(examined: Examined): Finding[] {
   return policiesInUse(examined).flatMap((policy) => {
     const copies = Math.min(...new Set(policy.shards.map(({ length }) => length)));
-    if (copies < COPIES_MIN) return [fewCopies(examined, policy, copies)];
-    return [zones(examined, policy) ?? [], regions(examined, policy) ?? []].flat();
+    const checks = copies < COPIES_MIN ? [quorum, fewCopies] : [quorum, zones, regions];
+    return checks.flatMap((check) => check(examined, policy, copies) ?? []);
   });
 }
 
@@ -36,6 +36,21 @@ function policiesInUse({ ring, members, namespaces }: Examined): Policy[] {
       shards: owners.map((indexes) => indexes.flatMap((index) => nodes[index] ?? [])),
     };
   });
+}
+
+function quorum(_: Examined, { shards, namespaces }: Policy): Finding | null {
+  const stopped = shards.filter(
+    (owners) => 2 * owners.filter(({ state }) => state !== "down").length <= owners.length,
+  ).length;
+  if (stopped === 0) return null;
+  return {
+    check: "quorum",
+    severity: "serious",
+    problem: `Half of the owners or more are down for ${Math.ceil((100 * stopped) / shards.length)} % of the keys in ${namespaces}: strict requests fail`,
+    advice:
+      "Start the members that are down, and remove none meanwhile. If they are running, this node is cut off, so ask another:",
+    command: "gyre status --url URL",
+  };
 }
 
 function fewCopies({ commandLine, members }: Examined, policy: Policy, copies: number): Finding {

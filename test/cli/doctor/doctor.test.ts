@@ -89,8 +89,8 @@ test("a member that is down comes before a warning, each with its command", asyn
   const { code, out } = await run("doctor", "--backup-within", "20s", "--url", url);
   expect(out.replace(/2026-\S+/, "TIME").split("\n")).toEqual([
     `SERIOUS (members) Member ${idOf(2)} (http://10.0.0.1:3) in ap/z2 is down`,
-    "  Start it again. If it will never return:",
-    `    gyre cluster remove ${idOf(2)} --url ${url}`,
+    "  Start it again. If it will never return, start a new node in its place:",
+    `    gyre serve --replace ${idOf(2)} --join http://10.0.0.1:1 ...`,
     "",
     "WARNING (backup) The last complete cluster backup ended at TIME",
     "  Read the log of the backup job, or start one:",
@@ -102,6 +102,29 @@ test("a member that is down comes before a warning, each with its command", asyn
   expect(code).toBe(1);
 });
 
+test("two members that die together leave no quorum", async () => {
+  const { cluster, examine } = await start();
+  cluster.silent.add(1).add(2);
+  await cluster.pass(30_000);
+  expect(await examine()).toEqual(
+    like(/^serious quorum: .* 100 % of the keys/, /^serious members/, /^serious members/),
+  );
+});
+
+test("a node at the address of a member that is down is offered as its successor", async () => {
+  const { cluster, run, examine, idOf } = await start((options, index) =>
+    index === 3 ? configured({ peerUrl: "http://10.0.0.1:3" })(options, index) : options,
+  );
+  cluster.silent.add(2);
+  await cluster.pass(30_000);
+  cluster.live.add("ap");
+  await cluster.pass(10_000);
+  expect(await examine()).toEqual(
+    like(/^serious members/, new RegExp(`^warning formation: Not a member yet: ${idOf(3)}`)),
+  );
+  expect((await run("doctor")).out).toContain(`    gyre cluster replace ${idOf(2)} ${idOf(3)}\n`);
+});
+
 test("an open cluster without a backup", async () => {
   expect(await (await start(undefined, REGIONS, true)).examine()).toEqual(
     like(/^warning access: .* every local program /, /^warning backup: No cluster backup/),
@@ -109,6 +132,20 @@ test("an open cluster without a backup", async () => {
   const { examine } = await start(configured({ url: "https://gyre.example" }), REGIONS, true);
   expect(await examine("--ignore", "backup")).toEqual(like(/^serious access: .* anyone who/));
   expect(await examine("--ignore", "backup,access")).toEqual([]);
+});
+
+test("a cluster of version 0.1.0 is told to upgrade before it creates a token", async () => {
+  const { cluster } = await start(undefined, REGIONS, true);
+  const platform = Object.assign(createFakePlatform(), { clock: cluster.clock });
+  platform.servers.set(cluster.live.url, async (request) =>
+    request.target === "/v1/cluster/change"
+      ? new Response(null, { status: 404 })
+      : cluster.live.server(request),
+  );
+  await cluster.settle(platform.run("doctor"));
+  expect(platform.outText()).toContain(
+    "  Upgrade every node, because 0.1.0 has no tokens. Then create",
+  );
 });
 
 const withTls =
