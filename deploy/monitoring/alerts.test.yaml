@@ -9,13 +9,34 @@ tests:
       - { series: 'gyre_ready{job="gyre",instance="a"}', values: 1x40 }
       - { series: 'gyre_ready{job="gyre",instance="b"}', values: 1x40 }
       - { series: 'gyre_ready{job="gyre",instance="c"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="a",member="c",address="http://c",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="b",member="c",address="http://c",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="c",member="a",address="http://a",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="c",member="b",address="http://b",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="a",member="d",address="http://d",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="c",member="d",address="http://d",reason="failed"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="b",member="d",address="http://d",reason="stopped"}', values: 1x40 }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="a",member="c",address="http://c",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="b",member="c",address="http://c",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="c",member="a",address="http://a",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="c",member="b",address="http://b",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="a",member="d",address="http://d",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="c",member="d",address="http://d",reason="failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="b",member="d",address="http://d",reason="stopped"}',
+          values: 1x40,
+        }
     promql_expr_test:
       - expr: count by (member) (ALERTS{alertname="GyreMemberDown",alertstate="firing"})
         eval_time: 0m
@@ -27,8 +48,14 @@ tests:
   - name: GyreMemberStopped
     interval: 1m
     input_series:
-      - { series: 'gyre_member_down{job="gyre",instance="a",member="c",address="http://c",reason="stopped"}', values: 1x40 }
-      - { series: 'gyre_member_down{job="gyre",instance="a",member="b",address="http://b",reason="stopped"}', values: 1x8 stale }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="a",member="c",address="http://c",reason="stopped"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_member_down{job="gyre",instance="a",member="b",address="http://b",reason="stopped"}',
+          values: 1x8 stale,
+        }
     promql_expr_test:
       - expr: count by (member) (ALERTS{alertname="GyreMemberStopped",alertstate="firing"})
         eval_time: 9m
@@ -51,6 +78,17 @@ tests:
         eval_time: 6m
         exp_samples:
           - { labels: '{job="gyre"}', value: 1 }
+  - name: GyreClusterUnreachable, when the targets vanish
+    interval: 1m
+    input_series:
+      - { series: 'up{job="shop/gyre",instance="a"}', values: 1x4 stale }
+      - { series: 'up{job="blog/gyre",instance="a"}', values: 1x4 stale }
+      - { series: 'up{job="blog/gyre",instance="b"}', values: 1x40 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="GyreClusterUnreachable",alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{job="shop/gyre"}', value: 1 }
   - name: GyreNodeNotReady
     interval: 1m
     input_series:
@@ -102,8 +140,14 @@ tests:
   - name: GyreDataDamaged
     interval: 1m
     input_series:
-      - { series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="row-damaged"}', values: 0x9 1x30 }
-      - { series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="row-damaged"}', values: 3x40 }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="row-damaged"}',
+          values: 0x9 1x30,
+        }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="row-damaged"}',
+          values: 3x40,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreDataDamaged",alertstate="firing"})
         eval_time: 20m
@@ -142,8 +186,14 @@ tests:
   - name: GyreDuplicateNodeId, logged again by the next process
     interval: 1m
     input_series:
-      - { series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="node-id-in-use"}', values: 1x40 }
-      - { series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="node-id-in-use"}', values: 1x40 }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="node-id-in-use"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="node-id-in-use"}',
+          values: 1x40,
+        }
       - { series: 'process_start_time_seconds{job="gyre",instance="a"}', values: 0x29 1800x10 }
       - { series: 'process_start_time_seconds{job="gyre",instance="b"}', values: 0x40 }
     promql_expr_test:
@@ -189,9 +239,18 @@ tests:
   - name: GyreErrorsLogged
     interval: 1m
     input_series:
-      - { series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="request-failed"}', values: _x19 1x20 }
-      - { series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="request-failed"}', values: 1x40 }
-      - { series: 'gyre_log_events_total{job="gyre",instance="c",level="warn",event="member-down"}', values: 0+1x40 }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="a",level="error",event="request-failed"}',
+          values: _x19 1x20,
+        }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="b",level="error",event="request-failed"}',
+          values: 1x40,
+        }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="c",level="warn",event="member-down"}',
+          values: 0+1x40,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreErrorsLogged",alertstate="firing"})
         eval_time: 25m
@@ -222,12 +281,30 @@ tests:
   - name: GyreDiskStalls
     interval: 1m
     input_series:
-      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="0.5"}', values: 0+90x40 }
-      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="0.5"}', values: 0+100x40 }
-      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="1"}', values: 0+100x40 }
-      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="1"}', values: 0+100x40 }
-      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="+Inf"}', values: 0+100x40 }
-      - { series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="+Inf"}', values: 0+100x40 }
+      - {
+          series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="0.5"}',
+          values: 0+90x40,
+        }
+      - {
+          series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="0.5"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="1"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="1"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="a",le="+Inf"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_fsync_duration_seconds_bucket{job="gyre",instance="b",le="+Inf"}',
+          values: 0+100x40,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreDiskStalls",alertstate="firing"})
         eval_time: 20m
@@ -236,8 +313,14 @@ tests:
   - name: GyreDiskCorrupts
     interval: 1m
     input_series:
-      - { series: 'gyre_anti_entropy_scrub_rows_unreadable_total{job="gyre",instance="a"}', values: 0x40 }
-      - { series: 'gyre_anti_entropy_scrub_rows_unreadable_total{job="gyre",instance="b"}', values: 0x40 }
+      - {
+          series: 'gyre_anti_entropy_scrub_rows_unreadable_total{job="gyre",instance="a"}',
+          values: 0x40,
+        }
+      - {
+          series: 'gyre_anti_entropy_scrub_rows_unreadable_total{job="gyre",instance="b"}',
+          values: 0x40,
+        }
       - { series: 'gyre_hints_unreadable_total{job="gyre",instance="a"}', values: 1x40 }
       - { series: 'gyre_hints_unreadable_total{job="gyre",instance="b"}', values: 0x40 }
     promql_expr_test:
@@ -260,12 +343,30 @@ tests:
   - name: GyreEventLoopSlow
     interval: 1m
     input_series:
-      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="0.25"}', values: 0+80x40 }
-      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="0.25"}', values: 0+95x40 }
-      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="0.5"}', values: 0+100x40 }
-      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="0.5"}', values: 0+100x40 }
-      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="+Inf"}', values: 0+100x40 }
-      - { series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="+Inf"}', values: 0+100x40 }
+      - {
+          series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="0.25"}',
+          values: 0+80x40,
+        }
+      - {
+          series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="0.25"}',
+          values: 0+95x40,
+        }
+      - {
+          series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="0.5"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="0.5"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="a",le="+Inf"}',
+          values: 0+100x40,
+        }
+      - {
+          series: 'gyre_event_loop_delay_seconds_bucket{job="gyre",instance="b",le="+Inf"}',
+          values: 0+100x40,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreEventLoopSlow",alertstate="firing"})
         eval_time: 20m
@@ -290,8 +391,14 @@ tests:
   - name: GyreNamespaceLimited
     interval: 1m
     input_series:
-      - { series: 'gyre_namespace_refused_total{job="gyre",instance="a",namespace="shop",reason="rate_limited"}', values: 0+1x40 }
-      - { series: 'gyre_namespace_refused_total{job="gyre",instance="a",namespace="calm",reason="rate_limited"}', values: 7x40 }
+      - {
+          series: 'gyre_namespace_refused_total{job="gyre",instance="a",namespace="shop",reason="rate_limited"}',
+          values: 0+1x40,
+        }
+      - {
+          series: 'gyre_namespace_refused_total{job="gyre",instance="a",namespace="calm",reason="rate_limited"}',
+          values: 7x40,
+        }
     promql_expr_test:
       - expr: count by (namespace) (ALERTS{alertname="GyreNamespaceLimited",alertstate="firing"})
         eval_time: 10m
@@ -300,9 +407,18 @@ tests:
   - name: GyreBackupStale
     interval: 1m
     input_series:
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a"}', values: 60x1600 }
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b"}', values: 0x1600 }
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-new",instance="a"}', values: 0x1600 }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a"}',
+          values: 60x1600,
+        }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b"}',
+          values: 0x1600,
+        }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-new",instance="a"}',
+          values: 0x1600,
+        }
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="GyreBackupStale",alertstate="firing"})
         eval_time: 1560m
@@ -314,9 +430,18 @@ tests:
   - name: GyreBackupMissing
     interval: 1m
     input_series:
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a"}', values: 60x1600 }
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b"}', values: 0x1600 }
-      - { series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-new",instance="a"}', values: 0x1600 }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a"}',
+          values: 60x1600,
+        }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b"}',
+          values: 0x1600,
+        }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-new",instance="a"}',
+          values: 0x1600,
+        }
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="GyreBackupMissing",alertstate="firing"})
         eval_time: 1550m
@@ -348,8 +473,14 @@ tests:
   - name: GyreCertificateExpiring
     interval: 1m
     input_series:
-      - { series: 'gyre_peer_certificate_expiry_timestamp_seconds{job="gyre",instance="a"}', values: 1123200x40 }
-      - { series: 'gyre_peer_certificate_expiry_timestamp_seconds{job="gyre",instance="b"}', values: 1296000x40 }
+      - {
+          series: 'gyre_peer_certificate_expiry_timestamp_seconds{job="gyre",instance="a"}',
+          values: 1123200x40,
+        }
+      - {
+          series: 'gyre_peer_certificate_expiry_timestamp_seconds{job="gyre",instance="b"}',
+          values: 1296000x40,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreCertificateExpiring",alertstate="firing"})
         eval_time: 10m
@@ -378,12 +509,20 @@ tests:
   - name: GyreRebalanceStalled
     interval: 1m
     input_series:
-      - { series: 'gyre_units_to_copy{job="gyre",instance="a"}', values: 9x40 }
-      - { series: 'gyre_units_to_copy{job="gyre",instance="b"}', values: 90-1x40 }
-      - { series: 'gyre_log_events_total{job="gyre",instance="c",level="warn",event="rebalance-stalled"}', values: 0+1x40 }
+      - { series: 'gyre_units_to_copy{job="gyre",instance="a"}', values: 9x50 }
+      - { series: 'gyre_units_to_copy{job="gyre",instance="b"}', values: 90-1x50 }
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="c",level="warn",event="rebalance-stalled"}',
+          values: 0+1x50,
+        }
+      # A stall that ended after a minute, as in a restart.
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="d",level="warn",event="rebalance-stalled"}',
+          values: 0x29 1x20,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreRebalanceStalled",alertstate="firing"})
-        eval_time: 36m
+        eval_time: 41m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
           - { labels: '{instance="c"}', value: 1 }
@@ -432,20 +571,41 @@ tests:
   - name: GyreRepairStalled
     interval: 1m
     input_series:
-      - { series: 'gyre_anti_entropy_last_round_timestamp_seconds{job="gyre",instance="a"}', values: 0x40 }
-      - { series: 'gyre_anti_entropy_last_round_timestamp_seconds{job="gyre",instance="b"}', values: 0+60x40 }
+      - {
+          series: 'gyre_anti_entropy_last_round_timestamp_seconds{job="gyre",instance="a"}',
+          values: 0x40,
+        }
+      - {
+          series: 'gyre_anti_entropy_last_round_timestamp_seconds{job="gyre",instance="b"}',
+          values: 0+60x40,
+        }
+      # A node that has never completed a round has no timestamp.
+      - {
+          series: 'gyre_log_events_total{job="gyre",instance="c",level="warn",event="anti-entropy-refused"}',
+          values: 0+1x40,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreRepairStalled",alertstate="firing"})
         eval_time: 20m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="c"}', value: 1 }
   - name: GyreVersionsMixed
     interval: 1m
     input_series:
       - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.3.0"}', values: 2x1600 }
-      - { series: 'gyre_member_versions{job="gyre",instance="a",version="0.2.0 or older"}', values: 1x1600 }
-      - { series: 'gyre_member_versions{job="gyre-new",instance="a",version="0.3.0"}', values: 2x1600 }
-      - { series: 'gyre_member_versions{job="gyre-new",instance="a",version="unknown"}', values: 1x1600 }
+      - {
+          series: 'gyre_member_versions{job="gyre",instance="a",version="0.2.0 or older"}',
+          values: 1x1600,
+        }
+      - {
+          series: 'gyre_member_versions{job="gyre-new",instance="a",version="0.3.0"}',
+          values: 2x1600,
+        }
+      - {
+          series: 'gyre_member_versions{job="gyre-new",instance="a",version="unknown"}',
+          values: 1x1600,
+        }
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="GyreVersionsMixed",alertstate="firing"})
         eval_time: 1450m
@@ -464,8 +624,14 @@ tests:
   - name: GyreReplicasDiverge
     interval: 1m
     input_series:
-      - { series: 'gyre_anti_entropy_rows_received_total{job="gyre",instance="a"}', values: 0+1x1600 }
-      - { series: 'gyre_anti_entropy_rows_received_total{job="gyre",instance="b"}', values: 0+1x600 600x1000 }
+      - {
+          series: 'gyre_anti_entropy_rows_received_total{job="gyre",instance="a"}',
+          values: 0+1x1600,
+        }
+      - {
+          series: 'gyre_anti_entropy_rows_received_total{job="gyre",instance="b"}',
+          values: 0+1x600 600x1000,
+        }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreReplicasDiverge",alertstate="firing"})
         eval_time: 1500m

@@ -31,7 +31,10 @@ groups:
           summary: "Member {{ $labels.member }} ({{ $labels.address }}) was stopped and has not returned"
           runbook_url: docs/operations/alerts.md#gyrememberstopped
       - alert: GyreClusterUnreachable
-        expr: max by (job) (up{job=~".*gyre.*"}) == 0
+        # With service discovery, targets vanish instead of failing.
+        expr: |
+          max by (job) (up{job=~".*gyre.*"}) == 0
+          or (max by (job) (last_over_time(up{job=~".*gyre.*"}[1d])) unless on (job) up)
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -229,8 +232,8 @@ groups:
       - alert: GyreRebalanceStalled
         expr: |
           gyre_units_to_copy > 0 and changes(gyre_units_to_copy[30m]) == 0 and gyre_units_to_copy offset 30m
-          or on (job, instance) gyre:log_events:recent{event="rebalance-stalled"}
-        for: 5m
+          or on (job, instance) increase(gyre_log_events_total{event="rebalance-stalled"}[3m]) > 0
+        for: 10m
         labels: { severity: warning }
         annotations:
           summary: "A rebalance makes no progress, as {{ $labels.instance }} sees it"
@@ -264,12 +267,12 @@ groups:
           runbook_url: docs/operations/alerts.md#gyretreesnotbuilt
       - alert: GyreRepairStalled
         expr: |
-          time() - gyre_anti_entropy_last_round_timestamp_seconds > 300
-          unless on (job) gyre_member_down
+          (time() - gyre_anti_entropy_last_round_timestamp_seconds > 300 unless on (job) gyre_member_down)
+          or on (job, instance) increase(gyre_log_events_total{event="anti-entropy-refused"}[5m]) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has had no anti-entropy round with {{ $labels.peer }}"
+          summary: '{{ $labels.instance }} completes no anti-entropy round with {{ or $labels.peer "a co-owner" }}'
           runbook_url: docs/operations/alerts.md#gyrerepairstalled
 
       # Act within days.

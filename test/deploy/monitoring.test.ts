@@ -31,12 +31,18 @@ test("each alert has a promtool test in which it fires", () => {
     .flatMap(({ promql_expr_test: checks }) => checks)
     .filter(({ exp_samples: samples }) => samples.length > 0)
     .map(({ expr }) => /alertname="(\w+)",alertstate="firing"/.exec(expr)?.[1]);
-  expect(firing).toEqual(NAMES);
+  expect([...new Set(firing)]).toEqual(NAMES);
 });
 
 test("each log event with an alert of its own is counted from zero, and one that warns exists", () => {
   const events = RULES.flatMap(({ expr }) => /event=~?"(.+?)"/.exec(expr)?.[1]?.split("|") ?? []);
-  const sources = read("src/env/counting-logger.ts") + read("src/cluster/rebalance/tracker.ts");
+  const sources = [
+    "env/counting-logger",
+    "cluster/rebalance/tracker",
+    "replication/anti-entropy/anti-entropy",
+  ]
+    .map((name) => read(`src/${name}.ts`))
+    .join("");
   expect(events.length).toBeGreaterThan(6);
   expect(events.filter((event) => !sources.includes(`"${event}"`))).toEqual([]);
 });

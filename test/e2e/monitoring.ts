@@ -194,6 +194,23 @@ try {
     `GyreMemberDown fires ${Math.round((performance.now() - killedMs) / 1000)} s after a kill`,
   );
   await checkNames();
+
+  await cluster.restart(2);
+  const firing = () => query('ALERTS{alertname="GyreMemberDown",alertstate="firing"}');
+  await until(
+    "the alert to end",
+    async () => (await firing()).length === 0 || undefined,
+    KILL_FIRES_MS,
+    1_000,
+  );
+  for (const index of [1, 2]) cluster.node(index).signal("SIGKILL");
+  await until(
+    "two alerts",
+    async () => (await firing()).length === 2 || undefined,
+    KILL_FIRES_MS,
+    1_000,
+  );
+  console.log("GyreMemberDown fires for both of two nodes that are killed together");
 } finally {
   stopLoad();
   await stopPrometheus();
