@@ -22,8 +22,6 @@ function checkPods(parts: () => Part[]): void {
     const urls = pods.map(({ environment }) => {
       const config = resolveServeConfig({ flags: {}, environment, file: null });
       expect(config.warnings).toEqual([]);
-      // Kubernetes starts the second pod when the first is ready.
-      expect(config.node.bootstrapExpect).toBe(1);
       return config.node.peerUrl;
     });
     expect(urls).toEqual(pods.map(({ name }) => `http://${name}.${names}:7071`));
@@ -32,9 +30,14 @@ function checkPods(parts: () => Part[]): void {
     );
   });
 
-  test("pods start one after another", () => {
-    const set = parts().find((part) => part.kind === "StatefulSet");
-    expect(set?.spec.podManagementPolicy).toBe("OrderedReady");
+  test("no pod waits for one that Kubernetes has not started", () => {
+    const policy = parts().find((part) => part.kind === "StatefulSet")?.spec.podManagementPolicy;
+    const expected = planPods(undefined, parts()).map(
+      ({ environment }) =>
+        resolveServeConfig({ flags: {}, environment, file: null }).node.bootstrapExpect,
+    );
+    // In order, the second pod starts when the first is ready.
+    expect(expected).toEqual(policy === "Parallel" ? [3, 3, 3] : [1, 1, 1]);
   });
 
   test("a pod keeps serving before it stops, and then has the 15 s that a stop may take", () => {
@@ -63,8 +66,7 @@ function variableAtStart(pods: readonly Pod[], name: string, more: Record<string
   try {
     const scripts = {
       node: `echo "$${name}"`,
-      gyre: `echo "$${name}"`,
-      getent: '[ "$2" = "$RESOLVES" ]',
+      gyre: `[ "$1" = status ] && echo "\${STATUS:-Cannot reach}" >&2 || echo "$${name}"`,
     };
     for (const [program, script] of Object.entries(scripts)) {
       writeFileSync(join(directory, program), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
@@ -128,6 +130,17 @@ describe.skipIf(!hasHelm)("the chart", () => {
     expect([status, String(stdout)]).toEqual([0, expect.stringContaining("0 chart(s) failed")]);
   });
 
+  test.each(["1shop", "shop.eu"])("refuses the release name %s", (name) => {
+    const { stderr } = spawnSync("helm", [
+      "template",
+      name,
+      CHART,
+      "--set",
+      "image.repository=gyre",
+    ]);
+    expect(String(stderr)).toContain("cannot name a Service");
+  });
+
   test("renders the same twice, without a secret, and says how to create that", () => {
     const text = renderChart(...ALL);
     expect(renderChart(...ALL)).toBe(text);
@@ -167,7 +180,7 @@ describe.skipIf(!hasHelm)("the chart", () => {
 
   test("lets only a first pod that is alone create a cluster", () => {
     expect(variableAtStart(pods(), "GYRE_JOIN")).toEqual(["", SEEDS, SEEDS]);
-    expect(variableAtStart(pods(), "GYRE_JOIN", { RESOLVES: "gyre-1.gyre-nodes" })[0]).toBe(SEEDS);
+    expect(variableAtStart(pods(), "GYRE_JOIN", { STATUS: "A token is required" })[0]).toBe(SEEDS);
     expect(variableAtStart(pods("createCluster=false"), "GYRE_JOIN")[0]).toBe(SEEDS);
     expect(
       variableAtStart(pods("join={http://a.eu:7071}", "advertiseDomain=us"), "GYRE_JOIN")[0],
@@ -196,7 +209,7 @@ describe.skipIf(!hasHelm)("the chart", () => {
     ["backup.enabled=true", "/backup/repository"],
     ["monitoring.enabled=true", "/monitoring/tokenSecret"],
     ["env.GYRE_REGION=eu", "env.GYRE_REGION is set by the chart"],
-    ["guard.shrinkTo=2", "guard.shrinkTo differs from replicas"],
+    ["backup.deadlineSeconds=0", "/backup/deadlineSeconds"],
   ])("refuses %s", (value, message) => {
     expect(() => renderChart(value)).toThrow(message);
   });

@@ -15,13 +15,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { CHART, planPods, readParts } from "../deploy/kubernetes-pods.ts";
+import { CHART, type Pod, planPods, readParts } from "../deploy/kubernetes-pods.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { installGyre } from "./installed-gyre.ts";
 import { LocalPods } from "./local-pods.ts";
 import { freePorts } from "./ports.ts";
 import { ask, until } from "./requests.ts";
 import { BUCKET, startSeaweed } from "./seaweed.ts";
+import type { ServeNode } from "./serve-node.ts";
 import { responds, startServer } from "./third-party.ts";
 
 const { chart = CHART } = await readCommandLine({
@@ -122,10 +123,20 @@ async function checkGuard(): Promise<void> {
   );
   run(helm("replicas=5"));
   assert.match(attempt(helm()).stderr, /Gyre runs 5 nodes, and this change would leave 3/);
-  run(helm("replicas=4", "guard.shrinkTo=4"));
-  assert.match(attempt(helm()).stderr, /Gyre runs 4 nodes/);
-  run(helm("replicas=3", "guard.shrinkTo=3"));
-  console.log("the guard refuses to shrink, unless guard.shrinkTo confirms it");
+  const annotate = (text: string) => run(kubectl("annotate", "statefulset/gyre", text));
+  annotate("gyre/shrink-to=4");
+  assert.match(attempt(helm()).stderr, /Gyre runs 5 nodes/);
+  run(helm("replicas=4"));
+  const shrunk = JSON.parse(run(["helm", "status", "gyre", "-n", "shop", "-o", "json"])).version;
+  assert.match(attempt(helm("replicas=5")).stderr, /An earlier shrink is still confirmed/);
+  annotate("gyre/shrink-to-");
+  run(helm("replicas=5"));
+  const rollback = attempt(["helm", "rollback", "gyre", String(shrunk), "-n", "shop"]);
+  assert.match(rollback.stderr, /Gyre runs 5 nodes, and this change would leave 4/);
+  annotate("gyre/shrink-to=3");
+  run(helm());
+  annotate("gyre/shrink-to-");
+  console.log("the guard refuses to shrink, also in a rollback, unless an annotation confirms it");
 }
 
 function checkSecret(secret: string): void {
@@ -150,21 +161,38 @@ function checkSecret(secret: string): void {
   console.log("the secret survives upgrades and a reinstall, and a missing one is not replaced");
 }
 
-/** Returns a function that runs a command as `kubectl exec gyre-0` would. */
-async function startPods(local: LocalPods) {
-  writeFileSync(at("bin/getent"), "#!/bin/sh\nexit 2\n", { mode: 0o755 });
-  const pods = planPods(
-    undefined,
-    readParts(run(kubectl("get", "statefulset/gyre", "-o", "yaml"))),
+/** Starts a pod as the API server stores it. The Service leads to the pod `behindService`, or nowhere. */
+function startPod(local: LocalPods, index: number, behindService?: string): ServeNode {
+  const parts = readParts(run(kubectl("get", "statefulset/gyre", "-o", "yaml")));
+  const node = local.start(planPods(undefined, parts)[index] as Pod, {
+    GYRE_CLUSTER_SECRET_FILE: at("secret"),
+    // Nothing listens at the ports of a fourth pod.
+    SERVICE_URL: `http://${behindService ?? "gyre-3"}:7070`,
+  });
+  stops.push(() => node.stop());
+  return node;
+}
+
+/** Runs a command as `kubectl exec gyre-1` would. */
+function gyreIn(local: LocalPods, token: string, ...words: string[]) {
+  const url = `http://${local.here("gyre:7070", "gyre-1")}`;
+  return attempt([at("bin/gyre"), ...words], { GYRE_URL: url, GYRE_TOKEN: token });
+}
+
+/** The first pod must not create a second cluster, and the command of `gyre doctor` must mend it. */
+async function checkLostVolume(local: LocalPods, first: ServeNode, admin: string): Promise<void> {
+  await first.stop();
+  rmSync(at("gyre-0"), { recursive: true });
+  const node = startPod(local, 0, "gyre-1");
+  const words = await until(
+    "the advice to replace the first pod",
+    () => /cluster replace \w+ \w+/.exec(gyreIn(local, admin, "doctor").stdout)?.[0].split(" "),
+    60_000,
   );
-  for (const pod of pods) {
-    const node = local.start(pod, { GYRE_CLUSTER_SECRET_FILE: at("secret") });
-    stops.push(() => node.stop());
-    await node.ready(120_000);
-  }
-  const url = `http://${local.here("gyre:7070", "gyre-0")}`;
-  return (token: string, ...words: string[]): string =>
-    run([at("bin/gyre"), ...words], { GYRE_URL: url, GYRE_TOKEN: token }).trim();
+  assert.equal(gyreIn(local, admin, ...words, "--yes", "--wait").status, 0);
+  await node.ready(120_000);
+  assert.equal(gyreIn(local, admin, "get", "key", "--consistency", "all").stdout, "value");
+  console.log("a first pod that has lost its volume joins, and takes the old member's place");
 }
 
 async function runBackupJob(local: LocalPods, token: string): Promise<void> {
@@ -193,8 +221,14 @@ try {
     ),
   );
   installGyre(directory);
-  const local = await LocalPods.create(3, directory);
-  const gyre = await startPods(local);
+  const local = await LocalPods.create(4, directory);
+  const pods = [0, 1, 2].map((index) => startPod(local, index));
+  for (const pod of pods) await pod.ready(120_000);
+  const gyre = (token: string, ...words: string[]): string => {
+    const { status, stdout, stderr } = gyreIn(local, token, ...words);
+    assert.equal(status, 0, stdout + stderr);
+    return stdout.trim();
+  };
   const admin = gyre(
     "",
     "token",
@@ -210,7 +244,6 @@ try {
     (await ask(`http://${local.here("gyre-0:7070", "")}/v1/kv/default/key`)).status,
     401,
   );
-  gyre(admin, "cluster", "ring", "--wait");
   gyre(admin, "put", "key", "value", "--consistency", "all");
   const authorization = `Bearer ${gyre(admin, "token", "create", "prometheus", "--allow", "metrics")}`;
   const scraped = await fetch(`http://${local.here("gyre-2:7072", "")}/metrics`, {
@@ -224,6 +257,7 @@ try {
   });
   assert.equal(examined, "Examined 3 members: nothing to mend");
   console.log("the pods form a cluster that needs tokens, and the backup job adds a restore point");
+  await checkLostVolume(local, pods[0] as ServeNode, admin);
 } finally {
   for (const stop of stops.reverse()) await stop();
   rmSync(directory, { recursive: true, force: true });

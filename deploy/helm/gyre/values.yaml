@@ -9,11 +9,11 @@ image:
   # Names of Secrets.
   pullSecrets: []
 
-# Before you lower this, the highest-numbered nodes must leave the cluster, and `guard.shrinkTo` must confirm it.
+# Before you lower this, the highest-numbered nodes must leave the cluster.
 replicas: 3
 region: main
 
-# Lets the first pod create a cluster if its volume is empty. Set it to false once the cluster exists.
+# Lets the first pod create a cluster if its volume is empty and no node responds. Set it to false once the cluster exists.
 createCluster: true
 # Peer URLs of nodes in other Kubernetes clusters. With any, no pod creates a cluster.
 join: []
@@ -53,8 +53,6 @@ podAnnotations: {}
 guard:
   # Rejects a change that would take nodes away. Needs Kubernetes 1.30, and the right to create cluster-wide objects.
   enabled: true
-  # Set this to the new `replicas` for the one upgrade that shrinks the cluster.
-  shrinkTo: null
 
 networkPolicy:
   enabled: true
@@ -84,6 +82,8 @@ backup:
   repository: ""
   schedule: "*/15 * * * *"
   keep: 30d
+  # A run that takes longer is stopped, because it would block all later ones.
+  deadlineSeconds: 21600
   # Public keys of age. Without any, backups are not encrypted.
   encryptTo: []
   # A Secret whose key `token` has the right `backup`.

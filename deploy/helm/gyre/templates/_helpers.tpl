@@ -2,6 +2,7 @@
 {{- define "gyre.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-gyre" .Release.Name) (contains "gyre" .Release.Name) -}}
 {{- if gt (len $name) 45 }}{{ fail (printf "The name %s is too long: choose a release name of at most 40 characters" $name) }}{{ end -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) }}{{ fail (printf "The name %s cannot name a Service: choose a release name that starts with a letter and has no dot" $name) }}{{ end -}}
 {{- $name -}}
 {{- end }}
 

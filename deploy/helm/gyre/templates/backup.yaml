@@ -15,6 +15,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 1
+      activeDeadlineSeconds: {{ int .deadlineSeconds }}
       template:
         metadata:
           labels:

@@ -20,13 +20,17 @@ spec:
   variables:
     - { name: before, expression: "oldObject.spec.?replicas.orValue(0)" }
     - { name: after, expression: "object.spec.?replicas.orValue(0)" }
+    # Read from the stored object, so that neither old values nor a rollback can bring a confirmation back.
+    - { name: confirmed, expression: "oldObject.metadata.?annotations[?'gyre/shrink-to'].orValue('')" }
   validations:
-    - expression: >-
-        variables.after >= variables.before ||
-        object.metadata.?annotations[?'gyre/shrink-to'].orValue('') == string(variables.after)
+    - expression: variables.after >= variables.before || variables.confirmed == string(variables.after)
       messageExpression: >-
         'Gyre runs ' + string(variables.before) + ' nodes, and this change would leave ' + string(variables.after) +
         '. Set replicas to ' + string(variables.before) + ', or shrink the cluster as docs/operations/kubernetes.md describes'
+    - expression: variables.after <= variables.before || variables.confirmed == ''
+      message: >-
+        An earlier shrink is still confirmed. Before you grow the cluster, run:
+        kubectl -n {{ .Release.Namespace }} annotate statefulset/{{ $name }} gyre/shrink-to-
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -1,13 +1,9 @@
 {{- $name := include "gyre.name" . }}
 {{- $domain := .Values.advertiseDomain | default (printf "%s-nodes" $name) }}
 {{- $seeds := list (printf "http://%s-0.%s:7071" $name $domain) (printf "http://%s-1.%s:7071" $name $domain) }}
-{{- $shrinkTo := .Values.guard.shrinkTo }}
-{{- if and $shrinkTo (ne (int $shrinkTo) (int .Values.replicas)) }}
-  {{- fail "guard.shrinkTo differs from replicas: it confirms one change only, so remove it" }}
-{{- end }}
 {{- $env := dict
   "GYRE_JOIN" (concat $seeds .Values.join | join ",")
-  "GYRE_BOOTSTRAP_EXPECT" "1"
+  "GYRE_BOOTSTRAP_EXPECT" (min 3 (int .Values.replicas))
   "GYRE_REGION" .Values.region
   "GYRE_DATA" "/data/gyre"
   "GYRE_CLUSTER_SECRET_FILE" "/secret/cluster-secret"
@@ -32,15 +28,11 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "gyre.labels" . | nindent 4 }}
-  {{- with $shrinkTo }}
-  annotations:
-    gyre/shrink-to: {{ int . | quote }}
-  {{- end }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ int .Values.replicas }}
-  # Start one node at a time: the first creates the cluster, and the others join it.
-  podManagementPolicy: OrderedReady
+  # A node may need the others to become ready, so none waits for another to start. Updates still go one by one.
+  podManagementPolicy: Parallel
   # Lets the others hear of a restarted node before the next one stops.
   minReadySeconds: 10
   selector:
@@ -77,9 +69,11 @@ spec:
             - |
               export GYRE_ZONE="${GYRE_ZONE:-`echo "${POD_ZONE:-$POD_NAME}" | tr 'A-Z._' 'a-z--'`}"
               {{- if and .Values.createCluster (not .Values.join) }}
-              # If there is a second pod, the cluster exists.
-              if [ "$POD_NAME" = {{ $name }}-0 ] && ! getent hosts {{ $name }}-1.{{ $name }}-nodes >/dev/null; then
-                export GYRE_JOIN=
+              # If any node responds at the Service, even with a refusal, the cluster exists.
+              if [ "$POD_NAME" = {{ $name }}-0 ]; then
+                case `gyre status --url "$SERVICE_URL" 2>&1` in
+                  *"Cannot reach"*) export GYRE_JOIN= ;;
+                esac
               fi
               {{- end }}
               exec gyre serve
@@ -91,6 +85,7 @@ spec:
             - name: POD_ZONE
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }
+            - { name: SERVICE_URL, value: "http://{{ $name }}:7070" }
             {{- range $key, $value := $env }}
             - { name: {{ $key }}, value: {{ quote $value }} }
             {{- end }}
