@@ -19,6 +19,10 @@ async function main(): Promise<never> {
     import("./cli/platform-spawn.ts"),
     import("./cli/run-program.ts"),
   ]);
+  // Keeps the young generation at its present size. With millions of keys it would grow by 80 MiB.
+  if (["backup", "verify", "restore"].includes(process.argv[2] ?? "")) {
+    setFlagsFromString("--semi-space-growth-factor=1");
+  }
   // Undefined in the bundle of the single executable, which is CommonJS.
   const entryUrl: string | undefined = import.meta.url;
   return await runProgram(describeProgram("node", entryUrl), process.argv.slice(2), async () => {
