@@ -58,7 +58,7 @@ export function memberStatuses(
   );
 }
 
-/** The last running node cannot tell that the others are dead, and keeps routing to them. The operator must still know. */
+/** The last running node keeps routing to the others, since the fault may be its own. The operator must still know. */
 function reportedState({ state, isUnanswered, roseMs }: Member, nowMs: number): Liveness {
   return isUnanswered === true && nowMs - roseMs >= UNANSWERED_DOWN_MS ? "down" : state;
 }
