@@ -87,7 +87,11 @@ async function play(root: string, schedule: string, hangs = false): Promise<Find
     const [first] = JSON.parse(stdout) as Violation[];
     return first === undefined ? null : { ...first, seed: 1 };
   } catch (error) {
-    const isHung = hangs && (error as { readonly killed?: boolean }).killed === true;
+    // On a fast machine, an endless loop fills the heap before its time is up.
+    const isEndless =
+      (error as { readonly killed?: boolean }).killed === true ||
+      String(error).includes("heap out of memory");
+    const isHung = hangs && isEndless;
     return {
       checker: isHung ? "the schedule never ends" : "process",
       text: String(error),

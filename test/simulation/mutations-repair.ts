@@ -174,6 +174,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "an ack from a lost database counts",
+    seed: 199,
     file: "src/replication/put/fan-out.ts",
     find: "this.#tally.withdraw(gone);",
     replace: "",

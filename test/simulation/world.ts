@@ -70,6 +70,7 @@ export class World {
   readonly hasher: Hasher;
   /** Null in worlds without rebalancing. */
   readonly ring: RingBook | null;
+  readonly #withDamagedRows = new Set<number>();
   readonly #reaps: ReapBook;
   readonly #random: SeededRandom;
   readonly #turns: SeededRandom;
@@ -476,6 +477,9 @@ export class World {
     const { workload, durability } = this.options;
     const filesGo = loseNewestMs > 0 || (powerCutMs > 0 && durability === "process");
     if (workload.valuesInFiles > 0 && filesGo && FILE_ERRORS.has(event)) return true;
+    // As with corrupt rows, a second owner may lose its file while the first is restored but still rebuilding.
+    const isSecondLoss = [...this.#withDamagedRows].some((other) => other !== index);
+    if (event === "row-owners-in-doubt" && filesGo && isSecondLoss) return true;
     if (ROT_ERRORS.has(event)) return forgetRowMs > 0;
     if (FULL_ERRORS.has(event)) return diskFullMs > 0;
     if (event === "database-is-a-copy") return this.setBacks.isSetBack(index);
@@ -488,6 +492,7 @@ export class World {
 
   /** An error in a node's log is a violation, unless a fault of this world explains it. */
   #judge(index: number, event: string, fields: LogFields): void {
+    if (event === "row-damaged") this.#withDamagedRows.add(index);
     if (this.#isExplained(index, event)) return;
     // A shard's only owner has no peer to rebuild from.
     if (event === "all-owners-in-doubt" && fewestOwners(this.options) === 1) return;
