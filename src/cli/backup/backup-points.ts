@@ -86,7 +86,6 @@ export async function backupPoints(
   }
 }
 
-/** @throws CliError (usage) */
 async function runOnce(platform: Platform, job: Job): Promise<ExitCode> {
   const { repository, flags, keepMs } = job;
   const added = await inSession(platform, flags, "No restore point was added", async (session) => {

@@ -5,6 +5,7 @@ import { CliError } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
+import { concatChunks } from "../kit/read-at-most.ts";
 import type { Identities } from "../repository/part-codec.ts";
 import type { Part, Point } from "../repository/point.ts";
 import { DamagedObjectError, type Repository } from "../repository/repository.ts";
@@ -125,7 +126,7 @@ export class ChainBackup implements Backup {
     const parts = this.#parts();
     const read = async (): Promise<{ readonly value: Uint8Array | undefined }> => {
       const { value: entries } = await parts.next();
-      return { value: entries && joined(entries.map(({ bytes }) => bytes)) };
+      return { value: entries && concatChunks(entries.map(({ bytes }) => bytes)) };
     };
     const cancel = async (): Promise<void> => void (await parts.return(undefined));
     return Promise.resolve(new RecordsReader(this.#sizeBytes, { read, cancel }));
@@ -154,15 +155,4 @@ function explainDamage(cause: unknown): never {
     `The restore point is damaged: ${cause.message}. \`gyre verify\` names the points that this affects`,
     { cause },
   );
-}
-
-/** Too many for the arguments of one call. */
-function joined(chunks: readonly Uint8Array[]): Uint8Array {
-  const all = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const chunk of chunks) {
-    all.set(chunk, at);
-    at += chunk.length;
-  }
-  return all;
 }
