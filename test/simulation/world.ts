@@ -70,7 +70,8 @@ export class World {
   readonly hasher: Hasher;
   /** Null in worlds without rebalancing. */
   readonly ring: RingBook | null;
-  readonly #withDamagedRows = new Set<number>();
+  /** By the key's hash: the nodes that have logged its row as damaged. */
+  readonly #damagedRows = new Map<unknown, number[]>();
   readonly #reaps: ReapBook;
   readonly #random: SeededRandom;
   readonly #turns: SeededRandom;
@@ -478,7 +479,9 @@ export class World {
     const filesGo = loseNewestMs > 0 || (powerCutMs > 0 && durability === "process");
     if (workload.valuesInFiles > 0 && filesGo && FILE_ERRORS.has(event)) return true;
     // As with corrupt rows, a second owner may lose its file while the first is restored but still rebuilding.
-    const isSecondLoss = [...this.#withDamagedRows].some((other) => other !== index);
+    const isSecondLoss = [...this.#damagedRows.values()].some(
+      (nodes) => nodes.includes(index) && nodes.some((other) => other !== index),
+    );
     if (event === "row-owners-in-doubt" && filesGo && isSecondLoss) return true;
     if (ROT_ERRORS.has(event)) return forgetRowMs > 0;
     if (FULL_ERRORS.has(event)) return diskFullMs > 0;
@@ -492,7 +495,10 @@ export class World {
 
   /** An error in a node's log is a violation, unless a fault of this world explains it. */
   #judge(index: number, event: string, fields: LogFields): void {
-    if (event === "row-damaged") this.#withDamagedRows.add(index);
+    if (event === "row-damaged") {
+      const { keyHash } = fields;
+      this.#damagedRows.set(keyHash, [...(this.#damagedRows.get(keyHash) ?? []), index]);
+    }
     if (this.#isExplained(index, event)) return;
     // A shard's only owner has no peer to rebuild from.
     if (event === "all-owners-in-doubt" && fewestOwners(this.options) === 1) return;
