@@ -300,9 +300,15 @@ describe("a node that fails", () => {
   test("ends with its timers, and its process goes on", async () => {
     const told: string[] = [];
     const life = new Life(silent, (failure) => void told.push(failure.message));
-    life.clock.after(1, () => void told.push("too late"));
-    life.clock.endOfTurn(() => life.failStop("cannot write", new Error("EIO")));
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise<void>((resolve) => {
+      life.clock.endOfTurn(() => {
+        // Set in the callback that fails, because runtimes differ in whether a due timer precedes the end of a turn.
+        life.clock.after(1, () => void told.push("timer"));
+        life.clock.endOfTurn(() => void told.push("end of turn"));
+        setTimeout(() => setImmediate(resolve), 20);
+        life.failStop("cannot write", new Error("EIO"));
+      });
+    });
     expect(told).toEqual(["The node has stopped: cannot write"]);
     expect(() => life.failStop("again")).toThrow("The node has stopped: cannot write");
     expect(told).toHaveLength(1);
