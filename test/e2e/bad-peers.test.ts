@@ -125,7 +125,7 @@ describe("the peer listener", () => {
       ["bytes after the end", Uint8Array.from([...valid, 0xc0])],
       ["noise", new Uint8Array(randomBytes(5_000))],
     ] as const) {
-      const response = await caller.call(body, 0, RESPONSE_MS);
+      const response = await caller.call(body, performance.now(), RESPONSE_MS);
       expect([what, response.status]).toEqual([what, 400]);
     }
     await untilLogged(cluster.node(0), "peer-message-unreadable");
@@ -134,7 +134,7 @@ describe("the peer listener", () => {
 
   test("rejects a caller with another secret", async () => {
     const caller = await callerWith(new Uint8Array(randomBytes(32)));
-    const refused = await caller.call(new Uint8Array(0), 0, RESPONSE_MS).then(
+    const refused = await caller.call(new Uint8Array(0), performance.now(), RESPONSE_MS).then(
       () => "answered",
       (error: unknown) => error,
     );
