@@ -1,7 +1,7 @@
 /** How long operations have queued, and how many never started, by namespace. */
 import { NAMESPACE_LABELS_MAX } from "../../core/base/limits.ts";
 import type { Metric } from "../../core/base/metrics.ts";
-import type { WaitOutcome } from "./window.ts";
+import type { WaitOutcome } from "./wait-queue.ts";
 
 /** Stands for unknown namespaces, and for those beyond the limit of labels. No namespace can have this name. */
 export const OTHER = "(other)";

@@ -6,6 +6,7 @@ import { ADMISSION_WAITING_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type Linked, LinkedList } from "./linked-list.ts";
 import { type Client, lightest, type NamespaceLoad, type Tenant, type Waiter } from "./tenant.ts";
+import type { WaitOutcome } from "./wait-queue.ts";
 
 /** Tenants below their fair share may fill the window, and a turn, this many times over. */
 const LIGHT_FACTOR = 3;
@@ -20,10 +21,11 @@ const STUCK_FACTOR = 3;
 /** The usual duration is an average over about this many operations, each of which counts as at most this long. */
 const USUAL_SAMPLES = 32;
 const USUAL_MAX_MS = 600;
-/** Each refusal is a response to write, so a mass of them is spread over turns. */
+/**
+ * Each refusal is a response to write, so a mass of them is spread over turns. A turn may refuse this many, and twice
+ * as many as it has queued, because otherwise the queue would grow whenever turns are long.
+ */
 const REFUSALS_PER_TURN = 256;
-
-export type WaitOutcome = "started" | "expired" | "gone";
 
 export interface WindowTerms {
   readonly clock: Clock;
@@ -89,6 +91,7 @@ export class Window {
   #extraUnits = 0;
   #turn = 0;
   #startedUnits = 0;
+  #queuedInTurn = 0;
   #isScheduled = false;
   /** Monotonic; null without a timer. */
   #pollDueMs: number | null = null;
@@ -125,12 +128,14 @@ export class Window {
         isPart,
         arrivedMs,
         expiresMs,
+        startedBefore: tenant.queue.requestsStarted,
         settle,
         older: null,
         newer: null,
       });
       tenant.namespace.waiting.add(tenant);
       this.#waiting.add(tenant.namespace);
+      this.#queuedInTurn++;
       this.waiters++;
       this.#schedule();
     });
@@ -254,7 +259,8 @@ export class Window {
   }
 
   #refuseOldest(nowMs: number): void {
-    let left = REFUSALS_PER_TURN;
+    let left = REFUSALS_PER_TURN + 2 * this.#queuedInTurn;
+    this.#queuedInTurn = 0;
     const tenants = this.#waitingTenants();
     const lengthMax = ADMISSION_WAITING_MAX / tenants.length;
     for (const tenant of tenants) {
@@ -262,7 +268,7 @@ export class Window {
       for (const list of [queue.requests, queue.parts]) {
         for (let oldest = list.oldest; oldest !== null; oldest = list.oldest) {
           const isExcess = !oldest.isPart && queue.length > lengthMax;
-          const why = isExcess ? "expired" : whyUseless(oldest, nowMs);
+          const why = isExcess ? "expired" : whyUseless(tenant, oldest, nowMs);
           if (why === null || (left <= 0 && !isExcess)) break;
           this.#settle(tenant, oldest, why, nowMs);
           left--;
@@ -280,7 +286,7 @@ export class Window {
       const waiter = tenant?.queue.next(nowMs) ?? null;
       if (tenant === null || waiter === null) return;
       if (!this.#hasSpace(1) && !this.#isLight(tenant, tenant.priceOf(waiter.cost))) return;
-      const why = whyUseless(waiter, nowMs);
+      const why = whyUseless(tenant, waiter, nowMs);
       this.#settle(tenant, waiter, why ?? "started", nowMs);
       if (why !== null && --left === 0) break;
     }
@@ -294,9 +300,7 @@ export class Window {
     nowMs: number,
   ): void {
     const { queue, namespace } = tenant;
-    if (outcome === "started") queue.started(waiter);
-    else if (outcome === "expired") queue.expired(waiter, nowMs);
-    else queue.remove(waiter);
+    queue.remove(waiter, outcome, nowMs);
     this.waiters--;
     requeue(namespace.waiting, tenant, queue.length > 0, outcome === "started");
     requeue(this.#waiting, namespace, namespace.waiting.size > 0, outcome === "started");
@@ -318,7 +322,11 @@ function requeue<Item>(items: Set<Item>, item: Item, hasMore: boolean, wasServed
   if (hasMore) items.add(item);
 }
 
-function whyUseless(waiter: Waiter<Ticket>, nowMs: number): "gone" | "expired" | null {
+function whyUseless(
+  { queue }: Tenant<Ticket>,
+  waiter: Waiter<Ticket>,
+  nowMs: number,
+): "gone" | "expired" | null {
   if (waiter.client.isGone?.() === true) return "gone";
-  return nowMs >= waiter.expiresMs ? "expired" : null;
+  return nowMs >= waiter.expiresMs || queue.isHopeless(waiter, nowMs) ? "expired" : null;
 }

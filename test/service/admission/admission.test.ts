@@ -173,7 +173,7 @@ describe("a queue", () => {
     expect(started(patient)).toHaveLength(20);
   });
 
-  test("stops rescuing old requests once some expire all the same", async () => {
+  test("does not rescue old requests if that cannot keep up", async () => {
     const { scene, next } = await narrow();
     const ages: number[] = [];
     for (let ms = 0; ms < 2 * WAIT_MAX_MS; ms += 20) {

@@ -1,0 +1,120 @@
+/** A queue that stands for seconds, at a node that ends a whole window of work in each turn. */
+import { expect, test } from "bun:test";
+import { ADMISSION_WINDOW_UNITS as WINDOW } from "../../../src/core/base/limits.ts";
+import { type Job, Scene } from "../../support/admission.ts";
+
+const TURN_MS = 20;
+const PATIENT = Number.POSITIVE_INFINITY;
+
+interface Waiting {
+  readonly job: Job;
+  readonly leavesAtMs: number;
+  readonly sendsAgain: boolean;
+}
+
+class Clients {
+  readonly scene = new Scene();
+  #waiting: Waiting[] = [];
+  #nowMs = 0;
+
+  send(count: number, timeoutMs: number, sendsAgain = false): Job[] {
+    const jobs = this.scene.addMany(count);
+    const leavesAtMs = this.#nowMs + timeoutMs;
+    for (const job of jobs) this.#waiting.push({ job, leavesAtMs, sendsAgain });
+    return jobs;
+  }
+
+  /** Counts how the requests that were decided in this time ended. */
+  async run(ms: number, eachTurn?: () => void) {
+    const ended = { started: 0, refused: 0, abandoned: 0 };
+    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; this.#nowMs += TURN_MS) {
+      this.scene.endAll();
+      await this.scene.pass(TURN_MS);
+      for (const waiting of this.#waiting.splice(0)) {
+        const { job, leavesAtMs, sendsAgain } = waiting;
+        if (job.ticket === null && !job.isRefused) {
+          job.isGone = this.#nowMs >= leavesAtMs;
+          this.#waiting.push(waiting);
+          continue;
+        }
+        if (job.isGone) ended.abandoned++;
+        else ended[job.isRefused ? "refused" : "started"]++;
+        if (sendsAgain) this.send(1, PATIENT, true);
+      }
+      eachTurn?.();
+    }
+    return ended;
+  }
+
+  /** Sends `times` the node's capacity. */
+  flood(ms: number, times: number, timeoutMs: number) {
+    return this.run(ms, () => this.send(times * WINDOW, timeoutMs));
+  }
+}
+
+const refused = (jobs: readonly Job[]): Job[] => jobs.filter(({ isRefused }) => isRefused);
+
+// Regression: one refusal stopped the rescues, which caused the next refusal, for as long as the clients stayed.
+test("clients in a closed loop that were all served before a flood are all served after it", async () => {
+  const clients = new Clients();
+  clients.send(500, PATIENT, true);
+  expect((await clients.run(4_000)).refused).toBe(0);
+  expect((await clients.flood(4_000, 2, PATIENT)).refused).toBeGreaterThan(0);
+  await clients.run(4_000);
+  expect((await clients.run(8_000)).refused).toBe(0);
+});
+
+test.each([2, 3])(
+  "at %d times the capacity, clients that wait a second are refused before they give up",
+  async (times) => {
+    const clients = new Clients();
+    await clients.flood(1_500, times, 1_000);
+    const { started, refused, abandoned } = await clients.flood(6_000, times, 1_000);
+    expect(started).toBeGreaterThanOrEqual((WINDOW * 6_000) / TURN_MS);
+    expect(abandoned).toBeLessThan(refused / 20);
+  },
+);
+
+test("a burst right after impatient clients is served whole", async () => {
+  const clients = new Clients();
+  await clients.flood(1_500, 2, 1_000);
+  await clients.run(500);
+  const burst = clients.send(8_000, PATIENT);
+  await clients.run(3_500);
+  expect(refused(burst)).toEqual([]);
+});
+
+test("patient clients get their whole time again soon after the impatient ones have gone", async () => {
+  const clients = new Clients();
+  await clients.flood(1_500, 2, 1_000);
+  await clients.flood(2_000, 2, PATIENT);
+  expect((await clients.flood(2_000, 2, PATIENT)).refused).toBe(0);
+});
+
+test("patient clients keep their time among impatient ones", async () => {
+  const clients = new Clients();
+  const patient: Job[] = [];
+  await clients.run(6_000, () => {
+    for (let group = 0; group < 8; group++) {
+      clients.send(WINDOW / 4 - 1, 1_000);
+      patient.push(...clients.send(1, PATIENT));
+    }
+  });
+  expect(Math.min(...refused(patient).map(({ waitedMs }) => waitedMs))).toBe(3_500);
+});
+
+test("requests that are cancelled early, as hedges are, shorten nobody's time", async () => {
+  const clients = new Clients();
+  await clients.flood(1_000, 2, 120);
+  expect((await clients.flood(2_000, 2, PATIENT)).refused).toBe(0);
+});
+
+test("refusals keep up with turns that read thousands of requests", async () => {
+  const scene = new Scene({ isBacklogged: () => true });
+  const first = scene.addMany(2_000);
+  await scene.turn();
+  for (const job of first) job.isGone = true;
+  scene.addMany(2_000);
+  await scene.turn();
+  expect(refused(first)).toHaveLength(2_000);
+});
