@@ -8,7 +8,7 @@ import { type Linked, LinkedList } from "./linked-list.ts";
 
 /** While the newest go first, one start in this many is for an operation that has used half of its time. */
 const RESCUE_EVERY = 4;
-/** Every start is, once even the newest request has waited this long. */
+/** Every start goes to such an operation once even the newest request has waited this long. */
 const BURST_OVER_MS = 400;
 /** The share of a client's timeout that its request may spend in the queue. The rest is for the way here and back. */
 const CLIENT_TIMEOUT_SHARE = 3 / 4;
@@ -34,11 +34,15 @@ export class WaitQueue<Item extends Queued<Item>> {
   readonly #clientTimeout = new ClientTimeout();
   #requestsWaiting = 0;
   #wasPart = false;
+  /** For one waiting time after a refusal, rescues go on only if they can reach all requests in time. */
+  #refusingUntilMs = Number.NEGATIVE_INFINITY;
 
   add(item: Item): void {
     (item.isPart ? this.parts : this.requests).add(item);
     this.length++;
-    if (!item.isPart) this.#requestsWaiting++;
+    if (item.isPart) return;
+    this.#requestsWaiting++;
+    this.#clientTimeout.noteQueued(item.arrivedMs);
   }
 
   /** The one to start next; null if there is none. */
@@ -53,34 +57,41 @@ export class WaitQueue<Item extends Queued<Item>> {
     if (nowMs - (newest ?? oldest).arrivedMs >= BURST_OVER_MS) return oldest;
     // Clients that send again as soon as they have a response would otherwise starve the patient ones for good.
     if (this.requestsStarted % RESCUE_EVERY !== 0) return newest;
-    // If rescues cannot reach all in time, the new requests are more likely to be of use.
+    if (nowMs >= this.#refusingUntilMs) return oldest;
     const keepsUp =
       RESCUE_EVERY * this.#drainMs(oldest, nowMs) <= oldest.expiresMs - oldest.arrivedMs;
     return keepsUp ? oldest : newest;
   }
 
-  /** The oldest request's client will give up before the newer ones have started, and more of those keep coming. */
+  /** In a flood, the oldest request's client will give up before the newer ones have started. */
   isHopeless(item: Item, nowMs: number): boolean {
-    const { oldest, newest } = this.requests;
+    if (item !== this.requests.oldest) return false;
     const waitedMs = nowMs - item.arrivedMs;
-    if (item !== oldest || waitedMs < ADMISSION_FIFO_MS) return false;
-    if (nowMs - (newest ?? oldest).arrivedMs >= ADMISSION_FIFO_MS) return false;
     const leftMs = CLIENT_TIMEOUT_SHARE * this.#clientTimeout.estimateMs(nowMs) - waitedMs;
-    return this.#drainMs(oldest, nowMs) > leftMs;
+    return waitedMs >= ADMISSION_FIFO_MS && this.#drainMs(item, nowMs) > leftMs;
   }
 
   /** REQUIRES: the item is in this queue. */
   remove(item: Item, outcome: WaitOutcome, nowMs: number): void {
-    if (item === this.requests.oldest) {
-      if (outcome === "gone") this.#clientTimeout.noteAbandoned(nowMs - item.arrivedMs, nowMs);
-      else this.#clientTimeout.noteAnswered();
-    }
-    (item.isPart ? this.parts : this.requests).remove(item);
     this.length--;
-    if (!item.isPart) this.#requestsWaiting--;
-    if (outcome !== "started") return;
-    this.#wasPart = item.isPart;
-    if (!item.isPart) this.requestsStarted++;
+    if (outcome === "started") this.#wasPart = item.isPart;
+    if (item.isPart) this.parts.remove(item);
+    else this.#removeRequest(item, outcome, nowMs);
+  }
+
+  #removeRequest(item: Item, outcome: WaitOutcome, nowMs: number): void {
+    const timeout = this.#clientTimeout;
+    if (item === this.requests.oldest) {
+      if (outcome === "gone") timeout.noteAbandoned(nowMs - item.arrivedMs, nowMs);
+      else timeout.noteAnswered();
+    }
+    this.requests.remove(item);
+    if (outcome === "started") {
+      this.requestsStarted++;
+      timeout.noteStarted();
+    }
+    if (outcome === "expired") this.#refusingUntilMs = nowMs + (item.expiresMs - item.arrivedMs);
+    if (--this.#requestsWaiting === 0) timeout.endFlood();
   }
 
   /** How long it takes to start all that wait, at the rate since the oldest arrived. Infinite if none has started. */

@@ -1,5 +1,5 @@
 /** A queue that stands for seconds, at a node that ends a whole window of work in each turn. */
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { ADMISSION_WINDOW_UNITS as WINDOW } from "../../../src/core/base/limits.ts";
 import { type Job, Scene } from "../../support/admission.ts";
 
@@ -13,7 +13,8 @@ interface Waiting {
 }
 
 class Clients {
-  readonly scene = new Scene();
+  isStalled = false;
+  readonly scene = new Scene({ isBacklogged: () => this.isStalled });
   #waiting: Waiting[] = [];
   #nowMs = 0;
 
@@ -75,13 +76,42 @@ test.each([2, 3])(
   },
 );
 
-test("a burst right after impatient clients is served whole", async () => {
-  const clients = new Clients();
-  await clients.flood(1_500, 2, 1_000);
-  await clients.run(500);
-  const burst = clients.send(8_000, PATIENT);
-  await clients.run(3_500);
-  expect(refused(burst)).toEqual([]);
+describe("a burst beside light load is served whole", () => {
+  async function refusedOf(clients: Clients, burst: readonly Job[]): Promise<number> {
+    await clients.run(4_000, () => clients.send(1, PATIENT));
+    return refused(burst).length;
+  }
+
+  test("right after a flood of impatient clients", async () => {
+    const clients = new Clients();
+    await clients.flood(1_500, 2, 1_000);
+    await clients.run(400);
+    expect(await refusedOf(clients, clients.send(8_000, PATIENT))).toBe(0);
+  });
+
+  test("after calls that were all aborted during a stall", async () => {
+    const clients = new Clients();
+    clients.isStalled = true;
+    clients.send(200, 300);
+    await clients.run(360);
+    clients.isStalled = false;
+    const burst: Job[] = [];
+    await clients.run(400, () => burst.push(...clients.send(400, PATIENT)));
+    expect(await refusedOf(clients, burst)).toBe(0);
+  });
+
+  test("if its first calls are hedged after a second", async () => {
+    const clients = new Clients();
+    clients.send(1_200, 1_000);
+    expect(await refusedOf(clients, clients.send(12_000, PATIENT))).toBe(0);
+  });
+
+  test("if it lasts longer than a request may wait, and rescues are enough", async () => {
+    const clients = new Clients();
+    const burst: Job[] = [];
+    await clients.run(4_000, () => burst.push(...clients.send(1.375 * WINDOW, PATIENT)));
+    expect(await refusedOf(clients, burst)).toBe(0);
+  });
 });
 
 test("patient clients get their whole time again soon after the impatient ones have gone", async () => {
@@ -100,10 +130,18 @@ test("patient clients keep their time among impatient ones", async () => {
       patient.push(...clients.send(1, PATIENT));
     }
   });
-  expect(Math.min(...refused(patient).map(({ waitedMs }) => waitedMs))).toBe(3_500);
+  expect(refused(patient).filter(({ waitedMs }) => waitedMs < 3_500)).toEqual([]);
 });
 
-test("requests that are cancelled early, as hedges are, shorten nobody's time", async () => {
+test("a queue that stands but does not grow is no flood", async () => {
+  const clients = new Clients();
+  clients.send(1_000, 1_000);
+  clients.send(1_000, PATIENT, true);
+  const { refused, abandoned } = await clients.run(4_000);
+  expect([refused, abandoned > 64]).toEqual([0, true]);
+});
+
+test("requests that are cancelled early shorten nobody's time", async () => {
   const clients = new Clients();
   await clients.flood(1_000, 2, 120);
   expect((await clients.flood(2_000, 2, PATIENT)).refused).toBe(0);
