@@ -21,10 +21,7 @@ const STUCK_FACTOR = 3;
 /** The usual duration is an average over about this many operations, each of which counts as at most this long. */
 const USUAL_SAMPLES = 32;
 const USUAL_MAX_MS = 600;
-/**
- * Each refusal is a response to write, so a mass of them is spread over turns. A turn may refuse this many, and twice
- * as many as it has queued, because otherwise the queue would grow whenever turns are long.
- */
+/** Each refusal is a response to write, so a mass of them is spread over turns. */
 const REFUSALS_PER_TURN = 256;
 
 export interface WindowTerms {
@@ -259,7 +256,9 @@ export class Window {
   }
 
   #refuseOldest(nowMs: number): void {
-    let left = REFUSALS_PER_TURN + 2 * this.#queuedInTurn;
+    let left = REFUSALS_PER_TURN;
+    // Dropping the requests of impatient clients must keep up with their arrival, however long a turn is.
+    const extra = 2 * this.#queuedInTurn;
     this.#queuedInTurn = 0;
     const tenants = this.#waitingTenants();
     const lengthMax = ADMISSION_WAITING_MAX / tenants.length;
@@ -269,7 +268,8 @@ export class Window {
         for (let oldest = list.oldest; oldest !== null; oldest = list.oldest) {
           const isExcess = !oldest.isPart && queue.length > lengthMax;
           const why = isExcess ? "expired" : whyUseless(tenant, oldest, nowMs);
-          if (why === null || (left <= 0 && !isExcess)) break;
+          const isSpent = left + (nowMs < oldest.expiresMs ? extra : 0) <= 0;
+          if (why === null || (isSpent && !isExcess)) break;
           this.#settle(tenant, oldest, why, nowMs);
           left--;
         }

@@ -147,7 +147,7 @@ test("requests that are cancelled early shorten nobody's time", async () => {
   expect((await clients.flood(2_000, 2, PATIENT)).refused).toBe(0);
 });
 
-test("refusals keep up with turns that read thousands of requests", async () => {
+test("dropping abandoned requests keeps up with turns that read thousands of requests", async () => {
   const scene = new Scene({ isBacklogged: () => true });
   const first = scene.addMany(2_000);
   await scene.turn();
@@ -155,4 +155,14 @@ test("refusals keep up with turns that read thousands of requests", async () => 
   scene.addMany(2_000);
   await scene.turn();
   expect(refused(first)).toHaveLength(2_000);
+});
+
+// Regression: clients that sent again at once enlarged each turn's refusals, and quiet tenants waited for those turns.
+test("requests that expire together are refused over many turns, however many arrive", async () => {
+  const scene = new Scene({ isBacklogged: () => true });
+  const first = scene.addMany(2_000);
+  await scene.pass(3_500);
+  scene.addMany(2_000);
+  await scene.turn();
+  expect(refused(first)).toHaveLength(2 * 256);
 });
