@@ -174,11 +174,20 @@ export class Clients {
     const idle = this.#idle[slot % this.#ports.length];
     let connection = idle?.pop();
     while (connection !== undefined && !connection.socket.isOpen) connection = idle?.pop();
+    if (connection === undefined) this.#closeSpare();
     connection ??= this.#open(slot);
     const n = this.#next++;
     connection.request = onEnd === undefined ? { n, dueMs } : { n, dueMs, onEnd };
     this.#busy.add(connection);
     connection.socket.write(connection.session.request(n));
+  }
+
+  /** Connections that are idle at other ports count against the limit on open files too. */
+  #closeSpare(): void {
+    const open = this.#idle.reduce((sum, { length }) => sum + length, this.#busy.size);
+    if (open < IN_FLIGHT_MAX) return;
+    const idle = this.#idle.find(({ length }) => length > 0);
+    idle?.pop()?.socket.close();
   }
 
   #read(connection: Connection, chunk: Buffer): void {
