@@ -68,10 +68,13 @@ export class FakeS3 {
     const page = names.slice(0, PAGE_NAMES);
     const element = (name: string, text: string) =>
       `<${name}>${text.replaceAll("&", "&amp;").replaceAll("'", "&#39;")}</${name}>`;
+    const facts = (bytes: Uint8Array = new Uint8Array(0)) =>
+      element("ETag", `"${createHash("md5").update(bytes).digest("hex")}"`) +
+      element("Size", `${bytes.length}`);
     const items = page.map((name) =>
       name.endsWith("/")
         ? `<CommonPrefixes>${element("Prefix", name)}</CommonPrefixes>`
-        : `<Contents>${element("Key", name)}</Contents>`,
+        : `<Contents>${element("Key", name)}${facts(this.objects.get(name))}</Contents>`,
     );
     const isTruncated = names.length > page.length;
     const next = isTruncated ? element("NextContinuationToken", `a+b/=${page.at(-1)}`) : "";

@@ -6,6 +6,14 @@ export interface Listing {
   readonly folders: readonly string[];
 }
 
+/** What a listing tells of an object. */
+export interface ObjectFacts {
+  /** Undefined if the server does not tell. */
+  readonly bytes: number | undefined;
+  /** Changes when the object is replaced or archived. Undefined in a directory. */
+  readonly tag: string | undefined;
+}
+
 /** Every method throws an Error that names the place and the reason. */
 export interface ObjectStore {
   /** As the user wrote it. */
@@ -16,6 +24,10 @@ export interface ObjectStore {
   put(name: string, bytes: Uint8Array): Promise<void>;
   /** The names directly in the folder, in any order. Empty if there is no such folder. */
   list(folder: string): Promise<Listing>;
+  /** The objects directly in the folder, by name. */
+  inspect(folder: string): Promise<ReadonlyMap<string, ObjectFacts>>;
+  /** The server's clock at its last response. Undefined if it has told none, and for a directory. */
+  timeMs(): number | undefined;
   /** A missing object is no error. */
   remove(name: string): Promise<void>;
   /** Does nothing unless the folder is empty. */
@@ -39,6 +51,15 @@ export function directoryStore(files: CliFiles, directory: string): ObjectStore 
         folders: entries.filter(({ isFolder }) => isFolder).map(({ name }) => name),
       };
     },
+    inspect: async (folder) => {
+      const facts = new Map<string, ObjectFacts>();
+      for (const { name, isFolder } of await files.list(pathOf(folder))) {
+        const bytes = isFolder ? undefined : await files.sizeBytes(pathOf(`${folder}/${name}`));
+        if (bytes !== undefined) facts.set(name, { bytes, tag: undefined });
+      }
+      return facts;
+    },
+    timeMs: () => undefined,
     remove: (name) => files.remove(pathOf(name)),
     removeFolder: (folder) => files.removeEmptyDirectory(pathOf(folder)),
   };

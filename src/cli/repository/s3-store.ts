@@ -4,7 +4,7 @@ import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { Listing, ObjectStore } from "./object-store.ts";
+import type { Listing, ObjectFacts, ObjectStore } from "./object-store.ts";
 import { type S3Address, s3Address } from "./s3-address.ts";
 
 /** Enough for a part of 8 MiB at 30 KB a second. */
@@ -46,6 +46,7 @@ export class S3Store implements ObjectStore {
   readonly #signingKeys = new Map<string, ArrayBuffer>();
   /** The server's clock minus this machine's, once a signature was refused. */
   #skewMs = 0;
+  #timeMs: number | undefined;
 
   /** @throws CliError (usage) */
   constructor(platform: Platform, place: string, options: S3Options) {
@@ -72,15 +73,36 @@ export class S3Store implements ObjectStore {
     return Promise.resolve();
   }
 
+  timeMs(): number | undefined {
+    return this.#timeMs;
+  }
+
   async list(folder: string): Promise<Listing> {
+    const names = [...(await this.#entries(folder)).keys()];
+    return {
+      objects: names.filter((name) => !name.endsWith("/")),
+      folders: names.filter((name) => name.endsWith("/")).map((name) => name.slice(0, -1)),
+    };
+  }
+
+  async inspect(folder: string): Promise<ReadonlyMap<string, ObjectFacts>> {
+    return new Map([...(await this.#entries(folder))].filter(([name]) => !name.endsWith("/")));
+  }
+
+  /** The name of a folder ends with `/`. */
+  async #entries(folder: string): Promise<ReadonlyMap<string, ObjectFacts>> {
     const prefix = `${this.#address.prefix}${folder}/`;
-    const names: string[] = [];
+    const entries = new Map<string, ObjectFacts>();
     const tokens = new Set<string>();
     for (let token: string | undefined; ; ) {
       const more = token === undefined ? {} : { "continuation-token": token };
       const query = { "list-type": "2", delimiter: "/", prefix, ...more };
       const xml = textOf(await this.#send({ method: "GET", name: null, query }));
-      names.push(...elements(xml, "Key"), ...elements(xml, "Prefix"));
+      for (const [item] of xml.matchAll(/<(Contents|CommonPrefixes)[\s>].*?<\/\1>/gs)) {
+        const [path = ""] = [...elements(item, "Key"), ...elements(item, "Prefix")];
+        const name = path.startsWith(prefix) ? path.slice(prefix.length) : "";
+        if (name !== "") entries.set(name, factsOf(item));
+      }
       // A page may be short or empty although more follow.
       if (elements(xml, "IsTruncated")[0] !== "true") break;
       [token] = elements(xml, "NextContinuationToken");
@@ -89,13 +111,7 @@ export class S3Store implements ObjectStore {
       }
       tokens.add(token);
     }
-    const inside = new Set(
-      names.flatMap((name) => (name.startsWith(prefix) && name.slice(prefix.length)) || []),
-    );
-    return {
-      objects: [...inside].filter((name) => !name.endsWith("/")),
-      folders: [...inside].filter((name) => name.endsWith("/")).map((name) => name.slice(0, -1)),
-    };
+    return entries;
   }
 
   /** Undefined if there is no such object. All four requests can be repeated. */
@@ -135,6 +151,7 @@ export class S3Store implements ObjectStore {
       const { message } = ((error as Error).cause ?? error) as Error;
       return { reason: `no response from ${signed.url.origin} (${message})`, isTransient: true };
     }
+    this.#timeMs = Date.parse(response.headers.get("date") ?? "") || this.#timeMs;
     const isObject = method === "GET" && request.name !== null;
     if (response.ok && isObject) return bytes;
     const xml = textOf(bytes);
@@ -181,6 +198,7 @@ export class S3Store implements ObjectStore {
     const right = headers.get("x-amz-bucket-region") ?? elements(xml, "Region")[0] ?? region;
     if (right !== region) return `the bucket is in the region ${right}. Set AWS_REGION=${right}`;
     if (code === "NoSuchBucket") return `there is no bucket ${bucket} at ${new URL(url).origin}`;
+    if (code === "InvalidObjectState") return "it is archived, and must be retrieved first";
     if (code === undefined) return `${new URL(url).origin} has responded with the status ${status}`;
     const said = `${code}: ${elements(xml, "Message")[0]?.slice(0, 200).replace(/\.$/, "") ?? status}`;
     if (status !== 401 && status !== 403) return said;
@@ -192,6 +210,14 @@ export class S3Store implements ObjectStore {
 function encoded(text: string): string {
   const percent = (mark: string) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`;
   return encodeURIComponent(text).replace(/[!'()*]/g, percent);
+}
+
+function factsOf(item: string): ObjectFacts {
+  const [[size], [etag]] = [elements(item, "Size"), elements(item, "ETag")];
+  return {
+    bytes: size === undefined ? undefined : Number(size),
+    tag: etag ? [etag, ...elements(item, "StorageClass")].join() : undefined,
+  };
 }
 
 function textOf(bytes: Uint8Array | undefined): string {

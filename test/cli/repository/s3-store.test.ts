@@ -53,6 +53,16 @@ test("a listing follows all pages, and shows only the folder's own names", async
   expect([await store.get("f/1"), await store.get("f/2")]).toEqual([BYTES, undefined]);
 });
 
+test("a listing tells the sizes of objects, and the server's time", async () => {
+  const { s3, store } = open();
+  for (const name of ["f/1", "f/x/1"]) await store.put(name, BYTES);
+  expect(store.timeMs()).toBeUndefined();
+  const date = "Fri, 01 Jan 2027 12:00:00 GMT";
+  s3.intercept = (_, serve) => new Response(serve().body, { headers: { date } });
+  expect([...(await store.inspect("f"))]).toEqual([["1", { bytes: 3, tag: expect.any(String) }]]);
+  expect(store.timeMs()).toBe(Date.parse(date));
+});
+
 test.each<[string, () => Response]>([
   ["throttling", () => s3Error(503, "SlowDown")],
   ["R2's throttling", () => s3Error(429, "TooManyRequests")],
