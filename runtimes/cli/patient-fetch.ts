@@ -1,6 +1,7 @@
 /** A `fetch` over node:http whose only timeout is the caller's signal. */
 import { request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
+import { wholeResponse } from "./whole-response.ts";
 
 /** Some routers drop connections that are idle for longer. */
 const SOCKET_KEEP_ALIVE_MS = 30_000;
@@ -24,19 +25,7 @@ export function fetchPatiently(url: string, init: RequestInit = {}): Promise<Res
     });
     call.setSocketKeepAlive(true, SOCKET_KEEP_ALIVE_MS);
     call.on("error", fail);
-    call.on("response", (response) => {
-      const chunks: Uint8Array[] = [];
-      response.on("data", (chunk: Uint8Array) => chunks.push(chunk));
-      response.on("error", fail);
-      response.on("end", () => {
-        const headers = Object.entries(response.headersDistinct).flatMap(([name, values = []]) =>
-          values.map((value): [string, string] => [name, value]),
-        );
-        const status = response.statusCode ?? 0;
-        const bytes = new Uint8Array(Buffer.concat(chunks));
-        resolve(new Response(bytes.length === 0 ? null : bytes, { status, headers }));
-      });
-    });
+    call.on("response", (response) => void wholeResponse(response).then(resolve, fail));
     call.end(body as string | Uint8Array | undefined);
   });
 }

@@ -8,6 +8,7 @@ import { VERSION } from "../../src/node/node-config.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
 import { createSystemRandom } from "../system/system-random.ts";
+import { fetchBucket } from "./bucket-fetch.ts";
 import { fetchPatiently } from "./patient-fetch.ts";
 import { pipeOutputOnDeno } from "./pipe-output-deno.ts";
 import { cliFiles, createSha256, streamOfDescriptor } from "./platform-files.ts";
@@ -42,6 +43,7 @@ export function createPlatform(
     sources,
     fetch: (input, init) => fetch(input, init),
     fetchPatiently,
+    fetchBucket,
     clock: systemClock,
     random: createSystemRandom(),
     sha256: createSha256,

@@ -21,7 +21,7 @@ import { installGyre } from "./installed-gyre.ts";
 import { LocalPods } from "./local-pods.ts";
 import { freePorts } from "./ports.ts";
 import { ask, until } from "./requests.ts";
-import { BUCKET, startSeaweed } from "./seaweed.ts";
+import { BUCKET, startS3Server } from "./s3-servers.ts";
 import type { ServeNode } from "./serve-node.ts";
 import { responds, startServer } from "./third-party.ts";
 
@@ -196,7 +196,7 @@ async function checkLostVolume(local: LocalPods, first: ServeNode, admin: string
 }
 
 async function runBackupJob(local: LocalPods, token: string): Promise<void> {
-  const seaweed = await startSeaweed("weed", at("seaweed"));
+  const seaweed = await startS3Server("seaweedfs", at("seaweed"));
   stops.push(seaweed.stop);
   const path = "jsonpath={.spec.jobTemplate.spec.template.spec.containers[0]}";
   const { command, args, env } = JSON.parse(run(kubectl("get", "cronjob/gyre-backup", "-o", path)));

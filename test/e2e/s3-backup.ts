@@ -1,9 +1,10 @@
 /**
  * Takes restore points of three nodes in a real S3 server, and restores them. Prints what an increment costs.
  *
- *     npm run e2e:s3 -- [--runtime node|bun|deno] [--keys 200000]
+ *     npm run e2e:s3 -- [--server seaweedfs|minio] [--runtime node|bun|deno] [--keys 200000]
  *
- * Needs `weed`, `age` and `age-keygen` on the PATH: `micromamba create -p DIR -c conda-forge seaweedfs age`.
+ * Needs `weed` or `minio`, and `age` and `age-keygen`, on the PATH:
+ * `micromamba create -p DIR -c conda-forge seaweedfs minio-server age`.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -15,7 +16,7 @@ import { contentsOf, differences, fillSpecial } from "./cluster-backup.ts";
 import { RUNTIMES } from "./dev-cluster.ts";
 import { type CommandOptions, measureCommand } from "./measured-command.ts";
 import { askWhenReady, jsonOf, parallel } from "./requests.ts";
-import { BUCKET, startSeaweed } from "./seaweed.ts";
+import { BUCKET, S3_SERVERS, startS3Server } from "./s3-servers.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 
 const PREFIX = "a b+c/é";
@@ -24,11 +25,12 @@ const BATCH_KEYS = 1_000;
 /** For the third copies of the writes, and the checkpoints after them. */
 const SETTLE_MS = 5_000;
 
-const { runtime, keys } = await readCommandLine({
+const { server, runtime, keys } = await readCommandLine({
   name: "npm run e2e:s3 --",
   description:
-    "Takes restore points in SeaweedFS, restores them, and prints what an increment costs.",
+    "Takes restore points in an S3 server, restores them, and prints what an increment costs.",
   options: {
+    server: { type: "choice", of: S3_SERVERS, default: "seaweedfs", description: "The S3 server" },
     runtime: {
       type: "choice",
       of: RUNTIMES,
@@ -42,7 +44,7 @@ const { runtime, keys } = await readCommandLine({
 const source = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime });
 const target = new ServeCluster({ nodes: 1, regions: ["home"], runtime });
 const { directory } = source;
-const s3 = await startSeaweed("weed", join(directory, "s3"));
+const s3 = await startS3Server(server, join(directory, "s3"));
 const objectOf = (path: string): string => encodeURI(`${PREFIX}/${path}`).replace("+", "%2B");
 
 function gyre(argv: readonly string[], options: CommandOptions = {}) {
@@ -176,6 +178,9 @@ try {
   ]);
   await refused(1, /Check AWS_ACCESS_KEY_ID/, backup, { AWS_SECRET_ACCESS_KEY: "wrong" });
   await refused(1, /no bucket absent/, backup.with(2, "s3://absent/x"));
+  await refused(1, /AccessDenied/, backup, s3.environment("reader"));
+  const withBucket = `${s3.environment("writer")["AWS_ENDPOINT_URL"]}/${BUCKET}`;
+  await refused(1, /includes the bucket/, backup, { AWS_ENDPOINT_URL: withBucket });
   await refused(2, /and this is the cluster/, backup.with(4, target.node(0).url));
   const restored = await gyre([...restore, "key.txt", "--quiet"], {
     environment: s3.environment("reader"),
@@ -184,6 +189,13 @@ try {
   assert.deepEqual(
     differences(await contentsOf(source.node(0).url), await contentsOf(target.node(0).url)),
     [],
+  );
+
+  const some = ["--namespace", "default", "--prefix", "key-99", "--into", "some", "--json"];
+  const names = Array.from({ length: keys }, (_, at) => at).filter((at) => at % 1_000 !== 0);
+  assert.equal(
+    JSON.parse((await gyre([...restore, "key.txt", ...some])).stdout).keys,
+    names.filter((at) => `${at}`.startsWith("99")).length,
   );
 
   console.log((await gyre(["verify", PLACE, "--identity-file", "key.txt"])).output);

@@ -44,10 +44,11 @@ export function makeCertificate(
   name: string,
   authority: string,
   { days = 30, request = [] }: CertificateOptions = {},
+  altName = `DNS:${name}`,
 ): void {
   const at = (file: string) => join(directory, file);
   const csr = at(`${name}.csr`);
-  const names = ["-subj", `/CN=${name}`, "-addext", `subjectAltName=DNS:${name}`];
+  const names = ["-subj", `/CN=${name}`, "-addext", `subjectAltName=${altName}`];
   openssl("req", ...CURVE, "-keyout", at(`${name}.key`), "-out", csr, ...names, ...request);
   const signer = ["-CA", at(`${authority}.pem`), "-CAkey", at(`${authority}.key`)];
   const signed = [...signer, "-copy_extensions", "copy", "-days", `${days}`];

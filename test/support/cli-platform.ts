@@ -85,6 +85,8 @@ export function createFakePlatform(): FakePlatform {
     },
     fetch: (url, init) => callServer(servers, url, init),
     fetchPatiently: (url, init) => callServer(servers, url, init),
+    fetchBucket: (url, { method, headers, body }) =>
+      callServer(servers, url, { method, headers, ...(body && { body: body as BodyInit }) }),
     clock: {
       wallMs: () => 1_767_225_600_000 + nowMs,
       monotonicMs: () => nowMs,

@@ -46,6 +46,11 @@ export class FakeS3 {
     if (headers.get("x-amz-content-sha256") !== createHash("sha256").update(body).digest("hex")) {
       return s3Error(400, "XAmzContentSHA256Mismatch");
     }
+    const checksum = createHash("md5").update(body).digest("base64");
+    // As a bucket with Object Lock does.
+    if (method === "PUT" && headers.get("content-md5") !== checksum) {
+      return s3Error(400, "InvalidRequest");
+    }
     if (name === "") return this.#list(searchParams);
     if (method === "PUT") this.objects.set(name, body.slice());
     if (method === "DELETE") this.objects.delete(name);

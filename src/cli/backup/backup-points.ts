@@ -1,20 +1,20 @@
 /** `gyre backup --cluster REPOSITORY`: adds a restore point, once or on a schedule, and applies the retention. */
 import { hideTokens } from "../../core/access/access-token.ts";
-import { retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
+import { watchForStop } from "../bulk/bulk-command.ts";
 import { explainClientError } from "../kit/client-errors.ts";
 import { parseDuration } from "../kit/duration.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, isoTime, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { parseRecipients } from "../repository/part-codec.ts";
-import { Repository } from "../repository/repository.ts";
+import type { Repository } from "../repository/repository.ts";
 import { applyRetention } from "../repository/retention.ts";
 import { isS3 } from "../repository/s3-address.ts";
 import { type AddedPoint, addPoint, type PointOptions } from "./add-point.ts";
 import { hasFile, MANIFEST_FILE, STATE_FILE } from "./backup-files.ts";
 import { inSession, type SessionFlags } from "./backup-session.ts";
 import { reportSuccess } from "./complete-reads.ts";
-import { pointJson, storedBytes } from "./list-points.ts";
+import { openRepository, pointJson, storedBytes } from "./list-points.ts";
 import { describeGaps } from "./verify-backup.ts";
 
 /** A timer cannot be set for longer. */
@@ -75,11 +75,11 @@ export async function backupPoints(
   }
   const stop = watchForStop(platform);
   try {
-    const options = { retryBudgetMs: retryBudgetMsOf(flags), isStopped: () => stop.asked };
-    const repository = new Repository(platform, place, options);
+    const isStopped = (): boolean => stop.asked;
+    const repository = openRepository(platform, place, flags, isStopped);
     const job = { repository, flags, keepMs, recipients, allowsGaps: flags["allow-gaps"] === true };
     if (everyMs === undefined) return await runOnce(platform, job);
-    await runEvery(platform, job, everyMs, options.isStopped);
+    await runEvery(platform, job, everyMs, isStopped);
     return EXIT.done;
   } finally {
     stop.forget();

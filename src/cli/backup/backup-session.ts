@@ -18,7 +18,7 @@ import type { Namespace } from "./backup-files.ts";
 
 export const BACKUP_PATH = "/v1/cluster/backup";
 /** A page may hold several large values, and wait for a node that has just failed. */
-const TIMEOUT_DEFAULT_MS = 120_000;
+export const TIMEOUT_DEFAULT_MS = 120_000;
 /** How often the state is saved. An interruption repeats this much work. */
 export const CHECKPOINT_INTERVAL_MS = 1_000;
 

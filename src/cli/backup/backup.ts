@@ -55,7 +55,8 @@ const ARGS = {
   "timeout-ms": {
     type: "string",
     valueHint: "MS",
-    description: "How long to wait for a running node (default: 3600000; with --cluster, 120000)",
+    description:
+      "How long to wait for a node or a silent bucket (default: 120000; for a node's backup, 3600000)",
   },
   ...JSON_ARG,
 } as const;
@@ -83,7 +84,7 @@ export function backupCommand(platform: Platform): Command {
 
 async function list(platform: Platform, place: string, args: Flags): Promise<ExitCode> {
   const others = Object.keys(ARGS).filter(
-    (name) => !["list", "json", "retry-seconds"].includes(name),
+    (name) => !["list", "json", "retry-seconds", "timeout-ms"].includes(name),
   );
   refuseFlags(args, others, "does not go with --list, which reads only the repository");
   if (!isS3(place)) await checkPath(platform, "--list", place);

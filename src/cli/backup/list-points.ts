@@ -1,6 +1,7 @@
 /** Lists the restore points of a repository, and chooses one by the flags of `gyre restore` and `gyre verify`. */
 import { type BulkFlags, retryBudgetMsOf } from "../bulk/bulk-command.ts";
 import { refuseFlags } from "../kit/arguments.ts";
+import { timeoutMsOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -14,6 +15,7 @@ import {
 import { chainOf, type Listed, Repository } from "../repository/repository.ts";
 import { isS3 } from "../repository/s3-address.ts";
 import { hasFile } from "./backup-files.ts";
+import { TIMEOUT_DEFAULT_MS } from "./backup-session.ts";
 
 export const CHOICE_ARGS = {
   at: {
@@ -50,9 +52,15 @@ export function refuseChoice(flags: Readonly<Record<string, unknown>>, place: st
   refuseFlags(flags, Object.keys(CHOICE_ARGS), why);
 }
 
-/** For reading, which any signal may end. */
-export function openRepository(platform: Platform, place: string, flags: BulkFlags): Repository {
-  const options = { retryBudgetMs: retryBudgetMsOf(flags), isStopped: () => false };
+/** A command that catches stop signals passes `isStopped`, so that it does not wait for a silent bucket. */
+export function openRepository(
+  platform: Platform,
+  place: string,
+  flags: BulkFlags,
+  isStopped = (): boolean => false,
+): Repository {
+  const stallMs = timeoutMsOf(flags) ?? TIMEOUT_DEFAULT_MS;
+  const options = { retryBudgetMs: retryBudgetMsOf(flags), stallMs, isStopped };
   return new Repository(platform, place, options);
 }
 

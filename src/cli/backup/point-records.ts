@@ -88,7 +88,7 @@ export class ChainBackup implements Backup {
     return this.#journal;
   }
 
-  async check({ isQuiet, isStopped }: Parameters<Backup["check"]>[0]): Promise<Manifest> {
+  async check(...[{ isQuiet, isStopped }, visit]: Parameters<Backup["check"]>): Promise<Manifest> {
     const platform = this.#platform;
     if (this.#chain.length > 1) this.#seen = await SeenKeys.open(platform, `${this.#journal}.keys`);
     const parts = this.#chain.reduce((sum, point) => sum + point.parts.length, 0);
@@ -99,11 +99,9 @@ export class ChainBackup implements Backup {
       for await (const entries of this.#parts()) {
         if (isStopped())
           throw new CliError("Stopped while checking the backup. Nothing was changed");
-        for (const {
-          entry: { namespace },
-          valueBytes,
-          bytes,
-        } of entries) {
+        for (const { entry, valueBytes, bytes } of entries) {
+          visit?.(entry);
+          const { namespace } = entry;
           const sum = totals.get(namespace) ?? { keys: 0, bytes: 0 };
           totals.set(namespace, { keys: sum.keys + 1, bytes: sum.bytes + valueBytes });
           this.#sizeBytes += bytes.length;

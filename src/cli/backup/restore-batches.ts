@@ -14,7 +14,11 @@ const BATCH_KEYS = 1000;
 const BATCH_BYTES = 2 * 1024 * 1024;
 
 /** A namespace of the cluster that is being restored into. */
-export type Destination = Pick<Namespace, "id" | "name"> & { readonly kind: Namespace["kind"] };
+export interface Destination extends Pick<Namespace, "id" | "name"> {
+  readonly kind: Namespace["kind"];
+  /** Keys that do not begin with it are skipped. */
+  readonly prefix: string;
+}
 /** By the id of the backup's namespace. Entries of other namespaces are skipped. */
 export type Destinations = ReadonlyMap<number, Destination>;
 
@@ -40,7 +44,7 @@ export async function readBatch(stream: ByteStream, destinations: Destinations):
     const { entry, line } = next;
     const into = destinations.get(entry.namespace);
     readBytes += line.length + valueBytesOfEntry(entry);
-    if (into === undefined) {
+    if (into === undefined || !entry.key.startsWith(into.prefix)) {
       await stream.skip(valueBytesOfEntry(entry));
       continue;
     }

@@ -1,22 +1,27 @@
 /** `gyre restore DIR --url URL`: loads a cluster backup, or one of its namespaces, into a running cluster. */
 import { GyreError } from "../../client/errors.ts";
-import { pagesOf } from "../../client/pages.ts";
 import { jsonOf } from "../kit/connection.ts";
-import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
+import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { Namespace } from "./backup-files.ts";
 import { type Catalog, inSession, type Session, type SessionFlags } from "./backup-session.ts";
 import { type Checked, checkRestored } from "./restore-check.ts";
 import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
-import { type PlanFlags, type Planned, planRestore } from "./restore-plan.ts";
+import { type Planned, planRestore } from "./restore-plan.ts";
 import { loadRecords } from "./restore-records.ts";
+import {
+  checkBackup,
+  checkScope,
+  refuseUnlessEmpty,
+  type ScopeFlags,
+  scopeOf,
+} from "./restore-scope.ts";
 import { type Restored, summarize } from "./restore-summary.ts";
 import { listTokens, loadTokens } from "./restore-tokens.ts";
 import type { Backup } from "./verify-backup.ts";
 
-export interface RestoreFlags extends SessionFlags, PlanFlags {
-  readonly "with-tokens"?: boolean | undefined;
+export interface RestoreFlags extends SessionFlags, ScopeFlags {
   readonly resume?: string | undefined;
 }
 
@@ -32,22 +37,18 @@ const LAST_SETTINGS: Readonly<Record<string, unknown>> = {
 
 export async function restoreCluster(
   platform: Platform,
-  open: () => Promise<Backup>,
+  open: (isStopped: () => boolean) => Promise<Backup>,
   flags: RestoreFlags,
 ): Promise<ExitCode> {
-  if (flags.into !== undefined && flags.namespace === undefined) {
-    throw usageError("--into needs --namespace: it gives one namespace another name");
-  }
-  if (flags["with-tokens"] === true && flags.namespace !== undefined) {
-    throw usageError(
-      "--with-tokens restores the tokens of the whole cluster, so it does not go with --namespace",
-    );
-  }
-  const backup = await open();
+  checkScope(flags);
+  // Until the session begins, a signal ends the process.
+  let running: Session | undefined;
+  const backup = await open(() => running?.isStopped() === true);
   const ifReplaced = "The restore is incomplete: check --url, and run the command again";
-  const restored = await inSession(platform, flags, ifReplaced, (session) =>
-    run(session, backup, flags),
-  ).finally(() => backup.close());
+  const restored = await inSession(platform, flags, ifReplaced, (session) => {
+    running = session;
+    return run(session, backup, flags);
+  }).finally(() => backup.close());
   await summarize(platform, backup, flags, restored);
   return restored.checked.notRestored.size === 0 ? EXIT.done : EXIT.failed;
 }
@@ -60,21 +61,22 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
   const withTokens = flags["with-tokens"] === true && backup.tokens.length > 0;
   if (withTokens) await listTokens(session);
   const path = flags.resume ?? backup.journalPath(target.clusterId);
-  const subject = [backup.subject, target.clusterId, flags.namespace, flags.into].join(" ");
+  const subject = [backup.subject, target.clusterId, ...scopeOf(flags)].join(" ");
   const journal = await openRestoreJournal(platform, path, subject);
   const isBegun = Object.keys(journal.state.namespaces).length > 0;
   if (isBegun) refuseRenewed(journal, target);
   else await refuseUnlessEmpty(session, target, unchecked, flags.namespace === undefined);
-  const planned = planRestore(await backup.check(session), target, flags);
+  const manifest = await checkBackup(session, backup, flags);
+  const planned = planRestore(manifest, target, flags);
   if (isBegun) {
     await platform.stderr.write(
       `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,
     );
-  } else await createNamespaces(session, planned, journal);
+  } else await createNamespaces(session, target, planned, journal);
   const checked = await restoreKeys(session, backup, planned, journal, isBegun);
-  for (const { name, source } of planned) {
-    const last = lastSettingsOf(source.namespace);
-    if (Object.keys(last).length > 0) await putNamespace(session, name, last);
+  for (const one of planned) {
+    const last = lastSettingsOf(one);
+    if (Object.keys(last).length > 0) await putNamespace(session, one.name, last);
   }
   const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
   // With its journal, the same command loads the missing keys again.
@@ -91,9 +93,9 @@ async function restoreKeys(
 ): Promise<Checked> {
   const { state } = journal;
   const destinations = new Map(
-    planned.map(({ name, source: { namespace } }) => [
+    planned.map(({ name, prefix, source: { namespace } }) => [
       namespace.id,
-      { id: state.namespaces[name] ?? 0, name, kind: namespace.kind },
+      { id: state.namespaces[name] ?? 0, name, kind: namespace.kind, prefix },
     ]),
   );
   const confirmNamespaces = async () => refuseRenewed(journal, await session.catalog());
@@ -125,43 +127,24 @@ function refuseRenewed({ state, path }: RestoreJournal, target: Catalog): void {
   }
 }
 
-async function refuseUnlessEmpty(
-  session: Session,
-  target: Catalog,
-  planned: readonly Planned[],
-  isWhole: boolean,
-): Promise<void> {
-  for (const { name } of target.namespaces) {
-    if (!isWhole && !planned.some((one) => one.name === name)) continue;
-    const wanted = { namespace: name, limit: 1, conflict: "siblings" } as const;
-    for await (const page of pagesOf(wanted, (next) =>
-      session.retry(() => session.client.listPage(next)),
-    )) {
-      if (page.keys.length === 0) continue;
-      throw new CliError(
-        `The namespace ${name} of this cluster holds keys. Nothing was restored. ` +
-          (isWhole
-            ? "Restore into an empty cluster, or one namespace at a time with --namespace"
-            : "Delete the namespace or its keys first, or restore under another name with --into"),
-      );
-    }
-  }
-}
-
 async function createNamespaces(
   session: Session,
+  target: Catalog,
   planned: readonly Planned[],
   journal: RestoreJournal,
 ): Promise<void> {
   // A journal that cannot be written must stop the restore before it changes the cluster.
   await journal.save();
   const ids: Record<string, number> = {};
-  for (const { name, source, policy, partitionKey } of planned) {
+  for (const one of planned) {
+    const { name, source, policy, partitionKey } = one;
+    const existing = target.namespaces.find((namespace) => namespace.name === name);
+    if (one.keepsSettings && existing !== undefined) {
+      ids[name] = existing.id;
+      continue;
+    }
     const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
-    const postponed = Object.keys(lastSettingsOf(source.namespace)).map((each) => [
-      each,
-      LAST_SETTINGS[each],
-    ]);
+    const postponed = Object.keys(lastSettingsOf(one)).map((each) => [each, LAST_SETTINGS[each]]);
     // With all settings at first, so that a cluster that is too old for one refuses now.
     ids[name] = (await putNamespace(session, name, { ...settings, policy, partitionKey })).id;
     if (postponed.length > 0) await putNamespace(session, name, Object.fromEntries(postponed));
@@ -170,7 +153,9 @@ async function createNamespaces(
   await journal.save();
 }
 
-function lastSettingsOf(namespace: Namespace): object {
+/** None with `--prefix`: a run that resumes cannot tell a namespace that it has created from one that is in use. */
+function lastSettingsOf({ prefix, source: { namespace } }: Planned): object {
+  if (prefix !== "") return {};
   return Object.fromEntries(Object.entries(namespace).filter(([name]) => name in LAST_SETTINGS));
 }
 

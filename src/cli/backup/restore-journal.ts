@@ -52,7 +52,9 @@ export async function openRestoreJournal(
 ): Promise<RestoreJournal> {
   const found = await readBegun(platform, path);
   if (found !== undefined && found.subject !== subject) {
-    throw usageError(`${path} belongs to a restore of another backup or namespace: ${ADVICE}`);
+    throw usageError(
+      `${path} belongs to a restore of another backup, namespace or prefix: ${ADVICE}`,
+    );
   }
   const id = bytesToHex(platform.random.bytes(16));
   const state = found ?? {

@@ -9,6 +9,7 @@ import type { Catalog } from "./backup-session.ts";
 
 export interface PlanFlags {
   readonly namespace?: string | undefined;
+  readonly prefix?: string | undefined;
   readonly into?: string | undefined;
   readonly "map-policy"?: string | undefined;
 }
@@ -21,6 +22,10 @@ export interface Planned {
   readonly placement: Placement;
   /** An existing namespace keeps its own. Loading hashes each key anew, which converts the data. */
   readonly partitionKey: PartitionKeyRule | undefined;
+  /** Only the keys that begin with it are restored. "" for all. */
+  readonly prefix: string;
+  /** Some keys come back into a namespace that is in use, so it is left as it is. */
+  readonly keepsSettings: boolean;
 }
 
 /** @throws CliError, which names every policy that the target cannot meet. */
@@ -48,10 +53,12 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
             target,
           )
         : whyNotAsMapped(placementOf(given, target), placement, name, target);
-    if (fault !== null)
+    const { prefix = "" } = flags;
+    const keepsSettings = prefix !== "" && existing !== undefined;
+    if (fault !== null && !(keepsSettings && given === undefined))
       faults.set(source.namespace.policy, `  ${source.namespace.name}: ${fault}\n`);
     const { partitionKey } = existing ?? source.namespace;
-    return { name, source, policy, placement, partitionKey };
+    return { name, source, policy, placement, partitionKey, prefix, keepsSettings };
   });
   if (faults.size === 0) return planned;
   const example = [...faults.keys()].map((policy) => `${policy}:default`).join(" ");

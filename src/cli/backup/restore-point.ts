@@ -8,6 +8,7 @@ import { type ChoiceFlags, chooseChain, endOf, openRepository } from "./list-poi
 import { ChainBackup } from "./point-records.ts";
 import type { RestoreFlags } from "./restore-cluster.ts";
 import { begunSubject } from "./restore-journal.ts";
+import { scopeOf } from "./restore-scope.ts";
 import type { Backup } from "./verify-backup.ts";
 
 /** @throws CliError */
@@ -15,11 +16,12 @@ export async function openPoint(
   platform: Platform,
   place: string,
   flags: ChoiceFlags & RestoreFlags,
+  isStopped: () => boolean,
 ): Promise<Backup> {
-  const repository = openRepository(platform, place, flags);
+  const repository = openRepository(platform, place, flags, isStopped);
   const identities = await readIdentities(platform, flags["identity-file"]);
-  const { at, point, namespace, into } = flags;
-  const command = JSON.stringify([repository.store.name, at, point, namespace, into]);
+  const { at, point } = flags;
+  const command = JSON.stringify([repository.store.name, at, point, ...scopeOf(flags)]);
   const journal =
     flags.resume ?? `gyre-restore-${sumOfText(platform, command).slice(0, 8)}.journal`;
   const all = await repository.allPoints();

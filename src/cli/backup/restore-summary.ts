@@ -1,6 +1,6 @@
 /** What `gyre restore` prints after it has restored a cluster backup. */
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
-import { counted, humanBytes, printJson, table } from "../kit/output.ts";
+import { counted, humanBytes, printJson, table, terminalName } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
 import type { Platform } from "../kit/platform.ts";
 import { totalsOf } from "./backup-files.ts";
@@ -38,9 +38,11 @@ export async function summarize(
     String(keys),
     humanBytes(bytes),
   ]);
-  let text = `Restored ${counted(totals.keys, "key")}, ${humanBytes(totals.bytes)} of values\n`;
+  const prefix = planned[0]?.prefix ?? "";
+  const withPrefix = prefix && ` with the prefix ${terminalName(JSON.stringify(prefix))}`;
+  let text = `Restored ${counted(totals.keys, "key")}${withPrefix}, ${humanBytes(totals.bytes)} of values\n`;
   text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows);
-  text += planned.map(describeConversion).join("");
+  text += planned.map(describeConversion).join("") + planned.map(describeProtection).join("");
   text += describeChecked(checked) + describeGaps(backup.manifest);
   if (planned.some(({ placement }) => "n" in placement && placement.n > storageNodes)) {
     text += `This cluster has ${counted(storageNodes, "storage node")}, so it keeps no more copies than that until others join.\n`;
@@ -56,6 +58,12 @@ function describeConversion({ name, partitionKey, source }: Planned): string {
   const [was, is] = [source.namespace.partitionKey ?? null, partitionKey ?? null];
   if (isSameRule(was, is)) return "";
   return `Converted to the partition key of ${name}: ${ruleText(is)} (in the backup: ${ruleText(was)}).\n`;
+}
+
+/** A drill is deleted afterwards, which its protection would refuse. */
+function describeProtection({ name, source: { namespace }, keepsSettings }: Planned): string {
+  if (keepsSettings || name === namespace.name || namespace["protected"] !== true) return "";
+  return `${name} is protected, as ${namespace.name} was. It can be deleted only after \`gyre namespace set ${name} --protected false\`.\n`;
 }
 
 function describeChecked({ missing, changed, withSiblings, reloaded, expired }: Checked): string {

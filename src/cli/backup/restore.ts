@@ -28,6 +28,12 @@ const CLUSTER_ARGS = {
     valueHint: "NAME",
     description: "Restore only this namespace",
   },
+  prefix: {
+    type: "string",
+    valueHint: "TEXT",
+    description:
+      "With --namespace: restore only the keys with this prefix, of which it must hold none",
+  },
   into: {
     type: "string",
     valueHint: "NAME",
@@ -59,6 +65,7 @@ export function restoreCommand(platform: Platform): Command {
     examples: [
       "gyre restore /mnt/backups/monday --namespace default --into monday",
       "gyre restore s3://backups/gyre --at 2026-03-01T09:00Z --identity-file key.txt",
+      "gyre restore s3://backups/gyre --namespace shop --prefix user:42:",
     ],
     args: {
       backup: {
@@ -96,8 +103,11 @@ export function restoreCommand(platform: Platform): Command {
           "is for a node's backup. This is a cluster backup: start a cluster, and name it with --url";
         refuseFlags(args, ["data", "whole-cluster", "new-cluster"], why);
         if (args.resume !== undefined) await checkPath(platform, "--resume", args.resume);
-        const open = hasPoints ? openPoint : openBackup;
-        return await restoreCluster(platform, () => open(platform, args.backup, args), args);
+        const open = (isStopped: () => boolean) =>
+          hasPoints
+            ? openPoint(platform, args.backup, args, isStopped)
+            : openBackup(platform, args.backup);
+        return await restoreCluster(platform, open, args);
       }
       refuseFlags(
         args,

@@ -1,7 +1,7 @@
 /** Checks a cluster backup against its checksums and its manifest, and describes it. */
 import { FormatError } from "../../core/base/errors.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
-import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
+import { type BackupEntry, valueBytesOfEntry } from "../../core/records/backup-entry.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted, humanBytes, isoTime, printJson, table, terminalName } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
@@ -41,8 +41,11 @@ export interface Backup {
   readonly subject: string;
   /** The default for a restore into this cluster. */
   journalPath(cluster: string): string;
-  /** Reads every record. @throws CliError */
-  check(session: Pick<Session, "isQuiet" | "isStopped">): Promise<Manifest>;
+  /** Reads every record, and shows it to `visit`. @throws CliError */
+  check(
+    session: Pick<Session, "isQuiet" | "isStopped">,
+    visit?: (entry: BackupEntry) => void,
+  ): Promise<Manifest>;
   openRecords(): Promise<RecordsReader>;
   close(): Promise<void>;
 }
@@ -96,8 +99,8 @@ export async function openBackup(platform: Platform, directory: string): Promise
     ...tokens.data,
     subject: recordsSum,
     journalPath: (cluster) => `${directory}/restore-${cluster.slice(0, 8)}.journal`,
-    check: async (session) => {
-      await checkRecords({ ...session, platform }, directory, manifest.data, recordsSum);
+    check: async (session, visit) => {
+      await checkRecords({ ...session, platform }, directory, manifest.data, recordsSum, visit);
       return manifest.data;
     },
     openRecords: () => RecordsReader.open(platform, directory),
@@ -110,6 +113,7 @@ async function checkRecords(
   directory: string,
   manifest: Manifest,
   recordsSum: string,
+  visit?: (entry: BackupEntry) => void,
 ): Promise<void> {
   if (!(await hasFile(platform, directory, RECORDS_FILE))) {
     throw damaged(directory, `${RECORDS_FILE} is missing`);
@@ -128,6 +132,7 @@ async function checkRecords(
     ) {
       if (isStopped()) throw new CliError("Stopped while checking the backup. Nothing was changed");
       const { entry, line } = next;
+      visit?.(entry);
       await reader.stream.skip(valueBytesOfEntry(entry));
       at += line.length + valueBytesOfEntry(entry);
       keysOf.set(entry.namespace, (keysOf.get(entry.namespace) ?? 0) + 1);

@@ -44,6 +44,11 @@ export function verifyCommand(platform: Platform): Command {
       },
       ...CHOICE_ARGS,
       ...RETRY_ARG,
+      "timeout-ms": {
+        type: "string",
+        valueHint: "MS",
+        description: "How long to wait for a silent bucket (default: 120000)",
+      },
       ...JSON_ARG,
     },
     run: async (args) => {

@@ -125,7 +125,7 @@ export async function connect(
   const token = instead ?? (await givenToken(platform, flags));
   const endpoints = urlsOf(platform, flags);
   endpoints.forEach(refuseKeyAddress);
-  const timeoutMs = parseCount("--timeout-ms", flags["timeout-ms"], 1, 3_600_000);
+  const timeoutMs = timeoutMsOf(flags);
   try {
     return createClient({
       // Commands write out what they read, so numbers must keep their notation.
@@ -182,4 +182,9 @@ export function parseCount(
   throw usageError(
     `Cannot use ${flag} ${JSON.stringify(given)}, want a whole number from ${least} to ${most}`,
   );
+}
+
+/** Undefined without `--timeout-ms`. @throws CliError (usage) */
+export function timeoutMsOf(flags: ConnectionFlags): number | undefined {
+  return parseCount("--timeout-ms", flags["timeout-ms"], 1, 3_600_000);
 }

@@ -4,6 +4,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { Crypto } from "../../env/crypto.ts";
 import type { Random } from "../../env/random.ts";
 import type { DataWorld } from "../../offline/data-tools.ts";
+import type { BucketFetch } from "./bucket-fetch.ts";
 import type { SourceAccess } from "./source-access.ts";
 
 export type RuntimeName = "node" | "bun" | "deno";
@@ -111,6 +112,7 @@ export interface Platform {
   readonly fetch: (url: string, init?: RequestInit) => Promise<Response>;
   /** For responses that may take an hour. The `fetch` of Node and Bun times out after 5 minutes. */
   readonly fetchPatiently: (url: string, init?: RequestInit) => Promise<Response>;
+  readonly fetchBucket: BucketFetch;
   readonly clock: Clock;
   readonly random: Random;
   sha256(): Sha256;

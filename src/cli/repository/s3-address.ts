@@ -13,6 +13,8 @@ export interface S3Address {
   readonly bucket: string;
   /** The URL of the bucket, without a slash at its end. */
   readonly url: string;
+  /** Null unless the given endpoint has the bucket's name in its host or path, which may also be by chance. */
+  readonly endpointWithoutBucket: string | null;
   /** Empty, or ends with a slash. */
   readonly prefix: string;
   readonly region: string;
@@ -46,6 +48,7 @@ export function s3Address(environment: Platform["environment"], place: string): 
   return {
     bucket,
     url: bucketUrl(variable, bucket, region),
+    endpointWithoutBucket: withoutBucket(givenEndpoint(variable), bucket),
     prefix: folders.map((folder) => `${folder}/`).join(""),
     region,
     credentials: credentialsOf(variable),
@@ -67,8 +70,21 @@ function credentialsOf(variable: Variables): S3Address["credentials"] {
   return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) };
 }
 
+function givenEndpoint(variable: Variables): string | undefined {
+  return variable("AWS_ENDPOINT_URL_S3") ?? variable("AWS_ENDPOINT_URL");
+}
+
+/** REQUIRES: the endpoint is a URL. */
+function withoutBucket(endpoint: string | undefined, bucket: string): string | null {
+  if (endpoint === undefined) return null;
+  const { protocol, host, origin, pathname } = new URL(endpoint);
+  const folders = pathname.split("/");
+  if (folders.includes(bucket)) return origin + folders.slice(0, folders.indexOf(bucket)).join("/");
+  return host.startsWith(`${bucket}.`) ? `${protocol}//${host.slice(bucket.length + 1)}` : null;
+}
+
 function bucketUrl(variable: Variables, bucket: string, region: string): string {
-  const given = variable("AWS_ENDPOINT_URL_S3") ?? variable("AWS_ENDPOINT_URL");
+  const given = givenEndpoint(variable);
   const domain = region.startsWith("cn-") ? "amazonaws.com.cn" : "amazonaws.com";
   const url = orNull(() => new URL(given ?? `https://s3.${region}.${domain}`));
   if (url === null || !/^https?:$/.test(url.protocol) || url.href !== url.origin + url.pathname) {

@@ -1,17 +1,24 @@
 /** The objects of a repository in an S3 bucket. It uses four requests, which all compatible servers have. */
 import { AwsV4Signer } from "aws4fetch";
+import { md5 } from "hash-wasm";
+import { base64Encode, hexToBytes } from "../../core/base/bytes.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { Listing, ObjectFacts, ObjectStore } from "./object-store.ts";
 import { type S3Address, s3Address } from "./s3-address.ts";
+import { type Failure, S3Connection } from "./s3-connection.ts";
 
-/** Enough for a part of 8 MiB at 30 KB a second. */
-const TIMEOUT_MS = 300_000;
 /** S3 refuses a signature that is 15 minutes off, and other servers one that is 5 minutes off. */
 const SKEW_MIN_MS = 60_000;
-const TRANSIENT_CODES = ["InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown"];
+/** What Amazon and R2 document as worth a retry, whatever the status. The last four mean a fault on the way. */
+const TRANSIENT_CODES = [
+  ...["InternalError", "OperationAborted", "ServiceUnavailable", "SlowDown", "TooManyRequests"],
+  ...["BadDigest", "ClientDisconnect", "IncompleteBody", "RequestTimeout"],
+];
+/** Cloudflare's edge responds with these when it cannot reach R2. */
+const EDGE_STATUSES = [520, 521, 522, 523, 524];
 const ENTITIES: Readonly<Record<string, string>> = {
   amp: "&",
   lt: "<",
@@ -22,6 +29,8 @@ const ENTITIES: Readonly<Record<string, string>> = {
 
 export interface S3Options {
   readonly retryBudgetMs: number;
+  /** A request that makes no progress for this long fails, and is retried. */
+  readonly stallMs: number;
   readonly isStopped: () => boolean;
 }
 
@@ -33,16 +42,12 @@ interface S3Request {
   readonly body?: Uint8Array;
 }
 
-interface Failure {
-  readonly reason: string;
-  readonly isTransient: boolean;
-}
-
 export class S3Store implements ObjectStore {
   readonly name: string;
   readonly #platform: Platform;
   readonly #address: S3Address;
   readonly #options: S3Options;
+  readonly #connection: S3Connection;
   readonly #signingKeys = new Map<string, ArrayBuffer>();
   /** The server's clock minus this machine's, once a signature was refused. */
   #skewMs = 0;
@@ -54,6 +59,7 @@ export class S3Store implements ObjectStore {
     this.name = place.replace(/\/+$/, "");
     this.#platform = platform;
     this.#options = options;
+    this.#connection = new S3Connection(platform, this.#address.url, options);
   }
 
   get(name: string): Promise<Uint8Array | undefined> {
@@ -125,11 +131,15 @@ export class S3Store implements ObjectStore {
         mayAdjustClock = false;
         continue;
       }
-      if (outcome.isTransient && !this.#options.isStopped() && (await backoff.pause())) continue;
       const act = { GET: "read", PUT: "write", DELETE: "delete" }[request.method];
       const what =
         request.name === null ? `list ${this.name}` : `${act} ${this.name}/${request.name}`;
-      throw new CliError(`Cannot ${what}: ${terminalName(outcome.reason)}`, {
+      const message = `Cannot ${what}: ${terminalName(outcome.reason)}`;
+      if (outcome.isTransient && !this.#options.isStopped() && (await backoff.pause())) {
+        if (outcome.isStall) await this.#platform.stderr.write(`retrying: ${message}\n`);
+        continue;
+      }
+      throw new CliError(message, {
         exitCode: outcome.isTransient ? EXIT.notReached : EXIT.failed,
       });
     }
@@ -137,20 +147,11 @@ export class S3Store implements ObjectStore {
 
   async #attempt(request: S3Request): Promise<Uint8Array | undefined | Failure> {
     const { method, body } = request;
-    const signed = await this.#sign(request);
-    let response: Response;
-    let bytes: Uint8Array;
-    try {
-      response = await this.#platform.fetch(signed.url.href, {
-        ...{ method, headers: signed.headers, redirect: "manual" },
-        ...(body && { body: body as Uint8Array<ArrayBuffer> }),
-        signal: AbortSignal.timeout(TIMEOUT_MS),
-      });
-      bytes = new Uint8Array(await response.arrayBuffer());
-    } catch (error) {
-      const { message } = ((error as Error).cause ?? error) as Error;
-      return { reason: `no response from ${signed.url.origin} (${message})`, isTransient: true };
-    }
+    const { url, headers } = await this.#sign(request);
+    headers.set("user-agent", `gyre/${this.#platform.version}`);
+    const sent = await this.#connection.send(url.href, { method, headers, body });
+    if ("reason" in sent) return sent;
+    const { response, bytes } = sent;
     this.#timeMs = Date.parse(response.headers.get("date") ?? "") || this.#timeMs;
     const isObject = method === "GET" && request.name !== null;
     if (response.ok && isObject) return bytes;
@@ -160,30 +161,35 @@ export class S3Store implements ObjectStore {
     if (response.ok && code === undefined) {
       const isWhole =
         request.name === null ? /<\/ListBucketResult>\s*$/.test(xml) : xml.trim() === "";
-      return isWhole
-        ? bytes
-        : { reason: "the response is cut off, or not from S3", isTransient: true };
+      if (isWhole) return bytes;
+      const reason = `the response is cut off, or not from S3${this.#endpointAdvice()}`;
+      return { reason, isTransient: true };
     }
     if (code === "NoSuchKey" && method !== "PUT" && request.name !== null) return undefined;
     if (response.status === 400 || response.status === 403) this.#adjustClock(response);
     return {
       reason: this.#explain(response, code, xml),
-      isTransient: isTransient(response.status) || TRANSIENT_CODES.includes(code ?? ""),
+      isTransient:
+        isTransient(response.status) ||
+        EDGE_STATUSES.includes(response.status) ||
+        TRANSIENT_CODES.includes(code ?? ""),
     };
   }
 
-  #sign({ method, name, query = {}, body }: S3Request): ReturnType<AwsV4Signer["sign"]> {
+  async #sign({ method, name, query = {}, body }: S3Request): ReturnType<AwsV4Signer["sign"]> {
     const { url, prefix, region, credentials } = this.#address;
     const path = name === null ? "" : `${prefix}${name}`.split("/").map(encoded).join("/");
     const pairs = Object.entries(query).map((pair) => pair.map(encoded).join("="));
     // With this header the server checks the body, which would otherwise be unsigned.
     const sum = this.#platform.sha256();
     if (body !== undefined) sum.update(body);
+    // Object Lock demands a checksum besides that one. All servers know this header, unlike x-amz-checksum-*.
+    const checksum = body && { "content-md5": base64Encode(hexToBytes(await md5(body))) };
     const now = new Date(this.#platform.clock.wallMs() + this.#skewMs);
-    return new AwsV4Signer({
+    return await new AwsV4Signer({
       ...{ ...credentials, method, region, service: "s3", cache: this.#signingKeys },
       url: `${url}/${path}${pairs.length === 0 ? "" : `?${pairs.join("&")}`}`,
-      headers: { "x-amz-content-sha256": sum.hex() },
+      headers: { "x-amz-content-sha256": sum.hex(), ...checksum },
       datetime: now.toISOString().replace(/[:-]|\.\d+/g, ""),
     }).sign();
   }
@@ -197,12 +203,28 @@ export class S3Store implements ObjectStore {
     const { bucket, url, region } = this.#address;
     const right = headers.get("x-amz-bucket-region") ?? elements(xml, "Region")[0] ?? region;
     if (right !== region) return `the bucket is in the region ${right}. Set AWS_REGION=${right}`;
-    if (code === "NoSuchBucket") return `there is no bucket ${bucket} at ${new URL(url).origin}`;
     if (code === "InvalidObjectState") return "it is archived, and must be retrieved first";
-    if (code === undefined) return `${new URL(url).origin} has responded with the status ${status}`;
+    const advice = this.#endpointAdvice();
+    if (code === "NoSuchBucket") {
+      return `there is no bucket ${bucket} at ${new URL(url).origin}${advice}`;
+    }
+    if (code === "NoSuchKey") {
+      // Only a listing gets here, which the server has read as the get of an object.
+      const usual = ". Check that AWS_ENDPOINT_URL names only the server, without a bucket";
+      return `the server takes the bucket's name for that of an object${advice || usual}`;
+    }
+    if (code === undefined) {
+      return `${this.#connection.route} has responded with the status ${status}`;
+    }
     const said = `${code}: ${elements(xml, "Message")[0]?.slice(0, 200).replace(/\.$/, "") ?? status}`;
     if (status !== 401 && status !== 403) return said;
     return `${said}. Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and their rights`;
+  }
+
+  #endpointAdvice(): string {
+    const right = this.#address.endpointWithoutBucket;
+    if (right === null) return "";
+    return `. Check whether AWS_ENDPOINT_URL includes the bucket: if so, use ${right}`;
   }
 }
 

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { BucketFetchError, type BucketRequest } from "../../../src/cli/kit/bucket-fetch.ts";
 import { s3Address } from "../../../src/cli/repository/s3-address.ts";
 import { S3Store } from "../../../src/cli/repository/s3-store.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
@@ -7,10 +8,12 @@ import { FakeS3, s3Error } from "../../support/fake-s3.ts";
 const KEYS = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
 const BYTES = Uint8Array.of(1, 2, 3);
 
-function open(place = "s3://bucket/a & b's+é") {
+function open(place = "s3://bucket/a & b's+é", environment = {}) {
   const [platform, s3] = [createFakePlatform(), new FakeS3()];
   s3.attach(platform);
-  const store = new S3Store(platform, place, { retryBudgetMs: 10_000, isStopped: () => false });
+  Object.assign(platform.environment, environment);
+  const options = { retryBudgetMs: 10_000, stallMs: 5_000, isStopped: () => false };
+  const store = new S3Store(platform, place, options);
   return { platform, s3, store };
 }
 
@@ -66,6 +69,11 @@ test("a listing tells the sizes of objects, and the server's time", async () => 
 test.each<[string, () => Response]>([
   ["throttling", () => s3Error(503, "SlowDown")],
   ["R2's throttling", () => s3Error(429, "TooManyRequests")],
+  ["R2's lost client", () => s3Error(400, "ClientDisconnect")],
+  ["a body that was cut off", () => s3Error(400, "IncompleteBody")],
+  ["a body that was altered", () => s3Error(400, "BadDigest")],
+  ["an unknown error of Cloudflare's edge", () => new Response("<html>", { status: 520 })],
+  ["a timeout of Cloudflare's edge", () => new Response("<html>", { status: 524 })],
   ["an error inside a 200", () => s3Error(200, "InternalError")],
   ["a response that is cut off", () => new Response("<ListBucketResult><IsTruncated>false")],
   ["a broken connection", () => JSON.parse("")],
@@ -108,4 +116,61 @@ test("a listing that names the same page again ends", async () => {
   const page = "<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>";
   s3.intercept = () => new Response(`<ListBucketResult>${page}</ListBucketResult>`);
   await expect(store.list("f")).rejects.toThrow("names no next page");
+});
+
+test("a put has the checksum that Object Lock demands, and signs it", async () => {
+  const { s3, store } = open();
+  await store.put("1", BYTES);
+  const headers = s3.requests[0]?.headers;
+  expect(headers?.get("content-md5")).toBe("Uonfc331cyb83SJZevsfrA==");
+  expect(headers?.get("authorization")).toContain("SignedHeaders=content-md5;");
+});
+
+test.each([
+  ["http://127.0.0.1:9000/bucket/", "includes the bucket: if so, use http://127.0.0.1:9000"],
+  ["https://bucket.s3.test", "includes the bucket: if so, use https://s3.test"],
+  ["https://s3.test/other", "AWS_ENDPOINT_URL names only the server"],
+])("the endpoint %s is named as the fault", async (endpoint, message) => {
+  const { platform, store } = open(undefined, { AWS_ENDPOINT_URL: endpoint });
+  platform.servers.set(new URL(endpoint).origin, async () => s3Error(404, "NoSuchKey"));
+  await expect(store.list("f")).rejects.toThrow(message);
+});
+
+describe("a request without a response", () => {
+  const SECURE = { AWS_ENDPOINT_URL: "https://s3.test", HTTPS_PROXY: "http://me:hunter2@proxy:1" };
+
+  function failing(error: Error, environment: object = SECURE) {
+    const { platform, store } = open(undefined, environment);
+    const requests: BucketRequest[] = [];
+    Object.assign(platform, {
+      fetchBucket: (_: string, request: BucketRequest) => {
+        requests.push(request);
+        return Promise.reject(error);
+      },
+    });
+    return { platform, requests, message: () => store.get("1").catch(({ message }) => message) };
+  }
+
+  test.each<[BucketFetchError["kind"], string, boolean]>([
+    ["stalled", "through the proxy http://proxy:1 of HTTPS_PROXY", true],
+    ["proxy-refused", "add s3.test to NO_PROXY", false],
+    ["untrusted", "set AWS_CA_BUNDLE", false],
+    ["stopped", "stopped while waiting", false],
+  ])("is explained when it is %s", async (kind, advice, isRetried) => {
+    const { platform, requests, message } = failing(new BucketFetchError(kind, "why"));
+    const said = await message();
+    expect(said).toContain(advice);
+    expect(said + platform.errText()).not.toContain("hunter2");
+    expect(requests[0]).toMatchObject({ proxy: `${SECURE.HTTPS_PROXY}/`, stallMs: 5_000 });
+    expect([requests.length > 1, platform.errText() !== ""]).toEqual([isRetried, isRetried]);
+  });
+
+  test.each([
+    [undefined, "ca.pem does not exist"],
+    ["text", "ca.pem holds no certificate"],
+  ])("is not sent with an AWS_CA_BUNDLE of %j", async (text, fault) => {
+    const run = failing(new Error("sent"), { ...SECURE, AWS_CA_BUNDLE: "ca.pem" });
+    if (text !== undefined) await run.platform.files.writeText("ca.pem", text);
+    expect([await run.message(), run.requests]).toEqual([expect.stringContaining(fault), []]);
+  });
 });
