@@ -73,6 +73,7 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
   verify: async () => (await import("./backup/verify.ts")).verifyCommand,
   backup: async () => (await import("./backup/backup.ts")).backupCommand,
   restore: async () => (await import("./backup/restore.ts")).restoreCommand,
+  prune: async () => (await import("./backup/prune.ts")).pruneCommand,
   completions: async () => {
     const { completionsCommand } = await import("./help/completions.ts");
     return (platform) => completionsCommand(platform, () => loadAll(platform));

@@ -201,7 +201,10 @@ try {
   console.log((await gyre(["verify", PLACE, "--identity-file", "key.txt"])).output);
   await s3.fetch(part, { method: "DELETE" });
   await refused(1, /000001\.gz\.age is missing/, ["verify", PLACE]);
-  console.log((await gyre([...backup, "--keep", "1s", "--quiet"])).output);
+  console.log((await gyre([...backup, "--quiet"])).output);
+  // The new point replaces the damaged ones once it is older than --keep, also by the bucket's whole seconds.
+  await sleep(3_000);
+  console.log((await gyre(["prune", PLACE, "--keep", "1s"])).output);
   assert.equal(JSON.parse((await gyre(["verify", PLACE, "--json"])).stdout).points, 1);
   console.log("All checks have passed.");
 } finally {

@@ -1,20 +1,21 @@
 /** Adds one restore point to a repository. */
 import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
-import { jsonOf } from "../kit/connection.ts";
-import { CliError, usageError } from "../kit/errors.ts";
-import { counted } from "../kit/output.ts";
+import { CliError } from "../kit/errors.ts";
+import { counted, isoTime } from "../kit/output.ts";
 import { type Progress, startProgress } from "../kit/progress.ts";
-import { newPointId, type Point, timeOfId } from "../repository/point.ts";
+import { findParent, type Past, refuseOtherCluster } from "../repository/find-parent.ts";
+import { newPointId, type Point } from "../repository/point.ts";
 import { type PointSource, readPoint } from "../repository/read-point.ts";
-import { chainOf, type Repository } from "../repository/repository.ts";
+import type { Repository } from "../repository/repository.ts";
 import { type Namespace, withGaps } from "./backup-files.ts";
-import { BACKUP_PATH, type Catalog, type Session } from "./backup-session.ts";
-import { CompleteReads, lacksRoute } from "./complete-reads.ts";
+import type { Catalog, Session } from "./backup-session.ts";
+import { CompleteReads, readPositions } from "./complete-reads.ts";
 import { PointWriter } from "./point-writer.ts";
 
 export interface PointOptions {
   readonly recipients: readonly string[];
   readonly allowsGaps: boolean;
+  readonly isFull: boolean;
 }
 
 export interface AddedPoint {
@@ -22,14 +23,7 @@ export interface AddedPoint {
   /** Null for an increment. */
   readonly whyFull: string | null;
   readonly gaps: readonly string[];
-}
-
-/** What the repository holds before the point. */
-interface Past {
-  /** The newest complete point, or why there is none to build on. */
-  readonly parent: Point | string;
-  /** Ids stay in order even if a clock has gone back. */
-  readonly idAfterMs: number;
+  readonly isNewRepository: boolean;
 }
 
 /** @throws CliError. For a wrong repository or missing rights, before anything is written. */
@@ -43,7 +37,12 @@ export async function addPoint(
   await reads.tokens(catalog);
   const owner = await repository.cluster();
   refuseOtherCluster(repository, owner ?? catalog.clusterId, catalog.clusterId);
-  const past = await findParent(repository, catalog.clusterId, options);
+  const wanted = { ...options, cluster: catalog.clusterId };
+  const past = await findParent(session.platform, repository, wanted);
+  const isEmpty = past.idAfterMs === 0;
+  const isNewRepository = isEmpty && owner === undefined;
+  if (isNewRepository) repository.refuseIfVanished();
+  if (isEmpty) await warnIfBackedUpBefore(session, repository, catalog);
   if (owner === undefined) await repository.mark(catalog.clusterId);
   const source = new ClusterSource(session, reads, repository, past, options);
   try {
@@ -64,7 +63,10 @@ export async function addPoint(
       },
       () => source.nowMs(),
     );
-    return { point, whyFull, gaps };
+    return { point, whyFull, gaps, isNewRepository };
+  } catch (error) {
+    await source.discard();
+    throw error;
   } finally {
     await source.progress.end("read");
   }
@@ -75,44 +77,17 @@ function isAmong(namespaces: readonly Namespace[]): (one: Pick<Namespace, "id">)
   return ({ id }) => ids.has(id);
 }
 
-function refuseOtherCluster({ store }: Repository, owner: string, cluster: string): void {
-  if (owner === cluster) return;
-  throw usageError(
-    `${store.name} holds the restore points of the cluster ${owner}, and this is the cluster ${cluster}. ` +
-      "Nothing was changed. Check --url, or give this cluster a place of its own",
+/** A single run cannot tell a vanished repository from a new one, but the cluster knows of earlier backups. */
+async function warnIfBackedUpBefore(
+  { platform }: Session,
+  { store }: Repository,
+  { lastBackupMs }: Catalog,
+): Promise<void> {
+  if (!lastBackupMs) return;
+  await platform.stderr.write(
+    `warning: ${store.name} holds no restore point, although the cluster was backed up at ${isoTime(lastBackupMs)}. ` +
+      "If that backup went here, the repository has vanished: is its disk still mounted?\n",
   );
-}
-
-async function findParent(
-  repository: Repository,
-  cluster: string,
-  { recipients }: PointOptions,
-): Promise<Past> {
-  let idAfterMs = 0;
-  let fault: string | null = null;
-  for (const generation of await repository.generations()) {
-    for (const listed of await repository.pointsOf(generation)) {
-      const { id, point } = listed;
-      idAfterMs = Math.max(idAfterMs, timeOfId(id));
-      fault ??= listed.fault;
-      if (point === null) continue;
-      refuseOtherCluster(repository, point.cluster, cluster);
-      if (point.recipients.length > 0 && recipients.length === 0) {
-        throw usageError(
-          `${repository.store.name} is encrypted: give --encrypt-to ${point.recipients.join(",")}, or back up to another place`,
-        );
-      }
-      if (fault !== null) return { parent: fault, idAfterMs };
-      if (point.gaps > 0) continue;
-      // One identity must open the whole chain.
-      if (point.recipients.join() !== recipients.join()) {
-        return { parent: "--encrypt-to has changed", idAfterMs };
-      }
-      const missing = await repository.missingPart(chainOf(listed));
-      return { parent: missing === undefined ? point : `${missing} is missing`, idAfterMs };
-    }
-  }
-  return { parent: fault ?? "there is no complete point yet", idAfterMs };
 }
 
 interface Begun {
@@ -160,19 +135,21 @@ class ClusterSource implements PointSource {
     const session = this.#session;
     const { clock } = session.platform;
     let own = { wallMs: 0, monotonicMs: 0 };
-    const client = async () => {
+    const positions = await readPositions(session, () => {
       own = { wallMs: Math.floor(clock.wallMs()), monotonicMs: clock.monotonicMs() };
-      return session.client;
-    };
-    const positions = await session
-      .read(client, `${BACKUP_PATH}/positions`, jsonOf<BackupPositions>)
-      .catch((error: unknown) => (lacksRoute(error) ? null : Promise.reject(error)));
+    });
     this.#asked = { ...own, wallMs: positions?.fromMs ?? own.wallMs };
     return positions;
   }
 
+  /** Deletes the parts of the point that was begun, if any. */
+  async discard(): Promise<void> {
+    await (this.begun as Begun | undefined)?.writer.discard();
+  }
+
   async begin(whyFull: string | null): Promise<void> {
-    const { parent: newest, idAfterMs } = this.#past;
+    await this.discard();
+    const { parent: newest, idAfterMs, inventory } = this.#past;
     const { value: catalog, gaps } = await this.#reads.catalog();
     const parent = whyFull === null && typeof newest !== "string" ? newest : null;
     const startedAtMs = this.#asked.wallMs;
@@ -180,6 +157,7 @@ class ClusterSource implements PointSource {
     const writer = new PointWriter(this.#repository, {
       ...{ cluster: catalog.clusterId, id, generation: parent?.generation ?? id },
       ...{ parent: parent?.id ?? null, recipients: this.#recipients },
+      ...(parent !== null && inventory !== undefined && { inventory }),
     });
     this.begun = { writer, parent, namespaces: catalog.namespaces, startedAtMs, gaps };
   }

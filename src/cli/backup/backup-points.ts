@@ -8,13 +8,13 @@ import { counted, humanBytes, isoTime, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { parseRecipients } from "../repository/part-codec.ts";
 import type { Repository } from "../repository/repository.ts";
-import { applyRetention } from "../repository/retention.ts";
 import { isS3 } from "../repository/s3-address.ts";
 import { type AddedPoint, addPoint, type PointOptions } from "./add-point.ts";
 import { hasFile, MANIFEST_FILE, STATE_FILE } from "./backup-files.ts";
 import { inSession, type SessionFlags } from "./backup-session.ts";
 import { reportSuccess } from "./complete-reads.ts";
 import { openRepository, pointJson, storedBytes } from "./list-points.ts";
+import { parseKeep, pruneAfter } from "./prune.ts";
 import { describeGaps } from "./verify-backup.ts";
 
 /** A timer cannot be set for longer. */
@@ -25,6 +25,10 @@ export const POINT_ARGS = {
     type: "boolean",
     description: "With --cluster: keep a repository of restore points there, and add one",
   },
+  full: {
+    type: "boolean",
+    description: "Add a full restore point, which needs no earlier one",
+  },
   every: {
     type: "string",
     valueHint: "TIME",
@@ -33,7 +37,7 @@ export const POINT_ARGS = {
   keep: {
     type: "string",
     valueHint: "TIME",
-    description: "Delete generations of restore points that are older, as in 30d",
+    description: "Delete the restore points that no time within this period needs, as in 30d",
   },
   "encrypt-to": {
     type: "string",
@@ -44,6 +48,7 @@ export const POINT_ARGS = {
 
 interface PointFlags extends SessionFlags {
   readonly "allow-gaps"?: boolean | undefined;
+  readonly full?: boolean | undefined;
   readonly every?: string | undefined;
   readonly keep?: string | undefined;
   readonly "encrypt-to"?: string | undefined;
@@ -62,10 +67,11 @@ export async function backupPoints(
 ): Promise<ExitCode> {
   const everyMs = parseDuration("--every", flags.every);
   if ((everyMs ?? 0) > EVERY_MAX_MS) throw usageError("Cannot use --every above 24d");
-  const keepMs = parseDuration("--keep", flags.keep);
-  if (flags.keep?.endsWith("m")) {
+  const keepMs = parseKeep(flags.keep);
+  const isFull = flags.full === true;
+  if (isFull && everyMs !== undefined) {
     throw usageError(
-      `Cannot use --keep ${flags.keep}, which could mean minutes or months: want h or d, as in 180d`,
+      "--full does not go with --every. Run it once beside the schedule, which then builds on its point",
     );
   }
   const recipients = await parseRecipients(flags["encrypt-to"]);
@@ -77,7 +83,8 @@ export async function backupPoints(
   try {
     const isStopped = (): boolean => stop.asked;
     const repository = openRepository(platform, place, flags, isStopped);
-    const job = { repository, flags, keepMs, recipients, allowsGaps: flags["allow-gaps"] === true };
+    const allowsGaps = flags["allow-gaps"] === true;
+    const job = { repository, flags, keepMs, recipients, allowsGaps, isFull };
     if (everyMs === undefined) return await runOnce(platform, job);
     await runEvery(platform, job, everyMs, isStopped);
     return EXIT.done;
@@ -96,20 +103,15 @@ async function runOnce(platform: Platform, job: Job): Promise<ExitCode> {
   const { point, whyFull, gaps } = added;
   if (flags.json === true) await printJson(platform, { ...pointJson(point), whyFull, gaps });
   else await platform.stdout.write(describe(repository.store.name, added));
-  if (gaps.length > 0) return EXIT.notReached;
-  if (keepMs === undefined) return EXIT.done;
-  // One clock that is far ahead must not make everything old.
-  const nowMs = Math.min(point.finishedAtMs, platform.clock.wallMs());
-  const deleted = await applyRetention(repository, point, keepMs, nowMs).catch((cause: Error) => {
-    throw new CliError(
-      `The restore point was added, but old ones were not deleted. ${cause.message}`,
-      { cause },
-    );
-  });
-  for (const generation of deleted) {
-    await platform.stderr.write(`deleted the generation ${generation}, as --keep says\n`);
+  if (keepMs !== undefined) {
+    await pruneAfter(platform, repository, point, keepMs).catch((cause: Error) => {
+      throw new CliError(
+        `The restore point was added, but old ones were not deleted. ${cause.message}`,
+        { cause },
+      );
+    });
   }
-  return EXIT.done;
+  return gaps.length > 0 ? EXIT.notReached : EXIT.done;
 }
 
 /** Until a stop signal. A run that takes longer than the interval delays the next one. */
@@ -140,13 +142,15 @@ async function runEvery(
   }
 }
 
-function describe(place: string, { point, whyFull, gaps }: AddedPoint): string {
+function describe(place: string, added: AddedPoint): string {
+  const { point, whyFull, gaps, isNewRepository } = added;
   const { id, entries, startedAtMs } = point;
   const what =
     whyFull === null ? counted(entries, "changed key") : `all ${counted(entries, "key")}`;
   const how = point.recipients.length > 0 ? "encrypted" : "not encrypted";
   return (
     `${place}: added the restore point ${id} with ${what}, ${humanBytes(storedBytes(point))}, ${how}\n` +
+    (isNewRepository ? "It is the first point of a new repository.\n" : "") +
     (whyFull === null ? "" : `It is a full point, because ${whyFull}.\n`) +
     (describeGaps({ gaps: [...gaps], startedAtMs }) ||
       `It holds every write that was acknowledged at quorum before ${isoTime(startedAtMs)}.\n`)

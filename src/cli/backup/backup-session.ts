@@ -41,8 +41,10 @@ export interface SessionFlags extends BulkFlags {
 }
 
 /** Its namespaces are typed as in the backup's manifest, where they are stored. */
-export interface Catalog extends Omit<Api<"BackupCatalog">, "namespaces"> {
+export interface Catalog extends Omit<Api<"BackupCatalog">, "namespaces" | "lastBackupMs"> {
   readonly namespaces: readonly Namespace[];
+  /** Nodes up to 0.3.0 leave it out. */
+  readonly lastBackupMs?: number | null;
 }
 
 export interface Session {

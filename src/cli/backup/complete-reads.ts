@@ -1,6 +1,6 @@
 /** Repeats the reads of a cluster backup until nothing may be missing from them, and reports the success. */
 import { GyreError } from "../../client/errors.ts";
-import type { MemberPositions } from "../../core/records/backup-entry.ts";
+import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { jsonOf } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
@@ -89,7 +89,21 @@ export async function reportSuccess(session: Session): Promise<void> {
   }
 }
 
+/** Null if the node is too old to tell. `onAttempt` is called just before each request. */
+export async function readPositions(
+  session: Session,
+  onAttempt?: () => void,
+): Promise<BackupPositions | null> {
+  const client = async (): Promise<Session["client"]> => {
+    onAttempt?.();
+    return session.client;
+  };
+  return await session
+    .read(client, `${BACKUP_PATH}/positions`, jsonOf<BackupPositions>)
+    .catch((error: unknown) => (lacksRoute(error) ? null : Promise.reject(error)));
+}
+
 /** The node is too old for the request. */
-export function lacksRoute(error: unknown): boolean {
+function lacksRoute(error: unknown): boolean {
   return error instanceof GyreError && error.code === "route_not_found";
 }

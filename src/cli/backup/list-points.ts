@@ -12,7 +12,7 @@ import {
   REPOSITORY_FILE,
   timeOfId,
 } from "../repository/point.ts";
-import { chainOf, type Listed, Repository } from "../repository/repository.ts";
+import { chainOf, type PointName, Repository } from "../repository/repository.ts";
 import { isS3 } from "../repository/s3-address.ts";
 import { hasFile } from "./backup-files.ts";
 import { TIMEOUT_DEFAULT_MS } from "./backup-session.ts";
@@ -107,25 +107,47 @@ export function pointJson(point: Point): object {
   };
 }
 
-/** The chosen point and its ancestors. `all` is newest first. @throws CliError */
-export function chooseChain(all: readonly Listed[], flags: ChoiceFlags): readonly Point[] {
+export interface Choice {
+  /** The chosen point and its ancestors. */
+  readonly chain: readonly Point[];
+  /** The ids of all newer points, newest first. */
+  readonly newer: readonly string[];
+  /** Those of them that would have been chosen but for their gaps. */
+  readonly withGaps: readonly string[];
+}
+
+/** Reads no generation that is older than the chosen point's. `index` is newest first. @throws CliError */
+export async function choosePoint(
+  repository: Repository,
+  index: readonly PointName[],
+  flags: ChoiceFlags,
+): Promise<Choice> {
   if (flags.at !== undefined && flags.point !== undefined) {
     throw usageError("--at and --point both choose a restore point: give one of them");
   }
   const atMs = flags.at === undefined ? Number.POSITIVE_INFINITY : parseTime(flags.at);
-  // A damaged point is chosen too, so that nobody gets an older one without knowing.
-  const isDue = ({ id, point }: Listed): boolean =>
-    point === null ? timeOfId(id) <= atMs : point.gaps === 0 && point.finishedAtMs <= atMs;
-  const chosen = all.find(flags.point === undefined ? isDue : ({ id }) => id === flags.point);
-  if (chosen?.fault === null) return chainOf(chosen);
   const advice = "`gyre backup --list` shows the restore points";
-  if (chosen !== undefined) {
-    throw new CliError(`Cannot use ${chosen.id}, because ${chosen.fault}. ${advice} for --point`);
+  const wanted = index.filter(({ id }) => id === (flags.point ?? id));
+  const withGaps: string[] = [];
+  let first: Point | null = null;
+  for await (const listed of repository.points(index, wanted)) {
+    const { id, point, fault } = listed;
+    if (point?.gaps === 0) first = point;
+    if ((point?.finishedAtMs ?? timeOfId(id)) > atMs) continue;
+    if (flags.point === undefined && point !== null && point.gaps > 0) {
+      withGaps.push(id);
+      continue;
+    }
+    // A damaged point is chosen too, so that nobody gets an older one without knowing.
+    if (fault !== null) {
+      throw new CliError(`Cannot use ${id}, because ${fault}. ${advice} for --point`);
+    }
+    const newer = index.map((one) => one.id).filter((other) => other > id);
+    return { chain: chainOf(listed), newer, withGaps };
   }
   if (flags.point !== undefined) {
     throw usageError(`There is no restore point ${JSON.stringify(flags.point)}. ${advice}`);
   }
-  const first = all.findLast(({ point }) => point?.gaps === 0)?.point ?? null;
   if (first === null) throw new CliError(`There is no complete restore point. ${advice}`);
   throw usageError(
     `No restore point had ended by ${isoTime(atMs)}. The first one ended at ${isoTime(endOf(first))}`,

@@ -59,7 +59,10 @@ export class ChainBackup implements Backup {
     chain: readonly Point[],
     journal: string,
   ): Promise<ChainBackup> {
-    const catalog = await readCatalog(opener, chain[0] as Point).catch(explainDamage);
+    const newest = chain[0] as Point;
+    const catalog = await readCatalog(opener, newest).catch((cause: unknown) =>
+      explainDamage(opener, newest, cause),
+    );
     return new ChainBackup(platform, opener, chain, catalog, journal);
   }
 
@@ -137,7 +140,9 @@ export class ChainBackup implements Backup {
   async *#parts(): AsyncGenerator<readonly StoredEntry[], undefined> {
     for (const [age, point] of this.#chain.entries()) {
       for (const part of point.parts) {
-        const entries = await readEntries(this.#opener, point, part).catch(explainDamage);
+        const entries = await readEntries(this.#opener, point, part).catch((cause: unknown) =>
+          explainDamage(this.#opener, point, cause),
+        );
         if (point.parent !== null) this.#seen?.add(entries, age);
         yield entries.filter(
           ({ entry }) => !isDeletion(entry) && (this.#seen?.ageOf(entry) ?? age) === age,
@@ -147,8 +152,14 @@ export class ChainBackup implements Backup {
   }
 }
 
-function explainDamage(cause: unknown): never {
+async function explainDamage({ repository }: Opener, point: Point, cause: unknown): Promise<never> {
   if (!(cause instanceof DamagedObjectError)) throw cause;
+  if (await repository.isDeleted(point)) {
+    throw new CliError(
+      `The restore point ${point.id} was deleted while it was read, as \`gyre prune\` and --keep do. Pause them, and choose another point`,
+      { cause },
+    );
+  }
   throw new CliError(
     `The restore point is damaged: ${cause.message}. \`gyre verify\` names the points that this affects`,
     { cause },

@@ -2,8 +2,14 @@
 import { z } from "zod";
 import { utf8Encode } from "../../core/base/bytes.ts";
 import { CliError } from "../kit/errors.ts";
-import { manifestPath, type Part, type Point, REPOSITORY_VERSION } from "../repository/point.ts";
-import type { Repository } from "../repository/repository.ts";
+import {
+  manifestPath,
+  PARTS_FOLDER,
+  type Part,
+  type Point,
+  REPOSITORY_VERSION,
+} from "../repository/point.ts";
+import { inBatches, type Repository } from "../repository/repository.ts";
 import { NAMESPACE, TOKENS } from "./backup-files.ts";
 
 /** Before compression. A larger entry is a part of its own. */
@@ -17,7 +23,7 @@ export const POINT_CATALOG = z.object({
 });
 export type PointCatalog = z.infer<typeof POINT_CATALOG>;
 
-type Head = Pick<Point, "cluster" | "id" | "generation" | "parent" | "recipients">;
+type Head = Pick<Point, "cluster" | "id" | "generation" | "parent" | "recipients" | "inventory">;
 type Tail = Pick<Point, "startedAtMs" | "fullAtMs" | "forced" | "starts" | "positions">;
 
 export class PointWriter {
@@ -28,6 +34,9 @@ export class PointWriter {
   /** Entries are copied here, so that their pages become garbage at once. */
   readonly #pending = new Uint8Array(PART_BYTES);
   #pendingBytes = 0;
+  /** From the attempt to write the manifest on, the point may be listed. */
+  #mayBeListed = false;
+  #hasStored = false;
 
   constructor(repository: Repository, head: Head) {
     this.#repository = repository;
@@ -47,24 +56,44 @@ export class PointWriter {
     }
   }
 
-  /** @throws CliError if another command's retention has deleted the generation meanwhile. */
+  /** @throws CliError if the repository has lost anything that the point needs meanwhile. */
   async finish(catalog: PointCatalog, tail: Tail, nowMs: () => number): Promise<Point> {
     const repository = this.#repository;
     await this.#flush();
     const content = utf8Encode(`${JSON.stringify(catalog, null, 2)}\n`);
     const catalogPart = await repository.writePart(this.#head, "catalog", content);
+    this.#hasStored = true;
     const point: Point = {
       ...{ gyre: "restore point", version: REPOSITORY_VERSION, ...this.#head, ...tail },
       ...{ finishedAtMs: nowMs(), entries: this.entries, gaps: catalog.gaps.length },
       ...{ catalog: catalogPart, parts: this.#parts },
     };
-    const missing = await repository.missingPart([point]);
-    if (missing !== undefined) throw lost(missing);
+    if ((await repository.cluster()) === undefined) repository.refuseIfVanished();
+    const fault = await repository.faultyPart([point]);
+    if (fault !== undefined) throw lost(fault);
+    this.#mayBeListed = true;
     await repository.writeManifest(point);
     const { generation, parent } = point;
-    if (parent === null || (await repository.manifest(generation, parent))) return point;
+    const before = parent === null ? null : await repository.read({ generation, id: parent });
+    if (before === null || before.point !== null) return point;
     await repository.store.remove(manifestPath(point));
-    throw lost(manifestPath({ generation, id: parent }));
+    this.#mayBeListed = false;
+    throw lost(before.isGone ? `its parent ${parent} was deleted meanwhile` : before.fault);
+  }
+
+  /** Deletes the parts of a point that will not be finished. Never throws: retention deletes what is left. */
+  async discard(): Promise<void> {
+    if (this.#mayBeListed || !this.#hasStored) return;
+    const { store } = this.#repository;
+    const folder = `${PARTS_FOLDER}/${this.#head.generation}`;
+    const remove = async (): Promise<void> => {
+      // A put that has failed may have stored its part all the same.
+      const { objects } = await store.list(folder);
+      const own = objects.filter((name) => name.startsWith(`${this.#head.id}.`));
+      await inBatches(own, (name) => store.remove(`${folder}/${name}`));
+      await store.removeFolder(folder);
+    };
+    await remove().catch(() => undefined);
   }
 
   async #flush(): Promise<void> {
@@ -75,11 +104,12 @@ export class PointWriter {
   async #write(content: Uint8Array): Promise<void> {
     const label = String(this.#parts.length + 1).padStart(6, "0");
     this.#parts.push(await this.#repository.writePart(this.#head, label, content));
+    this.#hasStored = true;
   }
 }
 
-function lost(path: string): CliError {
+function lost(fault: string): CliError {
   return new CliError(
-    `No restore point was added, because ${path} was deleted meanwhile. Is another backup with --keep writing there?`,
+    `No restore point was added, because ${fault}. Is \`gyre prune\` or another backup with --keep running there?`,
   );
 }

@@ -5,8 +5,13 @@ import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
 import { readIdentities, WrongIdentityError } from "../repository/part-codec.ts";
 import { type Part, type Point, partsOf } from "../repository/point.ts";
-import { DamagedObjectError } from "../repository/repository.ts";
-import { type ChoiceFlags, chooseChain, openRepository, storedBytes } from "./list-points.ts";
+import {
+  DamagedObjectError,
+  type Listed,
+  type Repository,
+  UnreadableObjectError,
+} from "../repository/repository.ts";
+import { type ChoiceFlags, choosePoint, openRepository, storedBytes } from "./list-points.ts";
 import { type Opener, readCatalog, readEntries } from "./point-records.ts";
 
 /** What the parts of one point have shown. */
@@ -23,12 +28,7 @@ export async function verifyPoints(
 ): Promise<ExitCode> {
   const repository = openRepository(platform, place, flags);
   const identities = await readIdentities(platform, flags["identity-file"]);
-  let all = await repository.allPoints();
-  // This also refuses a repository without any point.
-  if (flags.at !== undefined || flags.point !== undefined || all.length === 0) {
-    const chain = new Set<Point | null>(chooseChain(all, flags));
-    all = all.filter(({ point }) => chain.has(point));
-  }
+  const all = await pointsToCheck(repository, flags);
   const listed = all.flatMap(({ point }) => point ?? []);
   const checked = await checkPoints(platform, { repository, identities }, listed, flags);
   const results = [...checked.values()];
@@ -41,20 +41,41 @@ export async function verifyPoints(
     if (fault !== null || isDamaged || lost.has(parent?.id ?? "")) lost.add(id);
   }
   const points = [...checked.keys()];
+  // A restore takes the newest complete point, or a newer one with gaps by its id.
+  const needed = new Set([points[0], points.find(({ gaps }) => gaps === 0)]);
+  const wrongKey = points.filter(
+    (one) => needed.has(one) && checked.get(one)?.closed instanceof Error,
+  );
   const faults = [
     ...new Set([...all.map(({ fault }) => fault), ...results.flatMap((one) => one.faults)]),
   ];
   const report: Report = {
-    ...{ sound: lost.size === 0, path: place, points: points.length },
+    ...{ sound: lost.size === 0 && wrongKey.length === 0, path: place, points: points.length },
     bytes: points.reduce((sum, point) => sum + storedBytes(point), 0),
     notDecrypted: results.filter(({ closed }) => closed !== null).length,
     faults: faults.filter((fault) => fault !== null),
     lost: [...lost],
+    wrongKey: wrongKey.map(({ id, recipients }) => ({ id, recipients })),
     withGaps: points.filter(({ gaps }) => gaps > 0).map(({ id }) => id),
   };
   if (flags.json === true) await printJson(platform, report);
-  else await platform.stdout.write(describe(report));
+  else await platform.stdout.write(describe(report, identities?.path, all[0]?.id));
   return report.sound ? EXIT.done : EXIT.failed;
+}
+
+/** Newest first. */
+async function pointsToCheck(repository: Repository, flags: ChoiceFlags): Promise<Listed[]> {
+  if (flags.at === undefined && flags.point === undefined) {
+    const all = await repository.allPoints();
+    if (all.length > 0) return all;
+  }
+  // This also refuses a repository without any point.
+  const { chain } = await choosePoint(repository, await repository.checkedIndex(), flags);
+  const listed: Listed[] = [];
+  for (const point of chain.toReversed()) {
+    listed.push({ id: point.id, point, parent: listed.at(-1), fault: null });
+  }
+  return listed.reverse();
 }
 
 interface Report {
@@ -65,26 +86,30 @@ interface Report {
   readonly notDecrypted: number;
   readonly faults: readonly string[];
   readonly lost: readonly string[];
+  /** The points that a restore would take, and that the given key does not open. */
+  readonly wrongKey: readonly Pick<Point, "id" | "recipients">[];
   readonly withGaps: readonly string[];
 }
 
-function describe({
-  sound,
-  path,
-  points,
-  bytes,
-  notDecrypted,
-  faults,
-  lost,
-  withGaps,
-}: Report): string {
+function describe(report: Report, keyFile: string | undefined, newest: string | undefined): string {
+  const { sound, path, points, bytes, notDecrypted, faults, lost, wrongKey, withGaps } = report;
+  const unsound = lost.length > 0 ? "DAMAGED" : "WRONG KEY";
   const lines = [
-    `${path}: ${sound ? "sound" : "DAMAGED"}: ${counted(points, "restore point")}, ${humanBytes(bytes)}`,
+    `${path}: ${sound ? "sound" : unsound}: ${counted(points, "restore point")}, ${humanBytes(bytes)}`,
     ...faults.map((fault) => `  ${terminalName(fault)}`),
-    !sound && `These points cannot be restored: ${lost.join(", ")}`,
+    lost.length > 0 && `These points cannot be restored: ${lost.join(", ")}`,
+    lost.some((id) => id === newest) &&
+      "Later points may build on the damage. Run the backup once with --full, to begin a new generation.",
+    ...wrongKey.map(
+      ({ id, recipients }) =>
+        `${keyFile} cannot restore ${id}, which is encrypted to ${recipients.join(", ")}`,
+    ),
     withGaps.length > 0 && `These points have gaps: ${withGaps.join(", ")}`,
     notDecrypted > 0 &&
-      `Of ${counted(notDecrypted, "point")} only the checksums were compared. To decrypt them too, give their key with --identity-file.`,
+      `Of ${counted(notDecrypted, "point")} only the checksums were compared. To decrypt them too, ` +
+        (keyFile === undefined
+          ? "give their key with --identity-file."
+          : `add their key to ${keyFile}.`),
   ];
   return `${lines.filter(Boolean).join("\n")}\n`;
 }
@@ -107,10 +132,7 @@ async function checkPoints(
         await checkPart(opener, point, part, checked);
         progress.update(++done, counted(done, "part"));
       }
-      const { generation, id } = point;
-      const isGone =
-        checked.faults.length > 0 &&
-        (await opener.repository.manifest(generation, id)) === undefined;
+      const isGone = checked.faults.length > 0 && (await opener.repository.isDeleted(point));
       if (!isGone) all.set(point, checked);
     }
   } finally {
@@ -131,7 +153,8 @@ async function checkPart(
     else await readEntries(opener, point, part);
   } catch (error) {
     if (error instanceof WrongIdentityError) checked.closed = error;
-    else if (error instanceof DamagedObjectError) checked.faults.push(error.message);
-    else throw error;
+    else if (error instanceof DamagedObjectError || error instanceof UnreadableObjectError) {
+      checked.faults.push(error.message);
+    } else throw error;
   }
 }

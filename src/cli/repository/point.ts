@@ -49,6 +49,8 @@ const POINT = z.object({
   entries: count,
   /** The catalog describes them. */
   gaps: count,
+  /** Of an increment in a bucket: a checksum of the listing up to its parent, when that was found to be whole. */
+  inventory: z.string().optional(),
   catalog: PART,
   parts: z.array(PART),
 });
@@ -61,7 +63,8 @@ export function newPointId({ random }: Pick<Platform, "random">, atMs: number): 
 /** 0 for an impossible date. */
 export function timeOfId(id: string): number {
   const iso = id.replace(/^(....)(..)(..)T(..)(..)(.*Z)-.*/, "$1-$2-$3T$4:$5:$6");
-  return Date.parse(iso) || 0;
+  const atMs = Date.parse(iso);
+  return Number.isNaN(atMs) ? 0 : atMs;
 }
 
 export function manifestPath({ generation, id }: Pick<Point, "generation" | "id">): string {

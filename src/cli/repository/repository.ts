@@ -2,9 +2,10 @@
 import { z } from "zod";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { orNull } from "../../core/base/or-null.ts";
-import { CliError } from "../kit/errors.ts";
+import { CliError, EXIT } from "../kit/errors.ts";
+import { shellWord } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { directoryStore, type ObjectStore } from "./object-store.ts";
+import { directoryStore, type ObjectFacts, type ObjectStore } from "./object-store.ts";
 import { type Identities, packPart, unpackPart } from "./part-codec.ts";
 import {
   decodePoint,
@@ -26,6 +27,8 @@ import { isS3 } from "./s3-address.ts";
 import { type S3Options, S3Store } from "./s3-store.ts";
 
 const REQUESTS_AT_ONCE = 16;
+/** How file systems and S3 servers say that they have no space left. They share no code for it. */
+const FULL = /quota|no space|storage ?full|insufficient ?storage|cap exceeded|status 507/i;
 const MARKER = z.object({
   gyre: z.literal("backup repository"),
   version: z.int(),
@@ -35,10 +38,25 @@ const MARKER = z.object({
 /** An object is missing or altered. */
 export class DamagedObjectError extends CliError {}
 
+/** The store refuses to hand out an object, as when it is archived or its disk fails. */
+export class UnreadableObjectError extends CliError {}
+
+/** The name of a manifest. */
+export interface PointName {
+  readonly generation: string;
+  readonly id: string;
+  /** Why the generation cannot be listed. Its id then stands for all its points. */
+  readonly unlisted?: string;
+}
+
+export type Reading =
+  | { readonly point: Point; readonly fault: null }
+  | { readonly point: null; readonly fault: string; readonly isGone?: boolean };
+
 /** A manifest that the repository lists. */
 export interface Listed {
   readonly id: string;
-  /** Null if the manifest is altered. */
+  /** Null if the manifest is altered or unreadable. */
   readonly point: Point | null;
   readonly parent: Listed | undefined;
   /** Why the manifests do not suffice to restore it. */
@@ -55,10 +73,13 @@ export function chainOf(listed: Listed): Point[] {
 export class Repository {
   readonly store: ObjectStore;
   readonly #platform: Platform;
+  readonly #isStopped: () => boolean;
+  #hasExisted = false;
 
   /** @throws CliError (usage) */
   constructor(platform: Platform, place: string, options: S3Options) {
     this.#platform = platform;
+    this.#isStopped = options.isStopped;
     this.store = isS3(place)
       ? new S3Store(platform, place, options)
       : directoryStore(platform.files, place);
@@ -67,8 +88,9 @@ export class Repository {
   /** The id of the cluster that it belongs to; undefined if there is no repository yet. @throws CliError */
   async cluster(): Promise<string | undefined> {
     const { store } = this;
-    const bytes = await store.get(REPOSITORY_FILE);
+    const bytes = await this.#get(REPOSITORY_FILE);
     if (bytes === undefined) return undefined;
+    this.#hasExisted = true;
     const marker = orNull(() => MARKER.parse(JSON.parse(utf8Decode(bytes))));
     if (marker?.version === REPOSITORY_VERSION) return marker.cluster;
     throw new CliError(
@@ -80,7 +102,17 @@ export class Repository {
 
   async mark(cluster: string): Promise<void> {
     const marker = { gyre: "backup repository", version: REPOSITORY_VERSION, cluster };
-    await this.store.put(REPOSITORY_FILE, utf8Encode(`${JSON.stringify(marker, null, 2)}\n`));
+    await this.#put(REPOSITORY_FILE, utf8Encode(`${JSON.stringify(marker, null, 2)}\n`));
+    this.#hasExisted = true;
+  }
+
+  /** Call it when the marker is missing. @throws CliError if this command has seen it before. */
+  refuseIfVanished(): void {
+    if (!this.#hasExisted) return;
+    throw new CliError(
+      `No restore point was added, because the repository ${this.store.name} has vanished: its ${REPOSITORY_FILE} is gone. ` +
+        "Is its disk still mounted? To begin a new repository there, start the command again",
+    );
   }
 
   /** Those with objects in this folder, newest first. */
@@ -101,26 +133,49 @@ export class Repository {
       .reverse();
   }
 
-  /** Null if it is altered, and undefined if it is gone. */
-  async manifest(generation: string, id: string): Promise<Point | null | undefined> {
-    const bytes = await this.store.get(manifestPath({ generation, id }));
-    if (bytes === undefined) return undefined;
-    const point = decodePoint(this.#platform, bytes);
-    const isInPlace = point?.id === id && point.generation === generation;
-    return isInPlace && (point.parent ?? "") < id ? point : null;
+  /** All manifests by name, newest first. It reads none of them. */
+  async index(): Promise<PointName[]> {
+    const names = await inBatches(await this.generations(), (generation) =>
+      this.pointIds(generation).then(
+        (ids): PointName[] => ids.map((id) => ({ generation, id })),
+        (error: unknown) => [{ generation, id: generation, unlisted: this.#refusalOf(error) }],
+      ),
+    );
+    return names.flat().sort((a, b) => (a.id < b.id ? 1 : -1));
   }
 
-  /** Newest first. */
-  async pointsOf(generation: string): Promise<Listed[]> {
-    const ids = (await this.pointIds(generation)).reverse();
-    const points = await inBatches(ids, (id) => this.manifest(generation, id));
+  /** A manifest, or what is wrong with it. */
+  async read({ generation, id }: PointName): Promise<Reading> {
+    const path = manifestPath({ generation, id });
+    const bytes = await this.store.get(path).catch((error: unknown) => this.#refusalOf(error));
+    if (typeof bytes === "string") return { point: null, fault: bytes };
+    if (bytes === undefined) return { point: null, fault: `${path} is missing`, isGone: true };
+    const point = decodePoint(this.#platform, bytes);
+    const isInPlace = point?.id === id && point.generation === generation;
+    if (isInPlace && (point.parent ?? "") < id) return { point, fault: null };
+    return { point: null, fault: `${path} is altered` };
+  }
+
+  /** Retention deletes a manifest before its parts, so missing parts of such a point are no damage. */
+  async isDeleted(name: PointName): Promise<boolean> {
+    const reading = await this.read(name);
+    return reading.point === null && reading.isGone === true;
+  }
+
+  /** Newest first. `ids` are all of the generation, if they have been listed already. */
+  async pointsOf(generation: string, ids?: readonly string[]): Promise<Listed[]> {
+    const oldestFirst = (ids ?? (await this.pointIds(generation))).toReversed();
+    const readings = await inBatches(oldestFirst, async (id) => ({
+      id,
+      ...(await this.read({ generation, id })),
+    }));
     const listed = new Map<string, Listed>();
-    for (const [at, id] of ids.entries()) {
-      const point = points[at];
+    for (const reading of readings) {
       // Retention has just deleted it.
-      if (point === undefined) continue;
+      if (reading.point === null && reading.isGone) continue;
+      const { id, point } = reading;
+      let { fault } = reading;
       const parent = point?.parent ?? null;
-      let fault = point === null ? `${manifestPath({ generation, id })} is altered` : null;
       const before = parent === null ? undefined : listed.get(parent);
       if (parent !== null) {
         const path = manifestPath({ generation, id: parent });
@@ -131,25 +186,47 @@ export class Repository {
     return [...listed.values()].reverse();
   }
 
-  /** Newest first. @throws CliError if this is no repository. */
-  async allPoints(): Promise<Listed[]> {
+  /** As `index`. @throws CliError if this is no repository. */
+  async checkedIndex(): Promise<PointName[]> {
     // Without its marker, a repository can still be restored.
-    const isMarked = (await this.cluster()) !== undefined;
-    const all: Listed[] = [];
-    for (const generation of await this.generations())
-      all.push(...(await this.pointsOf(generation)));
-    if (all.length === 0 && !isMarked) {
-      throw new CliError(`${this.store.name} is no repository of restore points`);
-    }
-    return all.sort((a, b) => (a.id < b.id ? 1 : -1));
+    const marker = await this.cluster().catch((error: unknown) => {
+      if (error instanceof UnreadableObjectError) return error;
+      throw error;
+    });
+    const index = await this.index();
+    if (index.length > 0 || typeof marker === "string") return index;
+    throw marker ?? new CliError(`${this.store.name} is no repository of restore points`);
   }
 
-  /** The path of a part that is not there; undefined if all are. REQUIRES: the points are of one generation. */
-  async missingPart(points: readonly Point[]): Promise<string | undefined> {
+  /** The points of `wanted`, in its order. It reads a generation only when it gets there. */
+  async *points(index: readonly PointName[], wanted = index): AsyncGenerator<Listed> {
+    const generations = new Map<string, ReadonlyMap<string, Listed>>();
+    for (const { generation, id, unlisted } of wanted) {
+      if (unlisted !== undefined) {
+        yield { id, point: null, parent: undefined, fault: unlisted };
+        continue;
+      }
+      if (!generations.has(generation)) {
+        const ids = index.filter((one) => one.generation === generation).map((one) => one.id);
+        const points = await this.pointsOf(generation, ids);
+        generations.set(generation, new Map(points.map((one) => [one.id, one])));
+      }
+      const listed = generations.get(generation)?.get(id);
+      if (listed !== undefined) yield listed;
+    }
+  }
+
+  /** Newest first. @throws CliError if this is no repository. */
+  async allPoints(): Promise<Listed[]> {
+    const all: Listed[] = [];
+    for await (const listed of this.points(await this.checkedIndex())) all.push(listed);
+    return all;
+  }
+
+  /** As `faultyPartIn`. REQUIRES: the points are of one generation. */
+  async faultyPart(points: readonly Point[]): Promise<string | undefined> {
     const generation = points[0]?.generation ?? "";
-    const present = new Set((await this.store.list(`${PARTS_FOLDER}/${generation}`)).objects);
-    const missing = points.flatMap(partsOf).find(({ name }) => !present.has(name));
-    return missing && partPath(generation, missing);
+    return faultyPartIn(await this.store.inspect(`${PARTS_FOLDER}/${generation}`), points);
   }
 
   async writePart(
@@ -159,19 +236,19 @@ export class Repository {
   ): Promise<Part> {
     const bytes = await packPart(content, recipients);
     const name = `${id}.${label}.gz${recipients.length === 0 ? "" : ".age"}`;
-    await this.store.put(partPath(generation, { name }), bytes);
+    await this.#put(partPath(generation, { name }), bytes);
     return { name, bytes: bytes.length, sha256: sumOf(this.#platform, bytes) };
   }
 
   /** From now on the point is listed. REQUIRES: all its parts are written. */
   async writeManifest(point: Point): Promise<void> {
-    await this.store.put(manifestPath(point), encodePoint(this.#platform, point));
+    await this.#put(manifestPath(point), encodePoint(this.#platform, point));
   }
 
-  /** The part as it is stored. @throws DamagedObjectError */
+  /** The part as it is stored. @throws DamagedObjectError, UnreadableObjectError */
   async checkedPart({ generation }: Point, part: Part): Promise<Uint8Array> {
     const path = partPath(generation, part);
-    const bytes = await this.store.get(path);
+    const bytes = await this.#get(path);
     if (bytes === undefined) throw new DamagedObjectError(`${path} is missing`);
     if (sumOf(this.#platform, bytes) === part.sha256) return bytes;
     throw new DamagedObjectError(`${path} is altered: it does not match its checksum`);
@@ -195,6 +272,46 @@ export class Repository {
       });
     }
   }
+
+  /** The message of a store's error. Rethrows an outage or a stop, which say nothing about the object. */
+  #refusalOf(error: unknown): string {
+    const isOutage = error instanceof CliError && error.exitCode !== EXIT.failed;
+    if (isOutage || this.#isStopped()) throw error;
+    return (error as Error).message;
+  }
+
+  async #get(path: string): Promise<Uint8Array | undefined> {
+    return await this.store.get(path).catch((cause: unknown) => {
+      throw new UnreadableObjectError(this.#refusalOf(cause), { cause });
+    });
+  }
+
+  async #put(path: string, bytes: Uint8Array): Promise<void> {
+    const { name } = this.store;
+    await this.store.put(path, bytes).catch((cause: Error) => {
+      if (!FULL.test(cause.message.replace(name, ""))) throw cause;
+      throw new CliError(
+        `${cause.message}. To see what a shorter retention would free, run \`gyre prune ${shellWord(name)} --keep 7d --dry-run\``,
+        { cause, exitCode: cause instanceof CliError ? cause.exitCode : EXIT.failed },
+      );
+    });
+  }
+}
+
+/** What is wrong with the first part that the listing of their generation lacks, or shows with another size. */
+export function faultyPartIn(
+  present: ReadonlyMap<string, ObjectFacts>,
+  points: readonly Point[],
+): string | undefined {
+  for (const point of points) {
+    for (const part of partsOf(point)) {
+      const [path, facts] = [partPath(point.generation, part), present.get(part.name)];
+      if (facts === undefined) return `${path} is missing`;
+      if ((facts.bytes ?? part.bytes) === part.bytes) continue;
+      return `${path} is altered: it has ${facts.bytes} bytes instead of ${part.bytes}`;
+    }
+  }
+  return undefined;
 }
 
 /** Runs a few requests at a time. None is still running when it throws. */

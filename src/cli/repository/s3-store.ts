@@ -152,7 +152,9 @@ export class S3Store implements ObjectStore {
     const sent = await this.#connection.send(url.href, { method, headers, body });
     if ("reason" in sent) return sent;
     const { response, bytes } = sent;
-    this.#timeMs = Date.parse(response.headers.get("date") ?? "") || this.#timeMs;
+    const dateMs = Date.parse(response.headers.get("date") ?? "");
+    // Not `dateMs || ...`: once optimized, Bun 1.4 can take this NaN for true.
+    if (!Number.isNaN(dateMs)) this.#timeMs = dateMs;
     const isObject = method === "GET" && request.name !== null;
     if (response.ok && isObject) return bytes;
     const xml = textOf(bytes);

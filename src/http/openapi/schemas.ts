@@ -67,6 +67,9 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
         )
         .describe("Plain ones have no kind. Limits that are not set are absent."),
       tokens: int.describe("The number of access tokens, revoked ones included."),
+      lastBackupMs: int
+        .nullable()
+        .describe("When the last complete cluster backup ended. Null if none was reported."),
       unreached: z.array(text).describe("Members that may know newer settings or revocations."),
     }),
     BackupPositions: z.object({

@@ -109,6 +109,7 @@ async function readCatalog(deps: HttpDeps, req: HttpRequest): Promise<Response> 
       return { ...basic, ...limitsSetIn(settings), kind: entry.kind };
     }),
     tokens: deps.access.all().length,
+    lastBackupMs: deps.nodeInfo().lastBackupMs,
     unreached,
   } satisfies Api<"BackupCatalog">);
 }

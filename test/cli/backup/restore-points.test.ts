@@ -1,22 +1,24 @@
 /** Restore points in a bucket, against whole nodes in this process. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import type { DataWorld } from "../../../src/offline/data-tools.ts";
-import type { FakePlatform, FakeServer } from "../../support/cli-platform.ts";
 import { FakeS3, s3Error } from "../../support/fake-s3.ts";
 import { LiveCluster } from "../../support/live-cluster.ts";
-import { systemDriver } from "../../support/sqlite-drivers.ts";
-import { cli, contents, ok, succeeds } from "./live-commands.ts";
+import { contents, ok, succeeds } from "./live-commands.ts";
+import {
+  BACKUP,
+  fails,
+  identity,
+  json,
+  machine,
+  PLACE,
+  pruneTomorrow,
+  recipient,
+} from "./point-commands.ts";
 
 setDefaultTimeout(120_000);
 
-const PLACE = "s3://bucket/p";
-const BACKUP = ["backup", "--cluster", PLACE, "--retry-seconds", "0"];
 const ALL = "?consistency=all";
 const clusters: LiveCluster[] = [];
-const driver = await systemDriver();
-const identity = await generateIdentity();
-const recipient = await identityToRecipient(identity);
 
 afterAll(() => Promise.all(clusters.map((cluster) => cluster.stop())));
 
@@ -24,25 +26,6 @@ async function start(...regions: string[]): Promise<LiveCluster> {
   const cluster = await LiveCluster.start(7000 + clusters.length, regions);
   clusters.push(cluster);
   return cluster;
-}
-
-function machine(cluster: LiveCluster, s3: FakeS3, server?: FakeServer): FakePlatform {
-  const platform = cli(cluster, undefined, server);
-  s3.attach(platform);
-  platform.stored.set("key.txt", Buffer.from(`\ufeff# created: today\r\n${identity}\r\n`));
-  const world = { driver: { open: () => driver.open(":memory:") } } as unknown as DataWorld;
-  return Object.assign(platform, { openDataWorld: () => Promise.resolve(world) });
-}
-
-async function json(cluster: LiveCluster, s3: FakeS3, ...argv: string[]) {
-  return JSON.parse((await succeeds(machine(cluster, s3), ...argv, "--json")).outText());
-}
-
-async function fails(platform: FakePlatform, code: number, message: string, ...argv: string[]) {
-  expect([await platform.run(...argv), platform.errText() + platform.outText()]).toEqual([
-    code,
-    expect.stringContaining(message),
-  ]);
 }
 
 const put = (
@@ -146,9 +129,10 @@ describe("a chain of encrypted points", async () => {
   test("is verified with a new key too, by its checksums", async () => {
     const [bucket, next] = [new FakeS3(s3.objects), await generateIdentity()];
     await json(source, bucket, ...BACKUP, "--encrypt-to", await identityToRecipient(next));
-    expect(await json(source, bucket, "verify", PLACE, "--identity-file", "key.txt")).toMatchObject(
-      { points: 4, notDecrypted: 1 },
-    );
+    const run = machine(source, bucket);
+    run.stored.set("key.txt", Buffer.from(next));
+    await succeeds(run, "verify", PLACE, "--identity-file", "key.txt", "--json");
+    expect(JSON.parse(run.outText())).toMatchObject({ points: 4, notDecrypted: 3 });
   });
 
   test("shows no name of a key or a namespace", () => {
@@ -243,10 +227,16 @@ test("a point with gaps is no parent, no success, and restored only by its id", 
   expect([successMs === null, await lastBackupMs(source)]).toEqual([false, successMs]);
   const [, partial] = (await json(source, s3, "backup", "--list", PLACE)).points;
   const target = await start("home");
-  expect(await json(target, s3, "restore", PLACE)).toMatchObject({ keys: 0 });
+  const run = await succeeds(machine(target, s3), "restore", PLACE, "--json");
+  expect(JSON.parse(run.outText())).toMatchObject({ keys: 0 });
+  expect(run.errText()).toContain(`their gaps, passing over 1 newer point: ${partial.id}`);
   expect(await json(target, s3, "restore", PLACE, "--point", partial.id)).toMatchObject({
     keys: 1,
   });
+  const leftover = "20200101T000000.000Z-00000000";
+  s3.objects.set(`p/parts/${leftover}/${leftover}.000001.gz`, Uint8Array.of(1));
+  const pruning = [...BACKUP, "--allow-gaps", "--keep", "1d"];
+  await fails(machine(source, s3), 3, `deleted the generation ${leftover}`, ...pruning);
   source.away.clear();
   expect(await json(source, s3, "backup", "--cluster", PLACE)).toMatchObject({
     parent: first.id,
@@ -278,29 +268,29 @@ describe("retention", async () => {
   }
   const foreign = ["p/notes", `p/parts/${generation}/notes`, "p/points/old/a.json", "q/points/a"];
   for (const name of foreign) s3.objects.set(name, Uint8Array.of(1));
+  /** With a second generation, which makes the first one needless once it is old enough. */
+  const renewed = new FakeS3(s3.objects);
+  await json(source, renewed, ...BACKUP, "--full");
   await pause(1_100);
-  /** Other recipients begin a new generation. */
-  const RENEW = [...BACKUP, "--encrypt-to", recipient];
+  const RENEW = [...BACKUP, "--full"];
   const verify = (bucket: FakeS3) =>
     json(source, new FakeS3(bucket.objects), "verify", PLACE, "--identity-file", "key.txt");
 
   test.each([
-    ["nothing without --keep", RENEW, 4],
-    ["no generation with a point that is young enough", [...RENEW, "--keep", "1h"], 4],
-    ["not the newest generation", [...BACKUP, "--keep", "1s"], 4],
-    ["an old generation whole, and only its own objects", [...RENEW, "--keep", "1s"], 1],
-  ])("deletes %s", async (_name, argv, points) => {
-    const bucket = new FakeS3(s3.objects);
-    await json(source, bucket, ...argv);
+    ["nothing without --keep", renewed, [], 5],
+    ["no generation with a point that is young enough", renewed, ["--keep", "1h"], 5],
+    ["not the last point before the period", s3, ["--keep", "1s"], 4],
+    ["an old generation whole, and only its own objects", renewed, ["--keep", "1s"], 2],
+  ])("deletes %s", async (_name, before, keep, points) => {
+    const bucket = new FakeS3(before.objects);
+    await json(source, bucket, ...RENEW, ...keep);
     expect(await verify(bucket)).toMatchObject({ points });
-    expect(bucket.objects.size).toBe(
-      foreign.length + 1 + 3 * points - (argv.includes(recipient) ? 0 : 1),
-    );
+    expect(bucket.objects.size).toBe(foreign.length + 1 + 3 * points);
     expect(foreign.filter((name) => !bucket.objects.has(name))).toEqual([]);
   });
 
   test("and the backup before it leave every listed point whole, wherever they are killed", async () => {
-    const bucket = new FakeS3(s3.objects);
+    const bucket = new FakeS3(renewed.objects);
     const counts = new Set<number>();
     let checked: Promise<unknown> = Promise.resolve();
     // A kill leaves what the requests so far have done.
@@ -313,7 +303,7 @@ describe("retention", async () => {
     };
     await json(source, bucket, ...RENEW, "--keep", "1s");
     await checked;
-    expect([...counts]).toEqual([3, 4, 2, 1]);
+    expect([...counts]).toEqual([4, 5, 3, 2]);
   });
 
   test("of one writer fails the increment of another, and corrupts nothing", async () => {
@@ -321,7 +311,8 @@ describe("retention", async () => {
     bucket.intercept = async ({ method, url }, serve) => {
       if (method !== "PUT" || !url.includes("/points/")) return serve();
       bucket.intercept = (_, others) => others();
-      await json(source, bucket, ...RENEW, "--keep", "1s");
+      await json(source, bucket, ...RENEW);
+      await pruneTomorrow(source, bucket);
       return serve();
     };
     await fails(machine(source, bucket), 1, "was deleted meanwhile", ...BACKUP);
@@ -330,11 +321,11 @@ describe("retention", async () => {
 
   test("during a verify is no damage", async () => {
     const bucket = new FakeS3(s3.objects);
-    await json(source, bucket, ...RENEW);
+    await json(source, bucket, ...RENEW, "--encrypt-to", recipient);
     bucket.intercept = async ({ url }, serve) => {
       if (!url.includes("/parts/")) return serve();
       bucket.intercept = (_, others) => others();
-      await json(source, bucket, ...RENEW, "--keep", "1s");
+      await pruneTomorrow(source, bucket);
       return serve();
     };
     expect(await json(source, bucket, "verify", PLACE)).toMatchObject({
