@@ -60,7 +60,7 @@ const FULL_ON_DENO = [
 const QUICK_E2E = ["test/e2e/dev.test.ts"];
 /** A step of its own, because it installs more runtimes. */
 const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts"];
-/** A step of its own, because it takes three clusters through an upgrade, one after another. */
+/** A step of its own, because it takes a cluster of each release through an upgrade, one after another. */
 const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
 /** Hundreds of processes start in these steps, so they run a bundle (test/e2e/bundled-program.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };

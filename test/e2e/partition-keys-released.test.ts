@@ -1,4 +1,4 @@
-/** Each release keeps away from data with a partition key, which it would misplace. */
+/** Each release before 0.3.0 keeps away from data with a partition key, which it would misplace. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { runGyre } from "../released/operator.ts";
 import { gyreCommand } from "./dev-cluster.ts";
-import { RELEASES, takeReleased } from "./released-program.ts";
+import { RELEASE_0_3, RELEASES, takeReleased } from "./released-program.ts";
 import { ask, jsonOf, until } from "./requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
 
@@ -14,7 +14,8 @@ setDefaultTimeout(120_000);
 
 const TODAY = gyreCommand(E2E_RUNTIME);
 const RULED = { method: "PUT", body: '{"partitionKey":{"delimiter":":","depth":2}}' };
-const released = RELEASES.flatMap((commit) => takeReleased(commit) ?? []);
+const older = RELEASES.slice(0, RELEASES.indexOf(RELEASE_0_3));
+const released = older.flatMap((commit) => takeReleased(commit) ?? []);
 const programs = released.map((one) => one.command(E2E_RUNTIME));
 afterAll(() => {
   for (const one of released) one.remove();
@@ -38,7 +39,7 @@ function refusal([program = "", ...words]: readonly string[], ...args: string[])
   return run.stdout + run.stderr;
 }
 
-withHistory("the newest release as a member blocks the first partition key", async () => {
+withHistory("an older release as a member blocks the first partition key", async () => {
   const program = (index: number) => (index === 0 ? TODAY : (programs.at(-1) ?? []));
   const cluster = new ServeCluster({ nodes: 2, regions: ["eu"], program });
   try {
@@ -52,7 +53,7 @@ withHistory("the newest release as a member blocks the first partition key", asy
   }
 });
 
-withHistory("no release joins or opens such data, even after its deletion", async () => {
+withHistory("no older release joins or opens such data, even after its deletion", async () => {
   const program = (index: number) => programs[index - 1] ?? TODAY;
   const nodes = 1 + programs.length;
   const cluster = new ServeCluster({ nodes, founders: 1, regions: ["eu"], program });

@@ -12,8 +12,10 @@ export const RELEASE_0_1 = "07863ab";
 export const RELEASE_0_2 = "4469833";
 /** The first release with atomic keys, counters and watch. Storage format 5, once a namespace has a kind. */
 export const RELEASE_KINDS = "6917e790";
+/** Version 0.3.0, with partition keys and limits. Storage format 6, once a namespace has a partition key. */
+export const RELEASE_0_3 = "9f30aa9a";
 /** Oldest first. */
-export const RELEASES = [RELEASE_0_1, RELEASE_0_2, RELEASE_KINDS] as const;
+export const RELEASES = [RELEASE_0_1, RELEASE_0_2, RELEASE_KINDS, RELEASE_0_3] as const;
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export interface ReleasedProgram {

@@ -1,6 +1,12 @@
 /** A short upgrade from each release, under load. `npm run e2e:upgrade` runs more steps. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { RELEASE_0_1, RELEASE_0_2, RELEASE_KINDS, takeReleased } from "./released-program.ts";
+import {
+  RELEASE_0_1,
+  RELEASE_0_2,
+  RELEASE_0_3,
+  RELEASE_KINDS,
+  takeReleased,
+} from "./released-program.ts";
 import { E2E_RUNTIME } from "./serve-cluster.ts";
 import { upgrade } from "./upgrade.ts";
 
@@ -11,6 +17,7 @@ for (const { commit, grows } of [
   { commit: RELEASE_0_1, grows: true },
   { commit: RELEASE_0_2, grows: false },
   { commit: RELEASE_KINDS, grows: false },
+  { commit: RELEASE_0_3, grows: false },
 ]) {
   const released = takeReleased(commit);
   afterAll(() => released?.remove());

@@ -4,7 +4,7 @@
  * If the release has access tokens, the clients use one, and more are created and revoked along the way. If it has atomic keys and
  * counters, its client and today's use them throughout. Otherwise they are refused until the last node is upgraded, and then work,
  * and the release must refuse the data directory. At the end a fourth node joins and takes its share of the data. Watches work
- * from the time when a majority is upgraded.
+ * from the time when a majority is upgraded. Partition keys and limits that the release has set hold at every node after each step.
  *
  *     npm run e2e:upgrade -- [--runtime node|bun|deno] [--from COMMIT]
  */
@@ -27,6 +27,7 @@ import {
   hasKinds,
 } from "./upgrade-kinds.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
+import { hasPartitionKeys, UpgradeSettings } from "./upgrade-settings.ts";
 import { ALLOW_ANONYMOUS, hasTokens, UpgradeTokens } from "./upgrade-tokens.ts";
 import { UpgradeWatch } from "./upgrade-watch.ts";
 
@@ -91,6 +92,7 @@ class Upgrade {
   #tokens: UpgradeTokens | undefined;
   #watch: UpgradeWatch | undefined;
   #atomic: UpgradeAtomic | undefined;
+  #settings: UpgradeSettings | undefined;
 
   constructor(options: UpgradeOptions, withTokens: boolean, withKinds: boolean) {
     const { released, runtime } = options;
@@ -118,6 +120,8 @@ class Upgrade {
       this.#atomic = await UpgradeAtomic.start(urls, releasedLibrary(released.root));
     if (this.#hasTokens)
       this.#tokens = await UpgradeTokens.create(released.command(runtime), cluster);
+    if (await hasPartitionKeys(released.command(runtime)))
+      this.#settings = await UpgradeSettings.create(cluster, this.#tokens?.admin);
     await load.start(await this.#tokens?.issue(0));
     for (const step of steps) await this.#step(step);
     this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
@@ -152,6 +156,7 @@ class Upgrade {
     if (this.#upgraded.size === NODES - 1) await this.#watch?.checkProgress();
     await tokens?.exchange(node, (node + 1) % NODES);
     await tokens?.check();
+    await this.#settings?.check();
     await load.untilAnswered(RESPONSES_BETWEEN);
     this.#options.say?.(
       `node ${node} runs today's program after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
@@ -164,6 +169,7 @@ class Upgrade {
     const faultsBefore = load.faults.length;
     await grow(this.#cluster, load);
     this.#faults.push(...(await checkKinds(this.#cluster, this.#tokens?.admin, NODES)));
+    await this.#settings?.check();
     this.#options.say?.(
       `${NODES + 1} nodes share the data: ${load.answered} responses so far, fallbacks counted for ` +
         `${load.fallbackPuts} puts, ${load.faults.length - faultsBefore} faults`,
@@ -181,7 +187,7 @@ class Upgrade {
     );
     await load.verify();
     await this.#tokens?.check();
-    faults.push(...load.faults, ...(this.#tokens?.faults ?? []));
+    faults.push(...load.faults, ...(this.#tokens?.faults ?? []), ...(this.#settings?.faults ?? []));
     if (load.batched === 0) faults.push("no item of a batch succeeded");
     if (grows === true) faults.push(...(await faultsInFiles(cluster)));
     if (!this.#hasKinds)

@@ -7,6 +7,7 @@
 import {
   RELEASE_0_1,
   RELEASE_0_2,
+  RELEASE_0_3,
   RELEASE_KINDS,
   RELEASES,
   type ReleasedProgram,
@@ -16,7 +17,12 @@ import { NAMED_RELEASES, publicNames, writeReleasedNames } from "./public-names.
 import { writeReleasedData } from "./released-data.ts";
 import { makeCluster, makeMemberAndRestored, makeSingleNode, type Release } from "./scenarios.ts";
 
-const FORMATS = { [RELEASE_0_1]: 2, [RELEASE_0_2]: 4, [RELEASE_KINDS]: 5 } as const;
+const FORMATS = {
+  [RELEASE_0_1]: 2,
+  [RELEASE_0_2]: 4,
+  [RELEASE_KINDS]: 5,
+  [RELEASE_0_3]: 6,
+} as const;
 
 async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {
   const release: Release = { program, format: FORMATS[commit] };

@@ -12,7 +12,7 @@ setDefaultTimeout(180_000);
 
 // The names are the same on every runtime, and the compiler's API needs Node.
 test.skipIf("Bun" in globalThis || "Deno" in globalThis)(
-  `today's program offers every public name of ${NAMED_RELEASES.join(" and ")}`,
+  `today's program offers every public name of ${NAMED_RELEASES.join(", ")}`,
   async () => {
     const root = fileURLToPath(new URL("../../", import.meta.url));
     const today = new Set(

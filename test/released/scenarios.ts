@@ -26,6 +26,7 @@ import {
   writeTokens,
 } from "./sample-data.ts";
 import { writeKinds } from "./sample-kinds.ts";
+import { writeSettings } from "./sample-settings.ts";
 
 const FLAGS = ["--partitions", "16", "--request-timeout-ms", "3000"];
 const REGIONS = ["eu", "us"];
@@ -35,8 +36,11 @@ const SLOW_COPY_BYTES_PER_SECOND = 64 * 1024;
 
 export interface Release {
   readonly program: ReleasedProgram;
-  /** Format 4 added files for large values, access tokens and rebalancing. Format 5 added atomic keys and counters. */
-  readonly format: 2 | 4 | 5;
+  /**
+   * Format 4 added files for large values, access tokens and rebalancing. Format 5 added atomic keys and counters, and
+   * format 6 partition keys and limits.
+   */
+  readonly format: 2 | 4 | 5 | 6;
 }
 
 /** A cluster of one on Node, backed up and then killed, so that its last writes are only in the WAL. */
@@ -51,6 +55,7 @@ export async function makeSingleNode({ program, format }: Release): Promise<Rele
     const writer = new Writer(node.url);
     await writeSampleData(writer);
     const kinds = format >= 5 ? await writeKinds(writer) : [];
+    const lists = [...LISTS, ...(format >= 6 ? await writeSettings(writer) : [])];
     let access: AccessCheck[] = [];
     if (format >= 4) {
       await writeLargeValues(writer);
@@ -65,7 +70,7 @@ export async function makeSingleNode({ program, format }: Release): Promise<Rele
         `/v1/kv/${key}&conflict=siblings`,
         `/v1/cluster/explain/${key}`,
       ]),
-      ...[...kinds, ...LISTS, "/v1/cluster", ...(format >= 4 ? ["/v1/tokens"] : [])],
+      ...[...kinds, ...lists, "/v1/cluster", ...(format >= 4 ? ["/v1/tokens"] : [])],
     ];
     const responses = await read(node, paths, writer.token);
     await kill([node]);
@@ -147,6 +152,7 @@ export async function makeCluster({ program, format }: Release): Promise<Release
     await writeSampleData(writer);
     await writeLargeValues(writer);
     const kinds = format >= 5 ? await writeKinds(writer) : [];
+    const lists = [...LISTS, ...(format >= 6 ? await writeSettings(writer) : [])];
     const body = JSON.stringify({ policy: { regions: { eu: 1, us: 1 } } });
     await writer.send("/v1/namespaces/regional", 201, { method: "PUT", body });
     await writer.put("text", "in both regions", { namespace: "regional" });
@@ -163,7 +169,7 @@ export async function makeCluster({ program, format }: Release): Promise<Release
       await writer.put(key, i % 4 === 0 ? largeValue(key) : hintedValue(key), { query: "w=3" });
     }
     const gets = [...writer.keys].map((key) => `/v1/kv/${key}&conflict=siblings&r=1`);
-    const responses = await read(node, [...gets, ...kinds, ...LISTS, "/v1/tokens"], writer.token);
+    const responses = await read(node, [...gets, ...kinds, ...lists, "/v1/tokens"], writer.token);
     await untilChangeShows(node, /"state":"copying"/);
     await kill(cluster.nodes);
     const nodes = [];
