@@ -1,10 +1,12 @@
 /** File access for the CLI, through node:fs on all runtimes. Errors name the path and the reason. */
 import { createHash, randomUUID } from "node:crypto";
 import { openAsBlob, read } from "node:fs";
-import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from "node:fs/promises";
+import { open, readdir, readFile, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { promisify } from "node:util";
 import type { CliFiles, FileWriter, Sha256 } from "../../src/cli/kit/platform.ts";
+import { FileSyncs } from "../system/file-syncs.ts";
+import { makeDirectoryAsync, syncDirectoryIfPossible } from "../system/make-directory.ts";
 
 const READ_CHUNK_BYTES = 256 * 1024;
 
@@ -27,10 +29,7 @@ export const cliFiles: CliFiles = {
   openWrite: (path, keepBytes, options) =>
     named("write", path, () => openWrite(path, keepBytes, options?.secret === true)),
   sizeBytes: (path) => named("access", path, async () => (await unlessMissing(stat(path)))?.size),
-  makeDirectory: (path) =>
-    named("create the directory", path, async () => {
-      await mkdir(path, { recursive: true, mode: 0o700 });
-    }),
+  makeDirectory: (path) => named("create the directory", path, () => makeDirectoryAsync(path)),
   remove: (path) => named("remove", path, () => rm(path, { force: true })),
   removeEmptyDirectory: (path) =>
     named("remove", path, async () => {
@@ -44,6 +43,7 @@ function replaceFile(
   options?: { readonly secret?: boolean },
 ): Promise<void> {
   return named("write", path, async () => {
+    const isNew = (await unlessMissing(stat(path))) === undefined;
     const temporary = `${path}.${randomUUID()}.tmp`;
     const file = await open(temporary, "wx", options?.secret === true ? 0o600 : 0o644);
     try {
@@ -58,19 +58,14 @@ function replaceFile(
       await rm(temporary, { force: true });
       throw error;
     }
-    // Windows and some network file systems cannot sync a directory.
-    await syncDirectory(dirname(path)).catch(() => undefined);
+    try {
+      await syncDirectoryIfPossible(dirname(path));
+    } catch (error) {
+      // A later run would build on the file, such as a manifest, although its name may never reach the disk.
+      if (isNew) await rm(path, { force: true });
+      throw error;
+    }
   });
-}
-
-/** Makes a rename durable. */
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
 }
 
 export function createSha256(): Sha256 {
@@ -127,6 +122,12 @@ async function openWrite(path: string, keepBytes: number, isSecret: boolean): Pr
   const file = await open(path, keepBytes === 0 ? "w" : "r+", isSecret ? 0o600 : 0o666);
   await file.truncate(keepBytes);
   let position = keepBytes;
+  let isNameDurable = false;
+  const syncs = new FileSyncs(async () => {
+    await file.sync();
+    if (!isNameDurable) await syncDirectoryIfPossible(dirname(path));
+    isNameDurable = true;
+  });
   return {
     write: (data) =>
       named("write", path, async () => {
@@ -143,7 +144,7 @@ async function openWrite(path: string, keepBytes: number, isSecret: boolean): Pr
           position += bytesWritten;
         }
       }),
-    sync: () => named("write", path, () => file.sync()),
+    sync: () => named("write", path, () => syncs.next()),
     close: () => file.close(),
   };
 }

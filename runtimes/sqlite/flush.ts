@@ -12,6 +12,9 @@ const SYNC_PAGES = 8_192;
 export class Flush {
   readonly #file: FileHandle;
   #isSyncing = false;
+  /** The newest fsync. Never rejects. */
+  #synced: Promise<void> = Promise.resolve();
+  #failure: { readonly error: unknown } | null = null;
   /** Pages that had been copied when the newest sync began. */
   #begunAt = 0;
 
@@ -24,25 +27,33 @@ export class Flush {
     this.#file = file;
   }
 
-  /** Called between slices. Returns the number of pages for the next one, or 0 to wait. */
+  /** Called between slices. Returns the number of pages for the next one, or 0 to wait. @throws a failed fsync's error. */
   readonly between = (at: { readonly totalPages: number; readonly remainingPages: number }) => {
+    if (this.#failure !== null) throw this.#failure.error;
     const copied = at.totalPages - at.remainingPages;
     const isLast = at.remainingPages <= SLICE_PAGES;
     if (!this.#isSyncing && copied - this.#begunAt >= (isLast ? 1 : SYNC_PAGES)) {
       this.#begunAt = copied;
       this.#isSyncing = true;
-      // Ignore errors: SQLite's own fsync fails too, and reports them.
-      const ended = (): void => {
-        this.#isSyncing = false;
-      };
-      this.#file.datasync().then(ended, ended);
+      this.#synced = this.#sync();
     }
     return isLast && this.#isSyncing ? 0 : SLICE_PAGES;
   };
 
-  /** REQUIRES: the copy has ended. */
+  async #sync(): Promise<void> {
+    try {
+      await this.#file.datasync();
+    } catch (error) {
+      // A later fsync may succeed, although these pages are lost.
+      this.#failure = { error };
+    }
+    this.#isSyncing = false;
+  }
+
+  /** REQUIRES: the copy has ended. @throws the error of a failed fsync. The copy must then be discarded. */
   async close(): Promise<void> {
-    // Waits for an fsync in progress.
+    await this.#synced;
     await this.#file.close();
+    if (this.#failure !== null) throw this.#failure.error;
   }
 }

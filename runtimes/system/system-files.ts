@@ -7,7 +7,6 @@ import {
   copyFileSync,
   createReadStream,
   existsSync,
-  fsyncSync,
   lstatSync,
   openSync,
   readdirSync,
@@ -23,8 +22,9 @@ import { chmod, copyFile, link, open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { type Files, LockedError } from "../../src/env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../src/env/sqlite.ts";
-import { makeDirectory, syncDirectory } from "./make-directory.ts";
+import { makeDirectory, syncDirectory, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
+import { replaceDurably, syncFile } from "./replace-file.ts";
 import { isFdatasyncDurable, openSyncedFile } from "./synced-file.ts";
 import { openValueFiles } from "./value-files.ts";
 
@@ -132,21 +132,6 @@ function readPart(path: string, from: number, bytesMax: number): Uint8Array | un
   }
 }
 
-/** Replaces a file atomically, even across a power cut: fsyncs the new content before the rename. */
-function replaceDurably(path: string, make: (temporary: string) => void): void {
-  const temporary = `${path}.new`;
-  try {
-    make(temporary);
-    syncFile(temporary);
-  } catch (error) {
-    // On a full disk the partial file would waste space, and it would obstruct a restore.
-    rmSync(temporary, { force: true });
-    throw error;
-  }
-  renameSync(temporary, path);
-  syncDirectory(dirname(path));
-}
-
 function openMark(path: string): { write(bytes: Uint8Array): void; close(): void } {
   const file = openSync(path, constants.O_RDWR | constants.O_CREAT, OWNER_FILE);
   return {
@@ -155,15 +140,6 @@ function openMark(path: string): { write(bytes: Uint8Array): void; close(): void
     },
     close: () => closeSync(file),
   };
-}
-
-function syncFile(path: string): void {
-  const file = openSync(path, "r+");
-  try {
-    fsyncSync(file);
-  } finally {
-    closeSync(file);
-  }
 }
 
 async function copyOf(from: string, to: string): Promise<void> {
@@ -194,15 +170,6 @@ async function sha256Of(path: string): Promise<string> {
   const hash = createHash("sha256");
   for await (const chunk of createReadStream(path)) hash.update(chunk as Uint8Array);
   return hash.digest("hex");
-}
-
-async function syncDirectoryAsync(path: string): Promise<void> {
-  const directory = await open(path, "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
 }
 
 /**

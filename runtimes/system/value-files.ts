@@ -1,11 +1,12 @@
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { type FileHandle, open, opendir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
+import { FileSyncs } from "./file-syncs.ts";
 import { isNoSpace } from "./free-space.ts";
-import { makeDirectory } from "./make-directory.ts";
+import { makeDirectoryAsync, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
 
 const OWNER_FILE = 0o600;
@@ -23,12 +24,13 @@ const PAUSE_MS = 10;
  */
 export function openValueFiles(directory: string, isSynced: boolean): ValueFiles {
   const pathOf = (name: string): string => join(directory, name);
+  const names = new DirectoryNames(directory);
   return {
     create: (name) =>
       withNamedErrors("write", pathOf(name), async () => {
-        makeDirectory(directory);
+        const syncName = await names.prepare();
         const file = await open(pathOf(name), "wx", OWNER_FILE);
-        return new WrittenFile(file, pathOf(name), directory, isSynced);
+        return new WrittenFile(file, pathOf(name), isSynced ? syncName : null);
       }),
     read: (name, at, length) =>
       withNamedErrors("read", pathOf(name), () => readPart(pathOf(name), at, length)),
@@ -45,19 +47,45 @@ export function openValueFiles(directory: string, isSynced: boolean): ValueFiles
   };
 }
 
+/** Makes the names of new files durable. */
+class DirectoryNames {
+  readonly #directory: string;
+  #isMade = false;
+  #lastFailure: { readonly error: unknown } | null = null;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  /** Call it before creating a file. Returns the function that makes the file's name durable. */
+  async prepare(): Promise<() => Promise<void>> {
+    if (!this.#isMade || !existsSync(this.#directory)) await makeDirectoryAsync(this.#directory);
+    this.#isMade = true;
+    const failureBefore = this.#lastFailure;
+    return async () => {
+      await syncDirectoryAsync(this.#directory).catch((error: unknown) => {
+        this.#lastFailure = { error };
+      });
+      // A failed fsync may have lost the name of every unfinished file, but the kernel tells only one of their writers.
+      if (this.#lastFailure !== failureBefore) throw this.#lastFailure?.error;
+    };
+  }
+}
+
 class WrittenFile implements ValueFile {
   readonly #file: FileHandle;
   readonly #path: string;
-  readonly #directory: string;
-  readonly #isSynced: boolean;
+  readonly #syncs: FileSyncs;
+  /** Null if the file need not survive a power cut. */
+  readonly #syncName: (() => Promise<void>) | null;
   #bytes = 0;
   #unsyncedBytes = 0;
 
-  constructor(file: FileHandle, path: string, directory: string, isSynced: boolean) {
+  constructor(file: FileHandle, path: string, syncName: (() => Promise<void>) | null) {
     this.#file = file;
     this.#path = path;
-    this.#directory = directory;
-    this.#isSynced = isSynced;
+    this.#syncs = new FileSyncs(() => file.datasync());
+    this.#syncName = syncName;
   }
 
   append(bytes: Uint8Array): Promise<void> {
@@ -77,14 +105,7 @@ class WrittenFile implements ValueFile {
     return withNamedErrors("write", this.#path, async () => {
       await this.#sync();
       await this.#file.close();
-      if (!this.#isSynced) return;
-      // A new name is durable only when its directory is.
-      const directory = await open(this.#directory, "r");
-      try {
-        await directory.sync();
-      } finally {
-        await directory.close();
-      }
+      await this.#syncName?.();
     });
   }
 
@@ -95,7 +116,7 @@ class WrittenFile implements ValueFile {
 
   async #sync(): Promise<void> {
     this.#unsyncedBytes = 0;
-    if (this.#isSynced) await this.#file.datasync();
+    if (this.#syncName !== null) await this.#syncs.next();
   }
 }
 

@@ -31,7 +31,7 @@ export interface RestoreJournal {
   remove(): Promise<void>;
 }
 
-const ADVICE = "remove it, or name another journal with --resume";
+const ADVICE = "name another journal with --resume";
 
 /** A restore that was refused before it loaded a key leaves nothing to resume. */
 async function readBegun(platform: Platform, path: string): Promise<State | undefined> {
@@ -67,7 +67,7 @@ export async function openRestoreJournal(
     keys: 0,
     sentBytes: 0,
   };
-  return {
+  const journal: RestoreJournal = {
     path,
     state,
     save: () =>
@@ -78,4 +78,7 @@ export async function openRestoreJournal(
       }),
     remove: () => platform.files.remove(path),
   };
+  // The last run may have ended before its journal was durable.
+  if (found !== undefined) await journal.save();
+  return journal;
 }

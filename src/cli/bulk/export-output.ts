@@ -54,8 +54,9 @@ export interface ExportOutput {
   write(text: string): Promise<void>;
   /** Records that everything up to `position` is written, so that a later export can resume there. */
   remember(position: ExportPosition): Promise<void>;
+  sync(): Promise<void>;
   close(): Promise<void>;
-  /** Marks the output as complete. */
+  /** Marks the output as complete. REQUIRES: `sync`. */
   finish(): Promise<void>;
 }
 
@@ -80,13 +81,11 @@ export async function openOutput(
   const statePath = `${file}.gyre-export`;
   const sizeBytes = await platform.files.sizeBytes(file);
   // A user who removed the output wants a fresh export.
-  const advice = "remove it and the output to start over";
+  const advice = "choose another FILE to start over";
   const found =
     sizeBytes === undefined ? undefined : await readState(platform, statePath, STATE, advice);
   if (found === undefined && (sizeBytes ?? 0) > 0) {
-    throw usageError(
-      `${file} exists and is not an unfinished export: choose another FILE or remove it`,
-    );
+    throw usageError(`${file} exists and is not an unfinished export: choose another FILE`);
   }
   const identity = { ...target, ...options };
   if (found !== undefined) refuseOther(statePath, found, identity);
@@ -98,6 +97,8 @@ export async function openOutput(
     ...createOutput(start, writer),
     resumeHint: "; run the same command to resume",
     remember: async ({ lastKey, items, leftOut }) => {
+      // The state vouches only for durable bytes. After a failed fsync, lost ones would still match the checksum.
+      await writer.sync();
       const position = { lastKey, items, ...(leftOut === 0 ? {} : { leftOut }) };
       const next: State = {
         gyre: "export state",
@@ -124,7 +125,7 @@ async function takeOver(
   if (found === undefined || found.bytes === 0) return { state: found, sum };
   if (!(await beginsAsWritten(platform, file, found, sum))) {
     throw new CliError(
-      `${file} has changed since the unfinished export wrote it: choose another FILE, or remove it to start over`,
+      `${file} has changed since the unfinished export wrote it: choose another FILE`,
     );
   }
   const nowMs = platform.clock.wallMs();
@@ -151,6 +152,7 @@ function createOutput(start: ExportPosition, writer: SummedWriter): ExportOutput
       if (text !== "") await writer.write(encoder.encode(text));
     },
     remember: () => Promise.resolve(),
+    sync: () => writer.sync(),
     close: () => writer.close(),
     finish: () => Promise.resolve(),
   };
@@ -158,7 +160,7 @@ function createOutput(start: ExportPosition, writer: SummedWriter): ExportOutput
 
 /** @throws CliError (usage) if the state belongs to a different export. */
 function refuseOther(path: string, state: State, now: BulkTarget & ExportIdentity): void {
-  const advice = "give the same options to resume, or remove it and the output";
+  const advice = "give the same options to resume, or choose another FILE";
   const difference = differenceOf(state, now);
   if (difference !== null) {
     throw usageError(`${path} belongs to an export of ${difference}; ${advice}`);

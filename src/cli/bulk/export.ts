@@ -105,6 +105,7 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
       isStopped: () => stop.asked,
     });
     if (end.complete) await output.write(closing(format));
+    await output.sync();
   } finally {
     stop.forget();
     await output.close();

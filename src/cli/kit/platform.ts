@@ -24,7 +24,7 @@ export interface Input {
 
 export interface FileWriter {
   write(data: string | Uint8Array): Promise<void>;
-  /** Makes what was written durable. */
+  /** Makes the name and what was written durable. Once it has failed, it always fails: those bytes may be lost. */
   sync(): Promise<void>;
   close(): Promise<void>;
 }
@@ -33,7 +33,7 @@ export interface FileWriter {
 export interface CliFiles {
   /** Undefined when there is no such file. */
   readText(path: string): Promise<string | undefined>;
-  /** Replaces the file atomically. `secret` sets mode 0600. */
+  /** Replaces the file atomically and durably. After an error, a new file does not exist. `secret` sets mode 0600. */
   writeText(path: string, text: string, options?: { readonly secret?: boolean }): Promise<void>;
   /** Undefined when there is no such file. */
   readBytes(path: string): Promise<Uint8Array | undefined>;
@@ -58,6 +58,7 @@ export interface CliFiles {
   ): Promise<FileWriter>;
   /** Undefined when there is no such file. */
   sizeBytes(path: string): Promise<number | undefined>;
+  /** Durable, with its missing parents. */
   makeDirectory(path: string): Promise<void>;
   remove(path: string): Promise<void>;
   /** Does nothing if it is missing or not empty. */

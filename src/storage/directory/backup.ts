@@ -6,6 +6,7 @@ import type { Files } from "../../env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../env/sqlite.ts";
 import { RESTORED_META } from "../contract/meta-names.ts";
 import { RESTORED_SIDE_TABLE } from "../contract/side-tables.ts";
+import type { Durability } from "../tables/schema.ts";
 import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
 import {
   type BackedUpFile,
@@ -35,6 +36,8 @@ export interface BackupParts {
   readonly boots: number;
   /** The data directory. REQUIRES: no large value in it is removed during the backup. */
   readonly data: string;
+  /** The node's durability, if it is known. Only `power` has synced the files of large values. */
+  readonly durability?: Durability;
   /** The open connection to its database. */
   readonly source: Pick<SqliteDatabase, "backupTo">;
   /** A directory that is empty or does not exist yet. */
@@ -86,9 +89,7 @@ async function fill(parts: BackupParts): Promise<Manifest> {
   }
   refuseUndecided(parts, copy);
   const large = files.valueFiles(`${target}/${VALUES_DIRECTORY}`, true);
-  const taken = new BackedUpValues(files, data, target, (sibling) =>
-    valueFault(parts.hasher, large, sibling),
-  );
+  const taken = new BackedUpValues(parts, (sibling) => valueFault(parts.hasher, large, sibling));
   const figures = await readBack(parts, copy, taken);
   const values = await taken.end();
   const holdings = readHoldings(parts, copy);
@@ -202,14 +203,13 @@ class BackedUpValues {
   readonly #to: string;
   readonly #list: ValueListWriter;
   readonly #faultOf: (sibling: Sibling) => Promise<string | null>;
+  readonly #areSynced: boolean;
   #count = 0;
   #bytes = 0;
 
   /** @param faultOf checks a value's file in the backup, and returns its fault or null. */
   constructor(
-    files: Files,
-    data: string,
-    target: string,
+    { files, data, target, durability }: BackupParts,
     faultOf: (sibling: Sibling) => Promise<string | null>,
   ) {
     this.#files = files;
@@ -217,6 +217,7 @@ class BackedUpValues {
     this.#to = `${target}/${VALUES_DIRECTORY}`;
     this.#list = new ValueListWriter(files, `${target}/${VALUE_LIST_FILE}`);
     this.#faultOf = faultOf;
+    this.#areSynced = durability === "power";
   }
 
   /** Returns the value's fault, or null. REQUIRES: a large value. @throws DataDirectoryError if the copy fails. */
@@ -229,6 +230,8 @@ class BackedUpValues {
       if (this.#count === 0) this.#files.makeDirectory(this.#to);
       if (this.#files.exists(`${this.#from}/${name}`)) {
         await this.#files.share(`${this.#from}/${name}`, file);
+        // A hard link is only as durable as the node's own file.
+        if (!this.#areSynced) await this.#files.syncAsync(file);
       }
     } catch (error) {
       throw failure(`copy a value to ${file}`, "Free some space, or choose another disk.", error);

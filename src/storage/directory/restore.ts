@@ -97,6 +97,8 @@ async function fill(parts: RestoreParts, manifest: Manifest): Promise<void> {
     made.push("gyre.db-wal", "gyre.db-shm", VALUES_DIRECTORY);
     if (manifest.values !== undefined) await copyValues(parts);
     const afresh = markRestored(parts, manifest);
+    // Otherwise a power cut could keep the name of the identity, and lose that of the database.
+    await files.syncDirectory(target);
     // Written last, so that an interrupted restore leaves no identity and a node refuses the directory.
     const identity: Identity = {
       nodeId: afresh?.identity.nodeId ?? manifest.nodeId,

@@ -126,14 +126,12 @@ export class DatabaseRenewal {
   #sync(): boolean {
     if (this.#isSynced === "no") {
       this.#isSynced = "soon";
-      this.#parts.files.syncAsync(this.#newPath).then(
-        () => {
-          this.#isSynced = "yes";
-        },
-        () => {
-          this.#isSynced = "failed";
-        },
-      );
+      const copy = this.#copy;
+      // The fsync of a discarded copy may end late, and says nothing about the next copy.
+      const ended = (result: "yes" | "failed") => (): void => {
+        if (this.#copy === copy) this.#isSynced = result;
+      };
+      this.#parts.files.syncAsync(this.#newPath).then(ended("yes"), ended("failed"));
     }
     // The kernel reports a failed fsync only once. A retry would succeed although the data is lost.
     if (this.#isSynced === "failed") throw new SqliteError("io", "the copy could not be synced");
@@ -177,19 +175,38 @@ export class DatabaseRenewal {
     const log = `${this.#path}-wal`;
     if (isWhole) {
       this.#database.exec("PRAGMA main.wal_checkpoint(TRUNCATE)");
-      files.sync(this.#newPath);
-      // A log that reappeared after a power cut would be applied to the new file.
-      files.sync(log);
+      try {
+        files.sync(this.#newPath);
+        // A log that reappeared after a power cut would be applied to the new file.
+        files.sync(log);
+      } catch (cause) {
+        // biome-ignore lint/style/useErrorCause: the cause is the third argument
+        throw new SqliteError("io", `the copy could not be synced: ${String(cause)}`, { cause });
+      }
     }
     let isRenewed = false;
     this.#database.renew(() => {
-      isRenewed = isWhole && (files.sizeBytes(log) ?? 0) === 0;
-      if (isRenewed) files.rename(this.#newPath, this.#path);
+      isRenewed = isWhole && (files.sizeBytes(log) ?? 0) === 0 && this.#rename();
       this.#removeCopy();
       return this.#reopen();
     });
     if (isRenewed) logger.info("database-renewed", { file: this.#path });
     else if (isWhole) this.#isGivenUp = true;
     return isRenewed;
+  }
+
+  /** False if the old file keeps its name, as it may on a full disk. */
+  #rename(): boolean {
+    const { files, logger } = this.#parts;
+    try {
+      files.rename(this.#newPath, this.#path);
+      return true;
+    } catch (error) {
+      // The directory's fsync failed, so a power cut could bring back the old file. The connection stays closed, which
+      // makes the next write end the process.
+      if (!files.exists(this.#newPath)) throw error;
+      logger.warn("database-not-renewed", { file: this.#path, reason: String(error) });
+      return false;
+    }
   }
 }

@@ -58,6 +58,30 @@ function failingFrom(page: number): FakeServer {
 }
 
 describe("export", () => {
+  test.each(["ndjson", "wrangler"])(
+    "%s is complete only when it is durable, and a page that a failed fsync lost is written again",
+    async (format) => {
+      await fill(3);
+      const { openWrite } = platform.files;
+      let durable: Uint8Array | undefined;
+      let isFailing = true;
+      platform.files.openWrite = async (path, keepBytes) => {
+        if (!isFailing) expect(keepBytes).toBe(durable?.length ?? 0);
+        const sync = (): Promise<void> => {
+          const bytes = platform.stored.get(path);
+          if (isFailing && (bytes?.length ?? 0) > 2) return Promise.reject(new Error("EIO"));
+          durable = bytes;
+          return Promise.resolve();
+        };
+        return { ...(await openWrite(path, keepBytes)), sync };
+      };
+      expect(await platform.run("export", "out", "--format", format)).toBe(1);
+      isFailing = false;
+      expect(await platform.run("export", "out", "--format", format)).toBe(0);
+      expect(durable).toEqual(platform.stored.get("out"));
+    },
+  );
+
   test("NDJSON holds value, expiry, metadata and content type, in key order", async () => {
     await put("b", new Uint8Array([0, 255]), "?expires=1767225700.5", {
       "gyre-metadata": "%7B%22m%22%3A1%7D",

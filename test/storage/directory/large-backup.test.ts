@@ -15,6 +15,7 @@ import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import type { Files } from "../../../src/env/files.ts";
 import { decodeManifest, type Manifest } from "../../../src/storage/directory/manifest.ts";
 import { restoreBackup } from "../../../src/storage/directory/restore.ts";
+import type { Durability } from "../../../src/storage/tables/schema.ts";
 import { type OpenedDirectory, openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { writeLarge } from "../../support/large-rows.ts";
@@ -49,8 +50,8 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
   ({ driver }) => {
     const files = createSystemFiles(driver);
 
-    async function used(wrapped: Files = files): Promise<Used> {
-      const directory = openTestDirectory(driver, path, "power", wrapped);
+    async function used(wrapped: Files = files, durability: Durability = "power"): Promise<Used> {
+      const directory = openTestDirectory(driver, path, durability, wrapped);
       const bench = storeOver(hasher, directory.disk, { valueFiles: directory.values });
       bench.write("small", "value");
       const names: string[] = [];
@@ -70,6 +71,32 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       directory.backup("1.2.3", () => bench.store.commitNow());
     const restore = (backup: string): Promise<Manifest> =>
       restoreBackup({ files, driver, hasher, backup, target, afresh: null });
+
+    test("are synced by the backup if the node has not done so, and a failed fsync leaves no backup", async () => {
+      const syncAsync = (file: string): Promise<void> =>
+        file.includes("/values/") ? Promise.reject(new Error("injected")) : files.syncAsync(file);
+      const node = await used({ ...files, syncAsync }, "process");
+      await expect(backedUp(node)).rejects.toThrow("injected");
+      expect(readdirSync(join(path, "backups"), { recursive: true })).toHaveLength(1);
+      close(node);
+    });
+
+    test("a restore writes no identity unless the names of its other files are durable", async () => {
+      const node = await used();
+      const { path: backup } = await backedUp(node);
+      close(node);
+      let found: string[] = [];
+      const syncDirectory = (directory: string): Promise<void> => {
+        if (directory !== target) return files.syncDirectory(directory);
+        found = files.list(target);
+        return Promise.reject(new Error("injected"));
+      };
+      const parts = { files: { ...files, syncDirectory }, driver, hasher, backup, target };
+      await expect(restoreBackup({ ...parts, afresh: null })).rejects.toThrow("injected");
+      expect(found).toContain("gyre.db");
+      expect(found).not.toContain("identity.json");
+      expect(readdirSync(target)).toEqual([]);
+    });
 
     test("are in the backup of a running node, whatever becomes of their rows meanwhile", async () => {
       let onCopied = (): unknown => undefined;

@@ -34,6 +34,8 @@ let disk: SqliteDisk;
 let freeBytes: number;
 /** Of the copy, without holding up the process. */
 let synced: () => Promise<void>;
+/** Called before the steps that give the copy its name, and after the last. */
+let mayFail: (step: "sync" | "rename" | "sync of the name") => void;
 let logger: ReturnType<typeof recordingLogger>;
 /** The process dies after this many more crash points. */
 let livesFor: number;
@@ -47,6 +49,7 @@ beforeEach(() => {
   path = join(directory.path, "gyre.db");
   freeBytes = 2 ** 40;
   synced = () => DONE;
+  mayFail = () => undefined;
   livesFor = Number.POSITIVE_INFINITY;
   sequence = 0;
   isSuspected = false;
@@ -73,12 +76,19 @@ function open(more: Partial<SqliteDiskOptions> = {}): void {
     syncAsync: () => synced(),
     sync: (name) => {
       mayDie();
+      mayFail("sync");
       system.sync(name);
     },
     rename: (from, to) => {
       mayDie();
+      mayFail("rename");
       system.rename(from, to);
       mayDie();
+      mayFail("sync of the name");
+    },
+    remove: (name) => {
+      if (livesFor < 0) throw new Error("dead");
+      system.remove(name);
     },
   };
   const renewal = { files, logger, freeBytes: () => freeBytes };
@@ -232,6 +242,53 @@ test("a process that dies while the files change places leaves one of them whole
   }
   // Before each sync and the rename, after that; then none is left to be renewed.
   expect(found).toEqual(["old", "old", "old", "new", "alive"]);
+});
+
+function failAt(failing: Parameters<typeof mayFail>[0]): void {
+  mayFail = (step) => {
+    if (step === failing) throw new Error("injected");
+  };
+}
+
+test.each(["sync", "rename"] as const)(
+  "a copy whose final %s fails is discarded, and the old file stays in use",
+  async (step) => {
+    failAt(step);
+    while (disk.tidy(100)) await DONE;
+    expect(events()).toEqual(["database-renewal-began", "database-not-renewed"]);
+    expect(existsSync(`${path}.smaller`)).toBe(false);
+    put("after", 3);
+    expectWhole();
+  },
+);
+
+test("nothing is written to a new file whose name could not be synced", async () => {
+  failAt("sync of the name");
+  const renew = async (): Promise<void> => {
+    while (disk.tidy(100)) await DONE;
+  };
+  await expect(renew()).rejects.toThrow("injected");
+  await expect(renew()).rejects.toThrow();
+  expect(() => put("after", 3)).toThrow();
+});
+
+test("the late fsync of a discarded copy does not vouch for the next one", async () => {
+  const pending: PromiseWithResolvers<void>[] = [];
+  synced = () => {
+    const sync = Promise.withResolvers<void>();
+    pending.push(sync);
+    return sync.promise;
+  };
+  while (pending.length < 1) disk.tidy(100);
+  commit(() => disk.setMeta(HAS_PARTITION_KEYS_META, new Uint8Array([1])));
+  while (pending.length < 2) disk.tidy(100);
+  pending[0]?.resolve();
+  await DONE;
+  expect(disk.tidy(100)).toBe(true);
+  pending[1]?.reject(new Error("injected"));
+  while (disk.tidy(100)) await DONE;
+  expect(events().at(-1)).toBe("database-not-renewed");
+  expectWhole();
 });
 
 test("the disk must have space for both files, and the copy stops if space runs low", () => {

@@ -1,0 +1,38 @@
+import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync } from "node:fs";
+import { dirname } from "node:path";
+import { syncDirectory } from "./make-directory.ts";
+
+/**
+ * Replaces a file atomically, even across a power cut: the new content gets the name only after its fsync. If this
+ * throws, a file that did not exist is still missing. One that did has its old or its new content, and a power cut may
+ * bring back the old.
+ */
+export function replaceDurably(
+  path: string,
+  make: (temporary: string) => void,
+  sync = { file: syncFile, directory: syncDirectory },
+): void {
+  const temporary = `${path}.new`;
+  const isNew = !existsSync(path);
+  try {
+    make(temporary);
+    sync.file(temporary);
+    renameSync(temporary, path);
+    sync.directory(dirname(path));
+  } catch (error) {
+    // On a full disk the partial file would waste space, and it would obstruct a restore.
+    rmSync(temporary, { force: true });
+    // The next start would use the file, such as a secret, although its name may never reach the disk.
+    if (isNew) rmSync(path, { force: true });
+    throw error;
+  }
+}
+
+export function syncFile(path: string): void {
+  const file = openSync(path, "r+");
+  try {
+    fsyncSync(file);
+  } finally {
+    closeSync(file);
+  }
+}
