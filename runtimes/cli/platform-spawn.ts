@@ -1,10 +1,11 @@
 /** Spawns another instance of this program, as `gyre dev` does for each node. */
+
 import { spawn } from "node:child_process";
 import { closeSync, existsSync, openSync } from "node:fs";
 import { delimiter, join, relative } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { shellWord } from "../../src/cli/kit/output.ts";
+import { shellLine } from "../../src/cli/kit/command-line.ts";
 import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/cli/kit/platform.ts";
 import { NODE_FLAGS } from "./node-flags.ts";
 
@@ -86,7 +87,7 @@ export function shellCommand(program: Program): string {
       : commandLine(program, runtime).filter(
           (word) => !word.startsWith("--disable-warning") && !NODE_FLAGS.includes(word),
         );
-  return words.map(shortPath).map(shellWord).join(" ");
+  return shellLine(words.map(shortPath));
 }
 
 function shortPath(word: string): string {

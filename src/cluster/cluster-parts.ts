@@ -50,8 +50,8 @@ import { Namespaces } from "./settings/namespaces.ts";
 import { SettingsStore } from "./settings/settings-store.ts";
 
 const REMOVED_ADVICE =
-  "this node was removed from its cluster and is stopping. The cluster no longer needs its data directory; " +
-  "with an empty one the machine can join again as a new node";
+  "this node was removed from its cluster and is stopping. If it was removed while it was down, its data directory " +
+  "may hold writes that no other node has. With a new one, the machine can join again as a new node";
 
 export class ClusterParts {
   readonly options: ClusterOptions;

@@ -1,7 +1,9 @@
 /** Offline operations on data directories. The CLI goes through these because it may not import storage. */
+
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
 import type { Hasher } from "../core/base/hasher.ts";
+import { shellWord } from "../core/base/shell-word.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Files } from "../env/files.ts";
 import type { SqliteDriver } from "../env/sqlite.ts";
@@ -78,7 +80,7 @@ export async function backupData(
     const damage = before.findings.find((finding) => finding.kind === "damage");
     if (damage !== undefined || before.identity === null) {
       throw new DataDirectoryError(
-        `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${data}\` for details, and ` +
+        `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${shellWord(data)}\` for details, and ` +
           "start the node to repair it from its peers.",
       );
     }

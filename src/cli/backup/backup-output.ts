@@ -62,7 +62,7 @@ export class BackupOutput {
     resumes: boolean,
   ): Promise<BackupOutput> {
     const records = `${directory}/${RECORDS_FILE}`;
-    const advice = `remove ${directory} to start over`;
+    const advice = "choose a new directory to start over";
     const found = await readState(platform, `${directory}/${STATE_FILE}`, STATE, advice);
     const sum = platform.sha256();
     if (found === undefined) await refuseUsed(platform, directory, USED_FILES);
@@ -166,7 +166,7 @@ export class BackupOutput {
       (await beginsAsWritten(platform, records, this.state, platform.sha256()));
     if (isWhole) return;
     throw new CliError(
-      `${records} does not hold what was written to it. Is another backup writing there? Remove ${this.#directory} and start over`,
+      `${records} does not hold what was written to it. Is another backup writing there? Start over in a new directory`,
     );
   }
 }

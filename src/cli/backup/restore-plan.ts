@@ -1,8 +1,10 @@
 /** Decides where each namespace of a backup goes, and under which placement policy, before anything is written. */
+
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
+import { shellWord } from "../../core/base/shell-word.ts";
 import { isSameKind, kindText } from "../../core/layout/namespace-kind.ts";
 import { CliError, usageError } from "../kit/errors.ts";
-import { counted, shellWord } from "../kit/output.ts";
+import { counted } from "../kit/output.ts";
 import { type Placement, parsePlacement, placementText } from "../kit/placement.ts";
 import type { Manifest, Namespace } from "./backup-files.ts";
 import type { Catalog } from "./backup-session.ts";
@@ -38,7 +40,7 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
     if (existing !== undefined && !isSameKind(existing, source.namespace)) {
       throw new CliError(
         `The namespace ${name} of this cluster is ${kindText(existing)}, but the backup's is ${kindText(source.namespace)}. ` +
-          "Nothing was restored. Delete the namespace first, or restore under another name with --into",
+          "Nothing was restored. Restore under another name with --into",
       );
     }
     const given = mapped.get(source.namespace.policy);

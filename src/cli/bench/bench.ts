@@ -117,7 +117,7 @@ async function bench(platform: Platform, args: Args): Promise<ExitCode> {
   );
   // A short --timeout-ms is meant for the measured requests. It must not make the cleanup fail.
   const setup = await connect(platform, { ...flags, "timeout-ms": undefined });
-  const own = new OwnNamespace(platform, setup, flags.namespace);
+  const own = new OwnNamespace(platform, setup, flags.namespace, flags);
   const isQuiet = args.quiet === true;
   const say = (line: string) => (isQuiet ? Promise.resolve() : warn(platform, line));
   const { stop, forget } = watchSignals(platform, own);

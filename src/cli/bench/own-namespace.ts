@@ -5,6 +5,8 @@ import { failedToConnect, GyreConnectionError, GyreError } from "../../client/er
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { explainClientError } from "../kit/client-errors.ts";
+import { commandLineFor } from "../kit/command-line.ts";
+import type { ConnectionFlags } from "../kit/connection.ts";
 import { jsonOf } from "../kit/connection.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -22,10 +24,12 @@ export class OwnNamespace {
   readonly #platform: Platform;
   readonly #client: GyreClient;
   readonly #target: string;
+  readonly #flags: ConnectionFlags;
   #mayExist = false;
 
-  constructor(platform: Platform, client: GyreClient, name: string) {
+  constructor(platform: Platform, client: GyreClient, name: string, flags: ConnectionFlags) {
     this.name = name;
+    this.#flags = flags;
     this.#platform = platform;
     this.#client = client;
     this.#target = `/v1/namespaces/${name}`;
@@ -33,7 +37,8 @@ export class OwnNamespace {
 
   /** What to tell the user if it cannot be deleted. */
   get leftBehind(): string {
-    return `The namespace ${this.name} may still exist. To delete it: gyre namespace delete ${this.name} --yes`;
+    const command = commandLineFor(this.#platform, this.#flags)(`namespace delete ${this.name}`);
+    return `The namespace ${this.name} may still exist. To delete it: ${command}`;
   }
 
   /** Call `delete` afterwards even if this throws. */

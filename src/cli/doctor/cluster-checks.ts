@@ -1,4 +1,5 @@
 /** The checks of the cluster as a whole. */
+import { shellWord } from "../../core/base/shell-word.ts";
 import { versionText } from "../../core/base/version-text.ts";
 import { counted, isoTime } from "../kit/output.ts";
 import { versionOf } from "../kit/views.ts";
@@ -39,7 +40,7 @@ function formation({ cluster: { layout }, members }: Examined): Finding | null {
         ? "This node has not joined a cluster, and serves nothing"
         : `The cluster accepts no data yet: ${joined} of ${layout.expect} storage nodes have joined`,
     advice: "Read the newest error in each node's log. All but the first node need:",
-    command: `gyre serve --cluster-secret-file FILE --join ${members[0]?.peerUrl ?? "PEER_URL"} ...`,
+    command: `gyre serve --cluster-secret-file FILE --join ${shellWord(members[0]?.peerUrl ?? "PEER_URL")} ...`,
   };
 }
 
@@ -126,8 +127,18 @@ function backup({ cluster, nowMs, backupAgeMaxMs, commandLine }: Examined): Find
       atMs === null
         ? "No cluster backup has been reported"
         : `The last complete cluster backup ended at ${isoTime(atMs)}`,
-    advice: atMs === null ? "Schedule one:" : "Read the log of the backup job, or start one:",
-    command: commandLine("backup --cluster s3://BUCKET/PREFIX --every 15m --keep 30d"),
+    // No --keep: only the operator knows how long the repository's restore points are needed.
+    ...(atMs === null
+      ? {
+          advice: "Schedule one, as in docs/operations/cluster-backup.md:",
+          command: commandLine(
+            "backup --cluster s3://BUCKET/PREFIX --every 15m --encrypt-to PUBLIC_KEY",
+          ),
+        }
+      : {
+          advice: "Read the log of the backup job. To add one restore point now, and delete none:",
+          command: commandLine("backup --cluster REPOSITORY --incremental --encrypt-to PUBLIC_KEY"),
+        }),
   };
 }
 

@@ -1,14 +1,15 @@
 /** `gyre doctor`: reads the state of a running cluster, and prints what is wrong or risky. It changes nothing. */
+
 import type { GyreClient } from "../../client/client.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
+import { commandLineFor } from "../kit/command-line.ts";
 import { connect, getJson, givenToken, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
 import { parseDuration } from "../kit/duration.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { ChangeView, ClusterView, NamespaceView } from "../kit/views.ts";
-import { commandLineFor } from "../rebalance/submit.ts";
 import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
 import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
 import { nodeFindings } from "./node-checks.ts";

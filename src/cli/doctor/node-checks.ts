@@ -1,4 +1,5 @@
 /** The checks of one member, from what it gossips about itself. */
+import { shellWord } from "../../core/base/shell-word.ts";
 import { humanBytes, isoTime } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
 import { type Examined, type Finding, nameOf } from "./finding.ts";
@@ -40,7 +41,7 @@ function down({ cluster, members, commandLine }: Examined, node: NodeView): Find
     severity: "serious",
     problem,
     advice: `${reason === undefined ? "Start it again" : "Correct that, and restart it"}. If it will never return, start a new node in its place:`,
-    command: `gyre serve --replace ${id} --join ${join ?? "PEER_URL"} ...`,
+    command: `gyre serve --replace ${id} --join ${shellWord(join ?? "PEER_URL")} ...`,
   };
 }
 
@@ -55,7 +56,7 @@ function diskSpace(node: NodeView): Finding | null {
     problem: `The disk of ${nameOf(node)} has ${humanBytes(freeBytes)} free, ${Math.floor(share * 100)} % of ${humanBytes(bytes)}`,
     advice:
       "Enlarge the disk, or move old backups off it. Or add a node, which takes over some data:",
-    command: `gyre serve --region ${node.region} --join ${node.peerUrl ?? "PEER_URL"} ...`,
+    command: `gyre serve --region ${node.region} --zone ${shellWord(node.zone)} --join ${shellWord(node.peerUrl ?? "PEER_URL")} ...`,
   };
 }
 
@@ -84,7 +85,15 @@ function clock(node: NodeView): Finding | null {
   };
 }
 
-const RENEW = "openssl x509 -req -in node.csr -CA ca.pem -CAkey ca.key -days 365 -out node.pem";
+/** Issues a key and its certificate into a new directory, so that it cannot overwrite a file that a node uses. */
+function renewal({ id }: NodeView): string {
+  const folder = `renewed-${id.slice(0, 8)}`;
+  const curve = "-pkeyopt ec_paramgen_curve:P-256 -pkeyopt ec_param_enc:named_curve";
+  return (
+    `mkdir ${folder} && openssl req -new -newkey ec ${curve} -nodes -subj /CN=${id.slice(0, 8)} -keyout ${folder}/node.key | ` +
+    `openssl x509 -req -CA ca.pem -CAkey ca.key -CAcreateserial -sha256 -days 365 -out ${folder}/node.pem`
+  );
+}
 
 function expiry(node: NodeView, { nowMs }: Examined): Finding | null {
   const atMs = node.peerTls?.expiresAtMs;
@@ -94,8 +103,8 @@ function expiry(node: NodeView, { nowMs }: Examined): Finding | null {
     severity: atMs - nowMs < CERTIFICATE_LEFT_MS.serious ? "serious" : "warning",
     problem: `The peer certificate of ${nameOf(node)}, or its CA, ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
     advice:
-      "Replace the file of --peer-cert, which needs no restart. For the CA, see docs/operations/encryption.md:",
-    command: RENEW,
+      "Replace the files of --peer-cert and --peer-key, which needs no restart. For the CA, see docs/operations/encryption.md. To issue new ones, where ca.key is:",
+    command: renewal(node),
   };
 }
 
@@ -105,8 +114,9 @@ function refusedFiles(node: NodeView): Finding | null {
     check: "certificates",
     severity: "serious",
     problem: `The certificate files of ${nameOf(node)} are unusable, so it would not start again`,
-    advice: "Its log event peer-certificate-refused says why. To issue a new certificate:",
-    command: RENEW,
+    advice:
+      "Its log event peer-certificate-refused says why. To issue a new key and certificate, where ca.key is:",
+    command: renewal(node),
   };
 }
 

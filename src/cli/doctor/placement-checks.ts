@@ -1,6 +1,7 @@
 /** Finds the keys without a quorum, and the nodes, zones and regions whose loss would take data or a quorum with it. */
+import { shellWord } from "../../core/base/shell-word.ts";
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
-import { counted, shellWord } from "../kit/output.ts";
+import { counted } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
 import { type Examined, type Finding, some } from "./finding.ts";
 
@@ -66,7 +67,7 @@ function fewCopies({ commandLine, members }: Examined, policy: Policy, copies: n
     ...(lacksNodes
       ? {
           advice: "Add storage nodes, until there are three or more:",
-          command: `gyre serve --zone ZONE --join ${storage[0]?.peerUrl ?? "PEER_URL"} ...`,
+          command: `gyre serve --zone ZONE --join ${shellWord(storage[0]?.peerUrl ?? "PEER_URL")} ...`,
         }
       : { advice: "Raise the replication factor:", command: commandLine(copiesWords(name)) }),
   };
@@ -103,7 +104,7 @@ function regions({ members, commandLine }: Examined, policy: Policy): Finding | 
     advice: hasEnough ? "Keep one copy in each of three regions:" : "Add a node in a third region:",
     command: hasEnough
       ? commandLine(copiesWords(policy.name))
-      : `gyre serve --region REGION --join ${storage[0]?.peerUrl ?? "PEER_URL"} ...`,
+      : `gyre serve --region REGION --join ${shellWord(storage[0]?.peerUrl ?? "PEER_URL")} ...`,
   };
 }
 

@@ -1,7 +1,8 @@
 /** The output of an import: faults while it runs, and a summary at the end. */
 
+import { shellWord } from "../../core/base/shell-word.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
-import { counted, humanBytes, printJson, shellWord, terminalName } from "../kit/output.ts";
+import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { SourceNotes, Tally } from "../sources/source-notes.ts";
 import type { ImportCounts } from "./import-run.ts";

@@ -1,8 +1,9 @@
 /** Decides whether a folder is one of unstorage. Any other would be imported with one key per file. */
+import { shellWord } from "../../core/base/shell-word.ts";
 import { parseItem } from "../bulk/bulk-item.ts";
 import { readItems } from "../bulk/bulk-read.ts";
 import { CliError, usageError } from "../kit/errors.ts";
-import { shellWord, terminalName } from "../kit/output.ts";
+import { terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { StoreSource } from "../sources/source.ts";
 import { findFiles, openUnstorage } from "../sources/unstorage.ts";

@@ -155,7 +155,7 @@ function isRefusedPosition(error: unknown): boolean {
 
 function damagedFile(path: string, cause?: unknown): CliError {
   return usageError(
-    `Cannot resume from ${path}: it is damaged, or \`gyre watch\` did not write it. To start over, delete it or name a new file`,
+    `Cannot resume from ${path}: it is damaged, or \`gyre watch\` did not write it. To start over, name a new file`,
     cause,
   );
 }

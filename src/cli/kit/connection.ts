@@ -1,9 +1,11 @@
 /** The flags and the client shared by all commands that talk to a cluster. */
+
 import { createClient, type GyreClient } from "../../client/client.ts";
 import { onAbort } from "../../client/signals.ts";
 import type { ConflictName, ConsistencyName } from "../../client/types.ts";
 import { explainSlip, findSlip } from "../../config/config-slips.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
+import { shellWord } from "../../core/base/shell-word.ts";
 import type { Clock } from "../../env/clock.ts";
 import { usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
@@ -92,7 +94,7 @@ function refuseKeyAddress(url: string): void {
   const at = url.search(/\/v1\/(?:kv|keys|batch)(?:\/|$)/);
   if (at === -1) return;
   throw usageError(
-    `Cannot use ${url}: give only the server's address, as in --url ${url.slice(0, at)}`,
+    `Cannot use ${url}: give only the server's address, as in --url ${shellWord(url.slice(0, at))}`,
   );
 }
 

@@ -19,11 +19,6 @@ export function table(head: readonly string[], given: readonly (readonly string[
   return [head, ...rows].map((row) => `${line(row)}\n`).join("");
 }
 
-/** Quotes the text as one shell word. */
-export function shellWord(text: string): string {
-  return /^[\w./:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
-
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 
 /** `1536` -> `1.5 KiB`. */

@@ -1,6 +1,8 @@
 /** Rejects paths that look like mistakes, before a directory with such a name is created. */
+
 import type { ConfigWarning, SuspiciousPath } from "../../config/config.ts";
 import { explainSlip, findPathSlip } from "../../config/config-slips.ts";
+import { shellWord } from "../../core/base/shell-word.ts";
 import { usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
 
@@ -47,7 +49,7 @@ export async function clusterDirectoryWarnings(
   if (!(await isClusterDirectory(platform, path))) return [];
   const why =
     `it holds a gyre dev cluster, whose nodes keep their data in ${path}/1 and up; this node starts empty beside them. ` +
-    `To start the cluster, run gyre dev --data ${path}`;
+    `To start the cluster, run gyre dev --data ${shellWord(path)}`;
   return [pathWarning(`--data ${JSON.stringify(path)}`, why)];
 }
 
@@ -70,7 +72,7 @@ export async function warnOfNodeDirectory(platform: Platform, path: string): Pro
   if (await exists(platform, `${path}/dev.json`)) return;
   if (!(await exists(platform, `${path}/identity.json`))) return;
   await platform.stderr.write(
-    `warning: ${path} holds the data of a single node (gyre serve --data ${path}); the new cluster starts empty beside it\n`,
+    `warning: ${path} holds the data of a single node (gyre serve --data ${shellWord(path)}); the new cluster starts empty beside it\n`,
   );
 }
 

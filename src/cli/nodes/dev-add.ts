@@ -1,10 +1,11 @@
 /** `gyre dev --add`: starts one more node and joins it to the running cluster immediately. */
+
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
+import { shellWord } from "../../core/base/shell-word.ts";
 import { sleep } from "../../env/worker.ts";
 import { connect } from "../kit/connection.ts";
 import { CliError, type ExitCode } from "../kit/errors.ts";
-import { shellWord } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { applyPlan, makePlan } from "../rebalance/requests.ts";
 import { waitForRing } from "../rebalance/wait.ts";

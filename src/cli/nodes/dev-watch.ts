@@ -1,6 +1,6 @@
 /** Reports when the nodes of `gyre dev` become ready or exit. */
+import { shellWord } from "../../core/base/shell-word.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
-import { shellWord } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import {
   type DevProcess,

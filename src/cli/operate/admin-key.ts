@@ -58,7 +58,7 @@ function refuseInTheClear(url: string): void {
   const { protocol, hostname } = URL.canParse(url) ? new URL(url) : { protocol: "", hostname: "" };
   if (protocol === "https:" || isLoopback(hostname.replace(/^\[|\]$/g, ""))) return;
   throw usageError(
-    `Refusing to authenticate with the cluster secret over ${url}: use https or a local node, such as --url http://127.0.0.1:7070. An admin token (--token-file) works with any address`,
+    `Refusing to authenticate with the cluster secret over ${url}: use https or a local node, such as --url http://127.0.0.1:7070`,
   );
 }
 

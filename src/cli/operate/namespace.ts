@@ -10,6 +10,7 @@ import type { Api } from "../../http/openapi/api.ts";
 import { findTarget } from "../bulk/bulk-target.ts";
 import { guardTarget } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
+import { commandLineFor } from "../kit/command-line.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
@@ -111,7 +112,7 @@ export function namespaceCreateCommand(platform: Platform): Command {
       const present = await find(client, name);
       if (present !== undefined && args["if-missing"] !== true) {
         throw new CliError(
-          `The namespace ${name} already exists. To change its settings: gyre namespace set ${name}`,
+          `The namespace ${name} already exists. To change its settings: ${commandLineFor(platform, args)(`namespace set ${name}`)}`,
         );
       }
       if (present !== undefined) {
@@ -177,7 +178,7 @@ export function namespaceDeleteCommand(platform: Platform): Command {
         if (view === undefined) throw missing(name);
         if (view.protected === true)
           throw new CliError(
-            `The namespace ${name} is protected. To allow deleting it: gyre namespace set ${name} --protected false`,
+            `The namespace ${name} is protected. To allow deleting it: ${commandLineFor(platform, args)(`namespace set ${name} --protected false`)}`,
           );
         const guard = guardTarget(client, await findTarget(client, name), "Nothing was deleted");
         const what = `the namespace ${name} with ${await keysOf(client, name)}`;

@@ -1,5 +1,7 @@
 /** `gyre cluster ...`: rebalances a running cluster. The operator's guide is docs/operations/rebalancing.md. */
+
 import { type Command, makeCommand } from "../kit/command.ts";
+import { commandLineFor } from "../kit/command-line.ts";
 import { connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { humanBytes, printJson } from "../kit/output.ts";
@@ -16,7 +18,6 @@ import {
   setCopyRate,
 } from "./requests.ts";
 import {
-  commandLineFor,
   confirmed,
   FEWER_COPIES_ARG,
   finish,

@@ -1,9 +1,10 @@
 /** The steps shared by commands that change the ring: plan, show, confirm, apply and optionally wait. */
 
 import { GyreError } from "../../client/errors.ts";
+import { commandLineFor } from "../kit/command-line.ts";
 import { type ConnectionFlags, connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
-import { printJson, shellWord } from "../kit/output.ts";
+import { printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { ChangeView } from "../kit/views.ts";
 import { planText } from "./render.ts";
@@ -36,14 +37,6 @@ export interface ActFlags extends ConnectionFlags {
 
 /** Limits replanning when the cluster changes between plan and apply. */
 const PLANS_MAX = 5;
-
-/** Builds the full command line that the user would type for `words`. */
-export type CommandLine = (words: string) => string;
-
-export function commandLineFor(platform: Platform, { url }: ConnectionFlags): CommandLine {
-  const where = url === undefined ? "" : ` --url ${shellWord(url)}`;
-  return (words) => `${platform.command} ${words}${where}`;
-}
 
 export async function submitOrder(
   platform: Platform,

@@ -1,9 +1,10 @@
 /** Reads and writes the manifests and parts of a repository. Objects never change, so writers need no lock. */
+
 import { z } from "zod";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { shellWord } from "../../core/base/shell-word.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
-import { shellWord } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { directoryStore, type ObjectFacts, type ObjectStore } from "./object-store.ts";
 import { type Identities, packPart, unpackPart } from "./part-codec.ts";

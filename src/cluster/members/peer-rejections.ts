@@ -5,7 +5,7 @@
  */
 
 export const WRONG_CLUSTER_ADVICE =
-  "To join that cluster, start with an empty data directory; to stay in this one, correct --join";
+  "To join that cluster, start with an empty data directory, and keep this one; to stay in this one, correct --join";
 
 export interface Surroundings {
   /** The addresses of `--join` and of known members. */

@@ -1,4 +1,5 @@
 /** Decides what a start does when the usual repair has failed, or when the start itself has. */
+import { shellWord } from "../../core/base/shell-word.ts";
 import { SqliteError } from "../../env/sqlite.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { DataDirectoryError } from "./data-directory-error.ts";
@@ -64,7 +65,7 @@ export function onlyCopyError(
       : ` To read what is left until the node next hits the damage, copy the directory and remove ${markers.join(" and ")}.`;
   return new DataDirectoryError(
     `Cannot use database ${path}/gyre.db: ${reason}. Some of its rows are on no other node, so it was left unchanged. ` +
-      `Run \`gyre verify ${path}\` to see the damage, and \`gyre restore\` the newest backup into an empty directory. ` +
+      `Run \`gyre verify ${shellWord(path)}\` to see the damage, and \`gyre restore\` the newest backup into an empty directory. ` +
       `Or move gyre.db away: a node with co-owners then continues without the rows that only it had.${retry}`,
   );
 }

@@ -1,5 +1,6 @@
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { parseNodeId } from "../../core/base/ids.ts";
+import { shellWord } from "../../core/base/shell-word.ts";
 import type { Files } from "../../env/files.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
@@ -106,7 +107,7 @@ export class IdentityFile {
 /** An interrupted restore leaves such a directory too, and backups contain no identity file. */
 function restoreAdvice(path: string): string {
   return (
-    `Empty the directory (keep its files elsewhere) and run \`gyre restore BACKUP --data ${path}\` (again); ` +
+    `Move its files elsewhere and run \`gyre restore BACKUP --data ${shellWord(path)}\` (again); ` +
     "to start as a new, empty node, use an empty directory."
   );
 }

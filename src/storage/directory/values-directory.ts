@@ -33,7 +33,7 @@ export function reportMissingValues<T>(
   open: (options: Pick<SqliteDiskOptions, "onLargeBodies">) => T,
 ): T {
   const make = (): void => {
-    const remedy = "Make the data directory writable, and remove any file of that name.";
+    const remedy = "Make the data directory writable, and move any file of that name away.";
     attempt(`create ${path}`, remedy, () => files.makeDirectory(path));
   };
   if (files.exists(path)) {

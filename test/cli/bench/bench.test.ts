@@ -295,7 +295,8 @@ describe("the namespace", () => {
     intercept = ({ method, url }) =>
       method === "DELETE" ? Promise.reject(connectionRefused(url)) : undefined;
     expect((await reportOf("--rate 10", 3)).total.succeeded).toBe(10);
-    expect(platform.errText()).toContain(`gyre namespace delete ${names()?.[1]} --yes`);
+    expect(platform.errText()).toContain(`gyre namespace delete ${names()?.[1]}`);
+    expect(platform.errText()).not.toContain("--yes");
   });
 
   test("is named if a second Ctrl-C ends the command", async () => {

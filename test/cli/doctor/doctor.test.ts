@@ -93,13 +93,42 @@ test("a member that is down comes before a warning, each with its command", asyn
     `    gyre serve --replace ${idOf(2)} --join http://10.0.0.1:1 ...`,
     "",
     "WARNING (backup) The last complete cluster backup ended at TIME",
-    "  Read the log of the backup job, or start one:",
-    `    gyre backup --cluster s3://BUCKET/PREFIX --every 15m --keep 30d --url ${url}`,
+    "  Read the log of the backup job. To add one restore point now, and delete none:",
+    `    gyre backup --cluster REPOSITORY --incremental --encrypt-to PUBLIC_KEY --url ${url}`,
     "",
     "Examined 3 members: 1 serious, 1 warning",
     "",
   ]);
   expect(code).toBe(1);
+});
+
+// The advice for a missing backup had `--keep 30d`, and that for a certificate overwrote the one in use.
+test("no suggested command deletes or overwrites, or lets the shell read an address", async () => {
+  const troubled: Adjust = (options, index) => ({
+    ...options,
+    config: { ...options.config, peerUrl: `http://[fd00::1]:${index + 1}` },
+    data: { ...options.data, freeSpace: () => ({ bytes: 100 * GIB, freeBytes: GIB }) },
+    ...(options.tls && {
+      tls: { ...options.tls, expiresAtMs: options.env.clock.wallMs() + DAY_MS },
+    }),
+  });
+  const { cluster, run, idOf } = await start(troubled, REGIONS, true);
+  cluster.silent.add(2);
+  await cluster.pass(30_000);
+  const { findings } = JSON.parse((await run("doctor", "--json")).out) as { findings: Finding[] };
+  const commandsOf = (name: string) =>
+    findings.filter(({ check }) => check === name).map(({ command }) => command);
+  for (const { command } of findings) {
+    expect(command).not.toMatch(/--(keep|yes|force|accept-loss)\b|>|\brm\b|[^']http:\/\/\[/);
+  }
+  expect(commandsOf("backup")).toEqual(like(/ --encrypt-to /));
+  expect(commandsOf("disk-space")).toContain(
+    "gyre serve --region eu --zone z0 --join 'http://[fd00::1]:1' ...",
+  );
+  const folder = `renewed-${idOf(0)}`;
+  expect(commandsOf("certificates")).toContainEqual(
+    expect.stringMatching(new RegExp(`^mkdir ${folder} && .* -keyout ${folder}/node.key .* -out ${folder}/node.pem$`)),
+  );
 });
 
 test("two members that die together leave no quorum", async () => {

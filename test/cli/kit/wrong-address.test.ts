@@ -52,8 +52,28 @@ test("a server behind a path keeps it", async () => {
   expect(platform.errText()).toContain("as --url http://proxy/store (");
 });
 
-test("an https address that does not respond gets the plain one suggested", async () => {
+test("an https address of this machine that does not respond gets the plain one suggested", async () => {
   platform.servers.clear();
   expect(await platform.run("get", "k", "--url", "https://127.0.0.1:7101")).toBe(3);
   expect(platform.errText()).toContain("--url http://127.0.0.1:7101");
+});
+
+test("plain http is never suggested for another machine, because it would expose the token", async () => {
+  expect(await platform.run("get", "k", "--url", "https://certs.example")).toBe(3);
+  expect(platform.errText()).not.toMatch(/http:\/\/|NODE_EXTRA_CA_CERTS/);
+});
+
+test.each([
+  "self-signed certificate",
+  "unable to get local issuer certificate",
+  "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
+  "invalid peer certificate: UnknownIssuer",
+])("the error '%s' names the way to trust a CA, and not plain http", async (reason) => {
+  const url = "https://127.0.0.1:7101";
+  platform.servers.set(url, () =>
+    Promise.reject(new TypeError("fetch failed", { cause: new Error(reason) })),
+  );
+  expect(await platform.run("get", "k", "--url", url)).toBe(3);
+  expect(platform.errText()).toContain("NODE_EXTRA_CA_CERTS");
+  expect(platform.errText()).not.toContain("http://");
 });

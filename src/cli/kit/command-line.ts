@@ -1,0 +1,16 @@
+/** Commands that a message suggests. Without the user's --url, a pasted one would act on another cluster. */
+import { shellWord } from "../../core/base/shell-word.ts";
+import type { ConnectionFlags } from "./connection.ts";
+import type { Platform } from "./platform.ts";
+
+/** Builds the full command line that the user would type for `words`. */
+export type CommandLine = (words: string) => string;
+
+export function commandLineFor(platform: Platform, { url }: ConnectionFlags): CommandLine {
+  const where = url === undefined ? "" : ` --url ${shellWord(url)}`;
+  return (words) => `${platform.command} ${words}${where}`;
+}
+
+export function shellLine(words: readonly string[]): string {
+  return words.map(shellWord).join(" ");
+}

@@ -1,0 +1,59 @@
+/** A command that an error suggests must be safe to paste. test/cli/doctor has those of `gyre doctor`. */
+import { beforeEach, expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { STATE_FILE } from "../../src/cli/backup/backup-files.ts";
+import { shellWord } from "../../src/core/base/shell-word.ts";
+import { createFakePlatform, type FakePlatform, serverOf } from "../support/cli-platform.ts";
+import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
+
+let platform: FakePlatform;
+let world: HttpWorld;
+
+beforeEach(async () => {
+  platform = createFakePlatform();
+  world = await createHttpWorld();
+  platform.servers.set(ORIGIN, serverOf(world));
+});
+
+test("the shell reads a quoted text as one word, and runs none of it", () => {
+  const texts = [
+    "",
+    "my data",
+    "it's",
+    "$(echo a)",
+    "`echo a`",
+    "a;echo b",
+    "*",
+    "~",
+    "a\nb",
+    "[::1]",
+  ];
+  const script = `printf '%s\\0' ${texts.map(shellWord).join(" ")}`;
+  expect(execFileSync("sh", ["-c", script], { encoding: "utf8" }).split("\0")).toEqual([
+    ...texts,
+    "",
+  ]);
+});
+
+test("a name that is no namespace's never becomes part of a command", async () => {
+  const response = await world.call("GET", `/v1/kv/${encodeURIComponent("a;echo b")}/k`);
+  expect(await response.text()).not.toContain("create a;");
+});
+
+test("a command that changes a namespace names the cluster that the user asked", async () => {
+  const url = "http://127.0.0.1:7101";
+  platform.servers.set(url, serverOf(world));
+  expect(await platform.run("namespace", "create", "default", "--url", url)).toBe(1);
+  expect(platform.errText()).toContain(`gyre namespace set default --url ${url}`);
+});
+
+test.each([
+  [["export", "mine"], "mine"],
+  [["watch", "--resume", "mine"], "mine"],
+  [["backup", "--cluster", "mine"], `mine/${STATE_FILE}`],
+])("`gyre %j` never advises removing a file that Gyre did not write", async (argv, file) => {
+  platform.stored.set(file, new TextEncoder().encode("the user's own\ntext\n"));
+  expect(await platform.run(...argv)).toBeGreaterThan(0);
+  expect(platform.errText()).toContain("mine");
+  expect(platform.errText()).not.toMatch(/remove|delete/i);
+});
