@@ -27,7 +27,7 @@ export class Flush {
     this.#file = file;
   }
 
-  /** Called between slices. Returns the number of pages for the next one, or 0 to wait. @throws a failed fsync's error. */
+  /** Called between slices. Returns the pages of the next one, or 0 to wait. @throws the error of a failed fsync. */
   readonly between = (at: { readonly totalPages: number; readonly remainingPages: number }) => {
     if (this.#failure !== null) throw this.#failure.error;
     const copied = at.totalPages - at.remainingPages;

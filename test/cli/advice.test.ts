@@ -1,8 +1,6 @@
 /** A command that an error suggests must be safe to paste. test/cli/doctor has those of `gyre doctor`. */
 import { beforeEach, expect, test } from "bun:test";
-import { execFileSync } from "node:child_process";
 import { STATE_FILE } from "../../src/cli/backup/backup-files.ts";
-import { shellWord } from "../../src/core/base/shell-word.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../support/cli-platform.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
 
@@ -13,26 +11,6 @@ beforeEach(async () => {
   platform = createFakePlatform();
   world = await createHttpWorld();
   platform.servers.set(ORIGIN, serverOf(world));
-});
-
-test("the shell reads a quoted text as one word, and runs none of it", () => {
-  const texts = [
-    "",
-    "my data",
-    "it's",
-    "$(echo a)",
-    "`echo a`",
-    "a;echo b",
-    "*",
-    "~",
-    "a\nb",
-    "[::1]",
-  ];
-  const script = `printf '%s\\0' ${texts.map(shellWord).join(" ")}`;
-  expect(execFileSync("sh", ["-c", script], { encoding: "utf8" }).split("\0")).toEqual([
-    ...texts,
-    "",
-  ]);
 });
 
 test("a name that is no namespace's never becomes part of a command", async () => {

@@ -127,7 +127,9 @@ test("no suggested command deletes or overwrites, or lets the shell read an addr
   );
   const folder = `renewed-${idOf(0)}`;
   expect(commandsOf("certificates")).toContainEqual(
-    expect.stringMatching(new RegExp(`^mkdir ${folder} && .* -keyout ${folder}/node.key .* -out ${folder}/node.pem$`)),
+    expect.stringMatching(
+      new RegExp(`^mkdir ${folder} && .* -keyout ${folder}/node.key .* -out ${folder}/node.pem$`),
+    ),
   );
 });
 
