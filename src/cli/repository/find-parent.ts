@@ -67,7 +67,7 @@ export function refuseOtherCluster({ store }: Repository, owner: string, cluster
 
 function encrypted({ store }: Repository, keys: string): Error {
   return usageError(
-    `${store.name} is encrypted: give --encrypt-to ${keys}, or back up to another place`,
+    `${store.name} is encrypted: give --encrypt-to ${keys.split(",").map(shellWord).join(",")}, or back up to another place`,
   );
 }
 
