@@ -2,7 +2,7 @@ import { type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
 import { refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
-import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, isoTime, printJson, terminalName } from "../kit/output.ts";
 import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -14,6 +14,9 @@ import { CHOICE_ARGS, isRepository, refuseChoice } from "./list-points.ts";
 import { restoreCluster } from "./restore-cluster.ts";
 import { openPoint } from "./restore-point.ts";
 import { openBackup } from "./verify-backup.ts";
+
+/** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
+const NO_SPACE = /\b(?:ENOSPC|EDQUOT|EFBIG)\b|disk is full/;
 
 const CLUSTER_ARGS = {
   ...SERVER_ARGS,
@@ -140,7 +143,14 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
     );
   }
   const world = await platform.openDataWorld();
-  const manifest = await restoreData(world, { backup, data, wholeCluster, newCluster });
+  const request = { backup, data, wholeCluster, newCluster };
+  const manifest = await restoreData(world, request).catch((cause: Error) => {
+    if (!NO_SPACE.test(cause.message)) throw cause;
+    throw new CliError(
+      `Cannot restore into ${data}: ${cause.message}. Free space there, or choose another disk with --data`,
+      { cause },
+    );
+  });
   if (args.json === true) {
     await printJson(platform, { path: data, ...manifest });
     return EXIT.done;

@@ -73,6 +73,18 @@ describe("gyre verify", () => {
 });
 
 describe("gyre backup and gyre restore", () => {
+  test("a restore onto a full disk names the directory and the way out", async () => {
+    const [backup, target] = [join(temporary.path, "backup"), join(temporary.path, "target")];
+    expect(await platform.run("backup", "--data", data, "--to", backup)).toBe(0);
+    const world = await createDataWorld(driver);
+    const copy = () => Promise.reject(new Error("ENOSPC: no space left on device, copyfile"));
+    const full = { ...world, files: { ...world.files, copy } };
+    Object.assign(platform, { openDataWorld: () => Promise.resolve(full) });
+    expect(await platform.run("restore", backup, "--data", target)).toBe(1);
+    expect(platform.errText()).toContain(`Cannot restore into ${target}: ENOSPC`);
+    expect(platform.errText()).toContain("another disk with --data");
+  });
+
   test("bring a stopped node's data into a new directory, without its secret", async () => {
     const backup = join(temporary.path, "backup");
     const restored = join(temporary.path, "restored");

@@ -77,7 +77,7 @@ describe.each(["points", "single"])("a prefix of the backup %s", (place) => {
     await refused(1, `holds keys that begin with "${PREFIX}"`, restore(name));
     await lose(name);
     const run = await succeeds(machine(), ...restore(name), "--json");
-    expect(JSON.parse(run.outText())).toMatchObject({ keys: 2, bytes: 2, changed: 0 });
+    expect(JSON.parse(run.outText())).toMatchObject({ keys: 2, bytes: 2, withSiblings: 0 });
     expect(await valuesIn(name)).toEqual(["1", "2", "1", "3"]);
   });
 
