@@ -50,6 +50,7 @@ import type { Counters } from "./replication/replica/counters.ts";
 import { hintUsage } from "./replication/replica/hint-rows.ts";
 import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
 import type { AdmissionSignals } from "./service/admission/admission.ts";
+import type { ServiceDeps } from "./service/deps.ts";
 import { Service } from "./service/service.ts";
 import { Store } from "./storage/store.ts";
 
@@ -80,7 +81,7 @@ export interface NodeData extends OnlyCopyData {
   /** Undefined where there are no files. */
   readonly backup?: (
     version: string,
-    commitNow: () => void,
+    commitNow: () => boolean,
   ) => Promise<{ readonly path: string; readonly manifest: object }>;
   /**
    * The database is new although the node is not: it may have lost rows, dots and Paxos promises. `rows`: rows only.
@@ -142,9 +143,9 @@ export function createNode(options: NodeOptions): GyreNode {
   let stopping = false;
   const base = createBase(options);
   const store = openStore(base);
-  const client = createPeerClient(base);
+  const client = createPeerClient(base, store);
   const cluster = base.cluster.set(createMembership(base, store, client, onRemoved));
-  const markWorkers = onlyCopyWorkers(data, env.logger, cluster);
+  const markWorkers = onlyCopyWorkers(data, env.logger, cluster, () => store.isStalled);
   const plane = base.dataPlane.set(
     createDataPlane({
       config,
@@ -176,6 +177,8 @@ export function createNode(options: NodeOptions): GyreNode {
     admitPeer: peer.admit,
     start: () => {
       cluster.start();
+      // The boot counter and the marks of a recovery must be durable before gossip, which waits for nothing.
+      store.syncNow();
       const workers = [
         ...plane.workers(),
         ...markWorkers,
@@ -255,7 +258,10 @@ function openStore({ config, env, data, keyring, fsyncs, cluster }: Base): Store
   });
 }
 
-function createPeerClient({ env, wakeful, data, keyring, lifeMs, cluster }: Base): PeerClient {
+function createPeerClient(
+  { env, wakeful, data, keyring, lifeMs, cluster }: Base,
+  store: Store,
+): PeerClient {
   return new PeerClient({
     env: wakeful,
     self: data.nodeId,
@@ -263,6 +269,7 @@ function createPeerClient({ env, wakeful, data, keyring, lifeMs, cluster }: Base
     keyring,
     sessionClock: env.clock,
     messageLifeMs: lifeMs,
+    barrier: store.meta.whenDurable,
     addressOf: (node) => cluster.get().addressOf(node),
     checkFirstContact: (peer, probe, url) => cluster.get().checkFirstContact(peer, probe, url),
     onRejected: (url, reason) => cluster.get().rejectedBy(url, reason),
@@ -307,7 +314,11 @@ function createMembership(
       setCopyRate: (rate) => dataPlane.get().rebalance.setCopyRate(rate),
     },
   );
-  cluster.onClusterId((id) => data.setClusterId(id));
+  cluster.onClusterId((id) => {
+    // An identity file with a cluster id, beside a database without it, would look like a lost database.
+    store.meta.syncNow();
+    data.setClusterId(id);
+  });
   return cluster;
 }
 
@@ -341,6 +352,35 @@ function admissionSignals(
   };
 }
 
+function createService(
+  base: Base,
+  store: Store,
+  plane: DataPlane,
+  usage: NodeUsage,
+  shared: Pick<
+    ServiceDeps,
+    "env" | "keyring" | "membership" | "settings" | "nowForExpiryMs" | "refreshLayout"
+  >,
+): Service {
+  const { config } = base;
+  const cluster = base.cluster.get();
+  return new Service({
+    ...shared,
+    store: plane.coordinator,
+    watches: plane.hub,
+    usedBytes: (namespace) => usage.usedBytes(namespace),
+    tokenName: (id) => cluster.access.find(id)?.name,
+    staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
+    requestTimeoutMs: config.requestTimeoutMs,
+    windowUnits: config.windowUnits,
+    signals: admissionSignals(base, store, plane),
+    confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
+    nowForStartMs: (seen) => plane.replication.clock.nowForStartMs(seen),
+    isClockUnsure: () => cluster.clocks.isUnsure,
+    barrier: store.meta.whenDurable,
+  });
+}
+
 function createHttpApp(
   options: Base,
   store: Store,
@@ -361,20 +401,7 @@ function createHttpApp(
     nowForExpiryMs: (seen?: number) => replication.clock.nowForExpiryMs(seen),
     refreshLayout: () => cluster.refreshLayout(),
   };
-  const service = new Service({
-    ...shared,
-    store: coordinator,
-    watches: plane.hub,
-    usedBytes: (namespace) => usage.usedBytes(namespace),
-    tokenName: (id) => cluster.access.find(id)?.name,
-    staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
-    requestTimeoutMs: config.requestTimeoutMs,
-    windowUnits: config.windowUnits,
-    signals: admissionSignals(options, store, plane),
-    confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
-    nowForStartMs: (seen) => replication.clock.nowForStartMs(seen),
-    isClockUnsure: () => cluster.clocks.isUnsure,
-  });
+  const service = createService(options, store, plane, usage, shared);
   return createApp({
     ...shared,
     service: options.service.set(service),

@@ -6,7 +6,8 @@ import { parseNodeId } from "../src/core/base/ids.ts";
 import type { Clock } from "../src/env/clock.ts";
 import { TransportError } from "../src/env/transport.ts";
 import { createNode, type GyreNode } from "../src/node.ts";
-import { SimDisk, type SyncTime } from "./simulation/sim-disk.ts";
+import { SimDisk } from "./simulation/sim-disk.ts";
+import type { SyncTime } from "./simulation/sim-log.ts";
 import { SimValueFiles } from "./simulation/sim-value-files.ts";
 import { createTestHasher } from "./support/hasher.ts";
 import { VirtualClock } from "./support/virtual-clock.ts";
@@ -116,7 +117,8 @@ describe("a single node", () => {
   ])("exports fsyncs of %i ms, and gyre_disk_is_slow %i", async (fsyncMs, isSlow) => {
     const metrics = await metricsWith(fsyncMs);
     const total = (part: string) => metrics.get(`gyre_fsync_duration_seconds_${part}`) ?? 0;
-    expect(total("sum") / total("count")).toBeCloseTo(fsyncMs / 1_000);
+    // Two fsyncs block at a first start, and take no virtual time.
+    expect(total("sum") / (total("count") - 2)).toBeCloseTo(fsyncMs / 1_000);
     expect(metrics.get("gyre_disk_is_slow")).toBe(isSlow);
   });
 

@@ -1,8 +1,10 @@
-import { closeSync, fdatasync, fdatasyncSync, openSync } from "node:fs";
+import { closeSync, fdatasync, fdatasyncSync, openSync, readSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import type { SyncedFile } from "../../src/env/files.ts";
 import { syncDirectory } from "./make-directory.ts";
+
+const REWRITE_PIECE_BYTES = 2 ** 20;
 
 /**
  * Whether `fdatasync` reaches the disk as SQLite's own fsync does. On macOS that takes F_FULLFSYNC, which Node's libuv
@@ -36,4 +38,21 @@ export function openSyncedFile(path: string): SyncedFile {
       isClosed = true;
     },
   };
+}
+
+/** Implements Files.rewrite. */
+export function rewriteFile(path: string): void {
+  const file = openSync(path, "r+");
+  try {
+    const piece = new Uint8Array(REWRITE_PIECE_BYTES);
+    for (let at = 0; ; ) {
+      const bytes = readSync(file, piece, 0, piece.length, at);
+      if (bytes === 0) break;
+      // After a short write the rest is read again.
+      at += writeSync(file, piece, 0, bytes, at);
+    }
+    fdatasyncSync(file);
+  } finally {
+    closeSync(file);
+  }
 }

@@ -25,7 +25,7 @@ import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../src/e
 import { makeDirectory, syncDirectory, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
 import { replaceDurably, syncFile } from "./replace-file.ts";
-import { isFdatasyncDurable, openSyncedFile } from "./synced-file.ts";
+import { isFdatasyncDurable, openSyncedFile, rewriteFile } from "./synced-file.ts";
 import { openValueFiles } from "./value-files.ts";
 
 const OWNER_FILE = 0o600;
@@ -54,6 +54,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     openMark,
     list: (path) => (existsSync(path) ? readdirSync(path).sort() : []),
     sync: syncFile,
+    rewrite: rewriteFile,
     syncAsync,
     ...(isFdatasyncDurable() && { openSynced: openSyncedFile }),
     closeToOthers,

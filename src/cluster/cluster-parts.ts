@@ -113,7 +113,7 @@ export class ClusterParts {
     const acceptor = new Acceptor(options, layouts);
     this.acceptor = acceptor;
     const announce = this.#announce;
-    this.proposer = new LayoutProposer({ env, channel, self, layouts, acceptor, announce });
+    this.proposer = new LayoutProposer({ env, channel, self, layouts, acceptor, announce, meta });
     this.finisher = new VersionFinisher(this.#consensus());
     this.freezer = new Freezer({ ...this.#consensus(), hasRows });
     const newcomers = new Newcomers({ self, members, holdsData: () => this.holdsData() });

@@ -38,6 +38,7 @@ export const TRAFFIC = controlMessage({
   id: 80,
   name: "traffic",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   request: noFields,
   response: wireStruct<Traffic>({
     incarnation: count,

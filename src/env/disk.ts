@@ -95,11 +95,14 @@ export class DamagedRowError extends DiskFullError {}
 
 /** Lets the caller fsync commits while the event loop goes on. */
 export interface BackgroundSync {
-  /** Like Disk.begin, but the commit only reaches the page cache. It is durable after a later sync or `full` commit. */
-  begin(): void;
+  /**
+   * Like Disk.begin, but the commit only reaches the page cache, and is durable after a later sync. `isAlone`: on a
+   * full disk it may use the space reserved for deletes, as a `full` commit may.
+   */
+  begin(isAlone?: boolean): void;
   /** Syncs the commits made so far. `done` is called later, with null or the error: durability is then unknown. */
   sync(done: (error: unknown) => void): void;
-  /** The same, but it blocks and throws. */
+  /** The same, but it blocks and throws. It reports a failure even if a `sync` that overlaps it does too. */
   syncNow(): void;
 }
 

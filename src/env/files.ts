@@ -1,6 +1,6 @@
 import type { ValueFiles } from "./value-files.ts";
 
-/** A descriptor for syncing a file that others write. */
+/** One descriptor for syncing a file that others write. A failed write is reported to only one of its fsyncs. */
 export interface SyncedFile {
   /** Fsyncs on another thread. `done` gets null or the error. */
   sync(done: (error: unknown) => void): void;
@@ -39,6 +39,8 @@ export interface Files {
   list(path: string): string[];
   /** Fsyncs a file. */
   sync(path: string): void;
+  /** Writes a file's contents over themselves, and fsyncs it. That needs no free space unless writes are copied. */
+  rewrite(path: string): void;
   /** Like `sync`, without blocking the event loop. */
   syncAsync(path: string): Promise<void>;
   /**

@@ -1,4 +1,8 @@
-/** Small durable values by name; changes are committed with FULL sync before the call returns. */
+/**
+ * Small durable values by name. A change is visible at once, and becomes durable in the background, in the order of
+ * all writes. A full disk refuses it with DiskFullError, and never takes it back later. Peer messages and
+ * administrative responses wait for it by themselves (docs/decisions/0080-fsync-in-the-background.md).
+ */
 export interface MetaStore {
   get(name: string): Uint8Array | undefined;
   set(name: string, value: Uint8Array): void;
@@ -6,7 +10,16 @@ export interface MetaStore {
   setAll(values: MetaValues): void;
   delete(name: string): void;
   names(prefix: string): string[];
+  readonly whenDurable: DurabilityBarrier;
+  /** Blocks until the changes so far are durable. Only for a node that serves nothing. @throws DiskFullError */
+  syncNow(): void;
 }
+
+/**
+ * Waits until all changes of meta values and all removals of rows so far are durable. Null if they already are, and
+ * false if the time ran out first.
+ */
+export type DurabilityBarrier = (timeoutMs: number) => Promise<boolean> | null;
 
 export type MetaValues = ReadonlyMap<string, Uint8Array>;
 

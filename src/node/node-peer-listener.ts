@@ -41,6 +41,7 @@ export function createPeerListener(
     keyring: parts.keyring,
     handlers: [...cluster.handlers, ...traffic.handlers, ...plane.handlers, ...more],
     messageLifeMs: parts.lifeMs,
+    barrier: plane.replication.store.meta.whenDurable,
     onDiskFull: () => plane.replication.counters.diskFull++,
   });
   return { peer, traffic };

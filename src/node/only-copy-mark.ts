@@ -19,9 +19,10 @@ export function onlyCopyWorkers(
   { nodeId, setOnlyCopy }: OnlyCopyData,
   logger: Logger,
   cluster: { onLayout(listener: (layout: ActiveLayout) => void): void },
+  isDiskStalled: () => boolean = () => false,
 ): Worker[] {
   if (setOnlyCopy === undefined) return [];
-  const mark = new OnlyCopyMark(nodeId, logger, setOnlyCopy);
+  const mark = new OnlyCopyMark(nodeId, logger, setOnlyCopy, isDiskStalled);
   cluster.onLayout((layout) => mark.follow(layout));
   return [mark];
 }
@@ -35,11 +36,18 @@ class OnlyCopyMark implements Worker {
   readonly #self: NodeId;
   readonly #logger: Logger;
   readonly #write: (isOnlyCopy: boolean) => void;
+  readonly #isDiskStalled: () => boolean;
   /** The mark that could not be written yet; null when there is none. */
   #owed: boolean | null = null;
 
   /** `write`: DataDirectory.setOnlyCopy. */
-  constructor(self: NodeId, logger: Logger, write: (isOnlyCopy: boolean) => void) {
+  constructor(
+    self: NodeId,
+    logger: Logger,
+    write: (isOnlyCopy: boolean) => void,
+    isDiskStalled: () => boolean,
+  ) {
+    this.#isDiskStalled = isDiskStalled;
     this.#self = self;
     this.#logger = logger;
     this.#write = write;
@@ -55,6 +63,11 @@ class OnlyCopyMark implements Worker {
   }
 
   #set(isOnlyCopy: boolean): void {
+    if (this.#isDiskStalled()) {
+      // The write would block the event loop until the disk responds.
+      this.#owed = isOnlyCopy;
+      return;
+    }
     const isFirst = this.#owed === null;
     try {
       this.#write(isOnlyCopy);

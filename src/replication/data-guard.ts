@@ -15,11 +15,17 @@ import type { Key } from "../core/base/key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { firstOwnerFor } from "../core/layout/fallbacks.ts";
 import type { Checks, DataMessage, Guard } from "./messages/declaration.ts";
-import { hintsFull, namespaceNotFound, notReady, tooOld } from "./messages/refusals.ts";
+import {
+  diskStalled,
+  hintsFull,
+  namespaceNotFound,
+  notReady,
+  tooOld,
+} from "./messages/refusals.ts";
 import type { Needs } from "./replica/context.ts";
 import { type Route, routeOf } from "./routing/route.ts";
 
-type Deps = Needs<"env" | "hints" | "may" | "membership" | "refreshLayout" | "self">;
+type Deps = Needs<"env" | "hints" | "may" | "membership" | "refreshLayout" | "self" | "store">;
 
 type Act = () => WireFields | Promise<WireFields>;
 
@@ -50,7 +56,9 @@ export class DataGuard implements Guard {
   ): ServedMessage {
     const { layout, request: codec } = message;
     const { hasher } = this.#r.env;
+    const { store } = this.#r;
     const handler: MessageHandler = (fields, context) => {
+      if (message.expires && store.isFlooded) throw diskStalled();
       if (layout === "same-version" || layout === "own-version") {
         // These requests can be large, so they are decoded only after these checks.
         const act = () => handle(codec.decode(fields, hasher, context.from), context);
@@ -63,7 +71,8 @@ export class DataGuard implements Guard {
         ? this.checkKeys(message, versionOf(fields), namespaceOf(fields), context, act)
         : this.#checkShards(message, versionOf(fields), namespaceOf(fields), context, act);
     };
-    return [message, handler];
+    if (!message.removesRows) return [message, handler];
+    return [message, (fields, context) => store.whenMayCommit(() => handler(fields, context))];
   }
 
   /** The checks of a `key-owners` message. Nothing runs between them and `act`. */

@@ -34,7 +34,13 @@ import {
 import type { Checks } from "./messages/declaration.ts";
 import { encodeOutcome, FORWARD, type ForwardMessage } from "./messages/forward-message.ts";
 import { HINT, HINTS, type HintMessage } from "./messages/hint-messages.ts";
-import { hintsFull, namespaceNotFound, notFormed, tooOld } from "./messages/refusals.ts";
+import {
+  diskStalled,
+  hintsFull,
+  namespaceNotFound,
+  notFormed,
+  tooOld,
+} from "./messages/refusals.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import { diskFull } from "./put/put-outcomes.ts";
 import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";
@@ -231,6 +237,7 @@ export class PeerService {
     if (namespace === undefined) throw namespaceNotFound();
     if (this.#r.membership.refusesWrites()) throw notFormed();
     this.#guard.refuseIfCopy();
+    if (this.#r.store.isFlooded) throw diskStalled();
     return { namespace, timeoutMs };
   }
 

@@ -5,6 +5,7 @@ import type { NamespaceSettingsStore } from "../cluster/settings/namespace-setti
 import type { NamespaceId } from "../core/base/ids.ts";
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
+import type { DurabilityBarrier } from "../env/meta-store.ts";
 import type { ReplicatedStore } from "../replication/replica/requests.ts";
 import type { Watches } from "../replication/watch/events.ts";
 import type { AdmissionSignals } from "./admission/admission.ts";
@@ -34,6 +35,7 @@ export interface ServiceDeps {
   readonly nowForStartMs: (seen?: Stamp) => number;
   /** The wall clock has just jumped forward, and no peer has said yet whether it is right. */
   readonly isClockUnsure: () => boolean;
+  readonly barrier?: DurabilityBarrier;
   /** Pulls the newest layout from peers. */
   readonly refreshLayout: () => Promise<void>;
 }

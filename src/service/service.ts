@@ -96,7 +96,11 @@ export class Service {
   readonly meter: Meter;
   readonly audit: AuditLog;
 
+  /** Waits for this node's tokens, settings and layout to be durable. False if a request's timeout passes first. */
+  readonly whenDurable: () => Promise<boolean> | null;
+
   constructor(deps: ServiceDeps) {
+    this.whenDurable = () => deps.barrier?.(deps.requestTimeoutMs) ?? null;
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
     const staleCache = new StaleCache(deps);
     const resentAdds = new ResentAdds(deps.store);

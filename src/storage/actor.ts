@@ -2,14 +2,14 @@ import { type ActorId, actorIdFromBytes } from "../core/base/ids.ts";
 import type { Disk, Minted } from "../env/disk.ts";
 import type { Random } from "../env/random.ts";
 import { ACTOR_META, DATABASE_META, REBUILDING_META } from "./contract/meta-names.ts";
-import type { CommitBatch } from "./rows/commit-batch.ts";
+import type { MetaChanges, MetaRows } from "./rows/meta-rows.ts";
 
 const ACTOR_BYTES = 16;
 
 export interface ActorParts {
   readonly disk: Disk;
   readonly random: Random;
-  readonly batch: CommitBatch;
+  readonly meta: MetaRows;
 }
 
 /**
@@ -34,9 +34,7 @@ export class Actor {
     const stored = disk.getMeta(DATABASE_META) ?? disk.getMeta(ACTOR_META);
     const isNamed = disk.getMeta(ACTOR_META)?.length === ACTOR_BYTES;
     this.#databaseId =
-      isNamed && stored?.length === ACTOR_BYTES
-        ? actorIdFromBytes(stored)
-        : this.#begin(() => undefined);
+      isNamed && stored?.length === ACTOR_BYTES ? actorIdFromBytes(stored) : this.#begin(new Map());
     this.#actorId = this.#fresh();
   }
 
@@ -50,8 +48,7 @@ export class Actor {
 
   /** See RecordStore.renewActor. The rebuilding mark and the new id share a commit, so no crash can separate them. */
   renew(): void {
-    const { disk } = this.#parts;
-    this.#databaseId = this.#begin(() => disk.setMeta(REBUILDING_META, new Uint8Array([1])));
+    this.#databaseId = this.#begin(new Map([[REBUILDING_META, new Uint8Array([1])]]));
     this.#actorId = this.#fresh();
   }
 
@@ -72,15 +69,11 @@ export class Actor {
     return actorIdFromBytes(this.#parts.random.bytes(ACTOR_BYTES));
   }
 
-  /** Stores a new database id. `also` runs in the same commit. */
-  #begin(also: () => void): ActorId {
-    const { disk, random, batch } = this.#parts;
+  /** Stores a new database id, and `also` in the same commit. */
+  #begin(also: MetaChanges): ActorId {
+    const { random, meta } = this.#parts;
     const fresh = random.bytes(ACTOR_BYTES);
-    batch.commitAlone(() => {
-      disk.setMeta(ACTOR_META, fresh);
-      disk.deleteMeta(DATABASE_META);
-      also();
-    });
+    meta.change(new Map([[ACTOR_META, fresh], [DATABASE_META, null], ...also]));
     return actorIdFromBytes(fresh);
   }
 }

@@ -13,21 +13,21 @@ const PAGES_MAX = 1_024;
 /** Returns free pages to the file system in short steps, using at most a tenth of the time. */
 export function spaceWorker(
   clock: Clock,
-  store: { commitNow(): void; tidy(pages: number): boolean },
+  store: { whenSyncEnded(): Promise<void>; tidy(pages: number, onCommitted: () => void): boolean },
 ): Worker {
   let pages = PAGES_MIN;
   return {
     name: "space",
-    step: () => {
+    step: async () => {
+      await store.whenSyncEnded();
+      let startMs = clock.monotonicMs();
       // Keep the commit out of the measurement, or a busy node would always take the smallest steps.
-      store.commitNow();
-      const startMs = clock.monotonicMs();
-      const isMore = store.tidy(pages);
+      const isMore = store.tidy(pages, () => {
+        startMs = clock.monotonicMs();
+      });
       const tookMs = clock.monotonicMs() - startMs;
       pages = nextPages(pages, tookMs);
-      return Promise.resolve(
-        isMore ? Math.max(PAUSE_MIN_MS, dutyPauseMs(tookMs, DUTY_SHARE)) : REST_MS,
-      );
+      return isMore ? Math.max(PAUSE_MIN_MS, dutyPauseMs(tookMs, DUTY_SHARE)) : REST_MS;
     },
   };
 }

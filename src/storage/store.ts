@@ -11,7 +11,6 @@ import { valueBytesOf } from "../core/records/large-value.ts";
 import { encodeBody, encodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord } from "../core/records/version.ts";
 import type { Disk, Minted } from "../env/disk.ts";
-import type { MetaStore, MetaValues } from "../env/meta-store.ts";
 import type { Worker } from "../env/worker.ts";
 import { Actor } from "./actor.ts";
 import type { LargeValues } from "./contract/large-values.ts";
@@ -21,6 +20,7 @@ import { digestToBytes, RowDigester } from "./contract/row-digest.ts";
 import { BrokenPages } from "./repair/broken-pages.ts";
 import { CommitBatch } from "./rows/commit-batch.ts";
 import { LiveCount } from "./rows/live-count.ts";
+import { MetaRows } from "./rows/meta-rows.ts";
 import { NamespaceSizes } from "./rows/namespace-sizes.ts";
 import { RecordCache } from "./rows/record-cache.ts";
 import { RestoredRows } from "./rows/restored-rows.ts";
@@ -35,7 +35,7 @@ import { ValueMover } from "./value-mover.ts";
 
 /** The records of one node: a write-through cache over a disk, with group commit, checksums and epochs. */
 export class Store implements RecordStore {
-  readonly meta: MetaStore;
+  readonly meta: MetaRows;
   readonly sizes: NamespaceSizes;
 
   readonly #disk: Disk;
@@ -81,7 +81,9 @@ export class Store implements RecordStore {
       maxRecords: options.maxBatchRecords ?? COMMIT_BATCH_RECORDS_MAX,
       maxBytes: options.maxBatchBytes ?? COMMIT_BATCH_BYTES_MAX,
       onSync: options.onSync,
+      onBegin: () => this.meta.begun(),
       onCommit: () => {
+        this.meta.committed();
         this.#cache.committed();
         this.#changes.committed();
         this.#live.committed();
@@ -89,12 +91,14 @@ export class Store implements RecordStore {
       },
       onRollback: (ids, hasLeft) => {
         if (hasLeft) this.#actor.endEpochs();
+        this.meta.rolledBack();
         this.#cache.rolledBack(ids);
         this.#changes.rolledBack();
         this.#live.rolledBack();
         this.sizes.rolledBack();
       },
     });
+    this.meta = new MetaRows(options.disk, options.clock, this.#batch, pages);
     this.#live = new LiveCount(options.disk, (all) => this.#reader.scanPositions(all));
     this.sizes = new NamespaceSizes(this.#reader);
     this.#partitions = options.partitions;
@@ -113,9 +117,8 @@ export class Store implements RecordStore {
       sideRowsOf: (key) => this.sideRowsOf(key),
       forget: (name) => this.#cache.deleteNaming(name),
     });
-    this.meta = metaStoreOf(options.disk, this.#batch, pages, (values) => this.remove([], values));
     this.#mover = new ValueMover(this, options, disk.uncleanStop === true);
-    this.#actor = new Actor({ disk, random, batch: this.#batch });
+    this.#actor = new Actor({ disk, random, meta: this.meta });
   }
 
   get actorId(): ActorId {
@@ -198,8 +201,8 @@ export class Store implements RecordStore {
     const old = this.#replaced(key);
     const valueBytes = valueBytesOf(record);
     const row = { record, minted, head, body, valueBytes };
-    const { sequence, isDurable } = this.#writer.write(key, row, old, () => this.checkRow(key));
-    const digest = this.#changes.wrote(key, old, head, isDurable);
+    const { sequence, isCommitted } = this.#writer.write(key, row, old, () => this.checkRow(key));
+    const digest = this.#changes.wrote(key, old, head, isCommitted);
     this.#changes.listener?.(key, sequence, recordIn(old), record);
     const encodedBytes = head.length + (valueBytes ?? body.length);
     const found = { state: "record", record, minted, sequence, encodedBytes, digest } as const;
@@ -209,17 +212,28 @@ export class Store implements RecordStore {
     this.#reader.forget(key.id);
     this.#rowsWritten++;
     this.#bytesWritten += encodedBytes;
-    if (!isDurable) this.#batch.wrote(head.length + body.length);
+    if (!isCommitted) this.#batch.wrote(head.length + body.length);
     return sequence;
   }
 
   settle(): void {
-    if (this.#disk.isTight === true) this.#batch.end();
+    if (this.#batch.deletesAlone) this.#batch.commitOpen();
   }
 
-  tidy(pages: number): boolean {
-    const isMore = this.#batch.tidy(pages);
-    if (this.#closed) return isMore;
+  get mayCommit(): boolean {
+    return this.#batch.mayCommitAlone;
+  }
+
+  whenMayCommit: RecordStore["whenMayCommit"] = (act) => this.#batch.whenMayCommit(act);
+
+  /** `tidy` does nothing while an fsync is under way. This resolves when the current one has ended. */
+  whenSyncEnded = (): Promise<void> => this.#batch.whenSyncEnded();
+
+  /** `onCommitted` is called when the open batch is committed, and the step itself begins. */
+  tidy(pages: number, onCommitted?: () => void): boolean {
+    const isMore = this.#batch.tidy(pages, onCommitted);
+    // The counts must see only committed rows.
+    if (this.#closed || this.#batch.hasOpenTransaction) return isMore;
     return this.#live.step() || this.sizes.step(this.#partitions?.()) || isMore;
   }
 
@@ -275,16 +289,8 @@ export class Store implements RecordStore {
   lastDurable = (): number => this.#batch.lastDurable;
 
   setMetaSoon(name: string, value: Uint8Array): void {
-    if (this.isTight) {
-      this.meta.set(name, value);
-      return;
-    }
-    this.#batch.begin();
-    try {
-      this.#disk.setMeta(name, value);
-    } catch (error) {
-      throw this.#batch.failed(error);
-    }
+    if (this.isTight) this.meta.set(name, value);
+    else this.meta.writeInBatch(new Map([[name, value]]));
   }
 
   digestOf(key: Key): Uint8Array | null {
@@ -318,6 +324,15 @@ export class Store implements RecordStore {
     return this.#batch.isBacklogged;
   }
 
+  get isFlooded(): boolean {
+    return this.#batch.isFlooded;
+  }
+
+  /** The fsync that is under way has taken more than FSYNC_STALLED_MS. */
+  get isStalled(): boolean {
+    return this.#batch.isStalled;
+  }
+
   /** The age of the fsync that is under way, or 0. */
   get syncPendingMs(): number {
     return this.#batch.syncPendingMs;
@@ -335,9 +350,14 @@ export class Store implements RecordStore {
 
   whenAllDurable: RecordStore["whenAllDurable"] = (all) => this.#batch.whenAllDurable(all);
 
-  /** Commits the open batch immediately. It may not be durable yet. */
-  commitNow(): void {
-    this.#batch.end();
+  /** Commits the open batch immediately. It may not be durable yet. False if it must wait for an fsync to end. */
+  commitNow(): boolean {
+    return this.#batch.end();
+  }
+
+  /** Commits the open batch, and blocks until everything is durable. */
+  syncNow(): void {
+    this.#batch.syncNow();
   }
 
   /** @throws SqliteError when pages of the range cannot be read. */
@@ -374,6 +394,7 @@ export class Store implements RecordStore {
     this.#closed = true;
     this.#keeper.close(!this.#mover.isDue);
     this.#batch.close();
+    this.meta.close();
     this.#cache.clear();
     this.#disk.close();
   }
@@ -394,21 +415,5 @@ export class Store implements RecordStore {
   /** Keeps a record for the cache to restore after a rollback. Only committed records survive one. */
   readonly #remember = (id: string, found: FoundRecord): void => {
     if (!this.#batch.isOpen(found.sequence)) this.#cache.remember(id, found);
-  };
-}
-
-/** The disk's meta rows as a MetaStore. Each change is durable when its call returns. */
-function metaStoreOf(
-  disk: Disk,
-  batch: CommitBatch,
-  pages: BrokenPages,
-  setAll: (values: MetaValues) => void,
-): MetaStore {
-  return {
-    get: (name) => pages.guard(() => disk.getMeta(name)),
-    setAll,
-    set: (name, value) => batch.commitAlone(() => disk.setMeta(name, value)),
-    delete: (name) => batch.commitAlone(() => disk.deleteMeta(name)),
-    names: (prefix) => pages.guard(() => disk.metaNames(prefix)),
   };
 }

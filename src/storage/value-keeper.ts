@@ -49,7 +49,9 @@ export class ValueKeeper {
         if (own.state === "absent" && mayBeHidden(parts, key)) return null;
         return namesInAll([own, ...parts.sideRowsOf(key)]);
       },
-      whenDurable: () => batch.whenDurable(batch.last),
+      whenDurable: async () => {
+        await Promise.all([batch.whenDurable(batch.last), batch.whenAloneDurable()]);
+      },
       syncIfLazy: () => {
         if (disk.isLazy === true) batch.commitAlone(() => undefined);
       },

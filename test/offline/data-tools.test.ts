@@ -28,7 +28,7 @@ for (const driver of drivers) {
     const bench = storeOver(hasher, used.disk);
     bench.store.meta.set(ADDRESS_BOOK, new Uint8Array([1]));
     bench.clock.endTurn();
-    const { path: backup } = await used.backup("1.2.3", () => undefined);
+    const { path: backup } = await used.backup("1.2.3", () => true);
     bench.store.close();
     used.close();
     const world = { files: createSystemFiles(driver), driver, hasher, clock: new TurnClock() };

@@ -12,6 +12,7 @@ interface Situation {
   readonly isCopy?: boolean;
   readonly diesMs?: number;
   readonly movesMeanwhile?: boolean;
+  readonly isFlooded?: boolean;
 }
 
 /** "executed", or the code of the refusal. */
@@ -21,6 +22,7 @@ async function outcomeOf(checks: Checks, situation: Situation): Promise<string> 
   let nowMs = 0;
   const r = {
     env: { clock: { monotonicMs: () => nowMs } },
+    store: { isFlooded: situation.isFlooded === true },
     may: { showRows: !isCopy },
     membership: { layout: () => layout },
     refreshLayout: () => {
@@ -73,6 +75,12 @@ test("a message that expires is refused if it dies while a layout is fetched", a
     expect(await outcomeOf({ layout, showsRows: false }, late)).toBe("executed");
     expect(await outcomeOf({ layout, showsRows: false, expires: true }, late)).toBe("expired");
   }
+});
+
+test("a stalled disk that is flooded with writes refuses only messages that change rows", async () => {
+  const checks = { layout: "key-owners", showsRows: true } as const;
+  expect(await outcomeOf(checks, { isFlooded: true })).toBe("executed");
+  expect(await outcomeOf({ ...checks, expires: true }, { isFlooded: true })).toBe("overloaded");
 });
 
 test("a recheck refuses the response if a shard has moved while the handler ran", async () => {

@@ -62,6 +62,7 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "slow disk": "slow disk",
       "unsynced commits lost": "power cut that undid commits before their fsync",
       "unsynced commits survived": "kill before an fsync had ended",
+      "fsync failed": "failed fsync, and a restart on the same page cache",
       blackout: "power cut of all nodes that wait for an fsync",
       "power cut": "power cut (durability=process)",
       "power cut took a row back": "power cut that undid a write",

@@ -3,6 +3,8 @@ import type { Mutation } from "./mutation.ts";
 
 const BATCH = "src/storage/rows/commit-batch.ts";
 const SYNCS = "src/storage/rows/commit-syncs.ts";
+const LOG = "src/storage/sqlite/log-file.ts";
+const META = "src/storage/rows/meta-rows.ts";
 
 export const SYNC_MUTATIONS: readonly Mutation[] = [
   {
@@ -45,9 +47,10 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "fsync: any number of commits may be unsynced",
-    file: BATCH,
-    find: "if (this.#syncs.isFull) this.#syncs.syncNow();",
-    replace: "",
+    file: SYNCS,
+    schedule: "vote-behind-full-log",
+    find: "return UNSYNCED_COMMITS_MAX - this.#unsynced.length;",
+    replace: "return UNSYNCED_COMMITS_MAX;",
   },
   {
     name: "fsync: a database reports a sequence to its peers before it is durable",
@@ -92,5 +95,65 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/get/scan-local.ts",
     find: "if (!r.store.isDurable(slice.sequence) &&",
     replace: "if (r.store.isOpen(slice.sequence) &&",
+  },
+  {
+    name: "fsync: the blocking and the background one share a descriptor",
+    schedule: "failed-fsync-of-two",
+    file: LOG,
+    find: "blocking = open();",
+    replace: "blocking = background;",
+  },
+  {
+    name: "fsync: a start only syncs the log that it finds",
+    schedule: "restart-after-failed-fsync",
+    file: LOG,
+    find: "files.rewrite(log);",
+    replace: "files.sync(log);",
+  },
+  {
+    name: "fsync: a response does not wait for the promise that it tells of",
+    schedule: "hung-fsync-of-voter",
+    file: "src/cluster/peers/peer-server.ts",
+    find: "waits ? withBarrier(handler, barrier) : handler",
+    replace: "handler",
+  },
+  {
+    name: "fsync: a proposer counts its own vote before it is durable",
+    file: "src/cluster/layout/proposer.ts",
+    find: "await (meta.whenDurable(VOTER_REQUEST.timeoutMs) ?? true)",
+    replace: "true",
+  },
+  {
+    name: "fsync: a promise in the open transaction is not waited for",
+    schedule: "vote-behind-full-log",
+    file: META,
+    find: "    batch.includeNextCommit();\n",
+    replace: "",
+  },
+  {
+    name: "fsync: a promise that a full disk rolled back is not written again",
+    schedule: "vote-behind-full-log",
+    file: META,
+    find: "if (this.#pending.size > 0) this.#write(this.#pending);",
+    replace: "",
+  },
+  {
+    name: "fsync: a meta change blocks when the log has no place for it",
+    schedule: "vote-behind-full-log",
+    file: META,
+    find: "    if (batch.mayCommitAlone) {\n",
+    replace: "    if (true) {\n",
+  },
+  {
+    name: "fsync: a checkpoint does not wait for the one that is under way",
+    file: BATCH,
+    find: "if (this.#syncs.isBusy || !this.#disk.maintenanceDue) return false;",
+    replace: "if (!this.#disk.maintenanceDue) return false;",
+  },
+  {
+    name: "fsync: a removal blocks when the log has no place for it",
+    file: BATCH,
+    find: "while (!this.mayCommitAlone) await this.#syncs.whenProgress();",
+    replace: "",
   },
 ];

@@ -28,8 +28,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: "a start mints under the actor of the one before",
     file: "src/storage/actor.ts",
-    find: ": this.#begin(() => undefined);\n    this.#actorId = this.#fresh();",
-    replace: ": this.#begin(() => undefined);\n    this.#actorId = this.#databaseId;",
+    find: ": this.#begin(new Map());\n    this.#actorId = this.#fresh();",
+    replace: ": this.#begin(new Map());\n    this.#actorId = this.#databaseId;",
   },
   {
     name: "merge forgets dots: keeps by context alone",

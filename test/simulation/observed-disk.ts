@@ -26,7 +26,12 @@ export function observedDisk(
   return {
     uncleanStop: disk.uncleanStop,
     isLazy: disk.isLazy === true,
-    maintenanceDue: disk.maintenanceDue,
+    get maintenanceDue() {
+      return disk.maintenanceDue;
+    },
+    get isTight() {
+      return disk.isTight === true;
+    },
     background: background && {
       ...background,
       begin: () => {

@@ -82,6 +82,10 @@ export interface SyncOptions {
   readonly blackoutMs: number;
   /** Shrunk in some worlds, so that a few writes fill a commit batch. */
   readonly batchRecords?: number;
+  /** Mean virtual ms until an fsync fails; by default never. */
+  readonly failureMs?: number;
+  /** Commits between two checkpoints; by default there are none. */
+  readonly checkpointCommits?: number;
 }
 
 export interface WorkloadOptions {

@@ -13,6 +13,7 @@ const SALTS = {
   "values in files": 0x2545f491,
   "time of file calls": 0xe7037ed1,
   "files that rot": 0x94d049bb,
+  "failed fsyncs": 0x3c6ef372,
   "options of a ring that changes": 0xbf58476d,
   "options of a small ring": 0x7feb352d,
   "further options of a ring": 0x846ca68b,

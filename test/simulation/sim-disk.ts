@@ -7,6 +7,8 @@ import {
   type SideRow,
 } from "../../src/env/disk.ts";
 import { RESTORED_MARK, RESTORED_META } from "../../src/storage/contract/meta-names.ts";
+import { openLogFile } from "../../src/storage/sqlite/log-file.ts";
+import { SimLog, type SyncTime } from "./sim-log.ts";
 import { SimRestored } from "./sim-restored.ts";
 import { rowId, SimRows } from "./sim-rows.ts";
 import { SimSideTables } from "./sim-side-tables.ts";
@@ -24,14 +26,6 @@ interface Undo {
   readonly full: boolean;
   /** Only if the commit will not be synced: the state that a power cut may bring back. */
   readonly before: DiskImage | null;
-}
-
-/** The time that a process's fsyncs take. */
-export interface SyncTime {
-  /** Calls `done` when an fsync that begins now has ended. */
-  after(done: () => void): void;
-  /** An fsync blocks the process. */
-  block(): void;
 }
 
 /** A snapshot of the disk. Rows are immutable, so copying the maps is enough. */
@@ -59,13 +53,17 @@ export class SimDisk {
   fullCommits = 0;
   /** All commits fail with a full disk. */
   full = false;
+  /** The disk reports that it is nearly full, so that each delete is committed alone. */
+  isTight = false;
+  /** A checkpoint is due after this many commits. */
+  checkpointCommits = Number.POSITIVE_INFINITY;
   commits = 0;
+  #checkpointedAt = 0;
   /** `durability=process`: what was not committed with FULL may be gone after a power cut. */
   readonly #lazy: boolean;
   /** The states since the last sync, oldest first. */
   #unsynced: DiskImage[] = [];
-  /** The state before each commit that waits for its fsync, oldest first. */
-  #syncing: DiskImage[] = [];
+  readonly log = new SimLog<DiskImage>((commits) => this.onSynced(commits));
   /** Called when the oldest commits that waited have become durable. */
   onSynced: (commits: number) => void = () => undefined;
 
@@ -80,7 +78,7 @@ export class SimDisk {
 
   /** How many commits wait for their fsync. */
   get syncing(): number {
-    return this.#syncing.length;
+    return this.log.syncing.length;
   }
 
   constructor(lazy = false) {
@@ -108,9 +106,8 @@ export class SimDisk {
   crash(lost = 0): void {
     if (this.#undo !== null) this.#rollback();
     this.#handle = null;
-    const [image] = this.#syncing.splice(this.syncing - lost);
-    this.#synced(this.syncing);
-    if (image !== undefined) this.putBack(image);
+    const image = this.log.crash(lost);
+    if (image !== undefined) this.#goBackTo(image);
   }
 
   /**
@@ -143,7 +140,7 @@ export class SimDisk {
   /** The states that a power cut may bring back, oldest first. */
   get #earlier(): readonly DiskImage[] {
     const before = this.#undo?.before ?? null;
-    return before === null ? this.#syncing : [...this.#syncing, before];
+    return before === null ? this.log.syncing : [...this.log.syncing, before];
   }
 
   /** The row that any crash leaves, or a later one. */
@@ -175,7 +172,12 @@ export class SimDisk {
 
   /** Restores a snapshot. REQUIRES: no process has the disk open. */
   putBack(image: DiskImage): void {
-    this.lose();
+    this.log.rewrite();
+    this.#goBackTo(image);
+  }
+
+  #goBackTo(image: DiskImage): void {
+    this.#clear();
     this.#rows.putBack(image.rows);
     this.#side.putBack(image.side);
     this.#restored.putBack(image.restored);
@@ -205,6 +207,11 @@ export class SimDisk {
 
   /** The whole database is gone. REQUIRES: no process has it open. */
   lose(): void {
+    this.log.rewrite();
+    this.#clear();
+  }
+
+  #clear(): void {
     if (this.#handle !== null) throw new Error("Cannot lose a simulated disk under a live process");
     this.#rows.lose();
     this.#side.lose();
@@ -241,16 +248,27 @@ export class SimDisk {
     return this.#meta.get(name);
   }
 
+  /** The meta row that any crash leaves, or a later one. */
+  durableMeta(name: string): Uint8Array | undefined {
+    return (this.#earlier[0]?.meta ?? this.#meta).get(name);
+  }
+
   #makeHandle(uncleanStop: boolean, time: SyncTime | undefined): SimDiskHandle {
     const mine = (): void => {
       if (this.#handle !== handle)
         throw new Error("Cannot use a simulated disk after the crash or the close");
     };
+    const disk = this;
     const handle: SimDiskHandle = {
       uncleanStop,
       isLazy: this.#lazy,
       background: time === undefined || this.#lazy ? undefined : this.#background(time, mine),
-      maintenanceDue: false,
+      get maintenanceDue() {
+        return disk.commits - disk.#checkpointedAt >= disk.checkpointCommits;
+      },
+      get isTight() {
+        return disk.isTight;
+      },
       begin: (full) => {
         mine();
         this.#begin(full === true, null);
@@ -259,7 +277,7 @@ export class SimDisk {
         mine();
         const isBlocking = this.#undo?.full === true;
         this.#commit();
-        if (isBlocking) time?.block();
+        if (isBlocking) time?.block(this.log.isBusy);
       },
       rollback: () => {
         mine();
@@ -343,7 +361,10 @@ export class SimDisk {
         mine();
         return [...this.#meta.keys()].filter((name) => name.startsWith(prefix)).sort();
       },
-      maintain: () => undefined,
+      maintain: () => {
+        this.#checkpointedAt = this.commits;
+        time?.block(this.log.isBusy);
+      },
       condemn: () => {
         throw new Error("Cannot condemn a simulated disk: it has no pages that break");
       },
@@ -352,7 +373,7 @@ export class SimDisk {
       close: () => {
         if (this.#handle !== handle) return;
         if (this.#undo !== null) throw new Error("Cannot close: a transaction is open");
-        this.#synced(this.syncing);
+        this.log.synced(this.syncing);
         this.#clean = true;
         this.#handle = null;
       },
@@ -361,6 +382,7 @@ export class SimDisk {
   }
 
   #background(time: SyncTime, mine: () => void): BackgroundSync {
+    const file = openLogFile(() => this.log.open(time));
     return {
       begin: () => {
         mine();
@@ -368,16 +390,11 @@ export class SimDisk {
       },
       sync: (done) => {
         mine();
-        const newest = this.#syncing.at(-1);
-        time.after(() => {
-          if (newest !== undefined) this.#synced(this.#syncing.indexOf(newest) + 1);
-          done(null);
-        });
+        file.sync(done);
       },
       syncNow: () => {
         mine();
-        this.#synced(this.syncing);
-        time.block();
+        file.syncNow();
       },
     };
   }
@@ -385,12 +402,6 @@ export class SimDisk {
   #begin(full: boolean, before: DiskImage | null): void {
     if (this.#undo !== null) throw new Error("Cannot begin: a transaction is open");
     this.#undo = { meta: new Map(), sequence: this.#sequence, full, before };
-  }
-
-  #synced(commits: number): void {
-    if (commits === 0) return;
-    this.#syncing.splice(0, commits);
-    this.onSynced(commits);
   }
 
   #commit(): void {
@@ -404,8 +415,8 @@ export class SimDisk {
       throw new Error("Cannot commit: too many are unsynced");
     this.commits++;
     const { full, before } = this.#undo;
-    if (before === null) this.#synced(this.syncing);
-    else this.#syncing.push(before);
+    if (before === null) this.log.synced(this.syncing);
+    else this.log.syncing.push(before);
     this.#undo = null;
     this.#rows.committed();
     this.#side.committed();

@@ -18,6 +18,9 @@ export const CRASH_POINTS: readonly CrashPoint[] = [
   "after-send",
 ];
 
+/** Unwinds the stack of a process that has ended itself for a reason that the world expects. */
+export class ProcessExit extends Error {}
+
 export interface ProcessParts {
   readonly index: number;
   readonly clock: VirtualClock;
@@ -147,6 +150,12 @@ class TurnClock extends NodeClock {
   }
 
   override endOfTurn(act: () => void): void {
-    super.endOfTurn(() => this.#endTurn(act));
+    super.endOfTurn(() => {
+      try {
+        this.#endTurn(act);
+      } catch (error) {
+        if (!(error instanceof ProcessExit)) throw error;
+      }
+    });
   }
 }

@@ -12,6 +12,7 @@ import type { LogFields, Logger } from "../../src/env/logger.ts";
 import type { NodeConfig } from "../../src/node/node-config.ts";
 import { createNode, type GyreNode } from "../../src/node.ts";
 import { ACTOR_META, RESTORED_MARK, RESTORED_META } from "../../src/storage/contract/meta-names.ts";
+import { persistLog } from "../../src/storage/sqlite/log-file.ts";
 import { VirtualClock } from "../support/virtual-clock.ts";
 import { judgeReplaced } from "./checkers/conditions.ts";
 import { judgeNamed } from "./checkers/durable-values.ts";
@@ -19,6 +20,7 @@ import { Losses } from "./checkers/losses.ts";
 import { ReapBook, reapingLifeMs } from "./checkers/reaping.ts";
 import type { Violation } from "./checkers/report.ts";
 import { takeScans } from "./checkers/scan-responses.ts";
+import { VoteBook } from "./checkers/votes.ts";
 import { ClockBook } from "./clocks/clock-book.ts";
 import { Custodian } from "./custodian.ts";
 import type { ExcuseName } from "./excuses.ts";
@@ -33,10 +35,11 @@ import { LAYOUT_META, RingBook } from "./ring/ring-book.ts";
 import { SeededRandom, streamOf } from "./seeded-random.ts";
 import { SetBacks } from "./set-backs.ts";
 import { simCrypto } from "./sim-crypto.ts";
-import type { SimDiskHandle, SyncTime } from "./sim-disk.ts";
+import type { SimDiskHandle } from "./sim-disk.ts";
 import { peerUrlOf, SimNetwork } from "./sim-network.ts";
 import { SimNode } from "./sim-node.ts";
-import { type CrashPoint, SimProcess } from "./sim-process.ts";
+import { type CrashPoint, ProcessExit, SimProcess } from "./sim-process.ts";
+import { syncTimeOf } from "./sync-times.ts";
 import { Trace } from "./trace.ts";
 import { WeakOwners } from "./weak-owners.ts";
 
@@ -73,6 +76,7 @@ export class World {
   /** By the key's hash: the nodes that have logged its row as damaged. */
   readonly #damagedRows = new Map<unknown, number[]>();
   readonly #reaps: ReapBook;
+  readonly #votes: VoteBook;
   readonly #random: SeededRandom;
   readonly #turns: SeededRandom;
   readonly #fileTimes: SeededRandom;
@@ -104,6 +108,7 @@ export class World {
       const isLazy = options.durability === "process";
       const node = new SimNode(index, index % options.regions, role, isLazy);
       node.disk.onSynced = (commits) => this.ledger.synced(index, commits);
+      node.disk.checkpointCommits = options.syncs?.checkpointCommits ?? Number.POSITIVE_INFINITY;
       this.nodes.push(node);
     }
     this.clocks = new ClockBook(this);
@@ -121,6 +126,12 @@ export class World {
       report,
       nowMs: () => this.nowMs,
     });
+    this.#votes = new VoteBook(this.nodes, report);
+    const { onNoted } = this.ledger;
+    this.ledger.onNoted = (index, name) => {
+      onNoted(index, name);
+      this.#votes.noted(this.node(index), name);
+    };
     this.weakOwners = new WeakOwners(this.ledger, this.nodes, () => this.nowMs);
     this.setBacks = new SetBacks({
       nodes: this.nodes,
@@ -163,8 +174,10 @@ export class World {
       onRequest: (from, to, request) => this.setBacks.asked(from, to, request),
       onReceived: (by, from, exchange) => this.setBacks.received(by, from, exchange),
       onUnanswered: (by, from) => this.setBacks.unanswered(by, from),
-      onResponse: (from, to, request, response) =>
-        this.custodian.leaves(from, to, request, response),
+      onResponse: (from, to, request, response) => {
+        this.custodian.leaves(from, to, request, response);
+        this.#votes.leaves(this.node(from), request, response);
+      },
     });
   }
 
@@ -262,7 +275,13 @@ export class World {
     this.ring?.refresh(index);
     this.trace.add(this.nowMs, `boot ${index} ${node.incarnation} ${forgotten}`);
     let commitsLeft = diesAtCommit;
-    const handle = node.disk.open(this.#syncTimeOf(node, process));
+    const files = {
+      exists: () => true,
+      sync: () => undefined,
+      rewrite: () => node.disk.log.rewrite(),
+    };
+    persistLog(files, "log");
+    const handle = node.disk.open(syncTimeOf(this, this.#syncs, node, process));
     const disk = observedDisk(handle, this.#reaps.observerFor(index), () => {
       if (commitsLeft === null || commitsLeft-- > 0) return;
       this.crash(index);
@@ -284,17 +303,6 @@ export class World {
       // `diesAtCommit` applies only during the start.
       commitsLeft = null;
     }
-  }
-
-  #syncTimeOf(node: SimNode, process: SimProcess): SyncTime {
-    const drawMs = (): number =>
-      this.#syncs.between(0, Math.max(node.slowSyncMs, this.options.syncs?.syncMs ?? 0));
-    return {
-      after: (done) => void (node.heldSyncs?.push(done) ?? process.clock.after(drawMs(), done)),
-      block: () => {
-        if (node.slowSyncMs > 0) process.stall(drawMs());
-      },
-    };
   }
 
   #createNode(process: SimProcess, disk: SimDiskHandle, forgotten: boolean): GyreNode {
@@ -346,6 +354,7 @@ export class World {
     this.ledger.rolledBack(index);
     this.ledger.lost(index, lost);
     node.disk.crash(lost);
+    this.#votes.observe(node);
     node.valueFiles.crash();
   }
 
@@ -425,6 +434,10 @@ export class World {
           this.#startAgainAsCopy(process.index);
           throw new Error(`fail-stop: ${reason}`);
         }
+        if (process.alive && this.node(process.index).disk.log.hasFailed) {
+          this.#startAgainOnSameCache(process.index);
+          throw new ProcessExit(`fail-stop: ${reason}`, { cause });
+        }
         // A dead process that writes to its fenced disk is not a violation.
         if (process.alive) this.violate("fail-stop", `node ${process.index}: ${reason}: ${cause}`);
         this.crash(process.index);
@@ -444,7 +457,18 @@ export class World {
     // Do now what the next open would do, because the atlas inspects the disk.
     if (disk.meta(RESTORED_META)?.[0] === RESTORED_MARK) disk.holdRestored();
     this.atlas.lostDatabase(index, keys);
-    this.clock.after(COPY_RESTART_MS, () => {
+    this.#restartSoon(index);
+  }
+
+  /** Restarts a node that exited because an fsync failed. The machine runs on, so its commits can still be read. */
+  #startAgainOnSameCache(index: number): void {
+    this.count("fsync failed");
+    this.crash(index, 0);
+    this.#restartSoon(index);
+  }
+
+  #restartSoon(index: number): void {
+    this.clock.after(RESTART_MS, () => {
       const { alive, part } = this.node(index);
       if (!alive && part === "here") this.boot(index);
     });
@@ -536,7 +560,7 @@ function forgetActor(disk: SimDiskHandle): void {
 }
 
 const COPY_REASON = "this database was rolled back, or is a copy of one that went on";
-const COPY_RESTART_MS = 200;
+const RESTART_MS = 200;
 const FULL_ERRORS = new Set(["disk-full", "layout-not-adopted"]);
 /** Logged for a row or a hint whose file is missing or damaged. */
 const FILE_ERRORS = new Set([

@@ -15,10 +15,10 @@ test("releases space for a tenth of the time, and polls every few seconds", asyn
   let isMore = true;
   const asked: number[] = [];
   const worker = spaceWorker(clock, {
-    commitNow: () => {
+    whenSyncEnded: () => Promise.resolve(),
+    tidy: (pages, onCommitted) => {
       clock.nowMs += 1_000;
-    },
-    tidy: (pages) => {
+      onCommitted();
       asked.push(pages);
       clock.nowMs += asked.length === 1 ? 2 : 30;
       return isMore;

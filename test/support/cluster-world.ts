@@ -44,6 +44,8 @@ export function seededRandom(seed: number): Random {
 
 export class MemoryMeta implements MetaStore {
   readonly values = new Map<string, Uint8Array>();
+  readonly whenDurable = (): null => null;
+  readonly syncNow = (): void => undefined;
 
   get(name: string): Uint8Array | undefined {
     return this.values.get(name)?.slice();

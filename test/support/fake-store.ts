@@ -87,7 +87,15 @@ export class FakeStore implements RecordStore {
     setAll: (values: MetaValues) => void this.remove([], values),
     delete: (name: string) => void this.#meta.delete(name),
     names: (prefix: string) => [...this.#meta.keys()].filter((name) => name.startsWith(prefix)),
+    whenDurable: () => null,
+    syncNow: () => undefined,
   };
+  isFlooded = false;
+  readonly mayCommit = true;
+
+  async whenMayCommit<Result>(act: () => Result): Promise<Awaited<Result>> {
+    return await act();
+  }
 
   read(key: Key): StoredRecord {
     if (this.unreadable.has(key.id)) {

@@ -128,6 +128,8 @@ export function storeOver(
     digestKey: new Uint8Array(32).fill(3),
     ...options,
   });
+  // As a node does when it starts.
+  store.syncNow();
   const key = (text: string): Key => makeKey(hasher, NAMESPACE, text);
   let counter = 0;
   return {

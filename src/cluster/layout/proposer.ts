@@ -5,6 +5,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
+import type { MetaStore } from "../../env/meta-store.ts";
 import { sleep } from "../../env/worker.ts";
 import {
   BALLOT_BACKOFF_MAX_MS,
@@ -34,6 +35,7 @@ export interface ProposerParts {
   readonly self: NodeId;
   readonly layouts: LayoutStore;
   readonly acceptor: Acceptor;
+  readonly meta: Pick<MetaStore, "whenDurable">;
   /** Sends a decided document to all known nodes. Gossip covers those that it does not reach. */
   readonly announce: (adopted: AdoptedLayout) => void;
 }
@@ -240,10 +242,14 @@ export class LayoutProposer {
     request: Request,
     voteHere: () => T,
   ): Promise<VoterResponse<T>> {
-    const { self, channel } = this.#parts;
-    const value =
-      voter === self ? voteHere() : await call(channel, voter, message, request, VOTER_REQUEST);
-    return { status: "responded", value };
+    const { self, channel, meta } = this.#parts;
+    if (voter !== self) {
+      const value = await call(channel, voter, message, request, VOTER_REQUEST);
+      return { status: "responded", value };
+    }
+    const value = voteHere();
+    const isDurable = await (meta.whenDurable(VOTER_REQUEST.timeoutMs) ?? true);
+    return isDurable ? { status: "responded", value } : { status: "silent" };
   }
 }
 

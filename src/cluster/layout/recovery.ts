@@ -56,6 +56,7 @@ export const LAYOUT = controlMessage({
   id: 19,
   name: "layout",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "request",
   request: wireStruct<LayoutRequest>({
     generation: int(0, 0xffff_ffff),
     version: count,

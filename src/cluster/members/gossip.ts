@@ -81,6 +81,7 @@ export const GOSSIP = controlMessage({
   id: 16,
   name: "gossip",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   request: wireStruct<GossipRequest>({
     ...COMMON,
     digest: appended(nullable(list(heartbeat, KNOWN_MEMBERS_MAX + 1)), null),

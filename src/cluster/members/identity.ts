@@ -112,6 +112,8 @@ export class ProcessIdentity {
       this.#onReplaced();
       // Save last: the next start outranks the other process, and would not learn that its database is stale.
       this.#save(Math.max(incarnation, otherIncarnation));
+      // This process serves nothing more, and may be about to exit.
+      this.#meta.syncNow();
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
     }

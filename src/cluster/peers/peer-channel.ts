@@ -13,6 +13,12 @@ export interface MessageKind<Name extends string = string> {
   readonly name: Name;
   /** Whether part of the message may have been stored when its handler throws DiskFullError. */
   readonly onDiskFull: "nothing-stored" | "maybe-stored";
+  /**
+   * By default a request and its response leave only when the sending node's meta changes and removals are durable
+   * (MetaStore.whenDurable), because they may tell of a promise. This exempts the request, or both, so that they go on
+   * during a slow fsync. They must then depend on nothing but rows, whose durability their handlers await.
+   */
+  readonly skipsBarrier?: "request" | "both";
 }
 
 /** What @msgpack/msgpack can carry. Decoded bytes are views of the request: copy them to keep them. */

@@ -3,12 +3,14 @@ import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
+import type { DurabilityBarrier } from "../../env/meta-store.ts";
 import { BULK_LIMITS, DirectLane, type DirectLimits } from "./direct-lane.ts";
 import type { Keyring } from "./keyring.ts";
 import { LoadShedder } from "./load-shedder.ts";
 import { PeerCaller } from "./peer-caller.ts";
 import type { MessageKind, PeerChannel, SendOptions, WireFields } from "./peer-channel.ts";
 import { PeerLane } from "./peer-lane.ts";
+import { expired } from "./peer-message.ts";
 import type { CallerIdentity } from "./peer-sessions.ts";
 import { newPeerStats, type PeerStats, peerMetrics } from "./peer-stats.ts";
 import { PROBE } from "./probe-message.ts";
@@ -28,6 +30,8 @@ export interface PeerClientOptions {
   readonly addressOf: (node: NodeId) => string | undefined;
   /** D, the cap on every message's timeout. See MESSAGE_LIFE_MS. */
   readonly messageLifeMs: number;
+  /** See MessageKind.skipsBarrier. */
+  readonly barrier?: DurabilityBarrier;
   /** Runs once per peer and address, before any other message. See FirstContact. @throws PeerError */
   readonly checkFirstContact?: (peer: NodeId, probe: Probe, url: string) => Promise<void>;
   /** See PeerCallerOptions. */
@@ -73,6 +77,35 @@ export class PeerClient implements PeerChannel {
     fields: WireFields,
     options: SendOptions,
   ): Promise<WireFields> {
+    if (kind.skipsBarrier !== undefined) return this.#send(node, kind, fields, options);
+    return this.#afterBarrier(options.timeoutMs, (timeoutMs) =>
+      this.#send(node, kind, fields, { ...options, timeoutMs }),
+    );
+  }
+
+  /** Calls `send` with the time that is left, once this node's promises are durable. */
+  #afterBarrier(
+    timeoutMs: number,
+    send: (timeoutMs: number) => Promise<WireFields>,
+  ): Promise<WireFields> {
+    const { barrier, env, messageLifeMs } = this.#options;
+    const waitMs = Math.min(timeoutMs, messageLifeMs);
+    const durable = barrier?.(waitMs) ?? null;
+    if (durable === null) return send(timeoutMs);
+    const deadlineMs = env.clock.monotonicMs() + waitMs;
+    return durable.then((isDurable) => {
+      const leftMs = deadlineMs - env.clock.monotonicMs();
+      if (!isDurable || leftMs <= 0) throw expired();
+      return send(leftMs);
+    });
+  }
+
+  #send(
+    node: NodeId,
+    kind: MessageKind,
+    fields: WireFields,
+    options: SendOptions,
+  ): Promise<WireFields> {
     const peer = this.#peers.get(node) ?? this.#addPeer(node);
     const timeoutMs = Math.min(options.timeoutMs, this.#options.messageLifeMs);
     const isBulk = options.isBulk === true;
@@ -89,7 +122,8 @@ export class PeerClient implements PeerChannel {
     timeoutMs: number,
   ): Promise<WireFields> {
     const lane = this.#byAddress.get(url) ?? this.#addAddress(url);
-    return lane.send(kind.id, fields, timeoutMs);
+    const send = (leftMs: number): Promise<WireFields> => lane.send(kind.id, fields, leftMs);
+    return kind.skipsBarrier === undefined ? this.#afterBarrier(timeoutMs, send) : send(timeoutMs);
   }
 
   /** A percentile of the node's recent response times, queueing included. 0 before the first response. */

@@ -8,12 +8,14 @@ import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { CLOCK_GAP_PERCENT, MESSAGE_AGE_PERCENT } from "../../core/base/limits.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
+import type { DurabilityBarrier } from "../../env/meta-store.ts";
 import type {
   PeerHandler,
   PeerReply,
   PeerRequestFilter,
   PeerResponse,
 } from "../../env/transport.ts";
+import { withBarrier } from "./durable-response.ts";
 import type { Keyring } from "./keyring.ts";
 import { LogLimiter } from "./log-limiter.ts";
 import { EXPIRED_STATUS, HELLO_PATH, MESSAGES_PATH } from "./peer-auth.ts";
@@ -46,6 +48,8 @@ export interface PeerServerOptions {
   readonly handlers: MessageHandlers;
   /** D: see MESSAGE_LIFE_MS. */
   readonly messageLifeMs: number;
+  /** See MessageKind.skipsBarrier. */
+  readonly barrier?: DurabilityBarrier;
   /** Called when a message is refused because the disk is full. */
   readonly onDiskFull: () => void;
 }
@@ -72,13 +76,14 @@ class PeerServer {
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
-    const { env, keyring, self, handlers } = options;
+    const { env, keyring, self, handlers, barrier } = options;
     const { crypto, random, clock, logger } = env;
     this.#authenticator = new PeerAuthenticator({ crypto, random, clock, logger, keyring, self });
     this.#logLimiter = new LogLimiter(clock);
     for (const [kind, handler] of handlers) {
       assert(!this.#handlers.has(kind.id), `two handlers for peer message ${kind.id}`);
-      this.#handlers.set(kind.id, [kind, handler]);
+      const waits = barrier !== undefined && kind.skipsBarrier !== "both";
+      this.#handlers.set(kind.id, [kind, waits ? withBarrier(handler, barrier) : handler]);
     }
   }
 

@@ -13,6 +13,7 @@ export const PROBE = controlMessage({
   id: 17,
   name: "probe",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   request: single("target", nodeId),
   response: wireStruct({ ...LIVELINESS, isReached: boolean }),
 });

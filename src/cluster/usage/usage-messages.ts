@@ -55,6 +55,7 @@ export const USAGE = controlMessage({
   id: 81,
   name: "usage",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   request: wireStruct<UsageRequest>({
     namespaces: nullable(list(count, NAMESPACES_MAX)),
     excluded: list(nodeId, KNOWN_MEMBERS_MAX),
@@ -98,6 +99,7 @@ export const HOT_SPOTS = controlMessage({
   id: 82,
   name: "hotSpots",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   request: noFields,
   response: wireStruct<HotSpots>({ keys: spots, namespaces: spots, tokens: spots }),
 });

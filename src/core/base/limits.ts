@@ -467,12 +467,14 @@ export const BACKUP_LOAD_TIMEOUT_MS = 40_000;
 export const COMMIT_BATCH_RECORDS_MAX = 256;
 /** Bytes in one commit batch. More: committed early. A single record always fits. */
 export const COMMIT_BATCH_BYTES_MAX = MIB;
-/** Commits that a power cut can interrupt at once. More: the event loop waits for an fsync. */
+/** Commits that a power cut can interrupt at once. More: the transaction stays open. */
 export const UNSYNCED_COMMITS_MAX = 3;
 /** Writes that wait for an fsync, in full commit batches. More: clients' writes are queued. */
 export const BACKLOG_BATCHES = 8;
-/** How far the open transaction grows while the disk is behind, in commit batches. More: the event loop waits. */
+/** How far the open transaction grows during a stalled fsync, in commit batches. More: peers' writes are refused. */
 export const BACKLOG_BATCHES_MAX = 16;
+/** An fsync that takes longer is stalled. Work that would have to block behind it is then put off or refused. */
+export const FSYNC_STALLED_MS = 500;
 /** Bytes of cached records, decoded or not. The least recently used are evicted. */
 export const CACHE_BYTES_DEFAULT = 64 * MIB;
 /** Bytes of cached results for gets with `stale=`, some 15,000 small ones. The least recently used are evicted. */

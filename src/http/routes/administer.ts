@@ -5,7 +5,7 @@ import { adminOperation } from "../../service/operation.ts";
 import { refusalOf } from "../../service/refusal.ts";
 import type { Service, Steps } from "../../service/service.ts";
 import type { HttpRequest } from "../message/http-request.ts";
-import { HttpProblem, problemOf } from "../message/problem.ts";
+import { HttpProblem, problemOf, unavailable } from "../message/problem.ts";
 
 /** What a handler adds to the audit event of its request, as soon as it knows it. */
 export interface AuditNote {
@@ -62,6 +62,9 @@ export async function administer(
   try {
     const operation = adminOperation(permit, route, namespace);
     const response = await service.compound(operation, (steps) => work({ ...steps, note }));
+    // A list of tokens waits too, since it may show a revocation.
+    const waits = !route.startsWith("GET ") || route.startsWith("GET /v1/tokens");
+    if (waits && (await service.whenDurable()) === false) throw unsynced(route);
     record(response.status);
     return response;
   } catch (error) {
@@ -71,6 +74,13 @@ export async function administer(
     record(status, code, status < 500 || problem?.extra["indeterminate"] === false);
     throw error;
   }
+}
+
+function unsynced(route: string): HttpProblem {
+  const detail = "This node's disk has not finished syncing. Check the disk, or ask another node";
+  return route.startsWith("GET ")
+    ? unavailable(detail)
+    : unavailable(`The change may or may not last. ${detail}`, { indeterminate: true });
 }
 
 function outcomeOf(status: number, isRefusal: boolean): AuditOutcome {

@@ -185,6 +185,7 @@ export const PASS = dataMessage({
   id: 71,
   name: "pass",
   onDiskFull: "maybe-stored",
+  skipsBarrier: "both",
   // A second copy of the message must be refused as `duplicate` before anything else is checked.
   layout: "in-handler",
   showsRows: true,

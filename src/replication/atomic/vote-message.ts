@@ -23,6 +23,7 @@ export const VOTE = dataMessage({
   id: 70,
   name: "vote",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "key-owners",
   // An old copy of the database may also have forgotten promises.
   showsRows: true,

@@ -25,6 +25,7 @@ export const READ_SLICE = dataMessage({
   id: 61,
   name: "readSlice",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "key-owners",
   // A database that may be a copy does not count, and so responds null for each key.
   showsRows: false,

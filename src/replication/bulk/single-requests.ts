@@ -12,6 +12,7 @@ export const SINGLES = controlMessage({
   id: 60,
   name: "singles",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   request: noFields,
   response: single("isServing", flag),
 });

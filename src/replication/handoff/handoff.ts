@@ -121,10 +121,10 @@ class Handoff {
     for (const { record } of hints) this.#r.underWay.keep(record, beganMs + this.#r.lifeMs);
     if (!(await this.#areDurable(hints))) return RETRY_MS;
     sideTable.cursor = next;
-    this.#dropUnreadable(name, sideTable, rows);
+    if (this.#r.store.mayCommit) this.#dropUnreadable(name, sideTable, rows);
     const verdicts = await this.#deliver(layout, sideTable, hints);
     if (this.#isStopping()) return IDLE_MS;
-    this.#drop(layout, name, sideTable, verdicts);
+    await this.#r.store.whenMayCommit(() => this.#drop(layout, name, sideTable, verdicts));
     const nowMs = this.#r.env.clock.monotonicMs();
     this.#schedule(sideTable, verdicts, nowMs);
     if (this.#r.threadShare.isIdle) return 1;

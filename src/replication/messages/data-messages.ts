@@ -94,6 +94,7 @@ export const WRITE = dataMessage({
   id: 1,
   name: "write",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "key-owners",
   showsRows: false,
   expires: true,
@@ -182,6 +183,7 @@ export const READ = dataMessage({
   id: 2,
   name: "read",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "key-owners",
   showsRows: true,
   request: {
@@ -362,6 +364,7 @@ export const SCAN = dataMessage({
   id: 4,
   name: "scan",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "range-owners",
   showsRows: true,
   recheck: true,

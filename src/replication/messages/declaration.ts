@@ -40,9 +40,12 @@ export interface Checks {
   /**
    * Refuses with `expired` if the message has outlived MESSAGE_LIFE_MS, as it may while a layout is fetched. A
    * message that changes rows needs this, because its keys may have been reaped since. With `key-owners` it is checked
-   * only after such a fetch, and with `in-handler` the handler checks it.
+   * only after such a fetch, and with `in-handler` the handler checks it. It is also refused with `overloaded` while
+   * a stalled disk is flooded with writes.
    */
   readonly expires?: true;
+  /** Its handler removes rows, so the checks and the handler run only when RecordStore.mayCommit is true. */
+  readonly removesRows?: true;
 }
 
 export interface RequestCodec<Request> {

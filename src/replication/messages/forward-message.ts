@@ -46,6 +46,7 @@ export const FORWARD = dataMessage({
   id: 3,
   name: "forward",
   onDiskFull: "maybe-stored",
+  skipsBarrier: "both",
   // The deadline begins before a layout is fetched, and the checks are repeated once a large value has arrived.
   layout: "in-handler",
   showsRows: true,

@@ -9,6 +9,10 @@ export function hintsFull(): PeerError {
   return new PeerError("refused", "overloaded", "This node's budget for hints is used up");
 }
 
+export function diskStalled(): PeerError {
+  return new PeerError("refused", "overloaded", "This node's disk is stalled");
+}
+
 export function notReady(reason: string): PeerError {
   return new PeerError("refused", "not_ready", `Cannot do that yet: ${reason}`);
 }

@@ -9,7 +9,7 @@ import { compacted } from "../../core/records/compaction.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { PlacedRow } from "../../storage/contract/record-store.ts";
+import type { PlacedRow, RecordStore } from "../../storage/contract/record-store.ts";
 import { keyOf } from "../replica/rows.ts";
 import { routeOf } from "../routing/route.ts";
 import type { Horizon, Horizons } from "./horizons.ts";
@@ -28,7 +28,7 @@ export interface Reaping extends Judge {
 /**
  * Judges each record again, then raises the horizons and removes the agreed rows in one commit. It is synchronous, so
  * no merge can come between the judgement and the removal. Returns which items were done, and the sequences that must
- * be durable before that is reported. @throws DiskFullError
+ * be durable before that is reported. REQUIRES RecordStore.mayCommit. @throws DiskFullError
  */
 export function reapHere(
   reaping: Reaping,
@@ -51,7 +51,6 @@ export function reapHere(
     if (item.act === "compact") compactedAt.push(at);
     else reaped.push({ at, key: item.key, sequence: stored.sequence });
   }
-  // Use a single commit, because each fsync blocks this thread.
   const removed = reaping.quiet.reaping(
     reaped.map(({ key }) => key),
     () => reaping.horizons.raiseWith(horizons, (values) => store.remove(reaped, values)),
@@ -109,7 +108,7 @@ export function valueBytesOf({ siblings }: CausalRecord): number {
 /**
  * Removes the rows of deleted namespaces. They cannot be read any more, so no agreement is needed. A namespace id that
  * the local layout has not allocated yet belongs to a newer layout and is kept. Returns false if the rows exceed one
- * step's budget. @throws DiskFullError
+ * step's budget, or must wait for an fsync. @throws DiskFullError
  */
 export function removeGone({ r, quiet }: Reaping, rows: readonly PlacedRow[]): boolean {
   // Undefined while this node's layout is unconfirmed.
@@ -123,7 +122,7 @@ export function removeGone({ r, quiet }: Reaping, rows: readonly PlacedRow[]): b
     const key = keyOf(r, row.namespace, row.keyBytes);
     if (key === null) continue;
     if (row.state === "unknown") {
-      if (r.store.read(key).state === "unknown") r.store.discard(key);
+      if (!discardIfUnreadable(r.store, key)) return false;
       continue;
     }
     // Removing a row reads it in full.
@@ -132,13 +131,22 @@ export function removeGone({ r, quiet }: Reaping, rows: readonly PlacedRow[]): b
     gone.push({ key, sequence: row.sequence });
   }
   if (gone.length === 0) return true;
+  if (!r.store.mayCommit) return false;
   const removed = quiet.reaping(
     gone.map(({ key }) => key),
     () => r.store.remove(gone),
   );
   // The value of a row may be damaged although its head is not.
   for (const [i, { key }] of gone.entries()) {
-    if (removed[i] !== true && r.store.read(key).state === "unknown") r.store.discard(key);
+    if (removed[i] !== true && !discardIfUnreadable(r.store, key)) return false;
   }
   return bytes <= REMOVED_BYTES_MAX;
+}
+
+/** False if the row must wait for an fsync. */
+function discardIfUnreadable(store: RecordStore, key: Key): boolean {
+  if (store.read(key).state !== "unknown") return true;
+  if (!store.mayCommit) return false;
+  store.discard(key);
+  return true;
 }

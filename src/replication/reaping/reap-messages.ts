@@ -45,9 +45,11 @@ export const REAP_DO = dataMessage({
   id: 49,
   name: "reapDo",
   onDiskFull: "maybe-stored",
+  skipsBarrier: "request",
   layout: "own-version",
   showsRows: false,
   expires: true,
+  removesRows: true,
   request: REAP_ASK.request,
   response: { encode: encodeDone, decode: decodeDone },
 });

@@ -273,9 +273,11 @@ export class Reaper implements Worker {
     if (items.length === 0 || isVoid()) return null;
     const elsewhere = await this.#doElsewhere(layout, { ...message, items });
     items = items.filter((_, i) => elsewhere[i] === true);
-    if (isVoid()) return null;
     // If this fails, only this node has the records. Anti-entropy spreads them again and the next walk retries.
-    await r.store.whenAllDurable(reapHere(this.#reaping, layout, items, actors).sequences);
+    await r.store.whenMayCommit(async () => {
+      if (isVoid()) return;
+      await r.store.whenAllDurable(reapHere(this.#reaping, layout, items, actors).sequences);
+    });
     return null;
   }
 

@@ -169,7 +169,7 @@ export class RestoredWorker implements Worker {
    * the node rebuilding forever.
    */
   #dropUnreadable({ key, sequence }: SideRowFound): void {
-    if (!this.#unreadable.delete(sequence)) {
+    if (!this.#r.store.mayCommit || !this.#unreadable.delete(sequence)) {
       this.#unreadable.add(sequence);
       this.#left++;
       return;
@@ -206,7 +206,7 @@ export class RestoredWorker implements Worker {
     );
     const going = settled.filter(({ sequence }) => store.isDurable(sequence));
     if (going.length === 0) return;
-    const dropped = store.dropSideRow(going.map(({ row }) => row));
+    const dropped = await store.whenMayCommit(() => store.dropSideRow(going.map(({ row }) => row)));
     this.#left -= dropped.filter((isGone) => isGone).length;
   }
 

@@ -183,7 +183,7 @@ export class OrphanedRows implements Worker {
   /** Discards the row on its second failed read, since the first failure may be transient. True if it did. */
   #isUnreadableAgain(key: Key): boolean {
     const { r } = this.#parts;
-    if (!this.#unreadable.delete(key.id)) {
+    if (!r.store.mayCommit || !this.#unreadable.delete(key.id)) {
       this.#unreadable.add(key.id);
       return false;
     }
@@ -218,7 +218,9 @@ export class OrphanedRows implements Worker {
     }
     await Promise.all([...byOwner].map(([owner, owned]) => this.#give(layout, owner, owned)));
     this.#kept += rows.length;
-    await r.threadShare.inSlices(rows, (slice) => this.#drop(layout, slice));
+    await r.threadShare.inSlices(rows, (slice) =>
+      r.store.whenMayCommit(() => this.#drop(layout, slice)),
+    );
   }
 
   /** Removes the rows that enough owners hold. */

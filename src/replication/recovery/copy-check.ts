@@ -177,6 +177,7 @@ export class CopyCheck implements Worker {
     const { env } = this.#r;
     this.#isCopy = true;
     setApart(this.#r, this.#onCopy);
+    this.#r.store.meta.syncNow();
     env.logger.error("database-is-a-copy", {
       advice:
         "this database was rolled back, or is an outdated copy. The node exits. After a restart it uses a new actor " +

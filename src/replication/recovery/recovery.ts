@@ -169,7 +169,9 @@ async function recoverRow(
   // fallback may still have a hint, so check those first.
   if (over === "all-heard" && !(await mergeFromFallbacks(r, layout, key, route))) return;
   // No trusted owner has the row, so the unreadable data was never acknowledged.
-  if (r.replica.read(key).state === "unknown") r.store.discard(key);
+  await r.store.whenMayCommit(() => {
+    if (r.replica.read(key).state === "unknown") r.store.discard(key);
+  });
 }
 
 /**

@@ -40,6 +40,7 @@ export const TREE_PUSH = dataMessage({
   id: 36,
   name: "treePush",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "same-version",
   showsRows: true,
   expires: true,

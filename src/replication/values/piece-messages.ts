@@ -56,6 +56,7 @@ export const PIECE = dataMessage({
   id: 9,
   name: "piece",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   // A peer knows a file's name only from a record or a piece that this node has sent.
   layout: "none",
   showsRows: false,

@@ -18,6 +18,7 @@ export const PUSH = dataMessage({
   id: 64,
   name: "push",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "none",
   showsRows: false,
   request: { encode: encodePush, decode: decodePush },
@@ -28,6 +29,7 @@ export const PUSH_ABORT = controlMessage({
   id: 65,
   name: "pushAbort",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   request: single("name", valueName),
   response: noFields,
 });

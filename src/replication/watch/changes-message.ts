@@ -128,6 +128,7 @@ export const CHANGES = dataMessage({
   id: 77,
   name: "changes",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   // This node also asks itself, without a message.
   layout: "in-handler",
   showsRows: true,

@@ -21,6 +21,7 @@ export const CONFIRM = dataMessage({
   id: 78,
   name: "confirm",
   onDiskFull: "nothing-stored",
+  skipsBarrier: "both",
   layout: "key-owners",
   showsRows: true,
   request: READ.request,

@@ -126,9 +126,9 @@ export interface RecordStore {
   readonly databaseId: ActorId;
   /** Increases with each start, so that peers can detect a copy. */
   readonly epochEnd: number;
-  /** Durable when it returns. @throws DiskFullError */
+  /** A change of `meta`. @throws DiskFullError */
   countStart(): void;
-  /** Takes a new actor and starts rebuilding, because this database is a copy of another. Durable when it returns. */
+  /** Takes a new actor and starts rebuilding, because this database is a copy of another. A change of `meta`. */
   renewActor(): void;
   /** The files of values that are too large for a row. */
   readonly values: LargeValues;
@@ -147,7 +147,7 @@ export interface RecordStore {
    */
   settle(): void;
   /**
-   * Deletes an unreadable row that no other owner holds, so that it reads as absent. Durable when it returns. REQUIRES:
+   * Deletes an unreadable row that no other owner holds, so that it reads as absent. Commits like `remove`. REQUIRES:
    * `read` returns `unknown`. @throws DiskFullError
    */
   discard(key: Key): void;
@@ -159,6 +159,12 @@ export interface RecordStore {
   readonly isTight: boolean;
   /** Writes arrive faster than the disk syncs them. New ones should wait. */
   readonly isBacklogged: boolean;
+  /** The fsync is stalled, and so many writes wait for it that further ones must be refused. */
+  readonly isFlooded: boolean;
+  /** False while too many commits wait for an fsync. */
+  readonly mayCommit: boolean;
+  /** Calls `act` as soon as `mayCommit` is true, at once if it is. That allows one removal. */
+  whenMayCommit<Result>(act: () => Result): Promise<Awaited<Result>>;
   /** Resolves at the end of the turn. A caller that sends a row at that point must handle a failed commit. */
   beforeCommit(): Promise<void>;
   /** In the open batch, so a full disk may still roll it back. */
@@ -187,7 +193,8 @@ export interface RecordStore {
   checkRow(key: Key): "sound" | "absent" | "unknown" | "healed";
   /**
    * Deletes each row that is readable and still has the given sequence, and returns which were deleted. `values` are
-   * set in the same commit either way. Durable when it returns. @throws DiskFullError
+   * set in the same commit either way. It is committed when it returns, and `meta.whenDurable` covers it. REQUIRES
+   * `mayCommit`, or it blocks for an fsync. @throws DiskFullError
    */
   remove(
     rows: readonly { readonly key: Key; readonly sequence: number }[],
@@ -234,9 +241,8 @@ export interface RecordStore {
   /** Moves at most `limit` of those rows, in the open batch. @throws DiskFullError */
   drainRestored(limit: number): void;
   usage(): { readonly rows: number; readonly bytes: number };
-  /** Small durable values; `set` and `delete` are committed (FULL) before they return. */
   readonly meta: MetaStore;
-  /** Like `meta.set`, but does not wait for the disk. A crash or a rollback may undo it. @throws DiskFullError */
+  /** Like `meta.set`, but nothing waits for it. A crash or a rollback may undo it. @throws DiskFullError */
   setMetaSoon(name: string, value: Uint8Array): void;
   close(): void;
 }

@@ -4,7 +4,7 @@ import type { Disk } from "../../env/disk.ts";
 import { type Files, LockedError } from "../../env/files.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
-import { nextTurn } from "../../env/worker.ts";
+import { nextTurn, sleep } from "../../env/worker.ts";
 import { ACTOR_META, NODE_META, REBUILDING_META } from "../contract/meta-names.ts";
 import { Reserve, reserveBytesOf } from "../space/reserve.ts";
 import type { SqliteDisk } from "../sqlite/sqlite-disk.ts";
@@ -19,6 +19,9 @@ import type { DatabaseState } from "./identity.ts";
 import { IdentityFile } from "./identity-file.ts";
 import type { Manifest } from "./manifest.ts";
 import { KeptValues, pathOfValues, reportMissingValues } from "./values-directory.ts";
+
+/** How often a backup tries to end the open transaction while the log is waiting for an fsync. */
+const COMMIT_RETRY_MS = 5;
 
 /** One node's data directory, locked for as long as it is open. */
 export interface DataDirectory {
@@ -44,9 +47,10 @@ export interface DataDirectory {
   ownSecret(): Uint8Array;
   /**
    * Backs up the open database to a new directory under `backups`, one backup at a time. `commitNow` is called
-   * periodically, because SQLite cannot copy while a transaction is open. @throws DataDirectoryError
+   * periodically, because SQLite cannot copy while a transaction is open. It returns false if one stays open.
+   * @throws DataDirectoryError
    */
-  backup(version: string, commitNow: () => void): Promise<BackedUp>;
+  backup(version: string, commitNow: () => boolean): Promise<BackedUp>;
   /** Closes the disk, if the store has not, and releases the lock. Idempotent. */
   close(): void;
   /** Like `close`, but writes no clean-stop mark. For errors that leave it unknown what is durable. */
@@ -166,9 +170,9 @@ function openLocked(
         const { clock } = options;
         const nowMs = clock.wallMs();
         const pause = (): Promise<void> => nextTurn(clock);
-        const backupTo = (copy: string): Promise<void> => {
-          commitNow();
-          return disk.backupTo(copy, commitNow);
+        const backupTo = async (copy: string): Promise<void> => {
+          while (!commitNow()) await sleep(clock, COMMIT_RETRY_MS);
+          await disk.backupTo(copy, commitNow);
         };
         const target = `${options.backupDirectory ?? `${path}/backups`}/backup-${Math.floor(nowMs)}`;
         const manifest = await makeBackup({

@@ -2,6 +2,7 @@ import { utf8Decode } from "../../core/base/bytes.ts";
 import type { Files } from "../../env/files.ts";
 import { NODE_META, RESTORED_MARK, RESTORED_META } from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
+import { openLogFile, persistLog } from "../sqlite/log-file.ts";
 import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../sqlite/sqlite-disk.ts";
 import { hasWalResetDefect, NewerSchemaError } from "../tables/schema.ts";
@@ -64,6 +65,7 @@ export class DatabaseFile {
     switch (state) {
       case "none": {
         // An interrupted first start acknowledged nothing, so its files can be replaced.
+        this.#persistLog();
         const disk = this.#tryOpen(false);
         return { disk: typeof disk === "string" ? this.#replace() : disk, state };
       }
@@ -94,7 +96,7 @@ export class DatabaseFile {
 
   #openExisting(before: UsableState): OpenedDatabase {
     let state = before;
-    this.#syncLog();
+    this.#persistLog();
     if (!isRebuilding(state) && this.#logHidesCommits()) {
       state = this.#rebuild(state, "the log is damaged, and commits follow the damage");
     }
@@ -250,12 +252,18 @@ export class DatabaseFile {
     throw new DataDirectoryError(`Cannot create database ${this.#file}: ${fresh}. Check the disk.`);
   }
 
-  /** After kill -9, commits that were never synced are in the page cache and look like any other. */
-  #syncLog(): void {
-    const { files } = this.#options;
+  /** After kill -9 or a failed fsync, commits that are only in the page cache look like any other. */
+  #persistLog(): void {
+    const { files, space } = this.#options;
     const log = `${this.#file}-wal`;
     attempt(`sync ${log}`, "Make it writable for this user, or check the disk.", () => {
-      if (files.exists(log)) files.sync(log);
+      try {
+        persistLog(files, log);
+      } catch (error) {
+        // A file system that copies on write needs space even to overwrite a file.
+        if (space?.reserve?.giveUp() !== true) throw error;
+        persistLog(files, log);
+      }
     });
   }
 
@@ -300,6 +308,7 @@ export class DatabaseFile {
     onOrdered?: (lost: number) => void,
   ): SqliteDisk | string {
     const { driver, durability, hasher, logger, vitalMeta = [] } = this.#options;
+    const { openSynced } = this.#options.files;
     const mayDrop = this.#owner.onlyCopy === true && onDropped !== undefined;
     let disk: SqliteDisk | null = null;
     let owner: Uint8Array | undefined;
@@ -313,7 +322,7 @@ export class DatabaseFile {
         ...(onOrdered === undefined ? {} : { onOrdered }),
         ...this.#options.space,
         logBytes: () => this.#options.files.sizeBytes(`${this.#file}-wal`) ?? 0,
-        openLog: () => this.#options.files.openSynced?.(`${this.#file}-wal`),
+        openLog: () => openSynced && openLogFile(() => openSynced(`${this.#file}-wal`)),
         onCommit: (commit, isFull) => this.#highWater.write(commit, isFull),
         ...this.#nextStart.reports,
       });

@@ -1,10 +1,16 @@
 import { assert } from "../../core/base/assert.ts";
-import { BACKLOG_BATCHES, BACKLOG_BATCHES_MAX } from "../../core/base/limits.ts";
+import {
+  BACKLOG_BATCHES,
+  BACKLOG_BATCHES_MAX,
+  UNSYNCED_COMMITS_MAX,
+} from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type Disk, DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Logger } from "../../env/logger.ts";
+import { SqliteError } from "../../env/sqlite.ts";
 import { CommitSyncs } from "./commit-syncs.ts";
+import { RolledBack } from "./rolled-back.ts";
 
 export interface CommitBatchOptions {
   readonly disk: Disk;
@@ -13,6 +19,8 @@ export interface CommitBatchOptions {
   readonly failStop: Env["failStop"];
   readonly maxRecords: number;
   readonly maxBytes: number;
+  /** Called first in each transaction. @throws like a write */
+  readonly onBegin?: () => void;
   /** The open transaction can no longer be rolled back. It may not be durable yet. */
   readonly onCommit: () => void;
   /** Called after each fsync of the log. */
@@ -22,8 +30,6 @@ export interface CommitBatchOptions {
 }
 
 const DURABLE = Promise.resolve();
-/** Older ranges are forgotten: a request's few seconds cannot span this many rollbacks with commits between them. */
-const RANGES_MAX = 1024;
 /** A checkpoint blocks the event loop for this many fsyncs: of the log, the database and the log's new header. */
 const CHECKPOINT_FSYNCS = 3;
 /** The share of the time that those may take. */
@@ -36,6 +42,8 @@ const CHECKPOINT_SHARE = 0.05;
  * Each write has a sequence, which is *open*, then *committed*, then *durable*. A full disk can roll back only an open
  * one, and a power cut can also undo a committed one. Nothing that depends on a write may leave the node before it is
  * durable, except after `beforeCommit`.
+ *
+ * Only UNSYNCED_COMMITS_MAX commits may wait for an fsync. The next transaction stays open until one is durable.
  */
 export class CommitBatch {
   commits = 0;
@@ -60,8 +68,10 @@ export class CommitBatch {
 
   #open = false;
   #endScheduled = false;
-  /** An fsync has ended in this turn. */
-  #hasSynced = false;
+  /** An fsync has ended, and the next one must not begin before the checkpoint that is due. */
+  #isHeldBack = false;
+  /** The number of the newest commit that `whenAloneDurable` waits for. */
+  #lastAlone = 0;
   readonly #ids: string[] = [];
   #bytes = 0;
   #waiters: PromiseWithResolvers<void> | null = null;
@@ -89,10 +99,15 @@ export class CommitBatch {
     if (options.disk.maintenanceDue) this.#scheduleEnd();
   }
 
-  /** Opens a transaction unless one is open. */
+  /** Opens a transaction unless one is open. @throws DiskFullError */
   begin(): void {
     if (this.#open) return;
     this.#beginTransaction(false);
+    try {
+      this.#options.onBegin?.();
+    } catch (error) {
+      throw this.failed(error);
+    }
     if (!this.#syncs.isBusy) this.#scheduleEnd();
   }
 
@@ -105,11 +120,21 @@ export class CommitBatch {
   /** Counts a write. Commits early if the transaction has grown so large that its commit would take too long. */
   wrote(bytes: number): void {
     this.#bytes += bytes;
-    const batches = this.#syncs.isFull ? BACKLOG_BATCHES_MAX : 1;
-    if (!this.#exceeds(this.#ids.length, this.#bytes, batches)) return;
+    if (!this.#exceeds(this.#ids.length, this.#bytes, 1)) return;
+    // The last place in the log is for work that cannot go on without a commit.
+    if (this.#syncs.commitsLeft <= 1) return;
     this.end();
     // A turn with many commits must not let the log grow unchecked.
-    this.#maintain();
+    if (this.#disk.background === undefined) this.#maintain();
+  }
+
+  /** The fsync is stalled, and the open transaction must not grow any more. */
+  get isFlooded(): boolean {
+    return this.#exceeds(this.#ids.length, this.#bytes, BACKLOG_BATCHES_MAX) && this.isStalled;
+  }
+
+  get isStalled(): boolean {
+    return this.#syncs.isStalled;
   }
 
   /** Writes arrive faster than the disk syncs them. */
@@ -161,6 +186,10 @@ export class CommitBatch {
     return this.#waiters.promise;
   }
 
+  get hasOpenTransaction(): boolean {
+    return this.#open;
+  }
+
   isOpen(sequence: number): boolean {
     return sequence > this.#committed && !this.isRolledBack(sequence);
   }
@@ -184,30 +213,76 @@ export class CommitBatch {
   }
 
   /**
-   * Runs `act` in its own fully synced transaction, so that a full disk fails it independently of the open batch. If
-   * the disk is full, `act` is retried once in the space reserved for deletes. Blocks for the fsync.
+   * Whether `commitAlone` may be called now. On a full disk it may block, unless the fsync is stalled: each delete
+   * needs a commit of its own there, and the code that merges a tombstone cannot wait.
+   */
+  get mayCommitAlone(): boolean {
+    if (this.#syncs.commitsLeft > (this.#open ? 1 : 0)) return true;
+    return this.#disk.isTight === true && !this.isStalled;
+  }
+
+  /** The disk is full, so a delete gets a commit of its own. During a stall it shares the fate of the open batch. */
+  get deletesAlone(): boolean {
+    return this.#disk.isTight === true && this.mayCommitAlone;
+  }
+
+  /** Calls `act` as soon as `mayCommitAlone` is true, at once if it is. */
+  async whenMayCommit<Result>(act: () => Result): Promise<Awaited<Result>> {
+    while (!this.mayCommitAlone) await this.#syncs.whenProgress();
+    return await act();
+  }
+
+  /** Resolves when the fsync that is under way has ended, before the next one begins. */
+  whenSyncEnded(): Promise<void> {
+    return this.#syncs.isBusy ? this.#syncs.whenProgress() : DURABLE;
+  }
+
+  /** Makes `whenAloneDurable` wait for the next commit too. */
+  includeNextCommit(): void {
+    this.#lastAlone = this.commits + 1;
+  }
+
+  /** Resolves when all that `commitAlone` has committed so far is durable. Null if it already is. */
+  whenAloneDurable(): Promise<void> | null {
+    return this.#syncs.durableCommits >= this.#lastAlone
+      ? null
+      : this.#untilDurable(this.#lastAlone);
+  }
+
+  async #untilDurable(commit: number): Promise<void> {
+    while (this.#syncs.durableCommits < commit) await this.#syncs.whenProgress();
+  }
+
+  /**
+   * Runs `act` in its own transaction, so that a full disk fails it independently of the open batch. If the disk is
+   * full, `act` is retried once in the space reserved for deletes. It is committed when this returns, and is synced in
+   * any durability mode: see `whenAloneDurable`. Blocks for an fsync unless `mayCommitAlone` is true.
    */
   commitAlone(act: () => void): void {
-    this.#commitOpen();
+    this.commitOpen();
     const full = this.#tryAlone(act);
     if (full !== null) {
-      if (this.#disk.makeSpace === undefined) throw full;
+      // Making space takes a checkpoint, which would block behind the stalled fsync.
+      if (this.#disk.makeSpace === undefined || this.isStalled) throw full;
       this.#disk.makeSpace();
       const stillFull = this.#tryAlone(act);
       if (stillFull !== null) throw stillFull;
     }
-    if (this.#disk.maintenanceDue) this.#scheduleEnd();
+    this.#lastAlone = this.commits;
+    if (this.#disk.maintenanceDue || this.#disk.background !== undefined) this.#scheduleEnd();
   }
 
   #tryAlone(act: () => void): DiskFullError | null {
+    this.#requirePlaceInLog();
     this.#beginTransaction(true);
     try {
+      this.#options.onBegin?.();
       act();
       this.#disk.commit();
     } catch (error) {
       return this.failed(error);
     }
-    this.#hasCommitted(true);
+    this.#hasCommitted(this.#disk.background === undefined);
     return null;
   }
 
@@ -217,7 +292,7 @@ export class CommitBatch {
    */
   writeAlone(id: string, act: (sequence: number) => void): number {
     const { rollbacks } = this;
-    this.#commitOpen();
+    this.commitOpen();
     if (this.rollbacks !== rollbacks) throw this.#full;
     let sequence = 0;
     this.commitAlone(() => {
@@ -227,13 +302,23 @@ export class CommitBatch {
     return sequence;
   }
 
-  /** One step of disk maintenance. See Disk.tidy. */
-  tidy(pages: number): boolean {
-    this.end();
-    if (this.#closed || this.#disk.tidy === undefined) return false;
-    const isMore = this.#disk.tidy(pages);
-    if (this.#disk.maintenanceDue) this.#scheduleEnd();
-    return isMore;
+  /** One step of disk maintenance, which blocks if it has to write. None while an fsync is under way. See Disk.tidy. */
+  tidy(pages: number, onCommitted?: () => void): boolean {
+    if (this.#closed) return false;
+    if (this.#disk.tidy === undefined) return !this.end();
+    // The step may make a commit that is not counted here.
+    if (this.#syncs.isBusy || this.#syncs.commitsLeft < UNSYNCED_COMMITS_MAX - 1) return true;
+    this.commitOpen();
+    onCommitted?.();
+    try {
+      return this.#disk.tidy(pages);
+    } catch (error) {
+      const isSyncLost = error instanceof SqliteError && error.kind === "io";
+      if (isSyncLost) this.#options.failStop("cannot release free pages", error);
+      throw error;
+    } finally {
+      if (this.#disk.maintenanceDue || this.#disk.background !== undefined) this.#scheduleEnd();
+    }
   }
 
   /**
@@ -260,25 +345,34 @@ export class CommitBatch {
     return error;
   }
 
-  /** Commits the open transaction without waiting for the end of the turn. It is not durable when this returns. */
-  end(): void {
-    this.#commitOpen();
-    this.#syncs.start();
+  /**
+   * Commits the open transaction without waiting for the end of the turn. It is not durable when this returns. False
+   * if it stays open, because too many commits wait for an fsync.
+   */
+  end(): boolean {
+    if (this.#syncs.commitsLeft > 0) this.commitOpen();
+    if (!this.#isHeldBack) this.#syncs.start();
+    return !this.#open;
   }
 
-  /** Commits the open transaction, and makes everything durable. No writes may follow. */
-  close(): void {
-    this.#commitOpen();
+  /** Commits the open transaction, and makes everything durable. Blocks, even behind a stalled fsync. */
+  syncNow(): void {
+    this.commitOpen();
     this.#syncs.syncNow();
+  }
+
+  /** `syncNow`, after which no writes may follow. */
+  close(): void {
+    this.syncNow();
     this.#closed = true;
   }
 
-  #beginTransaction(full: boolean): void {
+  #beginTransaction(isAlone: boolean): void {
     assert(!this.#closed, "a closed store takes no writes");
     const { background } = this.#disk;
     try {
-      if (full || background === undefined) this.#disk.begin(full);
-      else background.begin();
+      if (background === undefined) this.#disk.begin(isAlone);
+      else background.begin(isAlone);
     } catch (error) {
       this.#options.failStop("cannot begin a transaction", error);
     }
@@ -306,36 +400,50 @@ export class CommitBatch {
     }
     this.#endScheduled = false;
     if (this.#closed || this.#syncs.isBusy) return;
-    this.end();
+    if (!this.#isHeldBack) this.end();
     // Checkpoint in a later turn, so that the responses that waited for the disk leave first.
-    const mayMaintain = this.#hasSynced || !this.#syncs.isBusy;
-    this.#hasSynced = false;
-    if (mayMaintain && this.#disk.maintenanceDue) this.#clock.endOfTurn(this.#maintain);
+    if (this.#isHeldBack || this.#mayCheckpoint) this.#clock.endOfTurn(this.#maintain);
   };
 
   readonly #synced = (): void => {
-    this.#hasSynced = true;
-    if (!this.#closed) this.#scheduleEnd();
+    if (this.#closed) return;
+    this.#isHeldBack = this.#mayCheckpoint;
+    this.#scheduleEnd();
   };
 
-  readonly #maintain = (): void => {
-    if (this.#closed || !this.#disk.maintenanceDue) return;
+  /** A checkpoint is due, and would not block behind an fsync that is under way. */
+  get #mayCheckpoint(): boolean {
+    if (this.#syncs.isBusy || !this.#disk.maintenanceDue) return false;
     const restMs = (CHECKPOINT_FSYNCS * this.#syncs.fsyncMs) / CHECKPOINT_SHARE;
     const isEarly = this.#clock.monotonicMs() < this.#checkpointedMs + restMs;
-    if (isEarly && this.#disk.mayDeferMaintenance === true) return;
-    this.end();
-    try {
-      this.#disk.maintain();
-    } catch (error) {
-      this.#options.failStop("cannot checkpoint the log", error);
-    }
-    this.#checkpointedMs = this.#clock.monotonicMs();
+    return !isEarly || this.#disk.mayDeferMaintenance !== true;
+  }
+
+  readonly #maintain = (): void => {
+    this.#isHeldBack = false;
+    if (this.#closed) return;
+    if (this.#mayCheckpoint) {
+      this.commitOpen();
+      try {
+        this.#disk.maintain();
+      } catch (error) {
+        this.#options.failStop("cannot checkpoint the log", error);
+      }
+      this.#checkpointedMs = this.#clock.monotonicMs();
+      // The checkpoint has synced the log, so this fsync says nothing about the disk's speed.
+      this.#syncs.start(false);
+    } else if (!this.#syncs.isBusy) this.end();
   };
 
-  #commitOpen(): void {
+  /** The scan of the log at startup relies on this limit to tell a power cut from damage (log-scan.ts). */
+  #requirePlaceInLog(): void {
+    if (this.#syncs.commitsLeft === 0) this.#syncs.syncNow();
+  }
+
+  /** Commits the open transaction. Blocks for an fsync unless `mayCommitAlone` is true. */
+  commitOpen(): void {
     if (!this.#open) return;
-    // The scan of the log at startup relies on this limit to tell a power cut from damage (log-scan.ts).
-    if (this.#syncs.isFull) this.#syncs.syncNow();
+    this.#requirePlaceInLog();
     const startMs = this.#clock.monotonicMs();
     try {
       this.#disk.commit();
@@ -371,38 +479,5 @@ export class CommitBatch {
     this.#ahead?.resolve();
     this.#ahead = null;
     return waiters;
-  }
-}
-
-/** A range of sequences that were assigned and then rolled back. */
-interface Range {
-  readonly first: number;
-  last: number;
-}
-
-/** Remembers the sequences that must never be reported as durable, even though later ones are. */
-class RolledBack {
-  readonly #ranges: Range[] = [];
-
-  /** The highest sequence that was ever rolled back, or 0. */
-  get newest(): number {
-    return this.#ranges.at(-1)?.last ?? 0;
-  }
-
-  /** REQUIRES: `first` is above all earlier ranges. Adjacent ranges merge, so a lasting full disk costs one entry. */
-  add(first: number, last: number): void {
-    const newest = this.#ranges.at(-1);
-    if (newest !== undefined && newest.last + 1 === first) newest.last = last;
-    else this.#ranges.push({ first, last });
-    if (this.#ranges.length > RANGES_MAX) this.#ranges.shift();
-  }
-
-  has(sequence: number): boolean {
-    for (let i = this.#ranges.length - 1; i >= 0; i--) {
-      const range = this.#ranges[i] as Range;
-      if (sequence > range.last) return false;
-      if (sequence >= range.first) return true;
-    }
-    return false;
   }
 }

@@ -1,4 +1,4 @@
-import { UNSYNCED_COMMITS_MAX } from "../../core/base/limits.ts";
+import { FSYNC_STALLED_MS, UNSYNCED_COMMITS_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { BackgroundSync } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
@@ -34,6 +34,8 @@ export interface CommitSyncsOptions {
 export class CommitSyncs {
   /** Sequences up to this one are durable, unless they were rolled back. */
   durable: number;
+  /** How many commits have become durable. */
+  durableCommits = 0;
   /** Of the commits that are not durable. */
   records = 0;
   bytes = 0;
@@ -46,6 +48,7 @@ export class CommitSyncs {
   /** When the fsync that is under way began, or null. */
   #startedMs: number | null = null;
   #failure: { readonly cause: unknown } | null = null;
+  #progress: PromiseWithResolvers<void> | null = null;
 
   constructor(options: CommitSyncsOptions, durable: number) {
     this.#options = options;
@@ -61,12 +64,22 @@ export class CommitSyncs {
     return this.#startedMs === null ? 0 : this.#options.clock.monotonicMs() - this.#startedMs;
   }
 
-  /** Only a commit that syncs itself may follow, until an fsync has ended. */
-  get isFull(): boolean {
-    return this.#unsynced.length >= UNSYNCED_COMMITS_MAX - 1;
+  get isStalled(): boolean {
+    return this.pendingMs > FSYNC_STALLED_MS;
   }
 
-  /** REQUIRES: not `isFull`, unless `allDurable` follows at once. */
+  /** How many more commits may be made before an fsync ends. */
+  get commitsLeft(): number {
+    return UNSYNCED_COMMITS_MAX - this.#unsynced.length;
+  }
+
+  /** Resolves when an fsync has ended. */
+  whenProgress(): Promise<void> {
+    this.#progress ??= Promise.withResolvers<void>();
+    return this.#progress.promise;
+  }
+
+  /** REQUIRES: `commitsLeft` is above 0. */
   add(commit: UnsyncedCommit): void {
     this.#unsynced.push(commit);
     this.records += commit.records;
@@ -84,7 +97,7 @@ export class CommitSyncs {
   }
 
   /** Begins an fsync, unless one is under way or none is needed. */
-  start(): void {
+  start(isMeasured = true): void {
     const { background, clock, onIdle } = this.#options;
     const newest = this.#unsynced.at(-1);
     if (this.isBusy || newest === undefined || background === undefined) return;
@@ -98,7 +111,7 @@ export class CommitSyncs {
         return;
       }
       this.#startedMs = null;
-      this.#measured(clock.monotonicMs() - startedMs);
+      if (isMeasured) this.#measured(clock.monotonicMs() - startedMs);
       this.#release(this.#unsynced.indexOf(newest) + 1);
       onIdle();
     });
@@ -108,6 +121,7 @@ export class CommitSyncs {
   syncNow(): void {
     const { background, clock, failStop } = this.#options;
     if (this.#unsynced.length === 0) return;
+    this.#stopIfFailed();
     const startedMs = clock.monotonicMs();
     try {
       background?.syncNow();
@@ -127,10 +141,13 @@ export class CommitSyncs {
   #release(commits: number): void {
     for (const { sequence, records, bytes, waiters } of this.#unsynced.splice(0, commits)) {
       this.durable = sequence;
+      this.durableCommits++;
       this.records -= records;
       this.bytes -= bytes;
       waiters?.resolve();
     }
+    this.#progress?.resolve();
+    this.#progress = null;
   }
 
   #measured(durationMs: number): void {

@@ -47,10 +47,12 @@ export class RestoredRows {
     if (!this.#isRestoring) return;
     // One row at a time, because together they may not fit in memory.
     for (let taken = 0, bytes = 0; taken < limit && bytes < RESTORED_BYTES_AT_ONCE; taken++) {
+      // Damage in the only copy recurs, and fails the open transaction. Once it is known, commit before reading.
+      if (this.#isBroken && !this.#batch.end()) return;
       const [row] = this.#next();
       if (row === undefined) {
         // A rollback may still bring back the rows taken in this call.
-        if (taken === 0) this.#finish();
+        if (taken === 0 && this.#batch.mayCommitAlone) this.#finish();
         return;
       }
       bytes += row.body.length;
@@ -67,9 +69,7 @@ export class RestoredRows {
     }
   }
 
-  /** Damage in the only copy recurs, and fails the open transaction. Once it is known, commit before reading. */
   #next(): SideRow[] {
-    if (this.#isBroken) this.#batch.end();
     try {
       return this.#pages.guard(() => this.#disk.restored(1));
     } catch (error) {

@@ -25,12 +25,12 @@ export class RowChanges {
     this.#observers.push(observer);
   }
 
-  /** Returns the new row's digest, or null if there are no observers. `isDurable`: the row was committed alone. */
-  wrote(key: Key, old: Replaced, head: Uint8Array, isDurable: boolean): RowDigest | null {
+  /** Returns the new row's digest, or null if there are no observers. `isCommitted`: the row was committed alone. */
+  wrote(key: Key, old: Replaced, head: Uint8Array, isCommitted: boolean): RowDigest | null {
     if (this.#observers.length === 0) return null;
     const after = this.#digester.digest(key.namespace, key.bytes, head);
     const before = this.#before(key, old);
-    if (!isDurable) this.#open.push({ key, before, after });
+    if (!isCommitted) this.#open.push({ key, before, after });
     this.#notify(key, before, after);
     return after;
   }

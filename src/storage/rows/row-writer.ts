@@ -44,7 +44,7 @@ export class RowWriter {
   }
 
   /**
-   * `isDurable` means that the row was committed alone. `checkRow` is called if the write fails on a damaged row, of
+   * `isCommitted` means that the row was committed alone. `checkRow` is called if the write fails on a damaged row, of
    * which the cache may hold a good copy. @throws DiskFullError
    */
   write(
@@ -52,10 +52,10 @@ export class RowWriter {
     row: RowParts,
     old: Replaced,
     checkRow: () => void,
-  ): { readonly sequence: number; readonly isDurable: boolean } {
-    if (this.#disk.isTight === true && mayUseReserve(row.record)) {
+  ): { readonly sequence: number; readonly isCommitted: boolean } {
+    if (this.#batch.deletesAlone && mayUseReserve(row.record)) {
       const put = (next: number): void => this.#put(key, next, row, old);
-      return { sequence: this.#batch.writeAlone(key.id, put), isDurable: true };
+      return { sequence: this.#batch.writeAlone(key.id, put), isCommitted: true };
     }
     this.#batch.begin();
     const sequence = this.#batch.nextSequence(key.id);
@@ -66,7 +66,7 @@ export class RowWriter {
       if (refused instanceof DamagedRowError) checkRow();
       throw refused;
     }
-    return { sequence, isDurable: false };
+    return { sequence, isCommitted: false };
   }
 
   #put(key: Key, sequence: number, parts: RowParts, old: Replaced): void {

@@ -80,7 +80,7 @@ export class SideRows {
       const row = { sideTable, namespace, key: bytes, position, sequence, minted, note, head };
       this.#disk.putSideRow({ ...row, headSum: this.#checksum.sum(row), body, valueBytes });
     };
-    if (this.#disk.isTight === true && hasTombstone(record)) {
+    if (this.#batch.deletesAlone && hasTombstone(record)) {
       return this.#batch.writeAlone(key.id, put);
     }
     this.#batch.begin();

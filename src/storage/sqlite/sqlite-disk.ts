@@ -77,7 +77,7 @@ export class SqliteDisk implements Disk {
     const sync = new LogSync(database, options);
     this.#sync = sync;
     const background: BackgroundSync = {
-      begin: () => this.#begin("background"),
+      begin: (isAlone = false) => this.#begin("background", isAlone),
       sync: (done) => sync.sync(done),
       syncNow: () => sync.syncNow(),
     };
@@ -90,11 +90,11 @@ export class SqliteDisk implements Disk {
   }
 
   begin(full = false): void {
-    this.#begin(full ? "full" : "usual");
+    this.#begin(full ? "full" : "usual", full);
   }
 
-  #begin(mode: Parameters<LogSync["use"]>[0]): void {
-    if (this.#space.isTight) this.#space.limit(mode === "full");
+  #begin(mode: Parameters<LogSync["use"]>[0], mayUseReserve: boolean): void {
+    if (this.#space.isTight) this.#space.limit(mayUseReserve);
     this.#sync.use(mode);
     this.#statements.begin.run();
     this.#inTransaction = true;

@@ -20,6 +20,8 @@ function fakeMeta(): MetaStore {
     },
     delete: (name) => void values.delete(name),
     names: (prefix) => [...values.keys()].filter((name) => name.startsWith(prefix)).sort(),
+    whenDurable: () => null,
+    syncNow: () => undefined,
   };
 }
 

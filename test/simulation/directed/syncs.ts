@@ -1,9 +1,11 @@
-/** Schedules in which a write is committed, its fsync hangs, and then the power fails. */
+/** Schedules in which a write is committed, its fsync hangs or fails, and then the power fails. */
+
+import { NO_ORDER } from "../../../src/cluster/rebalance/control.ts";
 import { CALM } from "../draw-ring.ts";
 import { STRICT_READ } from "../terms.ts";
 import { ATOMIC_WORLD, begin } from "./atomic.ts";
 import { A, B, C, type Schedule, Z } from "./schedule.ts";
-import type { Stage } from "./stage.ts";
+import { ownedBy, type Stage } from "./stage.ts";
 import type { Match } from "./traffic.ts";
 import { OWNERS, watchWorld, withReaders, writes } from "./watch-stage.ts";
 
@@ -23,6 +25,32 @@ function cutPower({ world }: Stage, index: number): void {
   world.crash(index, node.disk.syncing);
   node.heldSyncs = null;
   world.boot(index);
+}
+
+function release({ world }: Stage, index: number): void {
+  const node = world.node(index);
+  const held = node.heldSyncs ?? [];
+  node.heldSyncs = null;
+  for (const end of held) end();
+}
+
+async function untilRestarted(stage: Stage, index: number): Promise<void> {
+  const node = stage.world.node(index);
+  const { incarnation } = node;
+  await stage.until("the node restarts", () => node.incarnation > incarnation);
+  await stage.allow();
+}
+
+/** Each write fills a commit batch. */
+const ONE_ROW_BATCHES = { syncMs: 0, slowDiskMs: 0, blackoutMs: 0, batchRecords: 1 };
+
+/** Hangs the node's fsync, and makes more commits than the log has places for. */
+async function fillLog(stage: Stage, index: number): Promise<void> {
+  await hang(stage, index);
+  for (let i = 0; i < 4; i++) {
+    stage.beginWrite([index]);
+    await stage.allow(undefined, 1);
+  }
 }
 
 export const SYNC_SCHEDULES = [
@@ -93,7 +121,7 @@ export const SYNC_SCHEDULES = [
     owners: [A],
     world: {
       faults: { ...CALM, diskFullMs: 1 },
-      syncs: { syncMs: 0, slowDiskMs: 0, blackoutMs: 0, batchRecords: 1 },
+      syncs: ONE_ROW_BATCHES,
     },
     async play(stage) {
       const node = stage.world.node(A);
@@ -102,11 +130,80 @@ export const SYNC_SCHEDULES = [
       await stage.allow(undefined, 50);
       node.disk.fullCommits = 1;
       await stage.tryWrite([A]);
-      const held = node.heldSyncs ?? [];
-      node.heldSyncs = null;
-      for (const end of held) end();
+      release(stage, A);
       await first();
       await stage.read([Z, A]);
+    },
+  },
+  {
+    // Deletes on a full disk sync on the event loop, while the fsync of a put is under way. Both must see the error.
+    name: "failed-fsync-of-two",
+    owners: [A],
+    async play(stage) {
+      const { disk } = stage.world.node(A);
+      await hang(stage, A);
+      stage.beginWrite([A]);
+      await stage.allow(undefined, 1);
+      disk.isTight = true;
+      disk.log.failsNext = true;
+      for (let i = 0; i < 4; i++) stage.beginWrite([Z, A], STRICT_READ, "delete");
+      await stage.until("the fsync fails", () => !disk.log.failsNext);
+      await stage.allow(undefined, 20);
+      disk.isTight = false;
+      release(stage, A);
+      await untilRestarted(stage, A);
+    },
+  },
+  {
+    // The second write is behind pages that only the cache has, unless the start has written them again.
+    name: "restart-after-failed-fsync",
+    owners: [A],
+    async play(stage) {
+      const { world } = stage;
+      await hang(stage, A);
+      stage.beginWrite([A]);
+      await stage.allow(undefined, 50);
+      world.node(A).disk.log.failsNext = true;
+      release(stage, A);
+      await untilRestarted(stage, A);
+      await stage.write([A]);
+      world.crash(A);
+      world.boot(A);
+    },
+  },
+  {
+    // Z proposes, and its disk hangs. Then A's does, while its vote is needed.
+    name: "hung-fsync-of-voter",
+    owners: [A],
+    world: { nodes: 3 },
+    async play(stage) {
+      for (const hung of [Z, A]) {
+        await hang(stage, hung);
+        const away = stage.cutOff(B);
+        await stage.tryOrder(Z, ownedBy([hung]));
+        release(stage, hung);
+        away.lift();
+        await stage.allow(undefined, 15_000);
+      }
+    },
+  },
+  {
+    // A's vote joins the open transaction, which a full disk then rolls back.
+    name: "vote-behind-full-log",
+    owners: [A],
+    world: { nodes: 3, faults: { ...CALM, diskFullMs: 1 }, syncs: ONE_ROW_BATCHES },
+    async play(stage) {
+      const { disk } = stage.world.node(A);
+      await fillLog(stage, A);
+      const before = disk.meta("paxos/acceptor");
+      const ordered = stage.world
+        .controlOf(Z)
+        ?.order({ ...NO_ORDER, ...ownedBy([B]), acceptsFewerCopies: true }, null);
+      await stage.until("A votes", () => disk.meta("paxos/acceptor") !== before);
+      disk.fullCommits = 1;
+      release(stage, A);
+      await stage.tryWrite([A]);
+      await stage.call(Z, () => ordered ?? Promise.reject(new Error("Z does not run")));
     },
   },
 ] as const satisfies readonly Schedule[];

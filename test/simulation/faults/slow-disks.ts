@@ -1,7 +1,10 @@
-/** Fsyncs that take long, and power cuts while they are under way. Draws from its own random streams. */
+/** Fsyncs that take long or fail, and power cuts while they are under way. Draws from its own random streams. */
 import type { SimOptions } from "../options.ts";
 import { type SeededRandom, streamOf } from "../seeded-random.ts";
 import type { FaultKit } from "./fault-kit.ts";
+
+/** How long a failing disk waits for an fsync to fail. */
+const FAILING_MS = 600;
 
 export function withSyncs(drawn: SimOptions): SimOptions {
   const random = streamOf(drawn.seed, "options of fsyncs");
@@ -14,6 +17,8 @@ export function withSyncs(drawn: SimOptions): SimOptions {
       slowDiskMs: random.pick([0, 1_000, 3_000]),
       blackoutMs: isPower && crashMs > 0 ? random.pick([0, 3 * crashMs]) : 0,
       ...(random.chance(0.3) && { batchRecords: random.pick([1, 2, 4]) }),
+      failureMs: isPower && crashMs > 0 ? random.pick([0, 4 * crashMs]) : 0,
+      ...(random.chance(0.3) && { checkpointCommits: random.pick([4, 16]) }),
     },
   };
 }
@@ -24,10 +29,22 @@ export function slowDisks(kit: FaultKit): void {
   const random = streamOf(seed, "slow disks");
   kit.repeat(syncs.slowDiskMs, () => slowDown(kit, random), random);
   kit.repeat(syncs.blackoutMs, () => blackOut(kit, random), random);
+  const failures = streamOf(seed, "failed fsyncs");
+  kit.repeat(syncs.failureMs ?? 0, () => failFsync(kit, failures), failures);
 }
 
-function slowDown(kit: FaultKit, random: SeededRandom): void {
+/** The node exits if it syncs within the next moment. Often the disk has been slow before. */
+function failFsync(kit: FaultKit, random: SeededRandom): void {
   const node = random.pick(kit.world.nodes);
+  if (random.chance(0.5)) slowDown(kit, random, node);
+  kit.trace(`failing disk ${node.index}`);
+  node.disk.log.failsNext = true;
+  kit.world.clock.after(FAILING_MS, () => {
+    node.disk.log.failsNext = false;
+  });
+}
+
+function slowDown(kit: FaultKit, random: SeededRandom, node = random.pick(kit.world.nodes)): void {
   node.slowSyncMs = random.pick([40, 200, 600, 2_000]);
   kit.world.count("slow disk");
   kit.trace(`slow disk ${node.index} ${node.slowSyncMs}`);

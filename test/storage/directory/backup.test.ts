@@ -132,7 +132,7 @@ for (const driver of drivers) {
       bytes[at] = (bytes[at] ?? 0) ^ 1;
       writeFileSync(join(path, "gyre.db"), bytes);
       const directory = openTestDirectory(driver, path);
-      await expect(directory.backup("1.2.3", () => undefined)).rejects.toThrow("gyre verify");
+      await expect(directory.backup("1.2.3", () => true)).rejects.toThrow("gyre verify");
       const [backup = ""] = readdirSync(join(path, "backups"));
       expect(existsSync(join(path, "backups", backup, "manifest.json"))).toBe(false);
       directory.close();
@@ -146,7 +146,7 @@ for (const driver of drivers) {
       const directory = openTestDirectory(driver, target);
       const { store, clock } = storeOver(hasher, directory.disk);
       const refused = async (): Promise<void> => {
-        await expect(directory.backup("1.2.3", () => undefined)).rejects.toThrow(
+        await expect(directory.backup("1.2.3", () => true)).rejects.toThrow(
           "the node was restored",
         );
         for (const name of readdirSync(join(target, "backups"))) {
@@ -161,7 +161,7 @@ for (const driver of drivers) {
       await refused();
       for (const row of store.scanSideTable(RESTORED_SIDE_TABLE, null, 10).rows)
         store.dropSideRow([row]);
-      expect((await directory.backup("1.2.3", () => undefined)).manifest.rows).toBe(0);
+      expect((await directory.backup("1.2.3", () => true)).manifest.rows).toBe(0);
       store.close();
       directory.close();
     });

@@ -197,7 +197,7 @@ function flip(bytes: Buffer, find: string | Uint8Array, where?: "row" | "index")
 async function restored(wholeCluster: boolean): Promise<Situation> {
   const { actor } = used("power", "stopped");
   const directory = openTestDirectory(driver, path);
-  const { path: backup } = await directory.backup("1", () => undefined);
+  const { path: backup } = await directory.backup("1", () => true);
   directory.close();
   const target = join(temporary.path, "restored");
   const parts = { files: system, driver, hasher, backup, target };

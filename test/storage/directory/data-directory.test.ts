@@ -392,6 +392,7 @@ describe("a database that has lost its newest commits", () => {
     bench.clock.endTurn();
     const { size } = statSync(file("gyre.db-wal"));
     bench.store.meta.set("promise", new Uint8Array([7]));
+    bench.store.meta.syncNow();
     const copy = join(temporary.path, "killed");
     mkdirSync(copy);
     for (const name of readdirSync(path)) {

@@ -86,9 +86,11 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
         const { rows } = store.scanSideTable(RESTORED_SIDE_TABLE, null, 10);
         expect(rows.map(({ state }) => state)).toEqual(["record", "record", "record"]);
         store.dropSideRow(rows.slice(0, 1));
+        clock.endTurn();
         await sweep(bench);
         expect(filesIn(target)).toHaveLength(2);
         store.dropSideRow(rows.slice(1));
+        clock.endTurn();
         await sweep(bench);
         expect(filesIn(target)).toEqual([]);
       });

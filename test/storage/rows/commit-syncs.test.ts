@@ -1,5 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { BACKLOG_BATCHES, BACKLOG_BATCHES_MAX } from "../../../src/core/base/limits.ts";
+import {
+  BACKLOG_BATCHES,
+  BACKLOG_BATCHES_MAX,
+  FSYNC_STALLED_MS,
+} from "../../../src/core/base/limits.ts";
 import { type Disk, DiskFullError } from "../../../src/env/disk.ts";
 import type { StoreOptions } from "../../../src/storage/store-options.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
@@ -9,15 +13,25 @@ import { FailStop, storeOver } from "../../support/store-bench.ts";
 const hasher = await createTestHasher();
 
 /** A store whose fsyncs end when the test says so. */
-function slowStore(options: Partial<StoreOptions> = {}, changes: Partial<Disk> = {}) {
+function slowStore(
+  options: Partial<StoreOptions> = {},
+  changes: Partial<Disk> = {},
+  checkpointCommits = Number.POSITIVE_INFINITY,
+) {
   const disk = new SimDisk();
+  disk.checkpointCommits = checkpointCommits;
   const running: (() => void)[] = [];
   const counts = { blocked: 0 };
   const handle = disk.open({
     after: (done) => running.push(done),
     block: () => counts.blocked++,
   });
-  const bench = storeOver(hasher, Object.assign(handle, changes), options);
+  const bench = storeOver(
+    hasher,
+    Object.defineProperties(handle, Object.getOwnPropertyDescriptors(changes)),
+    options,
+  );
+  while (bench.clock.endTurn() > 0);
   counts.blocked = 0;
   const endFsync = (tookMs = 0): void => {
     expect(running.length).toBe(1);
@@ -30,7 +44,17 @@ function slowStore(options: Partial<StoreOptions> = {}, changes: Partial<Disk> =
     bench.clock.endTurn();
     return sequence;
   };
-  return { ...bench, disk, handle, running, counts, endFsync, commit };
+  /** Leaves the log without a place for another commit, and a transaction open. */
+  const fillLog = (): void => {
+    for (const key of ["a", "b", "c", "d"]) {
+      bench.write(key, key);
+      bench.store.commitNow();
+    }
+  };
+  const drain = (): void => {
+    for (bench.clock.endTurn(); running.length > 0; bench.clock.endTurn()) endFsync();
+  };
+  return { ...bench, disk, handle, running, counts, endFsync, commit, fillLog, drain };
 }
 
 async function stateOf(promise: Promise<void>): Promise<string> {
@@ -105,12 +129,101 @@ test("a full disk takes back the open transaction, and not the commit that is be
   expect([store.isDurable(committed), store.isDurable(open)]).toEqual([true, false]);
 });
 
-test("a meta row is durable at once with one fsync, and so is every earlier write", () => {
-  const { store, commit, counts, disk } = slowStore();
-  const sequences = ["a", "b"].map(commit);
-  store.meta.set("promise", Uint8Array.of(1));
-  expect(sequences.map(store.isDurable)).toEqual([true, true]);
-  expect([counts.blocked, disk.syncing]).toEqual([1, 0]);
+describe("a meta change", () => {
+  const ONE = Uint8Array.of(1);
+
+  test("is committed at once, and waited for until an fsync covers it", () => {
+    const { store, commit, counts, disk, clock, endFsync } = slowStore();
+    commit("a");
+    expect(store.meta.whenDurable(1_000)).toBeNull();
+    store.meta.set("promise", ONE);
+    endFsync();
+    expect([disk.syncing, disk.durableMeta("promise")]).toEqual([1, undefined]);
+    expect(store.meta.whenDurable(1_000)).not.toBeNull();
+    clock.endTurn();
+    endFsync();
+    expect(store.meta.whenDurable(1_000)).toBeNull();
+    expect([disk.durableMeta("promise"), counts.blocked]).toEqual([ONE, 0]);
+  });
+
+  test("joins the open transaction if the log has no place, and is waited for too", () => {
+    const { store, fillLog, drain, counts, disk, endFsync } = slowStore();
+    fillLog();
+    store.meta.set("promise", ONE);
+    endFsync();
+    expect(store.meta.whenDurable(1_000)).not.toBeNull();
+    drain();
+    expect(store.meta.whenDurable(1_000)).toBeNull();
+    expect([disk.durableMeta("promise"), counts.blocked]).toEqual([ONE, 0]);
+  });
+
+  test("that a full disk rolls back stays visible, and is part of the next commit", () => {
+    const { store, fillLog, drain, commit, disk } = slowStore();
+    store.meta.set("p/old", ONE);
+    drain();
+    fillLog();
+    store.meta.set("p/new", ONE);
+    store.meta.delete("p/old");
+    disk.fullCommits = 1;
+    drain();
+    const stored = () => ["p/new", "p/old"].map((name) => disk.durableMeta(name));
+    expect(stored()).toEqual([undefined, ONE]);
+    expect([store.meta.get("p/new"), store.meta.get("p/old")]).toEqual([ONE, undefined]);
+    expect(store.meta.names("p/")).toEqual(["p/new"]);
+    expect(store.meta.whenDurable(1_000)).not.toBeNull();
+    commit("later");
+    drain();
+    expect([stored(), store.meta.whenDurable(1_000)]).toEqual([[ONE, undefined], null]);
+  });
+});
+
+test("a removal waits for a place in the log, without blocking", async () => {
+  const { store, fillLog, counts, endFsync } = slowStore();
+  fillLog();
+  const removed = store.whenMayCommit(() =>
+    store.remove([], new Map([["horizon", Uint8Array.of(1)]])),
+  );
+  expect([store.mayCommit, store.meta.get("horizon")]).toEqual([false, undefined]);
+  endFsync();
+  store.commitNow();
+  endFsync();
+  await removed;
+  expect([store.meta.get("horizon"), counts.blocked]).toEqual([Uint8Array.of(1), 0]);
+});
+
+test("on a full disk a commit may block behind an fsync, but not behind one that is stalled", () => {
+  const { store, fillLog, disk, clock } = slowStore();
+  fillLog();
+  disk.isTight = true;
+  expect(store.mayCommit).toBe(true);
+  clock.nowMs += FSYNC_STALLED_MS + 1;
+  expect(store.mayCommit).toBe(false);
+});
+
+test("no free pages are released while an fsync is under way", () => {
+  let steps = 0;
+  const { store, commit, endFsync } = slowStore({}, { tidy: () => ++steps < 0 });
+  commit("a");
+  store.tidy(8);
+  expect(steps).toBe(0);
+  endFsync();
+  store.tidy(8);
+  expect(steps).toBe(1);
+});
+
+test("a checkpoint that is due waits for the fsync, and the next fsync waits for the checkpoint", () => {
+  const { store, commit, running, counts, clock, endFsync } = slowStore({}, {}, 2);
+  commit("a");
+  const sequence = commit("b");
+  while (clock.endTurn() > 0);
+  expect(counts.blocked).toBe(0);
+  endFsync();
+  store.commitNow();
+  expect(running.length).toBe(0);
+  while (clock.endTurn() > 0);
+  expect(counts.blocked).toBe(1);
+  endFsync();
+  expect(store.isDurable(sequence)).toBe(true);
 });
 
 test("a meta row that may wait blocks nothing", () => {
@@ -121,33 +234,35 @@ test("a meta row that may wait blocks nothing", () => {
   expect([counts.blocked, disk.image().meta.get("seen")]).toEqual([0, Uint8Array.of(1)]);
 });
 
-test("a third commit waits for the disk, because a start would take more torn ones for damage", () => {
+test("a fourth commit waits for an fsync, because a start would take more torn ones for damage", () => {
   const { store, write, counts, disk } = slowStore();
-  const seen = ["a", "b", "c"].map((key) => {
+  const seen = ["a", "b", "c", "d"].map((key) => {
     write(key, key);
-    store.commitNow();
-    return [disk.syncing, counts.blocked];
+    return [store.commitNow(), disk.syncing];
   });
   expect(seen).toEqual([
-    [1, 0],
-    [2, 0],
-    [1, 1],
+    [true, 1],
+    [true, 2],
+    [true, 3],
+    [false, 3],
   ]);
+  expect(counts.blocked).toBe(0);
 });
 
-test("writes that outrun the disk are first reported, and then stopped", () => {
-  const { store, write, counts, clock, endFsync } = slowStore({ maxBatchRecords: 2 });
+test("writes that outrun the disk are reported as a backlog, and during a stall as a flood", () => {
+  const { store, write, counts, clock, drain } = slowStore({ maxBatchRecords: 2 });
   let writes = 0;
   const isBacklogged = (): boolean => store.isBacklogged;
   while (!isBacklogged()) write(`k${writes++}`, "v");
-  expect([writes, counts.blocked]).toEqual([2 * BACKLOG_BATCHES, 0]);
-  while (counts.blocked === 0) write(`k${writes++}`, "v");
+  expect(writes).toBe(2 * BACKLOG_BATCHES);
   // Two batches are committed.
-  expect(writes).toBe(2 * (2 + BACKLOG_BATCHES_MAX));
-  endFsync();
-  clock.endTurn();
-  endFsync();
-  expect(store.isBacklogged).toBe(false);
+  while (writes < 2 * (2 + BACKLOG_BATCHES_MAX) - 1) write(`k${writes++}`, "v");
+  clock.nowMs += FSYNC_STALLED_MS + 1;
+  expect(store.isFlooded).toBe(false);
+  write("last", "v");
+  expect(store.isFlooded).toBe(true);
+  drain();
+  expect([store.isBacklogged, store.isFlooded, counts.blocked]).toEqual([false, false, 0]);
 });
 
 test("closing makes everything durable", async () => {
@@ -181,7 +296,7 @@ describe("a failed fsync", () => {
 
   test("is not hidden by a later one that succeeds", () => {
     const { store, sequence } = failed();
-    expect(() => store.meta.set("promise", Uint8Array.of(1))).toThrow(FailStop);
+    expect(() => store.syncNow()).toThrow(FailStop);
     expect(store.isDurable(sequence)).toBe(false);
   });
 });
@@ -189,6 +304,7 @@ describe("a failed fsync", () => {
 test("the time of each fsync is reported, and the age of one that hangs", () => {
   const times: number[] = [];
   const { store, commit, clock, endFsync } = slowStore({ onSync: (ms) => times.push(ms) });
+  times.length = 0;
   commit("k");
   clock.nowMs += 70;
   expect(store.syncPendingMs).toBe(70);
@@ -203,8 +319,9 @@ describe("checkpoints in 600 fsyncs", () => {
     const due = { maintenanceDue: true, mayDeferMaintenance, maintain };
     const { commit, clock, endFsync } = slowStore({}, due);
     while (clock.endTurn() > 0);
-    count = 0;
-    for (let i = 0; i < 600; i++) {
+    // The estimate of an fsync rises slowly, and the one at the start has taken no time.
+    for (let i = -200; i < 600; i++) {
+      if (i === 0) count = 0;
       commit("k");
       endFsync(fsyncMs);
       while (clock.endTurn() > 0);

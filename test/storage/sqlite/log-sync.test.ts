@@ -59,20 +59,57 @@ test("an fsync that is under way when the directory closes ends without an error
   expect(directory.logger.lines).toEqual([]);
 });
 
-test("a start after a kill syncs the log before it opens the database", () => {
+test("a start after a kill writes the log again before it opens the database", () => {
   const running = openTestDirectory(driver, path);
   commitInBackground(running);
   const killed = join(temporary.path, "killed");
   cpSync(path, killed, { recursive: true, filter: (name) => basename(name) !== "lock" });
   running.close();
   const steps: string[] = [];
-  const files: Files = { ...system, sync: (name) => void steps.push(`sync ${basename(name)}`) };
+  const files: Files = {
+    ...system,
+    rewrite: (name) => void steps.push(`rewrite ${basename(name)}`),
+  };
   const open: typeof driver.open = (name, options) => {
     steps.push(`open ${basename(name)}`);
     return driver.open(name, options);
   };
   openTestDirectory({ ...driver, open }, killed, "power", files).close();
-  expect(steps.slice(0, 2)).toEqual(["sync gyre.db-wal", "open gyre.db"]);
+  expect(steps.slice(0, 2)).toEqual(["rewrite gyre.db-wal", "open gyre.db"]);
+});
+
+test("a start gives up the reserve if writing the log again needs space, and fails if that does not help", () => {
+  const running = openTestDirectory(driver, path);
+  commitInBackground(running);
+  const killed = join(temporary.path, "killed");
+  cpSync(path, killed, { recursive: true, filter: (name) => basename(name) !== "lock" });
+  running.close();
+  const failing = (isFull: () => boolean): Files => ({
+    ...system,
+    rewrite: (name) => {
+      if (isFull()) throw new Error("ENOSPC");
+      system.rewrite(name);
+    },
+  });
+  expect(() =>
+    openTestDirectory(
+      driver,
+      killed,
+      "power",
+      failing(() => true),
+    ),
+  ).toThrow("ENOSPC");
+  const reserve = join(killed, "reserve");
+  system.append(reserve, new Uint8Array(4_096));
+  const freeSpace = () => ({ bytes: 2 ** 30, freeBytes: 2 ** 29 });
+  openTestDirectory(
+    driver,
+    killed,
+    "power",
+    failing(() => system.exists(reserve)),
+    freeSpace,
+  ).close();
+  expect(system.exists(reserve)).toBe(false);
 });
 
 test("SQLite syncs each commit itself if the runtime cannot, and none with durability=process", () => {
