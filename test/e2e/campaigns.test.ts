@@ -34,6 +34,16 @@ describe("power cuts in the middle of 64 writers", () => {
   );
 
   test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
+    "lose nothing after an fsync that hung and failed, nor after a restart on its page cache",
+    async () => {
+      const options = { cuts: 2, nodes: 1, durability: "power", seed: 4, failures: true } as const;
+      const figures = await powerCuts(options);
+      expect(figures.missing).toEqual([]);
+      expect(figures.lostWrites).toBeGreaterThan(0);
+    },
+  );
+
+  test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
     "lose acknowledged writes with durability=process, as documented",
     async () => {
       // About one cut in six comes right after a checkpoint and has nothing to lose, so cut until one does.

@@ -1,25 +1,31 @@
 /**
  * Simulated power cuts under many writers. All nodes are killed at once, and some of their unsynced file writes are
  * undone before they restart. With `durability=power` every acknowledged write must survive. With `--durability
- * process` the campaign shows what is lost.
+ * process` the campaign shows what is lost. With `--failures`, an fsync of the first node hangs and fails before each
+ * cut. Before every second cut the node is then restarted on the same page cache, and takes a few more writes.
  *
  *     npm run campaign:power -- [--cuts 200] [--nodes 1|3] [--durability power|process] [--runtime node|bun]
- *         [--fsync-ms N] [--renewal] [--large] [--seed N] [--totals FILE]
+ *         [--fsync-ms N] [--failures] [--renewal] [--large] [--seed N] [--totals FILE]
  */
+
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { setTimeout as pause } from "node:timers/promises";
 import { readCommandLine } from "../support/command-line.ts";
 import { Totals } from "./campaign.ts";
 import { duringRenewal, makeOld } from "./old-database.ts";
-import { buildShim, CUTS, type Cut, cutPower } from "./power-files.ts";
+import { buildShim, CUTS, type Cut, cutPower, hangFsync, shimEnvironment } from "./power-files.ts";
 import { RegisterLoad } from "./register-load.ts";
+import { until } from "./requests.ts";
 import { ServeCluster } from "./serve-cluster.ts";
 
 const ACKS_BEFORE_CUT_MAX = 500;
 /** Enough writes to grow the WAL past the checkpoint threshold of 8 MiB. */
 const ACKS_BEFORE_LATE_CUT_MAX = 5_000;
+/** Long enough for every periodic commit of a node to meet the fsync that hangs. */
+const HANG_MS = 4_500;
 
 export interface PowerCutOptions {
   readonly cuts: number;
@@ -31,6 +37,8 @@ export interface PowerCutOptions {
   readonly fsyncMs?: number;
   /** Cut while the nodes compact old-style databases, or while the copies replace them. */
   readonly renewal?: boolean;
+  /** An fsync hangs and fails before each cut. */
+  readonly failures?: boolean;
   /** Some values are large. */
   readonly large?: boolean;
   /** Ends after the first cut that loses an acknowledged write, so that `cuts` is only an upper limit. */
@@ -61,12 +69,7 @@ export async function powerCuts(options: PowerCutOptions): Promise<PowerCutFigur
     regions: options.nodes === 1 ? ["eu"] : ["eu", "us", "ap"],
     runtime: options.runtime ?? "node",
     flags: ["--durability", options.durability],
-    environment: {
-      LD_PRELOAD: library,
-      GYRE_POWER_DATA: "{data}",
-      GYRE_POWER_LOG: "{data}.unsynced",
-      GYRE_POWER_SYNC_US: String(1000 * (options.fsyncMs ?? 0)),
-    },
+    environment: shimEnvironment(library, options.fsyncMs),
   });
   const totals = new Totals(options.totals, FIGURES);
   const load = new RegisterLoad({
@@ -131,9 +134,17 @@ class PowerCuts {
       if (this.#options.renewal === true) {
         await duringRenewal(this.#cluster.dataOf(0), (limit) => load.below(limit));
       }
-      for (const node of this.#cluster.nodes) node.signal("SIGKILL");
-      await Promise.all(this.#cluster.nodes.map((node) => node.ended));
+      if (this.#options.failures === true) await this.#failFsync(round);
+      else await this.#killAll();
     });
+    if (this.#options.failures === true) {
+      if (round % 2 === 0) {
+        await this.#cluster.restart(0);
+        await this.#cluster.untilAllUp();
+        await load.writeFew(round);
+      }
+      await this.#killAll();
+    }
     const { unsynced, lost } = this.#dropUnsynced(cut);
     await Promise.all(this.#cluster.nodes.map((_, index) => this.#cluster.restart(index)));
     await this.#cluster.untilAllUp();
@@ -154,6 +165,23 @@ class PowerCuts {
     say?.(
       `cut ${round} (${cut}): ${acknowledged} writes acknowledged, ${lost} of ${unsynced} un-synced file writes lost, ${missing} missing`,
     );
+  }
+
+  async #killAll(): Promise<void> {
+    for (const node of this.#cluster.nodes) node.signal("SIGKILL");
+    await Promise.all(this.#cluster.nodes.map((node) => node.ended));
+  }
+
+  /** Returns when the first node has exited by itself. */
+  async #failFsync(round: number): Promise<void> {
+    let hasExited = false;
+    const ended = this.#cluster.node(0).ended.then(() => {
+      hasExited = true;
+    });
+    const hang = hangFsync(this.#cluster.dataOf(0), true);
+    if (round % 2 === 1) await Promise.race([ended, pause(HANG_MS)]);
+    hang.end();
+    await until("the node exits after its fsync has failed", () => (hasExited ? true : undefined));
   }
 
   /** A node that mistakes a torn log for damage loses nothing, but rebuilds for no reason. It keeps the evidence. */
@@ -222,6 +250,7 @@ async function main(): Promise<number> {
         type: "flag",
         description: "Cut while nodes copy databases of the first releases into smaller ones",
       },
+      failures: { type: "flag", description: "An fsync hangs and fails before each cut" },
       large: { type: "flag", description: "Include large values" },
       seed: { type: "count", default: 1, description: "Random seed" },
       totals: { type: "text", hint: "FILE", description: "Add the results to the totals in FILE" },
@@ -238,6 +267,7 @@ async function main(): Promise<number> {
     fsyncMs: values["fsync-ms"],
     renewal: values.renewal,
     large: values.large,
+    failures: values.failures,
     say,
     ...(values.totals !== undefined && { totals: values.totals }),
   });

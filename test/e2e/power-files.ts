@@ -9,6 +9,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  writeFileSync,
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
@@ -25,8 +26,11 @@ const HEADER_BYTES = 40;
 const SECTOR_BYTES = 512;
 const TRUNCATE = 1n;
 const SYNCED = 2n;
+const FAILED = 3n;
 
 interface Unsynced {
+  /** `failed`: its fsync has failed, so it never reaches the disk. */
+  state: "pending" | "synced" | "failed";
   readonly atNs: bigint;
   readonly isTruncate: boolean;
   readonly offset: number;
@@ -48,6 +52,28 @@ export function buildShim(directory: string): string {
   return library;
 }
 
+/** The environment of a node that runs under the shim. */
+export function shimEnvironment(library: string, fsyncMs = 0): Record<string, string> {
+  return {
+    LD_PRELOAD: library,
+    GYRE_POWER_DATA: "{data}",
+    GYRE_POWER_LOG: "{data}.unsynced",
+    GYRE_POWER_SYNC_US: String(1000 * fsyncMs),
+  };
+}
+
+/** Makes the fsyncs of the node's log hang until `end`, and with `fails` the first of them fail then. */
+export function hangFsync(data: string, fails: boolean): { hasBegun(): boolean; end(): void } {
+  const control = (name: string): string => join(`${data}.unsynced`, name);
+  rmSync(control("hanging"), { force: true });
+  writeFileSync(control("hang"), "");
+  if (fails) writeFileSync(control("fail"), "");
+  return {
+    hasBegun: () => existsSync(control("hanging")),
+    end: () => rmSync(control("hang"), { force: true }),
+  };
+}
+
 /** Undoes unsynced writes. Returns how many there were and how many were lost. */
 export function cutPower(
   data: string,
@@ -63,10 +89,15 @@ export function cutPower(
     const recorded = join(log, String(ino));
     if (!existsSync(recorded)) continue;
     const writes = decode(readFileSync(recorded));
-    const kept = survivors(writes, cut, below);
-    rewrite(file, writes, kept);
-    unsynced += writes.length;
-    lost += writes.length - kept.length;
+    const synced = writes.filter(({ state }) => state === "synced");
+    const kept = survivors(
+      writes.filter(({ state }) => state === "pending"),
+      cut,
+      below,
+    );
+    rewrite(file, writes, [...synced, ...kept]);
+    unsynced += writes.length - synced.length;
+    lost += writes.length - synced.length - kept.length;
   }
   rmSync(log, { recursive: true, force: true });
   return { unsynced, lost };
@@ -74,12 +105,18 @@ export function cutPower(
 
 function decode(bytes: Buffer): Unsynced[] {
   const writes: Unsynced[] = [];
-  let syncedNs = 0n;
+  let settled = 0;
   for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
     const type = bytes.readBigUInt64LE(at);
     const atNs = bytes.readBigUInt64LE(at + 32);
-    if (type === SYNCED) {
-      if (atNs > syncedNs) syncedNs = atNs;
+    if (type === SYNCED || type === FAILED) {
+      for (
+        let write = writes[settled];
+        write !== undefined && write.atNs < atNs;
+        write = writes[++settled]
+      ) {
+        write.state = type === SYNCED ? "synced" : "failed";
+      }
       at += HEADER_BYTES;
       continue;
     }
@@ -93,12 +130,15 @@ function decode(bytes: Buffer): Unsynced[] {
     if (end > bytes.length) break;
     writes.push({
       ...{ atNs, isTruncate, offset, sizeBefore },
+      state: "pending",
       before: bytes.subarray(body, body + length),
       written: isTruncate ? Buffer.alloc(0) : bytes.subarray(body + length, end),
     });
     at = end;
   }
-  return writes.filter(({ atNs }) => atNs >= syncedNs);
+  // Synced writes matter only after one that is not.
+  const first = writes.findIndex(({ state }) => state !== "synced");
+  return first < 0 ? [] : writes.slice(first);
 }
 
 function survivors(

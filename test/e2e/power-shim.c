@@ -4,11 +4,16 @@
  * began, and takes $GYRE_POWER_SYNC_US microseconds longer. After the process is killed, power-files.ts undoes some or
  * all of the recorded writes.
  *
+ * While the file $GYRE_POWER_LOG/hang exists, fsyncs of SQLite's log wait, and create the file `hanging`. If `fail`
+ * exists when the wait ends, the fsync fails as on Linux: each open descriptor reports EIO once, and what was written
+ * stays readable but never reaches the disk. With `fail`, a second fsync of the log ends the wait too.
+ *
  * Directory operations (create, rename, unlink) count as durable at once. Only the functions that Node, libuv and
  * SQLite call are interposed.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdarg.h>
@@ -23,9 +28,9 @@
 #include <unistd.h>
 
 #define FDS_MAX 65536
-enum { WRITE = 0, TRUNCATE = 1, SYNCED = 2 };
+enum { WRITE = 0, TRUNCATE = 1, SYNCED = 2, FAILED = 3 };
 
-static char tracked[FDS_MAX];
+static char tracked[FDS_MAX], is_wal[FDS_MAX], owes_error[FDS_MAX];
 static const char *data_dir, *log_dir;
 static useconds_t sync_us;
 /* Held from recording an operation until it is done, because fsyncs run on other threads. */
@@ -110,6 +115,7 @@ static void forget(ino_t inode) {
   char path[4096];
   log_path(path, sizeof path, inode);
   real_unlink(path);
+  real_unlink(strcat(path, ".failed"));
 }
 
 static void forget_path(const char *path) {
@@ -118,7 +124,10 @@ static void forget_path(const char *path) {
 }
 
 static int opened(int fd, const char *path, int flags) {
-  if (fd >= 0 && fd < FDS_MAX) tracked[fd] = (flags & O_ACCMODE) != O_RDONLY && is_data(path);
+  if (fd < 0 || fd >= FDS_MAX) return fd;
+  tracked[fd] = (flags & O_ACCMODE) != O_RDONLY && is_data(path);
+  is_wal[fd] = tracked[fd] && strstr(path, "/gyre.db-wal") != NULL;
+  owes_error[fd] = 0;
   return fd;
 }
 
@@ -216,6 +225,48 @@ int ftruncate(int fd, off_t size) {
   return ftruncate64(fd, size);
 }
 
+static void mark(const char *path, uint64_t type, uint64_t at_ns, int flags) {
+  uint64_t head[5] = {type, 0, 0, 0, at_ns};
+  int log = real_open(path, O_WRONLY | O_APPEND | flags, 0600);
+  if (log >= 0 && real_write(log, head, sizeof head) < 0) abort();
+  if (log >= 0) real_close(log);
+}
+
+/* The path of a control file, or of the mark that an fsync of the recorded file has failed. */
+static const char *named(char *out, const char *base, const char *name) {
+  snprintf(out, 4200, "%s%s", base, name);
+  return out;
+}
+
+static int has(const char *base, const char *name) {
+  char path[4200];
+  return access(named(path, base, name), F_OK) == 0;
+}
+
+/* Waits while the disk hangs. Returns whether this descriptor reports an error. `path` is the file's record. */
+static int is_failing(int fd, const char *path) {
+  static pthread_mutex_t disk = PTHREAD_MUTEX_INITIALIZER;
+  static _Atomic int callers;
+  char name[4200];
+  callers++;
+  pthread_mutex_lock(&disk);
+  if (has(log_dir, "/hang")) mark(named(name, log_dir, "/hanging"), FAILED, 0, O_CREAT);
+  while (has(log_dir, "/hang") && !(callers > 1 && has(log_dir, "/fail"))) usleep(2000);
+  if (real_unlink(named(name, log_dir, "/fail")) == 0) {
+    real_unlink(named(name, log_dir, "/hang"));
+    pthread_mutex_lock(&lock);
+    mark(path, FAILED, now_ns(), O_CREAT);
+    mark(named(name, path, ".failed"), FAILED, 0, O_CREAT);
+    pthread_mutex_unlock(&lock);
+    memcpy(owes_error, is_wal, sizeof owes_error);
+  }
+  int is_owed = owes_error[fd];
+  owes_error[fd] = 0;
+  callers--;
+  pthread_mutex_unlock(&disk);
+  return is_owed;
+}
+
 /* Any descriptor of the file will do, also one whose opening was not seen. */
 static int sync_by(int fd, int (*real_sync)(int)) {
   struct stat st, before, after;
@@ -228,16 +279,16 @@ static int sync_by(int fd, int (*real_sync)(int)) {
   uint64_t cleared = clearings;
   pthread_mutex_unlock(&lock);
   if (sync_us > 0) usleep(sync_us);
+  if (fd < FDS_MAX && is_wal[fd] && is_failing(fd, path)) {
+    errno = EIO;
+    return -1;
+  }
   int result = real_sync(fd);
   if (result != 0 || !is_recorded) return result;
   pthread_mutex_lock(&lock);
-  if (cleared == clearings && stat(path, &after) == 0 && after.st_size == before.st_size) forget(st.st_ino);
-  else {
-    uint64_t head[5] = {SYNCED, 0, 0, 0, began};
-    int log = real_open(path, O_WRONLY | O_APPEND);
-    if (log >= 0 && real_write(log, head, sizeof head) < 0) abort();
-    if (log >= 0) real_close(log);
-  }
+  int is_unchanged = cleared == clearings && stat(path, &after) == 0 && after.st_size == before.st_size;
+  if (is_unchanged && !has(path, ".failed")) forget(st.st_ino);
+  else mark(path, SYNCED, began, 0);
   pthread_mutex_unlock(&lock);
   return result;
 }
@@ -254,7 +305,7 @@ int fdatasync(int fd) {
 
 int close(int fd) {
   init();
-  if (fd >= 0 && fd < FDS_MAX) tracked[fd] = 0;
+  if (fd >= 0 && fd < FDS_MAX) tracked[fd] = is_wal[fd] = 0;
   return real_close(fd);
 }
 

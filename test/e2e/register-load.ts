@@ -73,6 +73,14 @@ export class RegisterLoad {
     }
   }
 
+  /** A few puts in turn: too few to cause a checkpoint. */
+  async writeFew(round: number): Promise<void> {
+    for (let step = 0; step < 3; step++) {
+      const key = `few-${round}-${step}`;
+      if (await this.#put(this.#urlOf(0), key)) this.acknowledged.push(key);
+    }
+  }
+
   async #writer(round: number, writer: number): Promise<void> {
     for (let step = 0; this.#writing; step++) {
       const url = this.#urlOf((writer + step) % this.#nodes);
