@@ -92,6 +92,7 @@ const STEPS = {
   "deno-adapters": { ...vitest("deno-adapters", DENO, "unit", ADAPTER_TESTS), ...ON_DISK },
   "deno-rest": vitest("deno-rest", DENO, "unit", FULL_ON_DENO),
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
+  work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   sim: { command: [...SIMULATE, "schedules"], count: countLastLine },
   "sim-seeds": { command: [...SIMULATE, "seeds"], count: countLastLine },
   "e2e-quick": { ...vitest("e2e-quick", NODE, "e2e", QUICK_E2E), ...ON_DISK },
@@ -116,7 +117,7 @@ const STATIC_CHECKS = ["types", "lint", "dead-code"];
 
 /** @type {Record<string, string[]>} */
 const GROUPS = {
-  quick: [...STATIC_CHECKS, "bun-quick", "coverage", "node-quick", "sim", "e2e-quick"],
+  quick: [...STATIC_CHECKS, "bun-quick", "coverage", "node-quick", "work", "sim", "e2e-quick"],
   full: [
     ...["walls", "bun-slow", "node-rest", "deno-adapters", "deno-rest", "sim-seeds"],
     ...["e2e-client", "e2e-rest", "e2e-upgrade", "conformance"],

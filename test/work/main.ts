@@ -1,0 +1,111 @@
+/**
+ * The work budget: counts what a put and a get cost on three nodes (work-cluster.ts), and compares that with
+ * budget.json. The counts repeat exactly, however busy the machine is. They miss native code and the socket adapters.
+ *
+ *     npm run work [-- --update]
+ */
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { Session } from "node:inspector/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { promiseHooks } from "node:v8";
+import { readCommandLine } from "../support/command-line.ts";
+import { budgetOf, judge, type Work } from "./budget.ts";
+
+/** Without the optimizing compilers nothing is inlined, so no count depends on when they finish. */
+const V8_FLAGS = ["--max-optimized-bytecode-size=0", "--no-maglev", "--no-flush-bytecode"];
+const BUDGET = new URL("budget.json", import.meta.url);
+/** Where Linux counts the bytes that a process writes. */
+const IO = "/proc/self/io";
+const REQUESTS = 3_000;
+
+type Budgets = Record<"put" | "get", Work>;
+
+async function measure(directory: string): Promise<Budgets> {
+  const inspector = new Session();
+  inspector.connect();
+  await inspector.post("Profiler.enable");
+  await inspector.post("Profiler.startPreciseCoverage", { callCount: true, detailed: false });
+  // V8 counts only in functions that are compiled after this point.
+  const { KEYS, WorkCluster } = await import("./work-cluster.ts");
+  const cluster = new WorkCluster();
+  await cluster.start(directory);
+  await cluster.run("PUT", KEYS, (sent) => sent);
+  let promises = 0;
+  promiseHooks.onInit(() => void promises++);
+  const totals = (): Record<string, number> => ({ promises, ...cluster.counts, ...fileBytes() });
+  const workOf = async (method: "PUT" | "GET", warmUps: number): Promise<Work> => {
+    await cluster.run(method, warmUps * REQUESTS);
+    await takeCalls(inspector);
+    const before = totals();
+    await cluster.run(method, REQUESTS);
+    const after = totals();
+    const functions = await takeCalls(inspector);
+    const calls = Object.values(functions).reduce((sum, each) => sum + each, 0);
+    const each = Object.entries(after).map(([name, total]) => [name, (total - (before[name] ?? 0)) / REQUESTS]);
+    return { totals: { calls, ...Object.fromEntries(each) }, functions };
+  };
+  // The gets begin only when the checkpoints and repairs after the puts have ended.
+  return { put: await workOf("PUT", 1), get: await workOf("GET", 3) };
+}
+
+function fileBytes(): { fileBytes?: number } {
+  if (!existsSync(IO)) return {};
+  return { fileBytes: Number(/wchar: (\d+)/.exec(readFileSync(IO, "utf8"))?.[1]) };
+}
+
+/** The calls per request in the product and its dependencies, since the last call of this function. */
+async function takeCalls(inspector: Session): Promise<Record<string, number>> {
+  const root = new URL("../..", import.meta.url).href;
+  const { result } = await inspector.post("Profiler.takePreciseCoverage");
+  const calls: Record<string, number> = {};
+  for (const { url, functions } of result) {
+    const file = url.includes("/node_modules/") ? url.split("/node_modules/").at(-1) : url.startsWith(root) && url.slice(root.length);
+    if (!file || file.startsWith("test/")) continue;
+    for (const { functionName, ranges } of functions) {
+      const name = `${file} ${functionName || "(anonymous)"}`;
+      calls[name] = (calls[name] ?? 0) + (ranges[0]?.count ?? 0) / REQUESTS;
+    }
+  }
+  return calls;
+}
+
+function report(measured: Budgets): number {
+  const budgets = JSON.parse(readFileSync(BUDGET, "utf8")) as Budgets;
+  const verdicts = (["put", "get"] as const).map((name) => judge(name, budgets[name], measured[name]));
+  const sum = (what: "passed" | "failed"): number => verdicts.reduce((total, verdict) => total + verdict[what], 0);
+  for (const line of verdicts.flatMap(({ lines }) => lines)) console.log(line);
+  if (sum("failed") > 0) {
+    console.log("If the change is intended, run `npm run work -- --update`. The commit must say why a count rose.");
+  }
+  console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
+  return sum("failed") === 0 ? 0 : 1;
+}
+
+async function main(): Promise<number> {
+  const { update } = await readCommandLine({
+    name: "npm run work --",
+    description: "Counts the work of a put and a get, and compares it with the budget",
+    options: { update: { type: "flag", description: "Write the counts to test/work/budget.json" } },
+  });
+  if (!V8_FLAGS.every((flag) => process.execArgv.includes(flag))) {
+    return spawnSync(process.execPath, [...V8_FLAGS, ...process.argv.slice(1)], { stdio: "inherit" }).status ?? 1;
+  }
+  if (update && !existsSync(IO)) {
+    console.error("Cannot update the budget: only Linux counts the bytes that are written to files");
+    return 2;
+  }
+  const directory = mkdtempSync(join(tmpdir(), "gyre-work-"));
+  try {
+    const { put, get } = await measure(directory);
+    if (update) writeFileSync(BUDGET, `${JSON.stringify({ put: budgetOf(put), get: budgetOf(get) }, null, 2)}\n`);
+    return report({ put, get });
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+// The nodes' clock stands still, so they need no stop.
+process.exit(await main());
