@@ -109,7 +109,10 @@ class Pool {
         timer: setTimeout(() => this.#onTimeout(pending), request.timeoutMs),
         connection: null,
       };
-      this.send(pending);
+      const deadForMs = request.use?.deadForMs;
+      if (deadForMs !== undefined) this.closeIdle(performance.now() - deadForMs);
+      if (deadForMs !== undefined && this.#open.size < this.#connectionsMax) this.#connect(pending);
+      else this.send(pending);
     });
   }
 
@@ -267,6 +270,7 @@ class Connection {
       this.close("the peer sent unsolicited data");
       return;
     }
+    if (this.#head === null) this.#pending.request.use?.onHeard?.();
     const at = this.#bytes;
     this.#bytes += chunk.length;
     if (this.#body === null) this.#chunks.push(chunk);

@@ -1,3 +1,11 @@
+/** How a request uses the connections to its peer. A transport without connections ignores it. */
+export interface ConnectionUse {
+  /** Uses a new connection, and closes those that have been idle for at least this long, because they may be dead. */
+  readonly deadForMs?: number;
+  /** Called when the response begins to arrive. */
+  readonly onHeard?: () => void;
+}
+
 export interface PeerRequest {
   /** Base address of the peer's listener, such as `http://127.0.0.1:7071`. */
   readonly url: string;
@@ -7,6 +15,7 @@ export interface PeerRequest {
   readonly auth: string;
   readonly body: Uint8Array;
   readonly timeoutMs: number;
+  readonly use?: ConnectionUse | undefined;
 }
 
 export interface PeerResponse {

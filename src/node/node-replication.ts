@@ -99,7 +99,11 @@ export function createReplication(parts: ReplicationParts): Replication {
     }),
     clockIsOff: () => cluster.clocks.givesWay,
     ...peerPatience(client),
+    lag: client,
+    heavyMs: (node) => 2 * client.heavyLatencyMs(node),
     sliceMs: (node) => 2 * client.bulkLatencyMs(node),
+    sliceOverdueMs: (node) =>
+      2 * Math.min(client.bulkLatencyMs(node), 2 * client.bulkLatencyMs(node, 50)),
     distanceMs: (node) => client.distanceMs(node),
     adoptRefusal: (detail) => cluster.adoptRefusal(detail),
     refreshLayout: (holder) => cluster.refreshLayout(holder),

@@ -54,7 +54,7 @@ import { handleRead } from "./values/read-responses.ts";
 
 type Deps = RecordMerge &
   LocalRead &
-  Needs<"actors" | "gaps" | "hints" | "isSilent" | "refreshLayout" | "region"> &
+  Needs<"actors" | "gaps" | "hints" | "isSilent" | "refreshLayout" | "lag" | "region"> &
   Needs<"clock" | "reapHorizon">;
 
 interface ForwardTerms {

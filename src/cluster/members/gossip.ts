@@ -82,6 +82,7 @@ export const GOSSIP = controlMessage({
   name: "gossip",
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
+  isRepeatable: true,
   request: wireStruct<GossipRequest>({
     ...COMMON,
     digest: appended(nullable(list(heartbeat, KNOWN_MEMBERS_MAX + 1)), null),

@@ -52,7 +52,7 @@ export class AloneLane {
     }
     stats.messages++;
     try {
-      const body = encodeRequest(clusterId() ?? "", [message.kind, leftMs, message.fields]);
+      const body = encodeRequest(clusterId() ?? "", [message.kind.id, leftMs, message.fields]);
       settleWith([message], await caller.call(body, message.queuedMs, leftMs));
     } catch (error) {
       fail(message, asPeerError(error));

@@ -1,4 +1,5 @@
 /** The direct lane to one peer. Its requests never wait for earlier ones, and carry one message or one group. */
+
 import {
   PEER_QUEUE_ITEMS_MAX,
   SLICE_BYTES,
@@ -6,7 +7,8 @@ import {
 } from "../../core/base/limits.ts";
 import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
 import type { AloneLaneOptions } from "./alone-lane.ts";
-import { PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
+import { LatencyRing } from "./latency-ring.ts";
+import { type MessageKind, PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
 import { encodeRequest, estimateWireBytes, PEER_MESSAGE_BYTES_MAX } from "./peer-codec.ts";
 import {
   asPeerError,
@@ -16,7 +18,9 @@ import {
   settleWith,
   tooLarge,
 } from "./peer-message.ts";
+import type { Pinger } from "./pinger.ts";
 import { PROBE } from "./probe-message.ts";
+import type { RacedResponse } from "./resender.ts";
 
 /** More messages or requests in flight are refused. The requests of both lanes fit the receiver's replay window. */
 export interface DirectLimits {
@@ -53,21 +57,32 @@ interface Group extends Listed {
   readonly messages: Messages;
 }
 
+export interface DirectLaneOptions extends AloneLaneOptions {
+  readonly pinger?: Pinger;
+}
+
 export class DirectLane {
-  readonly #options: AloneLaneOptions;
+  readonly #options: DirectLaneOptions;
   /** Sent at the end of this event-loop turn. */
   readonly #groups = new Roster<Group>();
   readonly #limits: DirectLimits;
+  /** Of the repeatable requests that clients wait for. */
+  readonly #latencies = new LatencyRing();
   #inFlight = 0;
   #requests = 0;
 
-  constructor(options: AloneLaneOptions, limits: DirectLimits = SINGLE_LIMITS) {
+  constructor(options: DirectLaneOptions, limits: DirectLimits = SINGLE_LIMITS) {
     this.#limits = limits;
     this.#options = options;
   }
 
   /** `group`: see SendOptions. @throws PeerError */
-  send(kind: number, fields: WireFields, timeoutMs: number, group?: string): Promise<WireFields> {
+  send(
+    kind: MessageKind,
+    fields: WireFields,
+    timeoutMs: number,
+    group?: string,
+  ): Promise<WireFields> {
     const { env, stats } = this.#options;
     return new Promise((resolve, reject) => {
       const { messagesMax, requestsMax, groupedBytesMax } = this.#limits;
@@ -112,10 +127,11 @@ export class DirectLane {
 
   /** Never rejects: it settles each message instead. */
   async #request(messages: Messages): Promise<void> {
-    const { env, caller, clusterId, stats } = this.#options;
+    const { env, caller, clusterId, stats, pinger } = this.#options;
     const [{ kind, queuedMs }] = messages;
     const deadlineMs = Math.min(...messages.map((message) => message.deadlineMs));
-    const isProbe = kind === PROBE.id;
+    const isProbe = kind.id === PROBE.id;
+    const awaited = kind.isAwaited && pinger?.begin(queuedMs);
     this.#requests++;
     try {
       if (!(isProbe ? caller.isOpen : caller.hasSession)) {
@@ -128,15 +144,36 @@ export class DirectLane {
       }
       stats.messages += messages.length;
       const flat: WireValue[] = [];
-      for (const message of messages) flat.push(message.kind, leftMs, message.fields);
+      for (const message of messages) flat.push(message.kind.id, leftMs, message.fields);
       const body = encodeRequest(clusterId() ?? "", flat);
-      settleWith(messages, await caller.call(body, queuedMs, leftMs, isProbe));
+      // Other repeatable messages come here with large values, which the receiver takes long to fetch.
+      const isResent = kind.isRepeatable && kind.isAwaited && messages.length === 1;
+      const called = isResent
+        ? this.#callRepeatable(body, queuedMs, leftMs)
+        : caller.call(body, queuedMs, leftMs, isProbe);
+      settleWith(messages, await called);
     } catch (error) {
       for (const message of messages) fail(message, asPeerError(error));
     } finally {
       this.#inFlight -= messages.length;
       this.#requests--;
+      if (awaited) pinger?.end(awaited);
     }
+  }
+
+  async #callRepeatable(
+    body: Uint8Array,
+    queuedMs: number,
+    leftMs: number,
+  ): Promise<RacedResponse> {
+    const { env, caller } = this.#options;
+    const sentMs = env.clock.monotonicMs();
+    const medianMs = Math.max(this.#latencies.percentile(50), caller.distanceMs);
+    const response = await new Promise<RacedResponse>((onResponse, onFailure) =>
+      caller.callRepeatable(body, queuedMs, leftMs, { sentMs, medianMs, onResponse, onFailure }),
+    );
+    this.#latencies.add(env.clock.monotonicMs() - sentMs);
+    return response;
   }
 }
 

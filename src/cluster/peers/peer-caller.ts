@@ -2,7 +2,7 @@ import { utf8Decode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { PEER_SESSION_LIFE_MS } from "../../core/base/limits.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
-import { type PeerResponse, TransportError } from "../../env/transport.ts";
+import { type ConnectionUse, type PeerResponse, TransportError } from "../../env/transport.ts";
 import { LogLimiter } from "./log-limiter.ts";
 import { EXPIRED_STATUS, HELLO_PATH, MESSAGES_PATH } from "./peer-auth.ts";
 import { PeerError } from "./peer-channel.ts";
@@ -14,11 +14,14 @@ import {
   readHelloResponse,
 } from "./peer-sessions.ts";
 import type { PeerStats } from "./peer-stats.ts";
+import { type Outcome, Resender, resendAfterMs, type SendCopy } from "./resender.ts";
 
 /** A hello is served from memory, so a longer silence means a dead or blocked peer. */
 const HELLO_TIMEOUT_MS = 3_000;
 /** A single request may just be lost. */
 const CALLS_FOR_SILENCE = 2;
+/** Every message waits for a hello, which is never resent, so it must not draw a dead connection. */
+const NEW_CONNECTION: ConnectionUse = { deadForMs: Number.POSITIVE_INFINITY };
 const EMPTY = new Uint8Array(0);
 
 export interface PeerCallerOptions {
@@ -41,8 +44,18 @@ export interface PeerCallerOptions {
   readonly onRejected?: (url: string, reason: string) => void;
 }
 
+export interface Repeatable extends Outcome {
+  /** The present monotonic time. */
+  readonly sentMs: number;
+  /** How long such a request takes. */
+  readonly medianMs: number;
+}
+
 /** Sends authenticated requests to one peer. Holds the session, and renews it when the peer has lost it. */
 export class PeerCaller {
+  /** When the last response arrived. */
+  heardMs = Number.NEGATIVE_INFINITY;
+  readonly resender: Resender;
   readonly #options: PeerCallerOptions;
   readonly #logLimiter: LogLimiter;
   #session: CallerSession | undefined;
@@ -56,10 +69,13 @@ export class PeerCaller {
   /** Failed requests since the last response, and when the first of them was sent. */
   #unanswered = 0;
   #unansweredSinceMs = 0;
+  /** When the newest request that got a response was sent. The failure of an older one may be its connection's. */
+  #answeredSentMs = Number.NEGATIVE_INFINITY;
   #leastRoundTripMs = Number.POSITIVE_INFINITY;
 
   constructor(options: PeerCallerOptions) {
     this.#options = options;
+    this.resender = new Resender(options.env.clock, () => options.stats.resent++);
     this.#logLimiter = new LogLimiter(options.env.clock);
     this.#isChecked = options.checkFirstContact === undefined;
   }
@@ -160,6 +176,15 @@ export class PeerCaller {
     });
   }
 
+  /** Like `call`, for repeatable messages. An overdue request is sent once more. */
+  callRepeatable(body: Uint8Array, beganMs: number, timeoutMs: number, request: Repeatable): void {
+    const { clock } = this.#options.env;
+    const { sentMs, medianMs } = request;
+    const send: SendCopy = (use) =>
+      this.call(body, beganMs, sentMs + timeoutMs - clock.monotonicMs(), false, use);
+    this.resender.race(sentMs, resendAfterMs(medianMs, body.length), send, request);
+  }
+
   /**
    * Sends a body of messages and returns the authenticated response. `beganMs` is the oldest one's monotonic start.
    * @throws PeerError `unreachable` if it was certainly not executed, `timeout` if it may have been.
@@ -169,6 +194,7 @@ export class PeerCaller {
     beganMs: number,
     timeoutMs: number,
     isProbe = false,
+    use?: ConnectionUse,
   ): Promise<PeerResponse> {
     const { clock } = this.#options.env;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -180,7 +206,7 @@ export class PeerCaller {
       const leftMs = deadlineMs - clock.monotonicMs();
       if (session === undefined || leftMs <= 0) throw expired();
       const request = session.sign(body, clock.monotonicMs() - beganMs);
-      const response = await this.#transport(MESSAGES_PATH, request.auth, body, leftMs);
+      const response = await this.#transport(MESSAGES_PATH, request.auth, body, leftMs, use);
       if (clock.monotonicMs() > deadlineMs) {
         // Checked here too, because after a pause a process may see responses before its timers fire.
         throw new PeerError("timeout", "timeout", "The response arrived after the deadline");
@@ -204,7 +230,13 @@ export class PeerCaller {
     const url = addressOf() ?? "";
     let response: PeerResponse;
     try {
-      response = await this.#transport(HELLO_PATH, hello.auth, EMPTY, HELLO_TIMEOUT_MS);
+      response = await this.#transport(
+        HELLO_PATH,
+        hello.auth,
+        EMPTY,
+        HELLO_TIMEOUT_MS,
+        NEW_CONNECTION,
+      );
     } catch (cause) {
       throw notSent(cause);
     }
@@ -249,6 +281,7 @@ export class PeerCaller {
     auth: string,
     body: Uint8Array,
     timeoutMs: number,
+    use: ConnectionUse | undefined,
   ): Promise<PeerResponse> {
     const { env, addressOf, stats } = this.#options;
     const url = addressOf();
@@ -259,15 +292,18 @@ export class PeerCaller {
     stats.bytesSent += body.length;
     const calledMs = env.clock.monotonicMs();
     try {
-      const response = await env.transport.call({ url, path, auth, body, timeoutMs });
+      const response = await env.transport.call({ url, path, auth, body, timeoutMs, use });
       stats.bytesReceived += response.body.length;
       this.#unanswered = 0;
-      const tookMs = env.clock.monotonicMs() - calledMs;
+      if (calledMs > this.#answeredSentMs) this.#answeredSentMs = calledMs;
+      this.heardMs = env.clock.monotonicMs();
+      const tookMs = this.heardMs - calledMs;
       if (path === HELLO_PATH || tookMs < this.#leastRoundTripMs) this.#leastRoundTripMs = tookMs;
       return response;
     } catch (cause) {
       stats.failures++;
-      if (this.#unanswered++ === 0) this.#unansweredSinceMs = calledMs;
+      const isNews = calledMs >= this.#answeredSentMs;
+      if (isNews && this.#unanswered++ === 0) this.#unansweredSinceMs = calledMs;
       throw transportFailure(url, cause);
     }
   }

@@ -19,6 +19,13 @@ export interface MessageKind<Name extends string = string> {
    * during a slow fsync. They must then depend on nothing but rows, whose durability their handlers await.
    */
   readonly skipsBarrier?: "request" | "both";
+  /**
+   * Executing it twice is harmless, in any order and at the same time, so an overdue request may be sent again. A
+   * refusal then has the outcome `timeout`, because the other copy may have been executed.
+   */
+  readonly isRepeatable?: true;
+  /** A client waits for it in the direct lane, so its peer is pinged if it takes unusually long. */
+  readonly isAwaited?: true;
 }
 
 /** What @msgpack/msgpack can carry. Decoded bytes are views of the request: copy them to keep them. */
@@ -79,6 +86,8 @@ export interface SendOptions {
   readonly group?: string | undefined;
   /** Part of a slice of a batch. It travels in a second lane of the same kind, so that it delays no single request. */
   readonly isBulk?: boolean;
+  /** In the batch lane: a record above HEAVY_RECORD_BYTES. It travels in a third lane, unless `isBulk` is set. */
+  readonly isHeavy?: boolean;
 }
 
 /** Sends one message to a member and returns the fields of its response. */

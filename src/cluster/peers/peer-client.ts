@@ -1,22 +1,28 @@
 import { BoundedMap } from "../../core/base/bounded-map.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
+import { FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
 import type { DurabilityBarrier } from "../../env/meta-store.ts";
-import { BULK_LIMITS, DirectLane, type DirectLimits } from "./direct-lane.ts";
+import { BULK_LIMITS, DirectLane } from "./direct-lane.ts";
 import type { Keyring } from "./keyring.ts";
 import { LoadShedder } from "./load-shedder.ts";
 import { PeerCaller } from "./peer-caller.ts";
 import type { MessageKind, PeerChannel, SendOptions, WireFields } from "./peer-channel.ts";
+import type { PeerLag } from "./peer-lag.ts";
 import { PeerLane } from "./peer-lane.ts";
 import { expired } from "./peer-message.ts";
 import type { CallerIdentity } from "./peer-sessions.ts";
 import { newPeerStats, type PeerStats, peerMetrics } from "./peer-stats.ts";
+import { Pinger } from "./pinger.ts";
 import { PROBE } from "./probe-message.ts";
 
 /** Sessions with addresses whose node id is not known yet. The oldest is evicted. */
 const ADDRESSES_MAX = 64;
+const PING_TIMEOUT_MS = 2_000;
+/** A peer that has owed a response for this long may be getting no more requests that could clear the debt. */
+const AVOIDED_MS = 1_000;
 
 export interface PeerClientOptions {
   readonly env: DeadlineEnv;
@@ -46,13 +52,15 @@ interface Peer {
   readonly shedder: LoadShedder;
   readonly lane: PeerLane;
   readonly direct: DirectLane;
-  /** The same two lanes for the slices of batches. */
+  readonly heavy: PeerLane;
+  readonly pinger: Pinger;
+  /** A batch lane and a direct lane for the slices of batches. */
   readonly bulk: PeerLane;
   readonly bulkDirect: DirectLane;
 }
 
 /** The sending side of the peer protocol, shared by all modules of a node. */
-export class PeerClient implements PeerChannel {
+export class PeerClient implements PeerChannel, PeerLag {
   readonly stats: PeerStats = newPeerStats();
   readonly #options: PeerClientOptions;
   readonly #identity: CallerIdentity;
@@ -110,9 +118,10 @@ export class PeerClient implements PeerChannel {
     const timeoutMs = Math.min(options.timeoutMs, this.#options.messageLifeMs);
     const isBulk = options.isBulk === true;
     if (options.lane === "batch") {
-      return (isBulk ? peer.bulk : peer.lane).send(kind.id, fields, timeoutMs, options.gather);
+      const single = options.isHeavy === true ? peer.heavy : peer.lane;
+      return (isBulk ? peer.bulk : single).send(kind, fields, timeoutMs, options.gather);
     }
-    return (isBulk ? peer.bulkDirect : peer.direct).send(kind.id, fields, timeoutMs, options.group);
+    return (isBulk ? peer.bulkDirect : peer.direct).send(kind, fields, timeoutMs, options.group);
   }
 
   sendTo(
@@ -122,7 +131,7 @@ export class PeerClient implements PeerChannel {
     timeoutMs: number,
   ): Promise<WireFields> {
     const lane = this.#byAddress.get(url) ?? this.#addAddress(url);
-    const send = (leftMs: number): Promise<WireFields> => lane.send(kind.id, fields, leftMs);
+    const send = (leftMs: number): Promise<WireFields> => lane.send(kind, fields, leftMs);
     return kind.skipsBarrier === undefined ? this.#afterBarrier(timeoutMs, send) : send(timeoutMs);
   }
 
@@ -131,10 +140,38 @@ export class PeerClient implements PeerChannel {
     return this.#peers.get(node)?.lane.latencyMs(percent) ?? 0;
   }
 
-  /** The 99th percentile of the node's recent response times to slices, and at least its distance. */
-  bulkLatencyMs(node: NodeId): number {
+  waitedMs(node: NodeId): number {
     const peer = this.#peers.get(node);
-    return peer === undefined ? 0 : Math.max(peer.bulk.latencyMs(99), peer.caller.distanceMs);
+    if (peer === undefined || peer.lane.owedSinceMs === Number.POSITIVE_INFINITY) return 0;
+    const nowMs = this.#options.env.clock.monotonicMs();
+    const waitedMs = peer.caller.resender.timer.awakeMs(peer.lane.owedSinceMs, nowMs);
+    if (waitedMs > AVOIDED_MS) peer.pinger.retry(nowMs);
+    return waitedMs;
+  }
+
+  overdueMs(node: NodeId): number {
+    const medianMs = this.#peers.get(node)?.lane.medianMs ?? 0;
+    return Math.max(FALLBACK_AFTER_MIN_MS, 1.5 * medianMs + FALLBACK_AFTER_MIN_MS / 3);
+  }
+
+  isOverdue(node: NodeId): boolean {
+    return this.waitedMs(node) > this.overdueMs(node);
+  }
+
+  /** The median of the node's recent response times, and at least its distance. */
+  medianMs(node: NodeId): number {
+    return this.#peers.get(node)?.lane.medianMs ?? 0;
+  }
+
+  /** The 99th percentile of the node's recent response times to heavy records. */
+  heavyLatencyMs(node: NodeId): number {
+    return this.#peers.get(node)?.heavy.latencyMs(99) ?? 0;
+  }
+
+  /** A percentile of the node's recent response times to slices, and at least its distance. */
+  bulkLatencyMs(node: NodeId, percent = 99): number {
+    const peer = this.#peers.get(node);
+    return peer === undefined ? 0 : Math.max(peer.bulk.latencyMs(percent), peer.caller.distanceMs);
   }
 
   /** The round trip to the node without any queueing. 0 before the first response. */
@@ -169,7 +206,9 @@ export class PeerClient implements PeerChannel {
 
   metrics(): readonly Metric[] {
     let queued = 0;
-    for (const peer of this.#peers.values()) queued += peer.lane.queued + peer.bulk.queued;
+    for (const { lane, heavy, bulk } of this.#peers.values()) {
+      queued += lane.queued + heavy.queued + bulk.queued;
+    }
     return peerMetrics(this.stats, queued);
   }
 
@@ -177,28 +216,42 @@ export class PeerClient implements PeerChannel {
   close(): void {
     for (const peer of this.#peers.values()) {
       peer.lane.close();
+      peer.heavy.close();
       peer.bulk.close();
+      peer.pinger.close();
+      peer.caller.resender.close();
     }
   }
 
-  #newDirectLane(caller: PeerCaller, limits?: DirectLimits): DirectLane {
+  #newDirectLane(caller: PeerCaller): DirectLane {
     const { env, clusterId } = this.#options;
-    return new DirectLane({ env, caller, clusterId, stats: this.stats }, limits);
+    return new DirectLane({ env, caller, clusterId, stats: this.stats });
   }
 
   #addPeer(node: NodeId): Peer {
     const { env, addressOf, clusterId } = this.#options;
     const shedder = new LoadShedder(env);
-    const onSession = () => shedder.open();
+    const onSession = (): void => {
+      shedder.open();
+      lane.noteResponse();
+    };
+    const ping = (): void => {
+      if (!lane.isIdle) return;
+      lane.send(PROBE, PROBE.request.encode(node), PING_TIMEOUT_MS).catch(() => undefined);
+    };
     const caller = this.#newCaller(node, () => addressOf(node), onSession);
-    const laneOptions = { env, caller, clusterId, stats: this.stats, shedder };
+    const pinger = new Pinger({ clock: env.clock, caller, ping });
+    const laneOptions = { env, caller, clusterId, stats: this.stats, shedder, pinger };
+    const lane = new PeerLane(laneOptions);
     const peer: Peer = {
       caller,
       shedder,
-      lane: new PeerLane(laneOptions),
-      direct: this.#newDirectLane(caller),
+      pinger,
+      lane,
+      direct: new DirectLane(laneOptions),
+      heavy: new PeerLane(laneOptions),
       bulk: new PeerLane(laneOptions),
-      bulkDirect: this.#newDirectLane(caller, BULK_LIMITS),
+      bulkDirect: new DirectLane(laneOptions, BULK_LIMITS),
     };
     this.#peers.set(node, peer);
     return peer;
@@ -223,7 +276,7 @@ export class PeerClient implements PeerChannel {
         checkFirstContact: (peer, url) => {
           // A separate lane: the regular one may be full of messages that wait for this check.
           const lane = this.#newDirectLane(caller);
-          const probe: Probe = (fields, timeoutMs) => lane.send(PROBE.id, fields, timeoutMs);
+          const probe: Probe = (fields, timeoutMs) => lane.send(PROBE, fields, timeoutMs);
           return checkFirstContact(peer, probe, url);
         },
       }),

@@ -3,6 +3,7 @@
  * Otherwise it waits for the next response, but at most an eighth of the round trip. That keeps one or two large
  * requests in flight within a data centre, and eight evenly spaced ones between regions.
  */
+
 import {
   PEER_INFLIGHT_MAX,
   PEER_QUEUE_BYTES_MAX,
@@ -11,12 +12,11 @@ import {
 } from "../../core/base/limits.ts";
 import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
 import type { Timer } from "../../env/clock.ts";
-import type { PeerResponse } from "../../env/transport.ts";
 import { AloneLane, type AloneLaneOptions } from "./alone-lane.ts";
 import { DeadlineTimer } from "./deadline-timer.ts";
 import { LatencyRing } from "./latency-ring.ts";
 import type { LoadShedder } from "./load-shedder.ts";
-import { PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
+import { type MessageKind, PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
 import {
   encodeRequest,
   estimateWireBytes,
@@ -31,6 +31,7 @@ import {
   settleWith,
   tooLarge,
 } from "./peer-message.ts";
+import type { RacedResponse } from "./resender.ts";
 
 /** Larger batches save nothing more, and block the receiver for long. */
 const BATCH_BYTES_MAX = 1 << 20;
@@ -64,6 +65,13 @@ export interface PeerLaneOptions extends AloneLaneOptions {
 }
 
 export class PeerLane {
+  /**
+   * Since when the peer has owed a response; Infinity if it owes none. Only a response clears it, never a timeout. A
+   * request that is older than an answered one does not count, or one dead connection would condemn the peer.
+   */
+  owedSinceMs = Number.POSITIVE_INFINITY;
+  /** The median of `latencyMs`, and at least the peer's distance. */
+  medianMs = 0;
   readonly #options: AloneLaneOptions;
   readonly #latencies = new LatencyRing();
   readonly #batches = new Roster<Batch>();
@@ -77,6 +85,9 @@ export class PeerLane {
   #paceTimer: Timer | null = null;
   #lastSentMs = Number.NEGATIVE_INFINITY;
   #roundTripMs: number | undefined;
+  #lastTripMs = 0;
+  /** When the newest batch that got a response was sent. */
+  #answeredSentMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: PeerLaneOptions) {
     this.#options = options;
@@ -87,6 +98,16 @@ export class PeerLane {
 
   get queued(): number {
     return this.#queue.length;
+  }
+
+  get isIdle(): boolean {
+    return this.#queue.length === 0 && this.#batches.size === 0;
+  }
+
+  /** The peer has responded, to a batch or to a hello. */
+  noteResponse(): void {
+    this.owedSinceMs = Number.POSITIVE_INFINITY;
+    this.medianMs = Math.max(this.#latencies.percentile(50), this.#options.caller.distanceMs);
   }
 
   /** Smoothed time from sending a batch to its response (Jacobson 1988, gain 1/8); undefined before the first. */
@@ -100,7 +121,7 @@ export class PeerLane {
   }
 
   send(
-    kind: number,
+    kind: MessageKind,
     fields: WireFields,
     timeoutMs: number,
     gather: "jobs" | "turn" = "jobs",
@@ -191,9 +212,11 @@ export class PeerLane {
   #greet(): void {
     this.#greeting = true;
     const beganMs = this.#options.env.clock.monotonicMs();
+    this.owedSinceMs = Math.min(this.owedSinceMs, beganMs);
     this.#options.caller.greet().then(
       () => {
         this.#greeting = false;
+        this.noteResponse();
         this.#flush();
       },
       (error: unknown) => {
@@ -228,9 +251,11 @@ export class PeerLane {
     const { caller, clusterId, stats } = this.#options;
     const flat: WireValue[] = [];
     let timeoutMs = 0;
+    let isRepeatable = true;
     for (const { kind, fields, deadlineMs } of messages) {
       const leftMs = Math.ceil(deadlineMs - nowMs);
-      flat.push(kind, leftMs, fields);
+      flat.push(kind.id, leftMs, fields);
+      if (kind.isRepeatable !== true) isRepeatable = false;
       if (leftMs > timeoutMs) timeoutMs = leftMs;
     }
     let body: Uint8Array;
@@ -246,13 +271,16 @@ export class PeerLane {
     this.#batches.add(batch);
     this.#lastSentMs = nowMs;
     const beganMs = messages[0]?.queuedMs ?? nowMs;
-    caller.call(body, beganMs, timeoutMs).then(
-      (response) => this.#onResponse(batch, response),
-      (error: unknown) => this.#onFailure(batch, asPeerError(error)),
-    );
+    if (nowMs < this.owedSinceMs) this.owedSinceMs = nowMs;
+    const onResponse = (response: RacedResponse): void => this.#onResponse(batch, response);
+    const onFailure = (error: unknown): void => this.#onFailure(batch, asPeerError(error));
+    if (isRepeatable) {
+      const request = { sentMs: nowMs, medianMs: this.medianMs, onResponse, onFailure };
+      caller.callRepeatable(body, beganMs, timeoutMs, request);
+    } else caller.call(body, beganMs, timeoutMs).then(onResponse, onFailure);
   }
 
-  #onResponse(batch: Batch, response: PeerResponse): void {
+  #onResponse(batch: Batch, response: RacedResponse): void {
     const nowMs = this.#options.env.clock.monotonicMs();
     this.#batches.delete(batch);
     this.#shedder.open();
@@ -279,9 +307,18 @@ export class PeerLane {
   #observe(batch: Batch, nowMs: number): void {
     const tripMs = nowMs - batch.sentMs;
     const smoothed = this.#roundTripMs;
-    this.#roundTripMs = smoothed === undefined ? tripMs : smoothed + (tripMs - smoothed) / 8;
+    // Two fast responses end the memory of a stall, which the average would keep for thirty.
+    const mostMs = 1.5 * Math.max(tripMs, this.#lastTripMs) + PACE_MIN_MS;
+    this.#lastTripMs = tripMs;
+    this.#roundTripMs =
+      smoothed === undefined ? tripMs : Math.min(mostMs, smoothed + (tripMs - smoothed) / 8);
     const oldest = batch.messages[0];
     if (oldest !== undefined) this.#latencies.add(nowMs - oldest.queuedMs);
+    this.noteResponse();
+    this.#answeredSentMs = Math.max(this.#answeredSentMs, batch.sentMs);
+    for (const { sentMs } of this.#batches.items) {
+      if (sentMs > this.#answeredSentMs && sentMs < this.owedSinceMs) this.owedSinceMs = sentMs;
+    }
   }
 
   #dropExpired(nowMs: number): void {

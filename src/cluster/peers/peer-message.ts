@@ -1,10 +1,10 @@
 /** A pending message, and how its response or failure reaches the sender. */
-import type { PeerResponse } from "../../env/transport.ts";
-import { PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
+import { type MessageKind, PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
 import { decodeResponse } from "./peer-codec.ts";
+import type { RacedResponse } from "./resender.ts";
 
 export interface PendingMessage {
-  readonly kind: number;
+  readonly kind: MessageKind;
   readonly fields: WireFields;
   /** Estimated, for limits. */
   readonly bytes: number;
@@ -43,7 +43,7 @@ export function asPeerError(error: unknown): PeerError {
  */
 export function settleWith(
   messages: readonly PendingMessage[],
-  response: PeerResponse,
+  response: RacedResponse,
   alone?: { add(message: PendingMessage): void },
 ): void {
   let flat: WireFields;
@@ -59,7 +59,7 @@ export function settleWith(
     const at = response.status === 200 ? 2 * index : 0;
     const fields = flat[at + 1] as WireFields;
     if (flat[at] !== 0) {
-      const error = refusal(fields);
+      const error = refusal(fields, response.isRepeated === true);
       const isCrowded = error.code === "answer_too_large" && messages.length > 1;
       if (alone === undefined || !isCrowded) fail(message, error);
       else if (!message.settled) alone.add(message);
@@ -73,8 +73,11 @@ export function settleWith(
 /** After a bug or a handler timeout the outcome is unknown, so these must not count as "not executed". */
 const UNCERTAIN_CODES: readonly string[] = ["internal", "timeout"];
 
-function refusal(fields: WireFields): PeerError {
+/** `isRepeated`: another copy of the message may have been executed. */
+function refusal(fields: WireFields, isRepeated: boolean): PeerError {
   const [code, message, detail] = fields as readonly [string, string, WireValue?];
-  const outcome = UNCERTAIN_CODES.includes(code) ? "timeout" : "refused";
+  // Senders take this code alone as proof that nothing was stored.
+  if (isRepeated && code === "disk_full") return new PeerError("timeout", "timeout", message);
+  const outcome = isRepeated || UNCERTAIN_CODES.includes(code) ? "timeout" : "refused";
   return new PeerError(outcome, code, message, { detail: detail ?? null });
 }

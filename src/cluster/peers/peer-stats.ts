@@ -17,6 +17,7 @@ const COUNTED = {
   overloaded: ["peer_overloaded", "Messages refused because a peer's queue was full."],
   expired: ["peer_expired", "Messages whose deadline passed before they were sent."],
   shed: ["peer_shed", "Messages refused because their peer had just failed repeatedly."],
+  resent: ["peer_resent", "Overdue requests that were sent again on another connection."],
   rehellos: ["peer_rehellos", "Sessions that a peer had lost, mostly by restarting."],
   unauthenticatedResponses: ["peer_unauthenticated_answers", "Responses without a valid MAC."],
 } as const satisfies CountTable;

@@ -14,6 +14,7 @@ export const PROBE = controlMessage({
   name: "probe",
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
+  isRepeatable: true,
   request: single("target", nodeId),
   response: wireStruct({ ...LIVELINESS, isReached: boolean }),
 });

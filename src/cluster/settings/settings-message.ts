@@ -52,6 +52,7 @@ export const SETTINGS = controlMessage({
   id: 24,
   name: "settings",
   onDiskFull: "maybe-stored",
+  isRepeatable: true,
   request: withLimitsField(
     wireStruct<SettingsRequest>({
       rows: settingsRows,

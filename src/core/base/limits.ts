@@ -291,6 +291,14 @@ export const FALLBACK_AFTER_MIN_MS = 150;
  * from gossip that it is cut off, and would keep forwarding writes to unreachable peers.
  */
 export const PEER_SILENT_MS = 2_000;
+/** A peer request is overdue after twice the median and half of this, but no sooner than this. It is then resent. */
+export const RESEND_AFTER_MIN_MS = 100;
+/** How often an overdue request to one peer is resent on a new connection. More: only after such a trial has won. */
+export const RESEND_TRIAL_EVERY_MS = 1_000;
+/** The slowest link between peers that is planned for: 1 Mbit/s. On a slower one, large requests are resent in vain. */
+export const THIN_LINK_BYTES_PER_MS = 125;
+/** A larger record has a lane of its own to each peer, since on such a link it would delay its batch by over 130 ms. */
+export const HEAVY_RECORD_BYTES = 16 * KIB;
 /**
  * Bytes of hints that a node stores for absent owners, or a tenth of its disk if that is less. At the limit it keeps
  * the hints it has and refuses new ones, which go to another fallback.

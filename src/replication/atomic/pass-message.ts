@@ -186,6 +186,7 @@ export const PASS = dataMessage({
   name: "pass",
   onDiskFull: "maybe-stored",
   skipsBarrier: "both",
+  isAwaited: true,
   // A second copy of the message must be refused as `duplicate` before anything else is checked.
   layout: "in-handler",
   showsRows: true,

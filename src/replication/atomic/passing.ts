@@ -3,7 +3,6 @@ import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts"
 import { bytesToHex } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { NO_POSITION } from "../../core/base/roster.ts";
-import type { Waiting } from "../replica/sweeper.ts";
 import type { Route } from "../routing/route.ts";
 import { slowResponseMs } from "./backoff.ts";
 import type { Job, JobOutcome } from "./job.ts";
@@ -14,6 +13,8 @@ import { type RoundDeps, seemsUp } from "./round.ts";
 export const HOPS_MAX = 2;
 /** The receiver may pass it on again, wait for a running round, take a term and write. */
 const PATIENCE_FACTOR = 4;
+/** How often a pass that takes long checks whether its receiver still responds to other messages. */
+const CHECK_EVERY_MS = 25;
 
 export class Passing {
   readonly #idPrefix: string;
@@ -40,13 +41,18 @@ export class Passing {
     });
     const nowMs = r.env.clock.monotonicMs();
     const timeoutMs = job.dueMs - nowMs;
-    const patienceMs = PATIENCE_FACTOR * slowResponseMs(r, node, timeoutMs / PATIENCE_FACTOR);
-    const waiting: Waiting = {
+    const overdueMs = r.lag.overdueMs(node);
+    const slowMs = slowResponseMs(r, node, timeoutMs / PATIENCE_FACTOR);
+    const endMs = nowMs + PATIENCE_FACTOR * Math.min(slowMs, overdueMs);
+    // An owner that responds to other messages may be busy with this one. One that does not is left early.
+    const waiting = {
       position: NO_POSITION,
-      dueMs: nowMs + patienceMs,
-      tick: () => {
-        job.wasKeptWaiting = true;
-        moveOn();
+      dueMs: Math.min(endMs, nowMs + overdueMs),
+      tick: (atMs: number): void => {
+        waiting.dueMs = Math.min(endMs, atMs + CHECK_EVERY_MS);
+        // Leaving early must not force the next owner to write, or two owners could swap and compete.
+        if (atMs >= endMs) job.wasKeptWaiting = true;
+        if (atMs >= endMs || r.lag.isOverdue(node)) moveOn();
       },
     };
     const moveOn = (): void => {

@@ -16,7 +16,7 @@ import { decodeVote, encodeVoteMessage, VOTE } from "./vote-message.ts";
 import { type Choice, VoteTally } from "./vote-tally.ts";
 
 export type RoundDeps = Voter &
-  Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "membership" | "patienceMs"> &
+  Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "lag" | "membership" | "patienceMs"> &
   Needs<
     "graceMs" | "patienceMaxMs" | "receipts" | "region" | "self" | "sweeper" | "time" | "usualMs"
   >;
@@ -259,13 +259,20 @@ class VoteRound implements Waiting {
   }
 
   #seemsWinnable(): boolean {
-    return this.#tally.canBeWon((node) => seemsUp(this.#r, node) && !this.#spares.includes(node));
+    return this.#tally.canBeWon((node) => this.#isExpected(node) && !this.#spares.includes(node));
+  }
+
+  /** Once an owner has said no, a new round is quicker than waiting for one that is overdue. */
+  #isExpected(node: NodeId): boolean {
+    return seemsUp(this.#r, node) && !(this.#tally.isDisputed && this.#r.lag.isOverdue(node));
   }
 
   #patienceMs(): number {
     let mostMs = 0;
     for (const owner of this.#question.route.owners.all) {
-      mostMs = Math.max(mostMs, slowResponseMs(this.#r, owner));
+      const slowMs = slowResponseMs(this.#r, owner);
+      const capMs = this.#tally.isDisputed ? this.#r.lag.overdueMs(owner) : slowMs;
+      mostMs = Math.max(mostMs, Math.min(slowMs, capMs));
     }
     return mostMs;
   }

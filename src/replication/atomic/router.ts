@@ -76,7 +76,13 @@ export class Router implements ProposerHost {
       return nearest.find((owner) => seemsUp(r, owner)) ?? nearest[0];
     }
     const isWilling = (owner: NodeId): boolean =>
-      owner === r.self ? this.isFit : untried.includes(owner) && seemsUp(r, owner);
+      owner === r.self ? this.isFit : untried.includes(owner) && isPrompt(r, owner);
+    const first = reads.find((owner) => r.membership.liveness(owner) === "up");
+    if (hops === 0 && first !== undefined && first !== r.self && !isPrompt(r, first)) {
+      // The others may still reach it, and pass to it. A second writer would compete with it in every round.
+      const relay = nearestFirst(r, route.layout, untried).find(isWilling);
+      if (relay !== undefined) return relay;
+    }
     return reads.find(isWilling) ?? r.self;
   }
 
@@ -104,4 +110,8 @@ export class Router implements ProposerHost {
     job.tried = [];
     this.reroute(job);
   }
+}
+
+function isPrompt(r: AtomicDeps, owner: NodeId): boolean {
+  return seemsUp(r, owner) && !r.lag.isOverdue(owner);
 }

@@ -24,6 +24,7 @@ export const VOTE = dataMessage({
   name: "vote",
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
+  isRepeatable: true,
   layout: "key-owners",
   // An old copy of the database may also have forgotten promises.
   showsRows: true,

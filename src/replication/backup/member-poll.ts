@@ -13,7 +13,7 @@ import { nearestFirst } from "../routing/route.ts";
 import { type Completeness, shardName } from "./backup-messages.ts";
 
 export type PollDeps = Needs<"adoptRefusal" | "channel" | "env" | "isSilent" | "may"> &
-  Needs<"membership" | "region" | "self">;
+  Needs<"membership" | "lag" | "region" | "self">;
 
 export const TOO_OLD = "runs a version without this kind of backup";
 

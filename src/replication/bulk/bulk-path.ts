@@ -2,7 +2,9 @@
  * The path of operations in slices. They follow the rules of single requests, with the same code and messages, but
  * travel in lanes of their own and give peers the time that a whole slice takes.
  */
+
 import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
+import type { PeerLag } from "../../cluster/peers/peer-lag.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { FALLBACK_AFTER_MIN_MS, SLICE_FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import { Reader } from "../get/reader.ts";
@@ -30,7 +32,12 @@ export function singlePath(r: Replication): RequestPath {
 export function bulkPath(single: Replication, singles: SingleRequests): RequestPath {
   const lagging = new LaggingPeers(single, (node) => singles.ask(node));
   const channel = bulkChannel(single.channel, lagging);
-  const shared = { ...single, channel, isLagging: (node: NodeId) => lagging.has(node) };
+  const shared = {
+    ...single,
+    channel,
+    lag: sliceLag(single),
+    isLagging: (node: NodeId) => lagging.has(node),
+  };
   const patience = (leastMs: number) => (node: NodeId, leftMs: number) =>
     Math.min(leastMs + single.sliceMs(node), Math.max(0, leftMs) / 2);
   // A hedged read only costs a read, but a fallback costs a hint and its handoff, so writes wait longer.
@@ -48,6 +55,16 @@ export function bulkPath(single: Replication, singles: SingleRequests): RequestP
     patienceMaxMs: () => Number.POSITIVE_INFINITY,
   };
   return { r, reader, gets: new SliceReader(reading, reader), putPath: new PutPath(r, reader) };
+}
+
+/** A peer that is busy with slices is late with single requests too. */
+function sliceLag({ lag, sliceOverdueMs }: Replication): PeerLag {
+  const overdueMs = (node: NodeId): number => FALLBACK_AFTER_MIN_MS + sliceOverdueMs(node);
+  return {
+    waitedMs: (node) => lag.waitedMs(node),
+    overdueMs,
+    isOverdue: (node) => lag.waitedMs(node) > Math.max(overdueMs(node), lag.overdueMs(node)),
+  };
 }
 
 function bulkChannel(channel: PeerChannel, lagging: LaggingPeers): PeerChannel {

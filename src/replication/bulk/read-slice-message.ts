@@ -26,6 +26,7 @@ export const READ_SLICE = dataMessage({
   name: "readSlice",
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
+  isRepeatable: true,
   layout: "key-owners",
   // A database that may be a copy does not count, and so responds null for each key.
   showsRows: false,

@@ -13,6 +13,7 @@ export const SINGLES = controlMessage({
   name: "singles",
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
+  isRepeatable: true,
   request: noFields,
   response: single("isServing", flag),
 });

@@ -3,6 +3,7 @@
  * here only if its quorum holds one and the same plain record. Every other goes to Reader, which merges, repairs, and
  * asks further owners and fallbacks.
  */
+
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import { type AckCounts, QuorumTally } from "../../core/layout/quorum.ts";
@@ -13,6 +14,7 @@ import { lacksValue } from "../get/fetch-values.ts";
 import type { Reader } from "../get/reader.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import type { GetFound, GetOutcome, GetRequest } from "../replica/requests.ts";
+import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import { type Plan, planOf } from "../routing/plan.ts";
 import { nearestFirst } from "../routing/route.ts";
 import {
@@ -26,7 +28,9 @@ import {
 } from "./read-slice-message.ts";
 
 type Deps = LocalRead &
-  Needs<"adoptRefusal" | "channel" | "clock" | "isSilent" | "patienceMs" | "region" | "self">;
+  Needs<
+    "adoptRefusal" | "channel" | "clock" | "isSilent" | "patienceMs" | "lag" | "region" | "self"
+  >;
 
 /** A node that did not know the message is asked again after this time, since it may have been upgraded. */
 const RELEASED_FOR_MS = 60_000;
@@ -106,10 +110,10 @@ export class SliceReader {
   }
 
   #run(group: Group): void {
-    const { env, patienceMs, self } = this.#r;
+    const { env, self } = this.#r;
     const peers = group.asked.filter((node) => node !== self);
     const timeoutMs = Math.min(...group.gets.map(({ request }) => request.timeoutMs));
-    const waitMs = Math.max(...peers.map((node) => patienceMs(node, timeoutMs)));
+    const waitMs = Math.max(...peers.map((node) => ownerPatienceMs(this.#r, node, timeoutMs)));
     let isOver = false;
     const end = (responses: readonly (readonly PlainRead[])[] | null): void => {
       if (isOver) return;

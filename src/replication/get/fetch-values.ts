@@ -1,4 +1,5 @@
 /** Fetches the values that a quorum read did not bring: it asks one replica for values and the others for digests. */
+
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -11,11 +12,13 @@ import { readWhole } from "../messages/read-whole.ts";
 import { travelMs } from "../messages/travel-time.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
 import { LATE } from "../replica/sweeper.ts";
+import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 import { within } from "./within.ts";
 
-type Deps = LocalRead & Needs<"adoptRefusal" | "channel" | "patienceMs" | "self" | "sweeper">;
+type Deps = LocalRead &
+  Needs<"adoptRefusal" | "channel" | "lag" | "patienceMs" | "self" | "sweeper">;
 
 export function lacksValue(sibling: Sibling): boolean {
   return sibling.value === null;
@@ -55,7 +58,7 @@ export async function fetchValues(
     const leftMs = Math.max(0, deadlineMs - r.env.clock.monotonicMs());
     // Large values are not transferred here, only their names.
     const patienceMs =
-      r.patienceMs(node, leftMs) + travelMs(recordBytes(record) - largeBytesOf(record));
+      ownerPatienceMs(r, node, leftMs) + travelMs(recordBytes(record) - largeBytesOf(record));
     await within(r.env.clock, Math.min(patienceMs, leftMs / 2), Promise.race(fetches));
   }
   while (fetches.size > 0 && lacks(whole)) await Promise.race(fetches);

@@ -8,6 +8,7 @@ import { ask } from "../messages/ask.ts";
 import { SCAN, type ScanMessage, type ScanResponse } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import { LATE } from "../replica/sweeper.ts";
+import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import { type Cover, quotaOf, scanOrder, Tally } from "./list-cover.ts";
 import type { ScanOutcome } from "./list-failure.ts";
 import { scanLocal } from "./scan-local.ts";
@@ -15,7 +16,9 @@ import { scanLocal } from "./scan-local.ts";
 type Deps = Needs<
   "adoptRefusal" | "channel" | "env" | "may" | "membership" | "patienceMs" | "rebuild"
 > &
-  Needs<"counters" | "isSilent" | "listQuotaRows" | "region" | "self" | "store" | "sweeper">;
+  Needs<
+    "counters" | "isSilent" | "listQuotaRows" | "lag" | "region" | "self" | "store" | "sweeper"
+  >;
 
 export interface NodeScan extends Pick<ScanResponse, "rows" | "more"> {
   readonly node: NodeId;
@@ -122,7 +125,7 @@ class Gathering {
     counters.listScans++;
     if (this.#ranOut.has(node)) counters.listContinuations++;
     const leftMs = deadlineMs - env.clock.monotonicMs();
-    const patience = env.clock.after(this.#r.patienceMs(node, leftMs), () => {
+    const patience = env.clock.after(ownerPatienceMs(this.#r, node, leftMs), () => {
       this.#giveUp(node);
       this.askMore();
     });

@@ -7,7 +7,7 @@ import type { Needs } from "../replica/context.ts";
 import { requirementFor } from "../routing/plan.ts";
 import { nearestFirst } from "../routing/route.ts";
 
-type Deps = Needs<"isSilent" | "membership" | "region">;
+type Deps = Needs<"isSilent" | "membership" | "lag" | "region">;
 
 /** The shards that may hold a list's keys, and the consistency that it needs in each. */
 export interface ListScope {
@@ -146,7 +146,7 @@ export class Tally {
 /**
  * The owners in the order in which to ask them: whole regions, nearest first. A region usually has one copy of each
  * shard, so nodes taken from all regions in turn would cover the last shard only when nearly all are asked. Nodes that
- * are not up, or are among `avoided`, come last.
+ * are not up, are overdue, or are among `avoided`, come last.
  */
 export function scanOrder(
   r: Deps,
@@ -158,7 +158,8 @@ export function scanOrder(
   const regions = new Map<RegionId | undefined, NodeId[]>();
   const unhealthy: NodeId[] = [];
   for (const node of nearestFirst(r, layout, [...cover.quorumsOf.keys()])) {
-    const isUp = node === membership.self || membership.liveness(node) === "up";
+    const isPrompt = membership.liveness(node) === "up" && !r.lag.isOverdue(node);
+    const isUp = node === membership.self || isPrompt;
     const region = layout.regionOf(node);
     if (isUp && !avoided.has(node)) regions.set(region, [...(regions.get(region) ?? []), node]);
     else unhealthy.push(node);

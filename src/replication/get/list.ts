@@ -26,7 +26,7 @@ import { type Get, Page } from "./list-page.ts";
 type Deps = Needs<
   "adoptRefusal" | "channel" | "clock" | "counters" | "env" | "may" | "membership" | "patienceMs"
 > &
-  Needs<"isSilent" | "listQuotaRows" | "rebuild" | "region" | "self" | "store" | "sweeper">;
+  Needs<"isSilent" | "listQuotaRows" | "rebuild" | "lag" | "region" | "self" | "store" | "sweeper">;
 
 /** Attempts under newer layouts before the list fails. */
 const LAYOUT_ROUNDS_MAX = 3;

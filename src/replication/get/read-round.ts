@@ -16,7 +16,6 @@ import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts"
 import { QuorumTally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import type { Timer } from "../../env/clock.ts";
 import {
   decodeReadResponse,
   encodeRead,
@@ -25,17 +24,18 @@ import {
 } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RowJudge } from "../replica/context.ts";
 import type { Waiting } from "../replica/sweeper.ts";
-import { Fallbacks, fallbackHealth } from "../routing/fallbacks.ts";
+import { Fallbacks } from "../routing/fallbacks.ts";
 import type { Plan } from "../routing/plan.ts";
 import { nearestFirst, type Route } from "../routing/route.ts";
 import { fallbackRead, localRead, ownReadOr } from "./local-read.ts";
 import { mergeResponses } from "./merge-responses.ts";
 import type { SpareBudget } from "./spare-budget.ts";
+import { SpareTimer } from "./spare-timer.ts";
 
 type Deps = LocalRead &
   RowJudge &
   Needs<"adoptRefusal" | "channel" | "hints" | "isSilent" | "patienceMs" | "region" | "sweeper"> &
-  Needs<"usualMs">;
+  Needs<"lag" | "usualMs">;
 
 export interface ReadRoundResult {
   /** `behind`: a quorum has responded, but without all that the session has seen. */
@@ -68,7 +68,10 @@ export class ReadRound implements Waiting {
   readonly #responses = new Map<NodeId, ReadResponse>();
   readonly #deadlineMs: number;
   #open = 0;
+  /** When to ask another owner or, if none is left, a fallback. */
   #hedgeAtMs: number;
+  /** When to ask another owner, if that is sooner. */
+  #overdueAtMs = Number.POSITIVE_INFINITY;
   /** When a round without a quorum stops waiting for outstanding responses. */
   #hurryUntilMs = Number.POSITIVE_INFINITY;
   #dataAsked = false;
@@ -124,14 +127,19 @@ export class ReadRound implements Waiting {
     });
   }
 
-  /** Asking a spare owner early does not bring forward the next hedged request, which may go to a fallback. */
   #askSpare(spare: NodeId, budget: SpareBudget): void {
     const nowMs = this.#r.env.clock.monotonicMs();
-    const untilMs = this.#hedgeAtMs;
+    const untilMs = Math.min(this.#hedgeAtMs, this.#overdueAtMs);
     if (nowMs >= untilMs || !budget.spend()) return;
     if (this.#values !== null) this.#overtaken = { values: this.#values, untilMs };
-    this.#askOwner(spare, nowMs);
-    this.#hedgeAtMs = untilMs + this.#r.patienceMs(spare, this.#deadlineMs - untilMs);
+    this.#askEarly(spare, nowMs);
+  }
+
+  /** Asking an owner early does not bring forward the next hedged request, which may go to a fallback. */
+  #askEarly(owner: NodeId, nowMs: number): void {
+    const hedgeAtMs = this.#hedgeAtMs;
+    this.#askOwner(owner, nowMs);
+    this.#hedgeAtMs = hedgeAtMs + this.#r.patienceMs(owner, this.#deadlineMs - hedgeAtMs);
     this.#r.counters.hedgedReads++;
     this.#evaluate();
   }
@@ -151,7 +159,7 @@ export class ReadRound implements Waiting {
 
   get dueMs(): number {
     if (this.#resolve === null) return this.#deadlineMs;
-    return Math.min(this.#deadlineMs, this.#hurryUntilMs, this.#hedgeAtMs);
+    return Math.min(this.#deadlineMs, this.#hurryUntilMs, this.#hedgeAtMs, this.#overdueAtMs);
   }
 
   tick(nowMs: number): void {
@@ -161,7 +169,14 @@ export class ReadRound implements Waiting {
       return;
     }
     if (nowMs >= this.#hurryUntilMs) this.#finish("lost");
-    if (this.#resolve === null || nowMs < this.#hedgeAtMs) return;
+    if (this.#resolve === null) return;
+    const isOverdue = nowMs >= this.#overdueAtMs;
+    if (isOverdue) this.#overdueAtMs = Number.POSITIVE_INFINITY;
+    if (nowMs < this.#hedgeAtMs) {
+      const owner = isOverdue ? this.#nextOwner() : undefined;
+      if (owner !== undefined) this.#askEarly(owner, nowMs);
+      return;
+    }
     if (!this.#askAnother(nowMs) && !this.#askFallback(nowMs)) {
       // No node is left to ask. Check again soon: one that is believed down may be back.
       this.#hedgeAtMs = nowMs + FALLBACK_AFTER_MIN_MS;
@@ -172,9 +187,14 @@ export class ReadRound implements Waiting {
     this.#evaluate();
   }
 
-  /** Asks the nearest owner that the quorum needs. False when none is left. */
+  /** The nearest owner that the quorum needs. */
+  #nextOwner(): NodeId | undefined {
+    return this.#unasked.find((owner) => this.#tally.needs(owner));
+  }
+
+  /** False when no owner is left. */
   #askAnother(nowMs: number): boolean {
-    const node = this.#unasked.find((owner) => this.#tally.needs(owner));
+    const node = this.#nextOwner();
     if (node !== undefined) this.#askOwner(node, nowMs);
     return node !== undefined;
   }
@@ -218,6 +238,7 @@ export class ReadRound implements Waiting {
       return;
     }
     this.#open++;
+    this.#overdueAtMs = nowMs + this.#r.lag.overdueMs(node);
     this.#spare.asked(node);
     const known = this.#responses.get(this.#r.self)?.record ?? null;
     const { version } = this.#route.layout;
@@ -404,45 +425,6 @@ class ReadFallbacks {
   roundRobin(ask: (owner: NodeId) => boolean): boolean {
     const { reads } = this.#route.owners;
     return reads.some(() => ask(reads[this.#next++ % reads.length] as NodeId));
-  }
-}
-
-type SpareDeps = Needs<"env" | "isSilent" | "membership" | "usualMs">;
-
-/** Tells a read to ask a spare owner when a peer is slower than usual, as during garbage collection or a slow fsync. */
-class SpareTimer {
-  readonly #r: SpareDeps;
-  /** The usual latency of the slowest peer that was asked. 0 while none was. */
-  #usualMs = 0;
-  #timer: Timer | null = null;
-
-  constructor(r: SpareDeps) {
-    this.#r = r;
-  }
-
-  asked(peer: NodeId): void {
-    this.#usualMs = Math.max(this.#usualMs, this.#r.usualMs(peer));
-  }
-
-  /**
-   * Calls `help` at most once, and not before the spare's round-trip time. `unasked`: nearest first, shrinks meanwhile.
-   */
-  begin(unasked: readonly NodeId[], tally: QuorumTally, help: (spare: NodeId) => void): void {
-    const spare = this.#usualMs === 0 ? undefined : this.#choose(unasked, tally);
-    if (spare === undefined) return;
-    const afterMs = Math.max(this.#usualMs, this.#r.membership.roundTripMs(spare));
-    this.#timer = this.#r.env.clock.after(afterMs, () => {
-      if (this.#choose(unasked, tally) === spare) help(spare);
-    });
-  }
-
-  end(): void {
-    this.#timer?.cancel();
-  }
-
-  /** Only a healthy owner: asking any other would also ask its fallback, although the owners are merely slow. */
-  #choose(unasked: readonly NodeId[], tally: QuorumTally): NodeId | undefined {
-    return unasked.find((node) => tally.needs(node) && fallbackHealth(this.#r, node) === "up");
   }
 }
 

@@ -9,6 +9,7 @@ import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RecordMerge } from "../replica/context.ts";
 import type { Failure, GetOutcome, GetRequest } from "../replica/requests.ts";
+import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import { planOf } from "../routing/plan.ts";
 import { type Route, votersOf } from "../routing/route.ts";
 import { fetchValues, lacksValue } from "./fetch-values.ts";
@@ -20,7 +21,7 @@ import { within } from "./within.ts";
 
 type Deps = RecordMerge &
   LocalRead &
-  Needs<"adoptRefusal" | "clock" | "hints" | "isSilent" | "patienceMs" | "region"> &
+  Needs<"adoptRefusal" | "clock" | "hints" | "isSilent" | "patienceMs" | "lag" | "region"> &
   Needs<"sessionLostMs" | "sweeper" | "usualMs">;
 
 /** One get in this many asks every owner, so that a replica too far away for any quorum is repaired too. */
@@ -214,7 +215,7 @@ export class Reader {
     const leftMs = deadlineMs - this.#r.env.clock.monotonicMs();
     let patienceMs = 0;
     for (const node of responses.keys()) {
-      patienceMs = Math.max(patienceMs, this.#r.patienceMs(node, leftMs));
+      patienceMs = Math.max(patienceMs, ownerPatienceMs(this.#r, node, leftMs));
     }
     await within(this.#r.env.clock, patienceMs, repaired);
   }

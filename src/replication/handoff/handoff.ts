@@ -26,7 +26,7 @@ import { type Delivery, deliverHint } from "./handoff-row.ts";
 
 type Deps = RecordMerge &
   RowJudge &
-  Needs<"actors" | "adoptRefusal" | "hints" | "region" | "threadShare">;
+  Needs<"actors" | "adoptRefusal" | "hints" | "lag" | "region" | "threadShare">;
 
 /** The poll interval while no hint is due. */
 const IDLE_MS = 250;

@@ -24,6 +24,7 @@ export const HELD = dataMessage({
   id: 8,
   name: "held",
   onDiskFull: "nothing-stored",
+  isRepeatable: true,
   layout: "key-owners",
   // The sender drops its hint if this node has the record, but the rows of a copied database are about to be set apart.
   showsRows: true,

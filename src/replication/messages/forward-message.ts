@@ -47,6 +47,7 @@ export const FORWARD = dataMessage({
   name: "forward",
   onDiskFull: "maybe-stored",
   skipsBarrier: "both",
+  isAwaited: true,
   // The deadline begins before a layout is fetched, and the checks are repeated once a large value has arrived.
   layout: "in-handler",
   showsRows: true,

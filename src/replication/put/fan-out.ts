@@ -8,6 +8,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
   FALLBACK_AFTER_MIN_MS,
+  HEAVY_RECORD_BYTES,
   PIECE_WINDOW_MIN,
   VALUE_WRITE_WAIT_MS,
 } from "../../core/base/limits.ts";
@@ -15,6 +16,7 @@ import { NO_POSITION } from "../../core/base/roster.ts";
 import { firstOwnerFor } from "../../core/layout/fallbacks.ts";
 import { type AckCounts, WriteTally } from "../../core/layout/quorum.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
+import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { decodeAck, encodeWrite, WRITE } from "../messages/data-messages.ts";
 import { encodeHint, HINT } from "../messages/hint-messages.ts";
@@ -32,7 +34,16 @@ import { sendRecord } from "../values/send-record.ts";
 const PIECE_WRITE_MS = 200;
 
 type Deps = RecordSend &
-  Needs<"actors" | "adoptRefusal" | "counters" | "isSilent" | "patienceMs" | "self" | "sweeper">;
+  Needs<
+    | "actors"
+    | "adoptRefusal"
+    | "counters"
+    | "isSilent"
+    | "heavyMs"
+    | "patienceMs"
+    | "self"
+    | "sweeper"
+  >;
 
 export interface FanOutResult {
   readonly outcome: "won" | "lost" | "stale-layout";
@@ -406,7 +417,7 @@ class PutFallbacks {
   }
 }
 
-type PatienceDeps = Needs<"membership" | "patienceMs" | "underWay">;
+type PatienceDeps = Needs<"membership" | "heavyMs" | "patienceMs" | "underWay">;
 
 /** Times are monotonic. */
 interface Asking {
@@ -419,7 +430,10 @@ interface Asking {
 
 /** How long the node may take to respond before a fallback gets the same record. */
 function putPatienceMs(r: PatienceDeps, { node, record, askedMs, endMs }: Asking): number {
-  return r.patienceMs(node, endMs - askedMs) + morePatienceMs(record);
+  const leftMs = endMs - askedMs;
+  const heavyMs =
+    recordBytes(record) > HEAVY_RECORD_BYTES ? Math.min(r.heavyMs(node), leftMs / 2) : 0;
+  return Math.max(r.patienceMs(node, leftMs), heavyMs) + morePatienceMs(record);
 }
 
 /** When the node counts as unresponsive. It does not while it fetches the record's large values. */

@@ -17,7 +17,8 @@ import { nearestFirst, type Route, routeOf } from "../routing/route.ts";
 import { VALUE_NOT_FETCHED } from "../values/own-values.ts";
 import { expectTime, wholeValue } from "../values/whole-values.ts";
 
-type Deps = RecordSend & Needs<"adoptRefusal" | "hints" | "isSilent" | "may" | "region" | "self">;
+type Deps = RecordSend &
+  Needs<"adoptRefusal" | "hints" | "isSilent" | "may" | "lag" | "region" | "self">;
 
 /** A node that refuses has not executed the put. After these refusals another node may accept it. */
 const TRY_ANOTHER = new Set([

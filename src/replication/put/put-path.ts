@@ -23,7 +23,17 @@ import { type DiskFull, diskFull, noAcks, putDone } from "./put-outcomes.ts";
 import { ALONE, isAlone, type Spreading, spread, type Written } from "./spread.ts";
 
 type Deps = RecordMerge &
-  Needs<"actors" | "adoptRefusal" | "clock" | "hints" | "isSilent" | "patienceMs" | "region"> &
+  Needs<
+    | "actors"
+    | "adoptRefusal"
+    | "clock"
+    | "hints"
+    | "isSilent"
+    | "heavyMs"
+    | "patienceMs"
+    | "lag"
+    | "region"
+  > &
   Needs<"sweeper">;
 
 interface Attempt {

@@ -13,7 +13,16 @@ import type { Route } from "../routing/route.ts";
 import { FanOut } from "./fan-out.ts";
 
 type Deps = RecordSend &
-  Needs<"actors" | "adoptRefusal" | "counters" | "isSilent" | "patienceMs" | "replica" | "self"> &
+  Needs<
+    | "actors"
+    | "adoptRefusal"
+    | "counters"
+    | "isSilent"
+    | "heavyMs"
+    | "patienceMs"
+    | "replica"
+    | "self"
+  > &
   Needs<"sweeper">;
 
 /** A rebalance round that moves little data makes three layouts in a second. */

@@ -3,6 +3,7 @@
 import type { Membership } from "../../cluster/members/membership.ts";
 import type { TimeSource } from "../../cluster/members/time-source.ts";
 import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
+import type { PeerLag } from "../../cluster/peers/peer-lag.ts";
 import type { ReceiptLimits } from "../../core/atomic/ledger.ts";
 import type { NodeId, PartitionId, RegionId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -60,14 +61,19 @@ export interface Replication {
   readonly actors: ActorBook;
   /** This node's clock is far from its peers', so another owner should coordinate puts if possible. */
   readonly clockIsOff: () => boolean;
-  /** How long a get waits for an owner before it asks a spare one: its p95, at least SPARE_READ_AFTER_MIN_MS. */
+  /** How long a get waits for an owner before it asks a spare one: its p95, capped by the median. */
   readonly usualMs: (node: NodeId) => number;
-  /** How long to wait for a node before a hedged request: max(2 x its p99, 150 ms), at most half of `leftMs`. */
+  readonly lag: PeerLag;
+  /** How long to wait for a node before a fallback is asked: max(2 x its p99, 150 ms), at most half of `leftMs`. */
   readonly patienceMs: (node: NodeId, leftMs: number) => number;
-  /** Caps the two above for atomic keys, where a long wait holds up the key: ten times its p10, at least 150 ms. */
+  /** The same for a record above HEAVY_RECORD_BYTES: twice its p99 for those. */
+  readonly heavyMs: (node: NodeId) => number;
+  /** Caps the waits for atomic keys, where a long one holds up the key: ten times its p10, at least 150 ms. */
   readonly patienceMaxMs: (node: NodeId) => number;
   /** How long the node may take to respond to a slice of a batch: twice its p99 for slices. */
   readonly sliceMs: (node: NodeId) => number;
+  /** The same, capped by the median, for a wait after which only another owner is asked. */
+  readonly sliceOverdueMs: (node: NodeId) => number;
   /** The round trip to the node without any queueing; 0 if unknown. */
   readonly distanceMs: (node: NodeId) => number;
   /** This node's requests to it have had no response for PEER_SILENT_MS, so another node is asked as well. */

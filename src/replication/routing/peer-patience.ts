@@ -1,4 +1,5 @@
 import type { PeerClient } from "../../cluster/peers/peer-client.ts";
+import type { NodeId } from "../../core/base/ids.ts";
 import {
   FALLBACK_AFTER_MIN_MS,
   PEER_SILENT_MS,
@@ -6,12 +7,19 @@ import {
 } from "../../core/base/limits.ts";
 import type { Needs } from "../replica/context.ts";
 
+/** Covers a checkpoint or a garbage collection of a healthy peer. */
+const USUAL_MARGIN_MS = 20;
+
 /** Timeouts for hedged requests, derived from the latencies that this node has measured. */
 export function peerPatience(
-  client: Pick<PeerClient, "latencyMs" | "silentForMs" | "sessionLostMs">,
+  client: Pick<PeerClient, "latencyMs" | "medianMs" | "silentForMs" | "sessionLostMs">,
 ): Needs<"usualMs" | "patienceMs" | "patienceMaxMs" | "isSilent" | "sessionLostMs"> {
   return {
-    usualMs: (node) => Math.max(client.latencyMs(node, 95), SPARE_READ_AFTER_MIN_MS),
+    usualMs: (node) => {
+      // The responses that arrive after one stall fill the top percentiles.
+      const mostMs = 1.5 * client.medianMs(node) + USUAL_MARGIN_MS;
+      return Math.max(Math.min(client.latencyMs(node, 95), mostMs), SPARE_READ_AFTER_MIN_MS);
+    },
     // One stall stays in the p99 for up to 256 requests. Without the cap at half of the remaining time, requests to an
     // unresponsive peer would time out before another node is tried.
     patienceMs: (node, leftMs) => {
@@ -23,4 +31,13 @@ export function peerPatience(
     isSilent: (node) => client.silentForMs(node) >= PEER_SILENT_MS,
     sessionLostMs: () => client.sessionLostMs,
   };
+}
+
+/** How long to wait for an owner if the alternative is another owner, or no response at all. */
+export function ownerPatienceMs(
+  r: Needs<"lag" | "patienceMs">,
+  node: NodeId,
+  leftMs: number,
+): number {
+  return Math.min(r.patienceMs(node, leftMs), r.lag.overdueMs(node));
 }

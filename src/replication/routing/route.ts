@@ -43,14 +43,17 @@ export function votersOf(
 const ELSEWHERE = 1;
 /** Above every round trip, so that rank and time fit one number. */
 const RANK_MS = 1_000_000;
+/** A node that has owed a response for this long loses the advantage of its region. */
+const LOCAL_WAIT_MS = 50;
 const LIVENESS_RANK = { up: 0, suspect: 2, down: 4 } as const;
 
 /**
  * The owners as a new array, in the order in which to ask them: this node, then by liveness, region and round-trip
- * time. Region goes before time, so that a request stays in its region even if another one is briefly faster.
+ * time. Region goes before time, so that a request stays in its region even if another one is briefly faster. A node
+ * that owes a response is taken to need at least as long as it has owed it.
  */
 export function nearestFirst(
-  r: Needs<"isLagging" | "membership" | "region">,
+  r: Needs<"isLagging" | "lag" | "membership" | "region">,
   layout: Pick<ActiveLayout, "regionOf">,
   owners: readonly NodeId[],
 ): NodeId[] {
@@ -62,11 +65,13 @@ export function nearestFirst(
   for (const node of owners) {
     let distance = -1;
     if (node !== self) {
-      const elsewhere = layout.regionOf(node) === region ? 0 : ELSEWHERE;
+      const waitedMs = r.lag.waitedMs(node);
+      const elsewhere =
+        layout.regionOf(node) === region && waitedMs < LOCAL_WAIT_MS ? 0 : ELSEWHERE;
       let liveness = membership.liveness(node);
       if (liveness === "up" && r.isLagging?.(node) === true) liveness = "suspect";
       distance = (LIVENESS_RANK[liveness] + elsewhere) * RANK_MS;
-      distance += Math.min(membership.roundTripMs(node), RANK_MS - 1);
+      distance += Math.min(Math.max(membership.roundTripMs(node), waitedMs), RANK_MS - 1);
     }
     let at = ordered.length;
     for (; at > 0 && (distances[at - 1] as number) > distance; at--) {

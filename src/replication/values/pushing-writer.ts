@@ -16,7 +16,7 @@ import { nearestFirst, routeOf } from "../routing/route.ts";
 import { sendInWindow, windowOf } from "./piece-messages.ts";
 import { encodePush, PUSH, PUSH_ABORT, PUSH_RESPONSE } from "./push-messages.ts";
 
-export type PushDeps = RecordSend & Needs<"counters" | "isSilent" | "region" | "self">;
+export type PushDeps = RecordSend & Needs<"counters" | "isSilent" | "lag" | "region" | "self">;
 
 /** Earlier releases do not support pushes. Such a node is tried again after this long, in case of an upgrade. */
 const UNKNOWN_PAUSE_MS = 60_000;

@@ -1,6 +1,8 @@
 /** Sends a record that another node is to merge. */
+
 import type { MessageKind, WireFields } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import { HEAVY_RECORD_BYTES } from "../../core/base/limits.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import { encodeBody } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
@@ -23,7 +25,8 @@ export function sendRecord(
   timeoutMs: number,
 ): Promise<WireFields> {
   if (!hasLargeValue(record)) {
-    return r.channel.send(node, kind, fields, { timeoutMs, lane: "batch" });
+    const isHeavy = (fields[BODY_AT] as Uint8Array).length > HEAVY_RECORD_BYTES;
+    return r.channel.send(node, kind, fields, { timeoutMs, lane: "batch", isHeavy });
   }
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
   r.underWay.keep(record, endMs);
@@ -34,6 +37,6 @@ export function sendRecord(
   return withWholeValues(r, node, [record], endMs, ([whole]) => {
     const leftMs = Math.max(1, endMs - r.env.clock.monotonicMs());
     const changed = fields.with(BODY_AT, encodeBody(whole ?? record));
-    return r.channel.send(node, kind, changed, { timeoutMs: leftMs, lane: "batch" });
+    return r.channel.send(node, kind, changed, { timeoutMs: leftMs, lane: "batch", isHeavy: true });
   });
 }

@@ -22,6 +22,7 @@ export const CONFIRM = dataMessage({
   name: "confirm",
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
+  isRepeatable: true,
   layout: "key-owners",
   showsRows: true,
   request: READ.request,

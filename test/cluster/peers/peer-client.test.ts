@@ -178,7 +178,7 @@ describe("the batch lane", () => {
       fillers.push(outcomeOf(alice.client.send(BOB, MESSAGES.write, [i], BATCH)));
       await clock.run(clock.monotonicMs() + 5);
     }
-    expect(wire.requests.length).toBe(PEER_INFLIGHT_MAX);
+    expect(wire.requests.length - alice.client.stats.resent).toBe(PEER_INFLIGHT_MAX);
     const startMs = clock.monotonicMs();
     let endedMs = 0;
     const late = alice.client.send(BOB, MESSAGES.write, [777], { timeoutMs: 50, lane: "batch" });
@@ -229,7 +229,8 @@ describe("the batch lane", () => {
       "timeout timeout",
       "answered",
     ]);
-    expect(wire.requests.length).toBe(1);
+    // The session was opened over a fast wire, so this request is overdue.
+    expect([wire.requests.length, alice.client.stats.resent]).toEqual([2, 1]);
   });
 
   test("refuses at once what does not fit the queue, by items and by bytes", async () => {
@@ -512,7 +513,8 @@ describe("the direct lane", () => {
     const w = await world();
     stuck(w);
     const { alice, clock, wire } = w;
-    const batched = outcomeOf(alice.client.send(BOB, MESSAGES.write, [1], BATCH));
+    const once = { id: MESSAGES.write.id, name: "write", onDiskFull: "nothing-stored" } as const;
+    const batched = outcomeOf(alice.client.send(BOB, once, [1], BATCH));
     await clock.run(1);
     wire.wire = delayed(clock, 5);
     const direct = outcomeOf(

@@ -145,3 +145,43 @@ describe("a spare owner", () => {
     expect(tookMs).toBeLessThan(PATIENCE_MS + USUAL_MS);
   });
 });
+
+describe("an owner that lags", () => {
+  /** After a stall the p99 is a second, and the spare budget is no help. */
+  async function afterStall(overdueMs: number): Promise<Scene> {
+    const scene = await sceneWith("v");
+    const { replication } = scene.owners[0];
+    const lag = { ...replication.lag, overdueMs: () => overdueMs };
+    Object.assign(replication, { lag, usualMs: () => 0, patienceMs: () => 1_000 });
+    return scene;
+  }
+
+  test("is replaced by another owner when it is overdue, whatever its p99", async () => {
+    const scene = await afterStall(60);
+    const [self, near, spare] = scene.owners;
+    slowDown(scene, near, 900);
+    const { tookMs, asked } = await getAt(scene, self);
+    expect(asked).toEqual([near.id, spare.id]);
+    expect(tookMs).toBeLessThan(100);
+  });
+
+  test("does not bring in a fallback any sooner", async () => {
+    const scene = await afterStall(60);
+    const [self, near, spare] = scene.owners;
+    for (const owner of [near, spare]) slowDown(scene, owner, 1_500);
+    expect((await getAt(scene, self)).asked).toEqual([near.id, spare.id]);
+  });
+
+  test("is asked after one that is farther away, once it has owed a response for longer", async () => {
+    const scene = await sceneWith("v");
+    const [self, near, spare] = scene.owners;
+    self.replication.membership.roundTripMs = (node) => (node === spare.id ? 30 : 1);
+    const firstAfter = async (waitedMs: number) => {
+      Object.assign(self.replication.lag, {
+        waitedMs: (node: string) => (node === near.id ? waitedMs : 0),
+      });
+      return (await getAt(scene, self)).asked[0];
+    };
+    expect([await firstAfter(29), await firstAfter(31)]).toEqual([near.id, spare.id]);
+  });
+});

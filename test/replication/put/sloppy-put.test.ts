@@ -11,7 +11,12 @@ import { done, HintCluster, valuesOf } from "../../support/hint-cluster.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
 
 /** How a node sees its peers for a few hundred requests after it has stalled. */
-const afterAStall = { latencyMs: () => 30_000, silentForMs: () => 0, sessionLostMs: 0 };
+const afterAStall = {
+  latencyMs: () => 30_000,
+  medianMs: () => 1,
+  silentForMs: () => 0,
+  sessionLostMs: 0,
+};
 
 const THREE_ACKS = { consistency: { count: 3 } } as const;
 

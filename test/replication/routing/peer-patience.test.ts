@@ -12,6 +12,7 @@ const PEER = parseNodeId("a".repeat(32));
 function after(latencyP99Ms: number, silentForMs: number): ReturnType<typeof peerPatience> {
   return peerPatience({
     latencyMs: (_node, percent) => (percent === 99 ? latencyP99Ms : latencyP99Ms / 4),
+    medianMs: () => latencyP99Ms / 4,
     silentForMs: () => silentForMs,
     sessionLostMs: 0,
   });
