@@ -411,7 +411,7 @@ export class SimDisk {
       throw new DiskFullError("the simulated disk is full");
     }
     // After a power cut the next start would take so many torn commits for damage.
-    if (this.syncing >= UNSYNCED_COMMITS_MAX)
+    if (this.syncing >= UNSYNCED_COMMITS_MAX && !this.log.hasFailed)
       throw new Error("Cannot commit: too many are unsynced");
     this.commits++;
     const { full, before } = this.#undo;

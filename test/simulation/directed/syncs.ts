@@ -141,6 +141,7 @@ export const SYNC_SCHEDULES = [
     owners: [A],
     async play(stage) {
       const { disk } = stage.world.node(A);
+      await stage.write([A]);
       await hang(stage, A);
       stage.beginWrite([A]);
       await stage.allow(undefined, 1);
@@ -150,8 +151,9 @@ export const SYNC_SCHEDULES = [
       await stage.until("the fsync fails", () => !disk.log.failsNext);
       await stage.allow(undefined, 20);
       disk.isTight = false;
+      if (stage.world.node(A).alive) cutPower(stage, A);
       release(stage, A);
-      await untilRestarted(stage, A);
+      await stage.allow();
     },
   },
   {
