@@ -1,10 +1,10 @@
 import { GyreError } from "./errors.ts";
-import type { HttpRequest } from "./http.ts";
 import { limitsOf, pick, withInherited } from "./inherited.ts";
 import type { ListOptions, ListPage } from "./types.ts";
+import type { Outgoing } from "./upload.ts";
 import { namespacePath, withQuery } from "./wire.ts";
 
-export function listRequest(namespace: string, options: ListOptions): HttpRequest {
+export function listRequest(namespace: string, options: ListOptions): Outgoing {
   const query = pick(
     options,
     "prefix",
@@ -17,7 +17,14 @@ export function listRequest(namespace: string, options: ListOptions): HttpReques
     "consistency",
   );
   const target = withQuery(namespacePath("keys", namespace), query);
-  return { method: "GET", target, repeatable: true, accept: [200], ...limitsOf(options) };
+  return {
+    method: "GET",
+    target,
+    repeatable: true,
+    isGet: true,
+    accept: [200],
+    ...limitsOf(options),
+  };
 }
 
 /** Yields all pages, each key once. If a cursor expires under a slow consumer, resumes from the last key. */

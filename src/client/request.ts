@@ -163,7 +163,7 @@ async function sendWithRetries(
     try {
       return await (mayHedge && othersLeft() > 1
         ? context.race(endpoint, send, askNext, isVerdict, urgent)
-        : send(endpoint));
+        : send(endpoint, warningOf(request, endpoints, endpoint)));
     } catch (thrown) {
       if (isVerdict(thrown)) throw thrown;
       const error = thrown as ClientError;
@@ -198,6 +198,12 @@ async function sendWithRetries(
       if (!(await awaitTurn(world, request, pauseMs, leftMs, !isFree && allowance))) throw final;
     }
   }
+}
+
+/** A call that cannot be hedged still warns later ones of a server that is slow. A stream is slow by nature. */
+function warningOf({ body }: Outgoing, endpoints: Endpoints, endpoint: string): Hedge | undefined {
+  const isUseless = body instanceof Upload || endpoints.order(true).length < 2;
+  return isUseless ? undefined : { onSlow: () => endpoints.failed(endpoint) };
 }
 
 /** Waits for `pauseMs`, and then for a token if an allowance is given. False if the call must give up instead. */

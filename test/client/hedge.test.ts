@@ -124,6 +124,29 @@ describe("a get", () => {
   });
 });
 
+test("a page of a list is hedged like a get", async () => {
+  const net = new HeldNet();
+  const page = net.client.listPage();
+  await net.pass(1_000);
+  await net.at(1).respond(json({ keys: [], complete: true }));
+  expect([(await page).complete, net.at(1).line]).toEqual([true, "us GET /v1/keys/default"]);
+});
+
+test("a plain put is never hedged, but after a second the next one goes elsewhere", async () => {
+  const net = new HeldNet();
+  void net.client.put("a", "v");
+  await net.pass(999);
+  void net.client.put("b", "v");
+  await net.pass(2);
+  void net.client.put("c", "v");
+  await net.pass(0);
+  expect(net.lines.map((line) => line.replace(" PUT /v1/kv/default/", " "))).toEqual([
+    "eu a",
+    "eu b",
+    "us c",
+  ]);
+});
+
 describe("the load", () => {
   test("on a slow cluster grows by a tenth", async () => {
     const net = new HeldNet();
@@ -240,7 +263,6 @@ test.each<[string, (client: GyreClient) => Promise<unknown>]>([
   ["a put of unknown kind", (client) => client.put("k", "v", { namespace: "other" })],
   ["an undated write", (client) => client.add("k", 1, { idempotencyKey: "job" })],
   ["a put of a stream", (client) => client.put("k", new Blob(["v"]).stream())],
-  ["a list", (client) => client.listPage()],
   [
     "a raw request",
     (client) => client.send({ method: "GET", target: "/", repeatable: true, accept: [200] }),

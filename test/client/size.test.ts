@@ -28,8 +28,8 @@ function shippedBytes(contents: string): number {
 const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 15 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(15_600);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(38_400);
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(15_700);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(38_600);
 });
 
 test("coalescing adds less than 4 KiB", () => {
