@@ -81,6 +81,23 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   });
 }
 
+/** The result of `work`, or undefined if it takes longer than `ms`. The work itself goes on. */
+export function within<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(Math.max(0, ms), () => resolve(undefined));
+    work.then(
+      (result) => {
+        timer.cancel();
+        resolve(result);
+      },
+      (error: unknown) => {
+        timer.cancel();
+        reject(error);
+      },
+    );
+  });
+}
+
 /** Resolves at the end of this turn of the event loop. Long work awaits it between slices, so that requests can run. */
 export function nextTurn(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.endOfTurn(resolve));

@@ -5,6 +5,7 @@ import { COORDINATED_MAX } from "../core/base/limits.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { ByteStream } from "../env/byte-stream.ts";
+import { within } from "../env/worker.ts";
 import type { ValueWriter } from "../storage/contract/large-values.ts";
 import { AtomicKeys } from "./atomic/atomic-keys.ts";
 import { type LoadOutcome, loadEntries } from "./backup/load-entries.ts";
@@ -88,12 +89,13 @@ export class Coordinator implements ReplicatedStore {
   async #quorumGet(request: GetRequest): Promise<GetOutcome> {
     this.#running++;
     try {
+      const startMs = this.#r.env.clock.monotonicMs();
       const path = this.#pathOf(request);
       const gets = request.namespace.kind === "counters" ? counterReader(path) : path.gets;
       const outcome = await gets.get(request);
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
-      return (await this.#refreshNamespace(request)) ?? (await gets.get(request));
+      return await this.#afterRefresh(request, startMs, (rest) => gets.get(rest));
     } finally {
       this.#running--;
     }
@@ -115,7 +117,7 @@ export class Coordinator implements ReplicatedStore {
       }
       if (outcome.status !== "namespace-not-found") return outcome;
       // Nothing was stored. The namespace may have been created on another node a moment ago.
-      return (await this.#refreshNamespace(request)) ?? (await this.#put(request));
+      return await this.#afterRefresh(request, startMs, (rest) => this.#put(rest));
     } finally {
       this.#running--;
     }
@@ -135,24 +137,34 @@ export class Coordinator implements ReplicatedStore {
   ): Promise<Done | Failure> {
     this.#running++;
     try {
+      const startMs = this.#r.env.clock.monotonicMs();
       const outcome = await run(request);
       if (isMissedQuorum(outcome)) return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
-      return (await this.#refreshNamespace(request)) ?? (await run(request));
+      return await this.#afterRefresh(request, startMs, run);
     } finally {
       this.#running--;
     }
   }
 
   /**
-   * Fetches the newest layout, and returns null when the caller may retry under it. If the namespace was deleted and
+   * Fetches the newest layout, and retries under it in the time that is left. If the namespace was deleted and
    * recreated, the request's context and session belong to the old one, so only the client can start over.
    */
-  async #refreshNamespace({ namespace }: Pick<GetRequest, "namespace">): Promise<Failure | null> {
-    await this.#r.refreshLayout();
-    const named = this.#r.membership.layout()?.namespaceByName(namespace.name);
-    const isAnother = named !== undefined && named.id !== namespace.id;
-    return isAnother ? { status: "namespace-renewed" } : null;
+  async #afterRefresh<Request extends Pick<GetRequest, "namespace" | "timeoutMs">, Done>(
+    request: Request,
+    startMs: number,
+    retry: (request: Request) => Done | Promise<Done>,
+  ): Promise<Done | Failure> {
+    const { env, membership, refreshLayout } = this.#r;
+    const leftMs = (): number => startMs + request.timeoutMs - env.clock.monotonicMs();
+    await within(env.clock, leftMs(), refreshLayout());
+    const named = membership.layout()?.namespaceByName(request.namespace.name);
+    if (named !== undefined && named.id !== request.namespace.id)
+      return { status: "namespace-renewed" };
+    const timeoutMs = leftMs();
+    // Nothing was stored, and it is unknown whether the namespace exists.
+    return timeoutMs > 0 ? await retry({ ...request, timeoutMs }) : { status: "overloaded" };
   }
 
   #takesWrites(): boolean {
@@ -210,11 +222,12 @@ export class Coordinator implements ReplicatedStore {
     this.#r.counters.lists++;
     try {
       const reader = this.#readerOf(request.namespace);
-      const list = () => listKeys(this.#r, request, (get) => reader.get(get));
-      const outcome = await list();
+      const list = (asked: ListRequest) => listKeys(this.#r, asked, (get) => reader.get(get));
+      const startMs = this.#r.env.clock.monotonicMs();
+      const outcome = await list(request);
       if (outcome.status === "quorum-not-reached") return withGaps(this.#r, outcome, request);
       if (outcome.status !== "namespace-not-found") return outcome;
-      return (await this.#refreshNamespace(request)) ?? (await list());
+      return await this.#afterRefresh(request, startMs, list);
     } finally {
       this.#running--;
     }

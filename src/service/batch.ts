@@ -39,8 +39,8 @@ import {
   termsOf,
 } from "./targets.ts";
 import { TimeSlice } from "./time-slice.ts";
-import { type ReceivedValue, ValueIntake } from "./value-intake.ts";
-import { contextOf, PutDraft, timeoutForBytesMs, tombstone } from "./writes.ts";
+import { type ReceivedValue, timeoutForBytesMs, ValueIntake } from "./value-intake.ts";
+import { contextOf, PutDraft, tombstone } from "./writes.ts";
 
 export type ItemOutcome = ReadOutcome | WriteOutcome | Changed;
 
@@ -104,7 +104,9 @@ export async function runBatch<Result>(
 ): Promise<BatchDone<Result>> {
   const session = sessionOf(parts, input);
   const source = input.open();
-  const view = await findNamespace(parts, input.namespace);
+  const queuedMs = parent.waitedMs;
+  const view = await findNamespace(parts, input.namespace, parent);
+  const lookupMs = parent.waitedMs - queuedMs;
   const reads = termsOf(source.reads, view, "r");
   const writes = termsOf(source.writes, view, "w");
   parent.receiving();
@@ -114,7 +116,7 @@ export async function runBatch<Result>(
   const { requestTimeoutMs, env } = parts;
   const timeoutMs =
     bytes > LARGE_VALUE_BYTES ? timeoutForBytesMs(requestTimeoutMs, bytes) : requestTimeoutMs;
-  const deadlineMs = env.clock.monotonicMs() + timeoutMs - waitedMs;
+  const deadlineMs = env.clock.monotonicMs() + timeoutMs - waitedMs - lookupMs;
   const startByMs = deadlineMs - (1 - START_SHARE) * timeoutMs;
   const client = {
     isGone: () => input.isGone?.() === true,

@@ -25,6 +25,7 @@ class Running<Op extends Operation = Operation> {
   readonly #ticket: Ticket | null;
   #resource: Resource | null = null;
   #hasEnded = false;
+  #lookupMs = 0;
   /** Null unless this is a batch that has yet to pay for its items. */
   #meter: EntryMeter | null;
 
@@ -34,9 +35,13 @@ class Running<Op extends Operation = Operation> {
     this.#ticket = ticket;
   }
 
-  /** The time in the queue, which the work must subtract from its timeout. */
+  /** The time in the queue and in the search for its namespace, which the work must subtract from its timeout. */
   get waitedMs(): number {
-    return this.#ticket?.waitedMs ?? 0;
+    return (this.#ticket?.waitedMs ?? 0) + this.#lookupMs;
+  }
+
+  noteLookup(tookMs: number): void {
+    this.#lookupMs += tookMs;
   }
 
   /** From here until `received`, the operation waits for its client, and does not keep others from starting. */

@@ -50,7 +50,7 @@ export async function listPage(
 ): Promise<Page> {
   const { permit, namespace, start, end } = running.operation;
   const session = sessionOf(parts, input);
-  const { entry, settings } = await findNamespace(parts, namespace);
+  const { entry, settings } = await findNamespace(parts, namespace, running);
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
   const limit = input.limit ?? LIST_LIMIT_MAX;
   checkCount("limit", limit, LIST_LIMIT_MAX);

@@ -65,9 +65,9 @@ import {
   staleSecondsOf,
   termsOf,
 } from "./targets.ts";
-import { ValueIntake } from "./value-intake.ts";
+import { timeoutForBytesMs, ValueIntake } from "./value-intake.ts";
 import { prepareWatch, type Watch, watchOperation } from "./watch.ts";
-import { contextOf, PutDraft, timeoutForBytesMs, tombstone } from "./writes.ts";
+import { contextOf, PutDraft, tombstone } from "./writes.ts";
 
 /** A stored value: bytes in memory, or a reader for a large one. */
 export type ValueSource = Uint8Array | ValueReader;

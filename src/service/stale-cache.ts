@@ -47,7 +47,13 @@ interface Entry extends Result {
 interface Flights {
   open: number;
   /** By terms. */
-  readonly newest: Map<string, { readonly beganMs: number; readonly result: Promise<Result> }>;
+  readonly newest: Map<string, Flight>;
+}
+
+interface Flight {
+  readonly beganMs: number;
+  readonly deadlineMs: number;
+  readonly result: Promise<Result>;
 }
 
 const COUNTS = {
@@ -56,6 +62,8 @@ const COUNTS = {
   misses: ["stale_cache_misses", "Reads from replicas for gets with stale=."],
 } as const satisfies CountTable;
 
+/** How far past its own deadline a get may wait for another's read. Gets of one burst have queued about equally long. */
+const JOIN_LATE_MAX_MS = 50;
 /** The results of one key may take this fraction of the cache. More would evict too much else. */
 const FRACTION_MAX = 8;
 /** Estimates of the objects around the data, including the headers that are computed once for a cached sibling. */
@@ -96,6 +104,9 @@ export class StaleCache {
     }
     const flight = this.#flights.get(id)?.newest.get(terms);
     if (flight === undefined || nowMs - flight.beganMs >= staleMs) return this.#read(request);
+    // A get that has long been queued has less time left than that read.
+    if (flight.deadlineMs > nowMs + request.timeoutMs + JOIN_LATE_MAX_MS)
+      return this.#read(request);
     this.#counts.shared++;
     return this.#join(request, flight.result, nowMs);
   }
@@ -140,7 +151,8 @@ export class StaleCache {
     const flights = this.#flights.get(id) ?? { open: 0, newest: new Map() };
     this.#flights.set(id, flights);
     const beganMs = this.#deps.env.clock.monotonicMs();
-    const flight = { beganMs, result: this.#readReplicas(request, beganMs) };
+    const deadlineMs = beganMs + request.timeoutMs;
+    const flight = { beganMs, deadlineMs, result: this.#readReplicas(request, beganMs) };
     flights.newest.set(terms, flight);
     flights.open++;
     try {

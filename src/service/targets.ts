@@ -1,4 +1,5 @@
 /** Resolves what a request names: its session, namespace, key and consistency. */
+
 import type { NamespaceSettings } from "../cluster/settings/namespace-settings.ts";
 import { type Key, makeKey } from "../core/base/key.ts";
 import { parseNamespaceName } from "../core/base/key-rules.ts";
@@ -6,6 +7,7 @@ import { COPIES_MAX, STALE_SECONDS_MAX } from "../core/base/limits.ts";
 import type { Consistency, ConsistencyLevel } from "../core/layout/consistency.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { demandOf, NEW_SESSION, type Session } from "../core/records/session.ts";
+import { within } from "../env/worker.ts";
 import type { GetRequest } from "../replication/replica/requests.ts";
 import type { Running } from "./entry.ts";
 import type { NamespaceInput, Options } from "./inputs.ts";
@@ -43,7 +45,9 @@ export function locateKey(
   const session = sessionOf(parts, input);
   const known = knownNamespace(parts, namespace);
   if (known !== null) return keyTarget(parts, known, running, session);
-  return findNamespace(parts, namespace).then((view) => keyTarget(parts, view, running, session));
+  return findNamespace(parts, namespace, running).then((view) =>
+    keyTarget(parts, view, running, session),
+  );
 }
 
 /** REQUIRES: the view is of the operation's namespace. */
@@ -56,13 +60,33 @@ export function keyTarget(
   return { operation, key: makeKey(env.hasher, entry.id, operation.key), entry, settings, session };
 }
 
-/** Asks peers before it refuses an unknown name, which another node may have just created. @throws Refusal */
-export async function findNamespace(parts: ServiceParts, name: string): Promise<NamespaceView> {
+/**
+ * Asks peers before it refuses an unknown name, which another node may have just created. That counts against the
+ * timeout of `running`. @throws Refusal
+ */
+export async function findNamespace(
+  parts: ServiceParts,
+  name: string,
+  running?: Running,
+): Promise<NamespaceView> {
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) throw invalid(parsed.reason);
   const known = knownNamespace(parts, name);
   if (known !== null) return known;
-  await parts.refreshLayout();
+  const { clock } = parts.env;
+  const startMs = clock.monotonicMs();
+  const leftMs = parts.requestTimeoutMs - (running?.waitedMs ?? 0);
+  const tookMs = await within(
+    clock,
+    leftMs,
+    parts.refreshLayout().then(() => clock.monotonicMs() - startMs),
+  );
+  if (tookMs === undefined || tookMs >= leftMs) {
+    throw notReady(
+      `This node does not know the namespace "${name}", and its peers did not respond in time. Nothing was done`,
+    );
+  }
+  running?.noteLookup(tookMs);
   const found = knownNamespace(parts, name);
   if (found !== null) return found;
   if (!parts.membership.lacksNamespaces()) throw namespaceNotFound(name);

@@ -1,11 +1,19 @@
 /** Receives the value of a put: a small one into memory, a large one piece by piece into its own file. */
+
 import { byteString } from "../core/base/bytes.ts";
 import type { Key } from "../core/base/key.ts";
-import { LARGE_VALUE_BYTES, PIECE_BYTES, VALUE_BYTES_MAX } from "../core/base/limits.ts";
+import {
+  LARGE_VALUE_BYTES,
+  LARGE_VALUE_BYTES_PER_SECOND,
+  PIECE_BYTES,
+  REQUEST_TIMEOUT_MAX_MS,
+  VALUE_BYTES_MAX,
+} from "../core/base/limits.ts";
 import type { Env } from "../env/env.ts";
+import { within } from "../env/worker.ts";
 import type { PutContent, ReplicatedStore } from "../replication/replica/requests.ts";
 import type { ServiceParts } from "./parts.ts";
-import { Refusal } from "./refusal.ts";
+import { overloaded, Refusal } from "./refusal.ts";
 
 export type ReceivedValue = Pick<PutContent, "value" | "bodyDigest">;
 type ValueWriter = ReturnType<ReplicatedStore["beginValue"]>;
@@ -70,13 +78,28 @@ export class ValueIntake {
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
       const piece = bytes.subarray(at, at + PIECE_BYTES);
       this.#sha256?.add(piece);
-      await writer.write(piece);
+      await this.#inTime(writer.write(piece));
     }
+  }
+
+  /** A disk that hangs must not hold the request. `close` then abandons the file. @throws Refusal */
+  async #inTime<T>(work: Promise<T>): Promise<T> {
+    const { env, requestTimeoutMs } = this.#parts;
+    const timeoutMs = timeoutForBytesMs(requestTimeoutMs, this.#bytes);
+    const done = await within(
+      env.clock,
+      timeoutMs,
+      work.then((result) => ({ result })),
+    );
+    if (done !== undefined) return done.result;
+    throw overloaded(
+      "This node's disk did not store the value in time. Nothing was stored; use another node",
+    );
   }
 
   async end(): Promise<ReceivedValue> {
     if (this.#writer === null) return this.whole(this.#buffer?.take() ?? new Uint8Array(0));
-    const value = await this.#writer.end();
+    const value = await this.#inTime(this.#writer.end());
     this.#writer = null;
     this.#release = value.release;
     return { value, bodyDigest: this.#sha256 === null ? "" : halfOf(this.#sha256.end()) };
@@ -104,4 +127,10 @@ export function digest128(env: Env, bytes: Uint8Array): string {
 
 function halfOf(sha256: Uint8Array): string {
   return byteString(sha256.subarray(0, 16));
+}
+
+/** Extends a timeout by the time that the bytes need to reach each replica's disk. */
+export function timeoutForBytesMs(timeoutMs: number, bytes: number): number {
+  const moreMs = (bytes * 1000) / LARGE_VALUE_BYTES_PER_SECOND;
+  return Math.max(timeoutMs, Math.min(REQUEST_TIMEOUT_MAX_MS, Math.ceil(timeoutMs + moreMs)));
 }

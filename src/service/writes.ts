@@ -4,9 +4,7 @@ import { checkContentType, checkMetadataText } from "../core/base/key-rules.ts";
 import {
   EXPIRES_AT_LAST_MS,
   IDEMPOTENCY_KEY_BYTES_MAX,
-  LARGE_VALUE_BYTES_PER_SECOND,
   METADATA_BYTES_MAX,
-  REQUEST_TIMEOUT_MAX_MS,
 } from "../core/base/limits.ts";
 import type { Stamp } from "../core/records/version.ts";
 import type { Env } from "../env/env.ts";
@@ -156,10 +154,4 @@ export function idempotencyDigest(env: Env, fields: WriteFields): string {
   throw invalid(
     `Cannot take an idempotency key of ${bytes.length} bytes: want 1 to ${IDEMPOTENCY_KEY_BYTES_MAX}`,
   );
-}
-
-/** Extends a timeout by the time that the bytes need to reach each replica's disk. */
-export function timeoutForBytesMs(timeoutMs: number, bytes: number): number {
-  const moreMs = (bytes * 1000) / LARGE_VALUE_BYTES_PER_SECOND;
-  return Math.max(timeoutMs, Math.min(REQUEST_TIMEOUT_MAX_MS, Math.ceil(timeoutMs + moreMs)));
 }

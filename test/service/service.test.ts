@@ -246,3 +246,37 @@ test("metrics count by operation and class of status", () => {
     { labels: { operation: "delete" }, value: 0.002, type: "histogram" },
   ]);
 });
+
+describe("a request ends at its deadline", () => {
+  const TIMEOUT_MS = 5_000;
+  const never = (): Promise<never> => new Promise(() => undefined);
+
+  async function afterTimeout<T>(outcome: Promise<T>): Promise<T> {
+    await new Promise((resolve) => setTimeout(resolve, 0));
+    world.advance(TIMEOUT_MS + 1_000);
+    return outcome;
+  }
+
+  test("although its peers do not say whether the namespace exists", async () => {
+    world.onRefresh = never;
+    expect(codeOf(await afterTimeout(put({ namespace: "unknown" })))).toBe("not_ready");
+  });
+
+  test("although the disk does not finish its large value, which is then abandoned", async () => {
+    let isAbandoned = false;
+    world.store.beginValue = () => ({
+      write: () => Promise.resolve(),
+      end: never,
+      abandon: () => {
+        isAbandoned = true;
+      },
+    });
+    const receive: PutInput["receive"] = async (intake) => {
+      intake.begin(null);
+      await intake.add(new Uint8Array(LARGE_VALUE_BYTES + 1));
+      return intake.end();
+    };
+    const outcome = await afterTimeout(put({ receive }));
+    expect([codeOf(outcome), isAbandoned, world.store.puts]).toEqual(["overloaded", true, []]);
+  });
+});

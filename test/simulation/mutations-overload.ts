@@ -54,7 +54,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     name: "overload: the time in the queue does not count against the timeout",
     schedule: "stuck-window",
     file: "src/service/entry.ts",
-    find: "return this.#ticket?.waitedMs ?? 0;",
+    find: "return (this.#ticket?.waitedMs ?? 0) + this.#lookupMs;",
     replace: "return 0;",
   },
   {

@@ -81,7 +81,7 @@ export interface HttpWorld {
   createOutcome: CreateNamespaceOutcome | null;
   refreshes: number;
   /** Run by the next refreshLayout, as if a peer had a newer layout. */
-  onRefresh: () => void;
+  onRefresh: () => void | Promise<void>;
   /** What requests wait for, as after a pause of the process. */
   catchingUp: Promise<void> | null;
   isBehind: boolean;
@@ -207,8 +207,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     nowForExpiryMs,
     refreshLayout: () => {
       world.refreshes++;
-      world.onRefresh();
-      return Promise.resolve();
+      return Promise.resolve(world.onRefresh());
     },
   };
   const clocks = {

@@ -6,6 +6,7 @@ import type { Key } from "../../core/base/key.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";
 import { mergeRecords, recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
+import { within } from "../../env/worker.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { Ask } from "../messages/read-whole.ts";
 import { readWhole } from "../messages/read-whole.ts";
@@ -15,7 +16,6 @@ import { LATE } from "../replica/sweeper.ts";
 import { ownerPatienceMs } from "../routing/peer-patience.ts";
 import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
-import { within } from "./within.ts";
 
 type Deps = LocalRead &
   Needs<"adoptRefusal" | "channel" | "lag" | "patienceMs" | "self" | "sweeper">;

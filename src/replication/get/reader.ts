@@ -6,6 +6,7 @@ import type { Requirement } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { type ConflictPolicy, resolve } from "../../core/records/conflict.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
+import { within } from "../../env/worker.ts";
 import type { ReadResponse } from "../messages/data-messages.ts";
 import type { LocalRead, Needs, RecordMerge } from "../replica/context.ts";
 import type { Failure, GetOutcome, GetRequest } from "../replica/requests.ts";
@@ -17,7 +18,6 @@ import { mergeResponses } from "./merge-responses.ts";
 import { ReadRepair } from "./read-repair.ts";
 import { ReadRound, type ReadRoundResult } from "./read-round.ts";
 import { SpareBudget } from "./spare-budget.ts";
-import { within } from "./within.ts";
 
 type Deps = RecordMerge &
   LocalRead &

@@ -7,6 +7,7 @@ import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts"
 import type { NodeId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import { firstOwnerFor, nextFallback } from "../../core/layout/fallbacks.ts";
+import { within } from "../../env/worker.ts";
 import { decodeOutcome, encodeForward, FORWARD } from "../messages/forward-message.ts";
 import type { Needs, RecordSend } from "../replica/context.ts";
 import { isConditional } from "../replica/precondition.ts";
@@ -76,12 +77,17 @@ function sendPut(
     return r.channel.send(node, FORWARD, encode(request), { timeoutMs, lane: "direct", group });
   }
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
-  return r.underWay.linkTo(node).wholes.take(async () => {
+  const sent = r.underWay.linkTo(node).wholes.take(async () => {
     expectTime(r, endMs);
     const value = await wholeValue(r, given.value, given.valueBytes);
     const leftMs = Math.max(1, endMs - r.env.clock.monotonicMs());
     const fields = encode({ ...request, content: { ...content, value } });
     return r.channel.send(node, FORWARD, fields, { timeoutMs: leftMs, lane: "direct" });
+  });
+  // The values that are ahead in the queue may have later deadlines.
+  return within(r.env.clock, timeoutMs, sent).then((response) => {
+    if (response !== undefined) return response;
+    throw new PeerError("timeout", "timeout", "The value was not sent and stored in time");
   });
 }
 

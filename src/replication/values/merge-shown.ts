@@ -1,6 +1,7 @@
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import { within } from "../../env/worker.ts";
 import type { RecordMerge } from "../replica/context.ts";
 import { stillOwns } from "../routing/still-owns.ts";
 import { hasForeignValue, type Incoming, withOwnValues } from "./own-values.ts";
@@ -28,11 +29,14 @@ export async function mergeShown(r: RecordMerge, incoming: Incoming): Promise<bo
 
 /** A peer's record with its large values fetched, and kept until it expires. Null when they cannot be fetched. */
 export async function ownCopy(r: RecordMerge, incoming: Incoming): Promise<CausalRecord | null> {
+  const { clock } = r.env;
+  const copied = withOwnValues(r, incoming, (own) => {
+    r.underWay.keep(own, incoming.diesMs);
+    return own;
+  });
   try {
-    return await withOwnValues(r, incoming, (own) => {
-      r.underWay.keep(own, incoming.diesMs);
-      return own;
-    });
+    // The local disk may hang while it stores the values.
+    return (await within(clock, incoming.diesMs - clock.monotonicMs(), copied)) ?? null;
   } catch (error) {
     if (error instanceof PeerError || error instanceof DiskFullError) return null;
     throw error;

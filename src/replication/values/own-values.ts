@@ -2,6 +2,7 @@
  * Fetches the large values of a peer's record into local files before the record is merged. Messages therefore stay
  * small, and the receiver controls the rate.
  */
+
 import { PeerError } from "../../cluster/peers/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -9,6 +10,7 @@ import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
 import { equalDots } from "../../core/records/context.ts";
 import type { CausalRecord, LargeValue, Sibling } from "../../core/records/version.ts";
 import { OpenFilesError } from "../../env/files.ts";
+import { within } from "../../env/worker.ts";
 import type { TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";
 import { badMessage } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
@@ -56,9 +58,7 @@ export async function withOwnValues<T>(
   try {
     for (const sibling of record.siblings) own.push(await ownValueOf(r, key, sibling, diesMs));
     // An expired record must not be merged: the key may have been reaped everywhere since.
-    if (r.env.clock.monotonicMs() > diesMs) {
-      throw new PeerError("refused", "expired", "The record expired while its values were fetched");
-    }
+    if (r.env.clock.monotonicMs() > diesMs) throw expiredInTransfer();
     const siblings = record.siblings.map((sibling, i) => ({
       ...sibling,
       value: own[i]?.value ?? sibling.value,
@@ -69,6 +69,10 @@ export async function withOwnValues<T>(
   } finally {
     for (const { release } of own) release(isMerged);
   }
+}
+
+function expiredInTransfer(): PeerError {
+  return new PeerError("refused", "expired", "The record expired while its values were fetched");
 }
 
 interface OwnValue {
@@ -92,7 +96,10 @@ async function ownValueOf(r: Deps, key: Key, sibling: Sibling, diesMs: number): 
       return here instanceof Uint8Array ? { value: here, release: nothing } : heldHere(r, here);
     const other = r.underWay.arriving(dot);
     if (other === null) break;
-    await other.ended;
+    // The other transfer may have a later deadline.
+    const { clock } = r.env;
+    await within(clock, diesMs - clock.monotonicMs(), other.ended);
+    if (clock.monotonicMs() >= diesMs) throw expiredInTransfer();
   }
   const take =
     value instanceof Uint8Array

@@ -1,4 +1,5 @@
 /** What becomes of a large value whose node fails, or no longer has it. */
+
 import { expect, test } from "bun:test";
 import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
 import { hexToBytes } from "../../../src/core/base/bytes.ts";
@@ -6,6 +7,7 @@ import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import type { Sibling } from "../../../src/core/records/version.ts";
 import { OpenFilesError } from "../../../src/env/files.ts";
 import { ValueLostError, type ValueReader } from "../../../src/replication/replica/requests.ts";
+import { withOwnValues } from "../../../src/replication/values/own-values.ts";
 import { done, found } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes } from "../../support/large-cluster.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
@@ -194,4 +196,24 @@ test("a value that does not match its head is refused, and nothing is left of it
   expect(outcome).toMatchObject({ status: "quorum-not-reached", acks: { primary: 1 } });
   expect(other.store.rows.size).toBe(0);
   expect([...other.store.values.held.values()].every((count) => count === 0)).toBe(true);
+});
+
+// A retried put once waited six seconds for another transfer, with a timeout of 661 ms.
+test("a wait for a value that another transfer is fetching ends at its own deadline", async () => {
+  const world = new LargeCluster();
+  const { owners, others } = world.positions("k");
+  done(await world.putLarge(owners[0] as FakeNode, "k", VALUE, ALL));
+  const gateway = others[0] as FakeNode;
+  const [sibling] = found(await world.getAt(gateway, "k")).chosen as readonly [Sibling];
+  world.also = (_from, _to, kind) => (kind === "piece" ? "silence" : "deliver");
+  const startMs = world.clock.monotonicMs();
+  const record = { context: [sibling.dot], siblings: [sibling] };
+  const fetchWithin = (ms: number): Promise<unknown> =>
+    withOwnValues(
+      gateway.replication,
+      { key: world.key("k"), record, diesMs: startMs + ms },
+      () => "merged",
+    ).catch((error: unknown) => [(error as PeerError).code, world.clock.monotonicMs() - startMs]);
+  void fetchWithin(30_000);
+  expect(await world.settle(fetchWithin(600))).toEqual(["expired", 600]);
 });
