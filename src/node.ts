@@ -35,7 +35,7 @@ import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
 import { diskMetrics, nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
-import { readiness } from "./node/node-readiness.ts";
+import { keysWhileWaiting, readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { ProcessMetrics } from "./node/process-metrics.ts";
@@ -107,6 +107,8 @@ export interface GyreNode {
   readonly peer: PeerHandler;
   readonly admitPeer: PeerRequestFilter;
   start(): void;
+  /** While this node waits to be admitted, the most keys that a member is known to hold. Null once it is a member. */
+  keysWhileWaiting(): number | null;
   /** Resolves when the cluster has removed this node, at once if it already has. The caller should then stop it. */
   readonly removed: Promise<void>;
   /** Tells all peers to route around this node, which keeps serving them until `stop`. False if it has none. */
@@ -188,6 +190,7 @@ export function createNode(options: NodeOptions): GyreNode {
       ].flat();
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));
     },
+    keysWhileWaiting: () => keysWhileWaiting(cluster),
     announceStop: () => cluster.announceStop(),
     endWatches: () => plane.hub.stop(),
     stop: async () => {
@@ -337,6 +340,7 @@ function processReport({ data, tls, dataPlane }: Base): ProcessReport {
             isReloadRefused: tls.isReloadRefused,
           },
     isRebuilding: dataPlane.get().replication.rebuild.any,
+    hasClients: !dataPlane.get().replication.threadShare.isIdle,
   };
 }
 

@@ -40,6 +40,14 @@ export function readiness(
   return { ready: true };
 }
 
+/** See `GyreNode.keysWhileWaiting`. */
+export function keysWhileWaiting(cluster: Cluster): number | null {
+  const layout = cluster.layout();
+  if (layout === undefined) return 0;
+  if (layout.member(cluster.self) !== undefined) return null;
+  return Math.max(...cluster.members().map(({ keys }) => keys));
+}
+
 /** Their peer addresses, as far as they are known. */
 function otherMembers(cluster: Cluster, self: NodeId): string[] {
   const members = cluster.layout()?.document.members ?? [];

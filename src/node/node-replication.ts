@@ -15,7 +15,7 @@ import { RebuildState } from "../replication/replica/rebuild-state.ts";
 import { Replica } from "../replication/replica/replica.ts";
 import { RestoreGaps } from "../replication/replica/restore-gaps.ts";
 import { Sweeper } from "../replication/replica/sweeper.ts";
-import { ThreadShare } from "../replication/replica/thread-share.ts";
+import { roundState, ThreadShare } from "../replication/replica/thread-share.ts";
 import { ValuesUnderWay } from "../replication/replica/values-under-way.ts";
 import { peerPatience } from "../replication/routing/peer-patience.ts";
 import { RESTORED_SIDE_TABLE } from "../storage/contract/side-tables.ts";
@@ -74,11 +74,7 @@ export function createReplication(parts: ReplicationParts): Replication {
     sweeper,
     underWay: new ValuesUnderWay(store, sweeper),
     counters,
-    threadShare: new ThreadShare(
-      env.clock,
-      counters,
-      () => layout()?.document.change?.round?.phase === "copying",
-    ),
+    threadShare: new ThreadShare(env.clock, counters, roundState(cluster)),
     rebuild,
     newShards,
     gaps,

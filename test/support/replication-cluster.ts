@@ -66,7 +66,7 @@ import type {
 import { RestoreGaps } from "../../src/replication/replica/restore-gaps.ts";
 import { noteUnreadable } from "../../src/replication/replica/rows.ts";
 import { Sweeper } from "../../src/replication/replica/sweeper.ts";
-import { ThreadShare } from "../../src/replication/replica/thread-share.ts";
+import { roundState, ThreadShare } from "../../src/replication/replica/thread-share.ts";
 import { ValuesUnderWay } from "../../src/replication/replica/values-under-way.ts";
 import { RESTORED_SIDE_TABLE } from "../../src/storage/contract/side-tables.ts";
 import { Trees } from "../../src/storage/trees/trees.ts";
@@ -290,11 +290,7 @@ export class ReplicationCluster {
       sweeper,
       underWay: new ValuesUnderWay(store, sweeper),
       counters,
-      threadShare: new ThreadShare(
-        this.clock,
-        counters,
-        () => membership.layout()?.document.change?.round?.phase === "copying",
-      ),
+      threadShare: new ThreadShare(this.clock, counters, roundState(membership)),
       rebuild,
       newShards,
       gaps,

@@ -1,6 +1,6 @@
 /**
- * What a member reports about itself for the operator. It travels in the member's gossip entry, and no routing or
- * layout decision depends on it.
+ * What a member reports about itself, mostly for the operator. It travels in the member's gossip entry, and no routing
+ * or layout decision depends on it.
  */
 import { boolean, count, nullable, number, optional, struct, text } from "../peers/wire-struct.ts";
 
@@ -28,6 +28,8 @@ export interface ProcessReport {
   /** Null without TLS between nodes. */
   readonly peerTls: PeerTlsReport | null;
   readonly isRebuilding: boolean;
+  /** It has lately served clients, as a coordinator or as a replica. Older nodes do not report it. */
+  readonly hasClients?: boolean | undefined;
 }
 
 export interface MemberReport {
@@ -50,6 +52,7 @@ const processReport = struct<ProcessReport>({
     struct<PeerTlsReport>({ expiresAtMs: count, allowsPlain: boolean, isReloadRefused: boolean }),
   ),
   isRebuilding: boolean,
+  hasClients: optional(boolean),
 });
 
 /** All lists take new fields at their end, which older nodes ignore. */

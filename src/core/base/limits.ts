@@ -356,6 +356,10 @@ export const IDLE_AFTER_MS = 1_000;
 export const IDLE_SLICE_ROWS = 256;
 /** The same while the node has clients, whose requests wait for the slice: this sets their p99. */
 export const BUSY_SLICE_ROWS = 12;
+/** Such a slice of a shard's copy ends after this long, with fewer rows: they may be large, or the code still cold. */
+export const BUSY_SLICE_MS = 1;
+/** The rows that it handles in any case, because each slice may wait for an fsync. */
+export const BUSY_SLICE_ROWS_MIN = 4;
 /** Records that one push may carry however small the slices are, because each push waits for a round trip. */
 export const PUSH_ROWS_MIN = 32;
 /** Share of the event loop for all transfers of a node that has clients, as long as their requests do not queue. */

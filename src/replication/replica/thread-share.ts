@@ -1,5 +1,8 @@
+import type { Membership } from "../../cluster/members/membership.ts";
 import {
+  BUSY_SLICE_MS,
   BUSY_SLICE_ROWS,
+  BUSY_SLICE_ROWS_MIN,
   BUSY_THREAD_PERCENT_MAX,
   BUSY_THREAD_PERCENT_MIN,
   BUSY_VALUE_BYTES_PER_SECOND,
@@ -23,17 +26,41 @@ const SHARE_MAX = BUSY_THREAD_PERCENT_MAX / 100;
 /** Requests that are first seen after a long time may be old. This long shows whether more follow. */
 const PROBE_MS = 100;
 
+/** What the scheduler needs to know about the rebalance round. Both are false if there is none. */
+export interface RoundState {
+  isCopying(): boolean;
+  hasClientsElsewhere(): boolean;
+}
+
+export function roundState(cluster: Pick<Membership, "self" | "layout" | "members">): RoundState {
+  const phase = () => cluster.layout()?.document.change?.round?.phase;
+  return {
+    isCopying: () => phase() === "copying",
+    hasClientsElsewhere: () =>
+      phase() !== undefined &&
+      cluster
+        .members()
+        .some(({ id, report }) => id !== cluster.self && report?.process?.hasClients === true),
+  };
+}
+
+/** Handles up to `rows` rows. If it can stop early, it asks `isOver` once after each row. */
+type Slice<Result> = (rows: number, isOver: () => boolean) => Result | Promise<Result>;
+
 /**
  * Schedules all bulk transfers of a node on the thread that also serves clients, one slice at a time. Without clients,
  * large slices follow each other at once. With clients, slices are small, because a request waits for the one that is
  * running, and a pause follows each. The pauses grow while timers fire late, which shows that requests queue too.
+ *
+ * A new owner only looks idle: requests may reach it at any moment. So during a rebalance round slices are small while
+ * any member has clients. Only a node's own clients cause pauses.
  */
 export class ThreadShare {
   /** Large values are transferred outside of slices, so a rate limit protects clients instead. */
   readonly largeValues: Throttle;
   readonly #clock: Clock;
   readonly #counters: Counters;
-  readonly #isCopying: () => boolean;
+  readonly #round: RoundState;
   #queue: Promise<unknown> = Promise.resolve();
   #share = SHARE_MAX;
   #urgency = 1;
@@ -44,11 +71,10 @@ export class ThreadShare {
   #countedMs = Number.NEGATIVE_INFINITY;
   #idleFromMs = Number.NEGATIVE_INFINITY;
 
-  /** `isCopying`: a rebalance round is copying shards. */
-  constructor(clock: Clock, counters: Counters, isCopying: () => boolean) {
+  constructor(clock: Clock, counters: Counters, round: RoundState) {
     this.#clock = clock;
     this.#counters = counters;
-    this.#isCopying = isCopying;
+    this.#round = round;
     this.largeValues = new Throttle(clock, BUSY_VALUE_BYTES_PER_SECOND, () => this.isIdle);
   }
 
@@ -68,7 +94,9 @@ export class ThreadShare {
 
   /** The share of the thread that slices get while there are clients, from 0 to 1. */
   get share(): number {
-    const percentMin = this.#isCopying() ? COPYING_THREAD_PERCENT_MIN : BUSY_THREAD_PERCENT_MIN;
+    const percentMin = this.#round.isCopying()
+      ? COPYING_THREAD_PERCENT_MIN
+      : BUSY_THREAD_PERCENT_MIN;
     return Math.min(SHARE_MAX, Math.max(this.#share, (this.#urgency * percentMin) / 100));
   }
 
@@ -78,10 +106,10 @@ export class ThreadShare {
   }
 
   /**
-   * Runs one slice, which handles up to `rows` rows, when its turn has come. The slice may wait for its commit.
+   * Runs one slice when its turn has come. The slice may wait for its commit.
    * REQUIRES: it waits neither for a peer nor for another slice, since all other transfers queue behind it.
    */
-  run<Result>(slice: (rows: number) => Result | Promise<Result>): Promise<Result> {
+  run<Result>(slice: Slice<Result>): Promise<Result> {
     const result = this.#queue.then(() => this.#runNext(slice));
     this.#queue = result.catch(() => undefined);
     return result;
@@ -102,12 +130,38 @@ export class ThreadShare {
     }
   }
 
-  async #runNext<Result>(slice: (rows: number) => Result | Promise<Result>): Promise<Result> {
+  /**
+   * Like `inSlices`, but a small slice also ends when its time is up. `taken` counts the items of all slices so far.
+   * REQUIRES: `act` iterates over the whole slice before it waits for anything.
+   */
+  async inTimedSlices<Item>(
+    items: readonly Item[],
+    act: (slice: Iterable<Item>, taken: () => number) => void | Promise<void>,
+  ): Promise<void> {
+    let at = 0;
+    function* next(rows: number, isOver: () => boolean): Generator<Item> {
+      for (const item of items.slice(at, at + rows)) {
+        at++;
+        yield item;
+        if (isOver()) return;
+      }
+    }
+    while (at < items.length) await this.run((rows, isOver) => act(next(rows, isOver), () => at));
+  }
+
+  async #runNext<Result>(slice: Slice<Result>): Promise<Result> {
     const { isIdle } = this;
     if (isIdle) this.#owedMs = 0;
     else await this.#pause();
+    const isSmall = !isIdle || this.#round.hasClientsElsewhere();
     const beganMs = this.#clock.monotonicMs();
-    const running = (async () => await slice(isIdle ? IDLE_SLICE_ROWS : BUSY_SLICE_ROWS))();
+    let handled = 0;
+    const isOver = (): boolean =>
+      isSmall &&
+      ++handled >= BUSY_SLICE_ROWS_MIN &&
+      this.#clock.monotonicMs() - beganMs >= BUSY_SLICE_MS;
+    const running = (async () =>
+      await slice(isSmall ? BUSY_SLICE_ROWS : IDLE_SLICE_ROWS, isOver))();
     await Promise.allSettled([running, this.#charge(beganMs)]);
     return await running;
   }

@@ -113,10 +113,10 @@ async function readPage(
     if (after !== null && after.position >= to) continue;
     let at: PositionCursor | null = after !== null && after.position >= from ? after : null;
     do {
-      const slice: Slice = await r.threadShare.run((limit) => {
+      const slice: Slice = await r.threadShare.run((limit, isOver) => {
         refuseIfStopping({ isStopping });
         const scan = { from, to, after: at, limit };
-        return committed(r, () => readSlice(r, policy, scan, wantsBody, budget));
+        return committed(r, () => readSlice(r, policy, scan, wantsBody, budget, isOver));
       });
       rows.push(...slice.rows);
       at = slice.next;
@@ -142,6 +142,7 @@ function readSlice(
   scan: PositionScanRequest,
   wantsBody: (position: number) => boolean,
   budget: Budget,
+  isOver: () => boolean,
 ): Slice {
   const left = { ...budget };
   const rows: ShardRow[] = [];
@@ -155,7 +156,7 @@ function readSlice(
     left.rows--;
     if (row.body !== null) left.bodies--;
     left.bytes -= keyBytes.length + (row.head?.length ?? 0) + (row.body?.length ?? 0);
-    if (isSpent(left)) return { rows, next: { position, namespace, keyBytes }, left };
+    if (isSpent(left) || isOver()) return { rows, next: { position, namespace, keyBytes }, left };
   }
   return { rows, next: scanned.next, left };
 }

@@ -29,11 +29,11 @@ export async function takeRows(
   const { r, figures, rowsThrottle } = parts;
   const lacking = new Map<ShardRow, Key>();
   let changed = 0;
-  await r.threadShare.inSlices(rows, async (slice, before) => {
+  await r.threadShare.inTimedSlices(rows, async (slice, taken) => {
     const merged = await takeSlice(parts, peer, slice, diesMs, lacking);
     changed += merged;
     figures.rowsReceived += merged;
-    onProgress((before + slice.length - lacking.size) / rows.length);
+    onProgress((taken() - lacking.size) / rows.length);
   });
   const keys = [...lacking.values()];
   const sized = expecting(peer, lacking.keys());
@@ -62,7 +62,7 @@ function expecting(peer: Peer, rows: Iterable<ShardRow>): Peer {
 async function takeSlice(
   { r }: TransferParts,
   { node }: Peer,
-  rows: readonly ShardRow[],
+  rows: Iterable<ShardRow>,
   diesMs: number,
   lacking: Map<ShardRow, Key>,
 ): Promise<number> {

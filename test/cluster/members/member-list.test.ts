@@ -86,11 +86,12 @@ test("a report may have fields of a later version", () => {
   const fields = encodeEntry(entryOf({ report: reportOf(1) }));
   const later = [
     ...fields.slice(0, -1),
-    [1, [300.5, null, true, 1024], 5, ["9.9.9", 8, 4, [7, true, false, 1], true, 1], 1],
+    [1, [300.5, null, true, 1024], 5, ["9.9.9", 8, 4, [7, true, false, 1], true, false, 1], 1],
   ];
   const peerTls = { expiresAtMs: 7, allowsPlain: true, isReloadRefused: false };
   const process = { version: "9.9.9", diskBytes: 8, freeBytes: 4, peerTls, isRebuilding: true };
-  expect(decodeEntry(later)).toEqual(entryOf({ report: { ...reportOf(1), backupMs: 5, process } }));
+  const report = { ...reportOf(1), backupMs: 5, process: { ...process, hasClients: false } };
+  expect(decodeEntry(later)).toEqual(entryOf({ report }));
 });
 
 test("the newest report of a process is kept, in whichever entry it arrives", () => {

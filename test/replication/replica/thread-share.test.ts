@@ -1,5 +1,10 @@
 import { beforeEach, expect, test } from "bun:test";
-import { BUSY_SLICE_ROWS, IDLE_AFTER_MS, IDLE_SLICE_ROWS } from "../../../src/core/base/limits.ts";
+import {
+  BUSY_SLICE_MS,
+  BUSY_SLICE_ROWS,
+  IDLE_AFTER_MS,
+  IDLE_SLICE_ROWS,
+} from "../../../src/core/base/limits.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { type Counters, newCounters } from "../../../src/replication/replica/counters.ts";
@@ -14,6 +19,7 @@ let lateMs: number;
 /** The time that slices have spent on the thread, during which the virtual clock stands still. */
 let workedMs: number;
 let isCopying: boolean;
+let hasClientsElsewhere: boolean;
 
 const nowMs = (): number => clock.monotonicMs() + workedMs;
 
@@ -23,13 +29,17 @@ beforeEach(() => {
   lateMs = 0;
   workedMs = 0;
   isCopying = false;
+  hasClientsElsewhere = false;
   const late: Clock = {
     wallMs: () => clock.wallMs(),
     monotonicMs: nowMs,
     after: (delayMs, act) => clock.after(delayMs + lateMs, act),
     endOfTurn: (act) => clock.endOfTurn(act),
   };
-  share = new ThreadShare(late, counters, () => isCopying);
+  share = new ThreadShare(late, counters, {
+    isCopying: () => isCopying,
+    hasClientsElsewhere: () => hasClientsElsewhere,
+  });
 });
 
 /**
@@ -73,6 +83,34 @@ test.each(["gets", "puts", "lists", "replicaReads", "replicaWrites"] as const)(
     expect(ran).toEqual({ rows: [BUSY_SLICE_ROWS], pauseMs: 3 });
   },
 );
+
+test("while only other members have clients, slices are small and follow each other at once", async () => {
+  hasClientsElsewhere = true;
+  expect(await run(3, 3)).toEqual({ rows: [BUSY_SLICE_ROWS], pauseMs: 0 });
+});
+
+test.each([
+  ["a small slice ends when its time is up", true, BUSY_SLICE_MS / 8, [8, 6]],
+  ["a small slice takes four rows however long they last", true, 50, [4, 4, 4, 2]],
+  ["a small slice of cheap rows ends by their number", true, 0, [BUSY_SLICE_ROWS, 2]],
+  ["a large slice does not end by time", false, 50, [14]],
+])("%s", async (_, isSmall, rowMs, sizes) => {
+  hasClientsElsewhere = isSmall;
+  const items = Array.from({ length: 14 }, (_, i) => i);
+  const slices: number[][] = [];
+  void share.inTimedSlices(items, (slice, taken) => {
+    const seen: number[] = [];
+    for (const item of slice) {
+      seen.push(item);
+      workedMs += rowMs;
+    }
+    slices.push(seen);
+    expect(taken()).toBe(slices.flat().length);
+  });
+  await clock.run(1_000);
+  expect(slices.map(({ length }) => length)).toEqual(sizes);
+  expect(slices.flat()).toEqual(items);
+});
 
 test("full speed returns a second after the last request", async () => {
   await run(3, 3, request);

@@ -148,6 +148,24 @@ describe("a new owner", () => {
     },
   );
 
+  test("gets every row although each slice runs out of time, there and at the source", async () => {
+    ring.give([0]);
+    fill([0], 200);
+    const slices = [0, 3].map((node) => {
+      const { threadShare } = c.node(node).replication;
+      const run = threadShare.run.bind(threadShare);
+      const counted = { slices: 0 };
+      threadShare.run = (slice) => {
+        counted.slices++;
+        return run((rows) => slice(rows, () => true));
+      };
+      return counted;
+    });
+    expect(await copy()).toBe(true);
+    expect(c.node(3).store.rows.size).toBe(200);
+    for (const counted of slices) expect(counted.slices).toBeGreaterThanOrEqual(200);
+  });
+
   test("reports progress after every slice, and only for rows that have arrived", async () => {
     ring.give([0]);
     fill([0]);
