@@ -25,7 +25,7 @@ import { processStats } from "../system/process-stats.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
-import { warmUpIfDue } from "./warm-up.ts";
+import { warmUpIfDue, warmUpWhileWaiting } from "./warm-up.ts";
 
 /** For the messages that peers had already queued when they learned of the stop. */
 const PEERS_SETTLE_MS = 100;
@@ -98,7 +98,7 @@ export async function runNode(
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const node = createNode({
       config: { ...config.node, secrets, ...limitsOfMachine(dataDirectory) },
-      env: { ...env, transport: withWan(transport) },
+      env: { ...env, transport: withWan(transport, env.clock, config) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
       ...{ processStats, logged: logger },
@@ -112,6 +112,9 @@ export async function runNode(
     const served = { node, fetch, clientFetch, logger, tls };
     for await (const each of listeners(parts, config, served)) opened.push(each);
     node.start();
+    const warmUp = (isStopping: () => boolean): Promise<void> =>
+      warmUpWhileWaiting({ parts, sqlite, env, isStopping }, config, node);
+    opened.push(inBackground(warmUp));
     const { region, zone, url, peerUrl } = config.node;
     logger.info("node-listening", {
       node: node.nodeId,
@@ -143,11 +146,23 @@ export async function runNode(
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
 
-  function withWan(transport: Transport): Transport {
-    if (config.wan === null) return transport;
-    return withWanDelay(transport, env.clock, { region: config.node.region, ...config.wan });
-  }
+function withWan(transport: Transport, clock: Env["clock"], config: ServeConfig): Transport {
+  if (config.wan === null) return transport;
+  return withWanDelay(transport, clock, { region: config.node.region, ...config.wan });
+}
+
+/** Stopping it tells the task to end, and waits until it has. */
+function inBackground(task: (isStopping: () => boolean) => Promise<void>): Opened {
+  let isStopping = false;
+  const ended = task(() => isStopping);
+  return {
+    stop: () => {
+      isStopping = true;
+      return ended;
+    },
+  };
 }
 
 function limitsOfMachine(dataDirectory: string) {

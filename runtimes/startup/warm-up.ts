@@ -24,6 +24,7 @@ const NODES = 3;
 /** Too small for the warm-up keys, because a node that has just started reads its rows from the database. */
 const CACHE_BYTES = 128 * 1024;
 const POLL_MS = 5;
+const JOIN_POLL_MS = 100;
 const silent = (): void => undefined;
 
 interface Stage {
@@ -40,17 +41,42 @@ type Runtime = Pick<Stage, "parts" | "sqlite"> & {
   readonly isStopping: () => boolean;
 };
 
+type WarmUpConfig = Pick<ServeConfig, "warmUpMs" | "clusterSecretFile">;
+
 /**
- * By default only a node that rejoins a cluster in use warms up: the others serve meanwhile, and it gets its full share
- * of the load at once. Never fails, because a cold node is better than none.
+ * Runs before the node starts. By default only a node that rejoins a cluster in use warms up here: the others serve
+ * meanwhile, and it gets its full share of the load at once.
  */
 export async function warmUpIfDue(
   runtime: Runtime,
-  { warmUpMs, clusterSecretFile }: Pick<ServeConfig, "warmUpMs" | "clusterSecretFile">,
+  { warmUpMs, clusterSecretFile }: WarmUpConfig,
   rows: number,
 ): Promise<void> {
   const forMs = warmUpMs ?? (clusterSecretFile !== null && rows >= ROWS_IN_USE ? DEFAULT_MS : 0);
-  if (forMs === 0) return;
+  if (forMs > 0) await tryWarmUp(runtime, forMs);
+}
+
+/**
+ * Runs beside a node that has started. A new node has no rows, and learns only from its cluster whether that is in use.
+ * It warms up while it waits to be admitted, and then stops, so it delays neither a new cluster nor a rebalance.
+ */
+export async function warmUpWhileWaiting(
+  runtime: Runtime,
+  { warmUpMs, clusterSecretFile }: WarmUpConfig,
+  node: Pick<GyreNode, "keysWhileWaiting">,
+): Promise<void> {
+  if (warmUpMs !== null || clusterSecretFile === null) return;
+  const isStopping = (): boolean => runtime.isStopping() || node.keysWhileWaiting() === null;
+  while (!isStopping()) {
+    if ((node.keysWhileWaiting() ?? 0) >= ROWS_IN_USE) {
+      return await tryWarmUp({ ...runtime, isStopping }, DEFAULT_MS);
+    }
+    await sleep(runtime.env.clock, JOIN_POLL_MS);
+  }
+}
+
+/** Never fails, because a cold node is better than none. */
+async function tryWarmUp(runtime: Runtime, forMs: number): Promise<void> {
   const { logger } = runtime.env;
   logger.info("warming-up", { msAtMost: forMs });
   const beganMs = performance.now();

@@ -235,7 +235,7 @@ export const SERVE_OPTIONS = {
     schema: wholeNumber(0, 60_000),
     want: "a whole number of milliseconds from 0 to 60000",
     hint: "MS",
-    help: "Time limit for warming up with puts and gets at startup (default: 3000 with a cluster secret file and 10000 rows or more, else 0)",
+    help: "Time limit for warming up with puts and gets at startup (default: 3000 with a cluster secret file and 10000 rows or more, here or on a member of the cluster that it joins; else 0)",
     fallback: null,
   }),
   logLevel: option({

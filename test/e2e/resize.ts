@@ -109,6 +109,10 @@ class Resize {
       (await changeOf(url)).newcomers.length === GROWN - FOUNDERS ? true : undefined,
     );
     await pause(calmMs / 5);
+    // Their warm-up would slow the baseline, and so flatter the ratio.
+    await until("the newcomers' warm-up to end", () =>
+      this.#cluster.nodes.some(({ output }) => isWarmingUp(output)) ? undefined : true,
+    );
     this.#load.begin("calm");
     await pause(calmMs);
     this.#endPhase();
@@ -253,6 +257,10 @@ class Resize {
   #say(line: string): void {
     this.#options.say?.(line);
   }
+}
+
+function isWarmingUp(log: string): boolean {
+  return log.includes("warming-up") && !/warmed-up|warm-up-failed/.test(log);
 }
 
 /** A dash for a node that does not respond, such as the one that is restarting. */
