@@ -245,6 +245,8 @@ interface ClusterShape {
   readonly port: number;
   /** How many nodes form the cluster. Further ones join it. */
   readonly founders: number;
+  /** Where the others reach the first node, if not at its peer port. */
+  readonly joinPort?: number;
 }
 
 /** Data directories of one run, removed at its end. */
@@ -281,7 +283,7 @@ export class Workspace {
 
   /** Node `index` of a cluster. Regions are assigned round robin. The first node creates the cluster. */
   member(runtime: Runtime, shape: ClusterShape, index: number, overrides: NodeOverrides): Server {
-    const { name, port, founders } = shape;
+    const { name, port, founders, joinPort = port + PEER_PORT } = shape;
     const secret = join(this.path, `${name}-secret`);
     if (index === 0) writeFileSync(secret, `${"5".repeat(64)}\n`, { mode: 0o600 });
     const region = REGIONS[index % REGIONS.length] ?? "";
@@ -291,7 +293,7 @@ export class Workspace {
       ...(zone === 0 ? [] : ["--zone", `z${zone}`]),
       ...(index === 0
         ? ["--bootstrap-expect", String(founders)]
-        : ["--join", `http://127.0.0.1:${port + PEER_PORT}`]),
+        : ["--join", `http://127.0.0.1:${joinPort}`]),
     ];
     const directory = `${name}-${region}${zone === 0 ? "" : zone}`;
     return this.#serve(runtime, directory, port + index, extra, overrides);

@@ -1,4 +1,4 @@
-/** A running cluster of one store, as the overload and disk benchmarks use it. */
+/** A running cluster of one store, as the benchmarks of overload, disks and gray failures use it. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";

@@ -3,32 +3,41 @@ import { once } from "node:events";
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 
+export interface Link {
+  readonly rttMs: number;
+  /** Once set, nothing arrives any more, not even the end of a connection. */
+  isCut?: boolean;
+}
+
 export interface RelayOptions {
   readonly port: number;
   readonly targetPort: number;
+  /** For all callers but those in `callers`. */
   readonly rttMs: number;
-  /** The processes in the target's region. Their connections are not delayed. */
-  readonly nearPids?: () => readonly (number | undefined)[];
+  /** The processes that reach the target over a link of their own. */
+  readonly callers?: () => readonly { readonly pid: number | undefined; readonly link: Link }[];
 }
 
-/** Listens until this process exits. */
-export async function startRelay(options: RelayOptions): Promise<void> {
-  const { port, targetPort, rttMs, nearPids } = options;
+/** Listens until this process exits, or until the function that it returns is called. */
+export async function startRelay(options: RelayOptions): Promise<() => void> {
+  const { port, targetPort, rttMs, callers } = options;
   const listener = createServer({ noDelay: true, allowHalfOpen: true }, (caller) => {
     const acceptedMs = performance.now();
-    const isNear = nearPids !== undefined && isOpenedBy(caller, nearPids());
-    const delayMs = isNear ? 0 : rttMs / 2;
+    const socket = callers === undefined ? null : otherEndOf(caller);
+    const known = callers?.().find(({ pid }) => socket !== null && holds(pid, socket));
+    const link = known?.link ?? { rttMs };
     const host = "127.0.0.1";
     const target = connect({ host, port: targetPort, noDelay: true, allowHalfOpen: true });
     // The TCP handshake takes a round trip before the caller can send.
-    forward(caller, target, delayMs, acceptedMs + 2 * delayMs);
-    forward(target, caller, delayMs, acceptedMs);
+    forward(caller, target, link, acceptedMs + link.rttMs);
+    forward(target, caller, link, acceptedMs);
   });
   await once(listener.listen(port, "127.0.0.1").unref(), "listening");
+  return () => void listener.close();
 }
 
-/** Repeats what happens on `from` on `to`, in order and `delayMs` later. Nothing departs before `opensMs`. */
-function forward(from: Socket, to: Socket, delayMs: number, opensMs: number): void {
+/** Repeats what happens on `from` on `to`, in order and half a round trip later. Nothing departs before `opensMs`. */
+function forward(from: Socket, to: Socket, link: Link, opensMs: number): void {
   const inFlight: { readonly dueMs: number; readonly deliver: () => void }[] = [];
   const drain = (): void => {
     for (let next = inFlight[0]; next !== undefined; next = inFlight[0]) {
@@ -38,11 +47,11 @@ function forward(from: Socket, to: Socket, delayMs: number, opensMs: number): vo
         return;
       }
       inFlight.shift();
-      next.deliver();
+      if (link.isCut !== true) next.deliver();
     }
   };
   const send = (deliver: () => void): void => {
-    const dueMs = Math.max(performance.now(), opensMs) + delayMs;
+    const dueMs = Math.max(performance.now(), opensMs) + link.rttMs / 2;
     if (inFlight.push({ dueMs, deliver }) === 1) drain();
   };
   from.on("data", (chunk) => send(() => to.write(chunk)));
@@ -50,14 +59,18 @@ function forward(from: Socket, to: Socket, delayMs: number, opensMs: number): vo
   from.on("error", () => send(() => to.destroy()));
 }
 
-/** All callers have the same address, so this asks Linux which process holds the other end. */
-function isOpenedBy(accepted: Socket, pids: readonly (number | undefined)[]): boolean {
+/** All callers have the same address, so this asks Linux for the caller's socket. Null if it is closed. */
+function otherEndOf(accepted: Socket): string | null {
   const hex = (port = 0): string => `0100007F:${port.toString(16).toUpperCase().padStart(4, "0")}`;
   const table = readFileSync("/proc/net/tcp", "latin1");
   const at = table.indexOf(`${hex(accepted.remotePort)} ${hex(accepted.localPort)} 01 `);
-  if (at < 0) return false;
+  if (at < 0) return null;
   const inode = table.slice(at, table.indexOf("\n", at)).split(/ +/)[8];
-  return pids.some((pid) => pid !== undefined && openFilesOf(pid).includes(`socket:[${inode}]`));
+  return `socket:[${inode}]`;
+}
+
+function holds(pid: number | undefined, socket: string): boolean {
+  return pid !== undefined && openFilesOf(pid).includes(socket);
 }
 
 function openFilesOf(pid: number): string[] {

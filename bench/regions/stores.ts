@@ -1,4 +1,5 @@
 /** Gyre and etcd in three regions, and the same requests in the protocol of each. */
+import { setTimeout as pause } from "node:timers/promises";
 import { BATCH_ITEMS, batchBody, sendBatch, VALUE } from "../bulk/batches.ts";
 import { etcd } from "../peers-stores.ts";
 import { PEER_PORT, REGIONS, type Runtime, type Server, type Workspace } from "../servers.ts";
@@ -32,8 +33,10 @@ export interface Deployment {
 
 const GYRE_NODES = 6;
 /** Offset from a server's client port to the relay in front of its peer port. */
-const RELAY_PORT = 20;
+export const RELAY_PORT = 20;
 const LIST_KEYS = 100;
+const MOVE_TRIES = 50;
+const MOVE_PAUSE_MS = 100;
 
 /** `root`: runs the sources in this directory instead. */
 export async function gyreInRegions(
@@ -55,7 +58,8 @@ export async function gyreInRegions(
   for (const i of servers.keys()) {
     const near = servers.filter((_, other) => (other - i) % REGIONS.length === 0);
     // Finding the process behind a connection is slow, and needless for the only node of a region.
-    const sharing = near.length > 1 ? { nearPids: () => near.map(({ pid }) => pid) } : {};
+    const callers = () => near.map(({ pid }) => ({ pid, link: { rttMs: 0 } }));
+    const sharing = near.length > 1 ? { callers } : {};
     const targetPort = port + PEER_PORT + i;
     await startRelay({ port: port + RELAY_PORT + i, targetPort, rttMs, ...sharing });
   }
@@ -81,6 +85,12 @@ function gyreRequests(port: number): Requests {
   };
 }
 
+/** In the ratios that etcd's tuning guide recommends. `rttMs` is the longest round trip. */
+export function etcdTimeouts(rttMs: number): Readonly<Record<string, number>> {
+  const heartbeatMs = Math.max(100, rttMs);
+  return { "heartbeat-interval": heartbeatMs, "election-timeout": 10 * heartbeatMs };
+}
+
 /** One member in each region, so three copies as in Gyre. */
 export async function etcdInRegions(
   workspace: Workspace,
@@ -89,11 +99,8 @@ export async function etcdInRegions(
   rttMs: number,
 ): Promise<Deployment> {
   const relayPort = port + RELAY_PORT;
-  const heartbeatMs = Math.max(100, rttMs);
   const options = {
-    // The ratios that etcd's tuning guide recommends.
-    "heartbeat-interval": heartbeatMs,
-    "election-timeout": 10 * heartbeatMs,
+    ...etcdTimeouts(rttMs),
     // The defaults would refuse the batch and the largest value.
     "max-txn-ops": BATCH_ITEMS,
     "max-request-bytes": 10 * 1024 * 1024,
@@ -117,10 +124,28 @@ function postToEtcd(port: number, path: string, body: object): Promise<Response>
   return fetch(`http://127.0.0.1:${port}/v3/${path}`, init);
 }
 
-export async function isLeader(port: number): Promise<boolean> {
+async function statusOf(port: number): Promise<{ readonly id: string; readonly leader: string }> {
   const response = await postToEtcd(port, "maintenance/status", {});
   const status = (await response.json()) as { leader: string; header: { member_id: string } };
-  return status.leader === status.header.member_id;
+  return { id: status.header.member_id, leader: status.leader };
+}
+
+export async function isLeader(port: number): Promise<boolean> {
+  const { id, leader } = await statusOf(port);
+  return leader === id;
+}
+
+/** Makes the member at `port` the leader of those at `ports`. */
+export async function moveLeader(ports: readonly number[], port: number): Promise<void> {
+  const { id } = await statusOf(port);
+  for (let tried = 0; !(await isLeader(port)); tried++) {
+    if (tried === MOVE_TRIES) throw new Error(`The etcd member on ${port} does not become leader`);
+    for (const other of ports) {
+      if (!(await isLeader(other))) continue;
+      await (await postToEtcd(other, "maintenance/transfer-leadership", { targetID: id })).text();
+    }
+    await pause(MOVE_PAUSE_MS);
+  }
 }
 
 function etcdRequests(port: number): Requests {
