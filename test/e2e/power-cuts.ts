@@ -2,7 +2,7 @@
  * Simulated power cuts under many writers. All nodes are killed at once, and some of their unsynced file writes are
  * undone before they restart. With `durability=power` every acknowledged write must survive. With `--durability
  * process` the campaign shows what is lost. With `--failures`, an fsync of the first node hangs and fails before each
- * cut. Before every second cut the node is then restarted on the same page cache, and takes a few more writes.
+ * cut, under a light load. Before every second cut the node is then restarted on the same page cache, and takes another write.
  *
  *     npm run campaign:power -- [--cuts 200] [--nodes 1|3] [--durability power|process] [--runtime node|bun]
  *         [--fsync-ms N] [--failures] [--renewal] [--large] [--seed N] [--totals FILE]
@@ -26,6 +26,7 @@ const ACKS_BEFORE_CUT_MAX = 500;
 const ACKS_BEFORE_LATE_CUT_MAX = 5_000;
 /** Long enough for every periodic commit of a node to meet the fsync that hangs. */
 const HANG_MS = 4_500;
+const PUT_EVERY_MS = 100;
 
 export interface PowerCutOptions {
   readonly cuts: number;
@@ -130,20 +131,14 @@ class PowerCuts {
     const acknowledgedBefore = load.acknowledged.length;
     const acksMax = round % 5 === 0 ? ACKS_BEFORE_LATE_CUT_MAX : ACKS_BEFORE_CUT_MAX;
     if (this.#options.renewal === true) await this.#makeOld();
-    await load.writeUntil(round, 1 + load.below(acksMax), async () => {
-      if (this.#options.renewal === true) {
-        await duringRenewal(this.#cluster.dataOf(0), (limit) => load.below(limit));
-      }
-      if (this.#options.failures === true) await this.#failFsync(round);
-      else await this.#killAll();
-    });
-    if (this.#options.failures === true) {
-      if (round % 2 === 0) {
-        await this.#cluster.restart(0);
-        await this.#cluster.untilAllUp();
-        await load.writeFew(round);
-      }
-      await this.#killAll();
+    if (this.#options.failures === true) await this.#failFsync(round % 2 === 0);
+    else {
+      await load.writeUntil(round, 1 + load.below(acksMax), async () => {
+        if (this.#options.renewal === true) {
+          await duringRenewal(this.#cluster.dataOf(0), (limit) => load.below(limit));
+        }
+        await this.#killAll();
+      });
     }
     const { unsynced, lost } = this.#dropUnsynced(cut);
     await Promise.all(this.#cluster.nodes.map((_, index) => this.#cluster.restart(index)));
@@ -172,16 +167,32 @@ class PowerCuts {
     await Promise.all(this.#cluster.nodes.map((node) => node.ended));
   }
 
-  /** Returns when the first node has exited by itself. */
-  async #failFsync(round: number): Promise<void> {
+  /**
+   * The writes are few, because a checkpoint would copy the failed pages out of the cache, and waiting writers would
+   * leave nothing to commit while the fsync hangs.
+   */
+  async #failFsync(restarts: boolean): Promise<void> {
+    const load = this.#load;
+    await load.writeOne();
     let hasExited = false;
-    const ended = this.#cluster.node(0).ended.then(() => {
+    void this.#cluster.node(0).ended.then(() => {
       hasExited = true;
     });
     const hang = hangFsync(this.#cluster.dataOf(0), true);
-    if (round % 2 === 1) await Promise.race([ended, pause(HANG_MS)]);
+    const puts: Promise<void>[] = [];
+    for (let ms = 0; ms < (restarts ? 1 : HANG_MS) && !hasExited; ms += PUT_EVERY_MS) {
+      puts.push(load.writeOne());
+      await pause(PUT_EVERY_MS);
+    }
     hang.end();
     await until("the node exits after its fsync has failed", () => (hasExited ? true : undefined));
+    await Promise.all(puts);
+    if (restarts) {
+      await this.#cluster.restart(0);
+      await this.#cluster.untilAllUp();
+      await load.writeOne();
+    }
+    await this.#killAll();
   }
 
   /** A node that mistakes a torn log for damage loses nothing, but rebuilds for no reason. It keeps the evidence. */

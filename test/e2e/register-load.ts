@@ -38,6 +38,7 @@ export class RegisterLoad {
   /** Writes whose connection was refused. They are certainly not stored. */
   refused = 0;
   #writing = false;
+  #singles = 0;
   #random: number;
 
   constructor(options: {
@@ -73,12 +74,10 @@ export class RegisterLoad {
     }
   }
 
-  /** A few puts in turn: too few to cause a checkpoint. */
-  async writeFew(round: number): Promise<void> {
-    for (let step = 0; step < 3; step++) {
-      const key = `few-${round}-${step}`;
-      if (await this.#put(this.#urlOf(0), key)) this.acknowledged.push(key);
-    }
+  /** One put of a new key at the first node. */
+  async writeOne(): Promise<void> {
+    const key = `single-${++this.#singles}`;
+    if (await this.#put(this.#urlOf(0), key)) this.acknowledged.push(key);
   }
 
   async #writer(round: number, writer: number): Promise<void> {
