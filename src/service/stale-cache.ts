@@ -62,7 +62,7 @@ const COUNTS = {
   misses: ["stale_cache_misses", "Reads from replicas for gets with stale=."],
 } as const satisfies CountTable;
 
-/** How far past its own deadline a get may wait for another's read. Gets of one burst have queued about equally long. */
+/** How far past its deadline a get may wait for another's read. Gets of one burst have queued about equally long. */
 const JOIN_LATE_MAX_MS = 50;
 /** The results of one key may take this fraction of the cache. More would evict too much else. */
 const FRACTION_MAX = 8;

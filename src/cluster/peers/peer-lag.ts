@@ -8,7 +8,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 export interface PeerLag {
   /** How long the peer has owed a response, without this node's own pauses. 0 if it owes none. */
   waitedMs(node: NodeId): number;
-  /** How long to wait for the peer before another owner is asked. It follows the median, which a stall does not move. */
+  /** How long to wait for the peer before another owner is asked. It follows the median, not the last stall. */
   overdueMs(node: NodeId): number;
   /** The peer has owed a response for longer than `overdueMs`. */
   isOverdue(node: NodeId): boolean;
