@@ -308,6 +308,8 @@ function createMembership(
       freeBytes: () => data.freeSpace?.().freeBytes ?? 0,
       fsyncMs: () => base.fsyncs.typicalMs(store.syncPendingMs),
       processReport: () => processReport(base),
+      isReady: () =>
+        readiness(base.cluster.get(), data.nodeId, dataPlane.get().copyCheck, base.tls).ready,
       hasRows: () => store.usage().rows > 0,
       actorIsNew: data.forgotten === true,
     },
@@ -421,6 +423,7 @@ function createHttpApp(
           process: processReport(options),
           isReady: ready().ready,
           hasCrashed: data.disk.uncleanStop === true,
+          self: data.nodeId,
           members: cluster.members(),
         }),
       () => options.process?.collect() ?? [],

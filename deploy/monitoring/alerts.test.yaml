@@ -64,6 +64,22 @@ tests:
         eval_time: 11m
         exp_samples:
           - { labels: '{member="c"}', value: 1 }
+  - name: GyreLinkCut
+    interval: 1m
+    input_series:
+      - {
+          series: 'gyre_link_cut{job="gyre",instance="a",member="c",address="http://c"}',
+          values: _ _ _ 1x40,
+        }
+      - {
+          series: 'gyre_link_cut{job="gyre",instance="b",member="c",address="http://c"}',
+          values: 1 1 stale,
+        }
+    promql_expr_test:
+      - expr: count by (instance, member) (ALERTS{alertname="GyreLinkCut",alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{instance="a",member="c"}', value: 1 }
   - name: GyreClusterUnreachable
     interval: 1m
     input_series:

@@ -30,6 +30,13 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} ({{ $labels.address }}) was stopped and has not returned"
           runbook_url: docs/operations/alerts.md#gyrememberstopped
+      # No `for`: the node has already waited, and has ruled out restarts and stalls.
+      - alert: GyreLinkCut
+        expr: gyre_link_cut == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach member {{ $labels.member }} ({{ $labels.address }}), which is up"
+          runbook_url: docs/operations/alerts.md#gyrelinkcut
       - alert: GyreClusterUnreachable
         # With service discovery, targets vanish instead of failing.
         expr: |

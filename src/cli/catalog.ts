@@ -28,6 +28,7 @@ const CLUSTER: Table<CommandEntry> = {
   replace: async () => (await import("./rebalance/cluster.ts")).clusterReplaceCommand,
   copies: async () => (await import("./rebalance/copies.ts")).clusterCopiesCommand,
   rate: async () => (await import("./rebalance/cluster.ts")).clusterRateCommand,
+  "can-stop": async () => (await import("./doctor/can-stop.ts")).canStopCommand,
   force: async () => (await import("./rebalance/cluster.ts")).clusterForceCommand,
   "accept-gaps": async () => (await import("./rebalance/accept-gaps.ts")).acceptGapsCommand,
 };

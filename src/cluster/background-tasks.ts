@@ -62,10 +62,12 @@ export class BackgroundTasks {
   }
 
   #gossip(): number {
-    const { clusterId, identity, gossip, options, layouts } = this.#parts;
+    const { clusterId, identity, gossip, links, options, layouts } = this.#parts;
     this.#parts.refreshReport();
     const silent = clusterId === undefined || identity.superseded || layouts.isRemoved;
-    return silent ? options.config.gossipIntervalMs : gossip.round();
+    if (silent) return options.config.gossipIntervalMs;
+    links.tick();
+    return gossip.round();
   }
 
   #detectFailures(): number {

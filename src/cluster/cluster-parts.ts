@@ -37,9 +37,10 @@ import { FirstContact } from "./members/first-contact.ts";
 import { Gossip } from "./members/gossip.ts";
 import { ProcessIdentity } from "./members/identity.ts";
 import { LastBackup } from "./members/last-backup.ts";
+import { LinkMonitor } from "./members/link-monitor.ts";
 import type { Liveliness, MemberEntry } from "./members/member-entry.ts";
 import { MemberList } from "./members/member-list.ts";
-import type { ProcessReport } from "./members/member-report.ts";
+import type { MemberReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
@@ -62,6 +63,7 @@ export class ClusterParts {
   readonly members: MemberList;
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
+  readonly links: LinkMonitor;
   readonly clocks: ClockMonitor;
   readonly disk: DiskMonitor;
   readonly lastBackup: LastBackup;
@@ -85,7 +87,7 @@ export class ClusterParts {
   leaving = false;
   addressesChanged = false;
   readonly #decisions = new Serial();
-  #process: ProcessReport | undefined;
+  #report: Pick<MemberReport, "process" | "serving"> | undefined;
 
   constructor(options: ClusterOptions, worker: RebalanceWorker) {
     const { env, meta, channel, self, config, hasRows } = options;
@@ -109,6 +111,7 @@ export class ClusterParts {
     this.suspicion = new Suspicion({ env, channel, detector, members, self, own: this.own });
     const isMember = (node: NodeId): boolean => layouts.known()?.active.member(node) !== undefined;
     this.reachability = new Reachability({ env, channel, members, isMember });
+    this.links = this.#makeLinks();
     // Paxos, and the parts that propose layouts.
     const acceptor = new Acceptor(options, layouts);
     this.acceptor = acceptor;
@@ -217,16 +220,21 @@ export class ClusterParts {
   }
 
   /** As of the latest gossip round: entries are built far more often. */
-  get process(): ProcessReport {
-    this.#process ??= this.options.processReport();
-    return this.#process;
+  get report(): Pick<MemberReport, "process" | "serving"> {
+    const { processReport, isReady } = this.options;
+    const { sequence } = this.disk.report;
+    this.#report ??= {
+      process: processReport(),
+      serving: { sequence, isReady: isReady(), links: this.links.report() },
+    };
+    return this.#report;
   }
 
   /** Call once per gossip round. */
   refreshReport(): void {
     this.disk.check(this.options.fsyncMs(), this.members.others());
     this.lastBackup.adopt(this.members.others());
-    this.#process = undefined;
+    this.#report = undefined;
   }
 
   readonly own = (): MemberEntry => ownEntry(this);
@@ -298,6 +306,14 @@ export class ClusterParts {
     });
   }
 
+  #makeLinks(): LinkMonitor {
+    const { env, channel, self } = this.options;
+    const { members, layouts, suspicion } = this;
+    const peers = (): NodeId[] =>
+      (layouts.known()?.document.members ?? []).map(({ id }) => id).filter((id) => id !== self);
+    return new LinkMonitor({ env, channel, members, peers, stalls: () => suspicion.stalls });
+  }
+
   #makeJoining(newcomers: Newcomers): Joining {
     const { config } = this.options;
     return new Joining({
@@ -360,6 +376,7 @@ export class ClusterParts {
       members: this.members,
       suspicion: this.suspicion,
       reachability: this.reachability,
+      links: this.links,
       clocks: this.clocks,
       intervalMs: config.gossipIntervalMs,
       own: (bump) => this.#ownAfter(bump),
@@ -377,13 +394,13 @@ interface OwnState {
   readonly clocks: ClockMonitor;
   readonly disk: DiskMonitor;
   readonly lastBackup: LastBackup;
-  readonly process: ProcessReport;
+  readonly report: Pick<MemberReport, "process" | "serving">;
   readonly leaving: boolean;
 }
 
 /** The entry that this node gossips about itself. */
 function ownEntry(state: OwnState): MemberEntry {
-  const { options, identity, layouts, clocks, disk, lastBackup, process, leaving } = state;
+  const { options, identity, layouts, clocks, disk, lastBackup, report, leaving } = state;
   const { self, config, load } = options;
   const { keys, bytes, hints } = load();
   const known = layouts.known();
@@ -412,7 +429,7 @@ function ownEntry(state: OwnState): MemberEntry {
     replaces: asks ? replace : "",
     leaving,
     clockIsOff: clocks.isOff,
-    report: { ...disk.report, backupMs: lastBackup.atMs ?? 0, process },
+    report: { ...disk.report, backupMs: lastBackup.atMs ?? 0, ...report },
     takesPieces: true,
     knowsRebalance: true,
     knowsKinds: true,

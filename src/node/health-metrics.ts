@@ -1,6 +1,7 @@
-/** The metrics that say whether a node and its cluster are well: version, readiness, members and disk space. */
+/** The metrics that say whether a node and its cluster are well: version, readiness, members, links and disk space. */
 import type { ProcessReport } from "../cluster/members/member-report.ts";
 import type { MemberStatus } from "../cluster/members/membership.ts";
+import type { NodeId } from "../core/base/ids.ts";
 import { counter, gauge, type Metric } from "../core/base/metrics.ts";
 import { versionText } from "../core/base/version-text.ts";
 
@@ -10,6 +11,7 @@ export interface Health {
   readonly isReady: boolean;
   /** The previous process of this data directory did not stop cleanly. */
   readonly hasCrashed: boolean;
+  readonly self: NodeId;
   readonly members: readonly MemberStatus[];
 }
 
@@ -18,6 +20,7 @@ export function healthMetrics({
   process,
   isReady,
   hasCrashed,
+  self,
   members,
 }: Health): Metric[] {
   const { version, diskBytes, freeBytes } = process;
@@ -38,7 +41,21 @@ export function healthMetrics({
     ),
     ...(diskBytes === 0 ? [] : space),
     ...memberMetrics(members.filter(({ inLayout }) => inLayout)),
+    ...linkMetrics(self, members),
   ];
+}
+
+/** Each node exports only the links that begin at it. */
+function linkMetrics(self: NodeId, members: readonly MemberStatus[]): Metric[] {
+  const links = members.find(({ id }) => id === self)?.links;
+  const named = members
+    .filter(({ id }) => links?.cut.includes(id))
+    .map(({ id, peerUrl }) => ({
+      ...gauge("link_cut", "1 for a member that is up, but that this node cannot reach.", 1),
+      labels: { member: id.slice(0, 8), address: peerUrl },
+    }));
+  const help = "Members that are up, but that this node cannot reach.";
+  return [gauge("cut_links", help, links?.cutCount ?? 0), ...named];
 }
 
 /** Only a member that is down gets a series of its own: one for each would be N² series in a cluster of N. */

@@ -56,6 +56,18 @@ describe.skipIf(lacksBrowser)("the cluster view in Chromium", () => {
     await user.gone("#summary.trouble, .node .trouble");
   });
 
+  test("names a cut link in the header and on its node, until it is restored", async () => {
+    site.world.otherMember = {
+      state: "up",
+      links: { cut: [NODE_A], cutCount: 3, unconfirmed: [] },
+    };
+    await site.open("/#/cluster");
+    await user.see("#summary.trouble", "2 of 2 nodes up; with a cut link: 00000000 in us");
+    await user.see(".node .trouble", "cannot reach 00000000, 2 other members");
+    site.world.otherMember = { state: "up", links: { cut: [], cutCount: 0, unconfirmed: [] } };
+    await user.gone("#summary.trouble, .node .trouble");
+  });
+
   test("shows a rebalance while it goes on, and asks for the ring again after a refusal", async () => {
     const { ring } = site.world;
     const copying = {

@@ -67,6 +67,9 @@ test.skipIf(released === null)("a mixed cluster shows its versions", async () =>
     expect(doctor(old).stdout).toMatch(
       /^Not checked: .* this node runs 0.2.0 or older\nExamined 3/,
     );
+    const stop = gyre(old, "cluster", "can-stop", now, "--wait", "--give-up-after", "2m");
+    expect(stop.stdout).toMatch(/ can be stopped now\nNot checked: the links of \w{8} \S+: .*\n$/);
+    expect(stop.status).toBe(0);
     expect(gyre(old, "doctor").stdout).toContain(
       "WARNING (access) The cluster has no access token",
     );

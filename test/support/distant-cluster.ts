@@ -24,6 +24,8 @@ export class DistantCluster {
   readonly clock = new VirtualClock();
   /** Indexes of the nodes whose requests and responses vanish. */
   readonly silent = new Set<number>();
+  /** Links on which requests vanish, as `from>to`. */
+  readonly cut = new Set<string>();
   readonly live: LiveCluster;
 
   static async start(
@@ -50,7 +52,7 @@ export class DistantCluster {
       random: (index) => seededRandom(index + 1),
       config: { requestTimeoutMs: 5_000, gossipIntervalMs: 1_000, ...config },
       carry: async (from, to, timeoutMs, deliver) => {
-        if (this.silent.has(from) || this.silent.has(to)) {
+        if (this.silent.has(from) || this.silent.has(to) || this.cut.has(`${from}>${to}`)) {
           await sleep(this.clock, timeoutMs);
           throw new TransportError("Timed out", { sent: true });
         }

@@ -1,10 +1,11 @@
 /** The checks of the cluster as a whole. */
 import { shellWord } from "../../core/base/shell-word.ts";
 import { versionText } from "../../core/base/version-text.ts";
+import { nameOf } from "../kit/links.ts";
 import { counted, isoTime } from "../kit/output.ts";
 import { versionOf } from "../kit/views.ts";
 import { isBlocked, waitNote } from "../rebalance/render.ts";
-import { type Examined, type Finding, nameOf, some } from "./finding.ts";
+import { type Examined, type Finding, some } from "./finding.ts";
 
 export function clusterFindings(examined: Examined): Finding[] {
   const checks = [
@@ -16,13 +17,23 @@ export function clusterFindings(examined: Examined): Finding[] {
 
 /** What could not be examined, so that silence is not taken for health. */
 export function uncheckedNotes({ cluster, members }: Examined): string[] {
-  const topics = "disks, certificates, encryption";
+  const topics = "links, disks, certificates, encryption";
   if (cluster.isOpen === undefined) {
     return [`${topics}, backups and versions, because this node runs ${versionText(null)}`];
   }
-  const silent = members.filter(({ state, peerTls }) => state !== "down" && peerTls === undefined);
-  if (silent.length === 0) return [];
-  return [`${topics} and rebuilding of ${some(silent.map(nameOf))}, which sent no report`];
+  const running = members.filter(({ state }) => state !== "down");
+  const silent = running.filter(({ peerTls }) => peerTls === undefined).map(nameOf);
+  const linkless = running
+    .filter(({ peerTls, links }) => peerTls !== undefined && !links)
+    .map(nameOf);
+  return [
+    ...(linkless.length === 0
+      ? []
+      : [`links of ${some(linkless)}, because versions up to 0.3.0 neither report nor relay them`]),
+    ...(silent.length === 0
+      ? []
+      : [`${topics} and rebuilding of ${some(silent)}, which sent no report`]),
+  ];
 }
 
 function isLocal(url: string | undefined): boolean {
@@ -180,7 +191,7 @@ function versions({ cluster, members, commandLine }: Examined): Finding | null {
     check: "versions",
     severity: "warning",
     problem: `Members run different versions: ${groups.join("; ")}`,
-    advice: "Upgrade the rest one by one, as in docs/operations/upgrading.md. After each:",
-    command: commandLine("status --check"),
+    advice: "Upgrade the rest one by one, as in docs/operations/upgrading.md. Before each:",
+    command: commandLine("cluster can-stop NODE --wait"),
   };
 }

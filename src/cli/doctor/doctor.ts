@@ -1,19 +1,17 @@
 /** `gyre doctor`: reads the state of a running cluster, and prints what is wrong or risky. It changes nothing. */
 
-import type { GyreClient } from "../../client/client.ts";
-import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
-import { connect, getJson, givenToken, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
+import { connect, givenToken, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { parseDuration } from "../kit/duration.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { ChangeView, ClusterView, NamespaceView } from "../kit/views.ts";
 import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
 import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
 import { nodeFindings } from "./node-checks.ts";
 import { placementFindings } from "./placement-checks.ts";
+import { readState } from "./read-state.ts";
 
 /** A daily backup may start late and take a while. */
 const BACKUP_AGE_MAX_MS = 26 * 3_600_000;
@@ -66,31 +64,6 @@ function parseChecks(text: string | undefined): Check[] {
     if (check !== undefined) return check;
     throw usageError(`Cannot ignore ${JSON.stringify(name)}, want any of ${CHECKS.join(", ")}`);
   });
-}
-
-async function readState(
-  client: GyreClient,
-): Promise<Pick<Examined, "cluster" | "members" | "ring" | "namespaces" | "change">> {
-  const cluster = await getJson<ClusterView>(client, "/v1/cluster");
-  const members = cluster.nodes.filter(({ inLayout }) => inLayout !== false);
-  if (cluster.layout.formed === false) {
-    return { cluster, members, ring: null, namespaces: [], change: null };
-  }
-  const [ring, { namespaces }, change] = await Promise.all([
-    getJson<Api<"Ring">>(client, "/v1/cluster/ring"),
-    getJson<{ readonly namespaces: readonly NamespaceView[] }>(client, "/v1/namespaces"),
-    // Version 0.1.0 has no such route.
-    client.send({
-      method: "GET",
-      target: "/v1/cluster/change",
-      repeatable: true,
-      accept: [200, 404],
-    }),
-  ]);
-  return {
-    ...{ cluster, members, ring, namespaces },
-    change: change.status === 200 ? jsonOf<ChangeView>(change) : null,
-  };
 }
 
 /** Lower is more urgent. */

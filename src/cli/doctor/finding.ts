@@ -7,6 +7,7 @@ export const CHECKS = [
   "formation",
   "quorum",
   "members",
+  "links",
   "restore",
   "disk-space",
   "clocks",
@@ -36,7 +37,7 @@ export interface Finding {
   readonly command: string;
 }
 
-export interface Examined {
+export interface ClusterState {
   readonly cluster: ClusterView;
   /** Those of the layout. A node that only asks to join is none. */
   readonly members: readonly NodeView[];
@@ -45,6 +46,9 @@ export interface Examined {
   readonly namespaces: readonly NamespaceView[];
   /** Null before the cluster has formed, and from a node that cannot rebalance. */
   readonly change: ChangeView | null;
+}
+
+export interface Examined extends ClusterState {
   readonly hasToken: boolean;
   readonly nowMs: number;
   readonly backupAgeMaxMs: number;
@@ -58,9 +62,4 @@ const NAMED_MAX = 5;
 export function some(names: readonly string[]): string {
   const more = names.length - NAMED_MAX;
   return names.slice(0, NAMED_MAX).join(", ") + (more > 0 ? ` and ${more} more` : "");
-}
-
-/** With its peer address, because all nodes may advertise one client address. Released nodes tell only that one. */
-export function nameOf({ id, url, peerUrl = url }: NodeView): string {
-  return peerUrl === "" ? id.slice(0, 8) : `${id.slice(0, 8)} (${peerUrl})`;
 }

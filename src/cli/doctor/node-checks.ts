@@ -1,8 +1,9 @@
 /** The checks of one member, from what it gossips about itself. */
 import { shellWord } from "../../core/base/shell-word.ts";
+import { cutPeers, cutText, nameOf } from "../kit/links.ts";
 import { humanBytes, isoTime } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
-import { type Examined, type Finding, nameOf } from "./finding.ts";
+import type { Examined, Finding } from "./finding.ts";
 
 const DAY_MS = 86_400_000;
 /** The same thresholds as in deploy/monitoring/alerts.yaml. */
@@ -13,7 +14,7 @@ export function nodeFindings(examined: Examined): Finding[] {
   return examined.members.flatMap((node) =>
     node.state === "down"
       ? [down(examined, node)]
-      : [diskSpace, diskSpeed, clock, expiry, refusedFiles, rebuilding].flatMap(
+      : [links, diskSpace, diskSpeed, clock, expiry, refusedFiles, rebuilding].flatMap(
           (check) => check(node, examined) ?? [],
         ),
   );
@@ -42,6 +43,20 @@ function down({ cluster, members, commandLine }: Examined, node: NodeView): Find
     problem,
     advice: `${reason === undefined ? "Start it again" : "Correct that, and restart it"}. If it will never return, start a new node in its place:`,
     command: `gyre serve --replace ${id} --join ${shellWord(join ?? "PEER_URL")} ...`,
+  };
+}
+
+function links(node: NodeView, { members }: Examined): Finding | null {
+  const text = cutText(node, members);
+  if (text === null) return null;
+  const [peer] = cutPeers(node, members);
+  return {
+    check: "links",
+    severity: "serious",
+    problem: `Member ${nameOf(node)} ${text}, although both ends are up`,
+    advice:
+      "Stop no other node. Check firewalls, routes and DNS between them. On the first one's machine, this must connect:",
+    command: `curl --verbose --globoff --max-time 5 ${shellWord(peer?.peerUrl ?? "PEER_URL")}`,
   };
 }
 

@@ -3,7 +3,7 @@ import { shellWord } from "../../core/base/shell-word.ts";
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
 import { counted } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
-import { type Examined, type Finding, some } from "./finding.ts";
+import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";
 
 /** The smallest replication factor whose majority survives a loss. */
 const COPIES_MIN = 3;
@@ -25,7 +25,16 @@ export function placementFindings(examined: Examined): Finding[] {
   });
 }
 
-function policiesInUse({ ring, members, namespaces }: Examined): Policy[] {
+/** The namespaces, by policy, in which some keys have no majority of their owners without `node`. */
+export function namespacesNeeding(state: ClusterState, node: NodeView): string[] {
+  const needsIt = (owners: readonly NodeView[]): boolean =>
+    owners.length < COPIES_MIN && owners.some(({ id }) => id === node.id);
+  return policiesInUse(state)
+    .filter(({ shards }) => shards.some(needsIt))
+    .map(({ namespaces }) => namespaces);
+}
+
+function policiesInUse({ ring, members, namespaces }: ClusterState): Policy[] {
   const nodes = ring?.nodes.map((id) => members.find((member) => member.id === id)) ?? [];
   return Object.entries(ring?.policies ?? {}).flatMap(([name, { placement, owners }]) => {
     const names = namespaces.filter(({ policy }) => policy === name).map((each) => each.name);

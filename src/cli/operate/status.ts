@@ -5,6 +5,7 @@ import type { Api } from "../../http/openapi/api.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS, urlsOf } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
+import { cutText } from "../kit/links.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
@@ -20,7 +21,10 @@ export function statusCommand(platform: Platform): Command {
     name: "status",
     description: "Show the nodes, the layout and the namespaces of a cluster",
     args: {
-      check: { type: "boolean", description: "Exit with 1 unless every node is up" },
+      check: {
+        type: "boolean",
+        description: "Exit with 1 unless every node is up and no link is cut",
+      },
       ...SERVER_ARGS,
       ...JSON_ARG,
     },
@@ -32,7 +36,10 @@ export function statusCommand(platform: Platform): Command {
       if (args.json === true) await printJson(platform, { ...cluster, namespaces });
       else
         await platform.stdout.write(render(cluster, namespaces, urlsOf(platform, args)[0] ?? ""));
-      if (args.check === true) demandAllUp(cluster);
+      if (args.check === true) {
+        demandAllUp(cluster);
+        demandLinks(cluster);
+      }
       return EXIT.done;
     },
   });
@@ -46,6 +53,12 @@ function demandAllUp({ layout, nodes }: ClusterView): void {
   if (missing.length === 0) return;
   const names = missing.map((node) => `${node.id.slice(0, 8)} (${stateText(node)})`);
   throw new CliError(`Not every node is up: ${names.join(", ")}`);
+}
+
+/** @throws CliError */
+function demandLinks({ nodes }: ClusterView): void {
+  const lines = linkLines(nodes);
+  if (lines.length > 0) throw new CliError(`Not every link works. ${lines.join(". ")}`);
 }
 
 async function readNamespaces(client: GyreClient): Promise<readonly NamespaceView[]> {
@@ -94,6 +107,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
       rows,
     ),
     ...nodes.flatMap(troubleLines),
+    ...linkLines(nodes),
     ...nodes.flatMap(diskLines),
     ...openLines(nodes),
     ...hintLines(nodes),
@@ -110,11 +124,13 @@ function backupLine(atMs: number | null): string {
   return `Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}`;
 }
 
-function stateText({ state, unreachable, refused, inLayout, clockIsOff, disk }: NodeView): string {
+function stateText(node: NodeView): string {
+  const { state, unreachable, refused, inLayout, clockIsOff, disk, links } = node;
   const reach = unreachable === undefined ? state : "unreachable";
   return [
     refused === undefined ? reach : "refused",
     ...(inLayout === false ? ["not joined"] : []),
+    ...((links?.cutCount ?? 0) > 0 ? ["cut link"] : []),
     ...(clockIsOff === true ? ["clock off"] : []),
     ...(disk?.isSlow === true ? ["slow disk"] : []),
   ].join(", ");
@@ -123,6 +139,13 @@ function stateText({ state, unreachable, refused, inLayout, clockIsOff, disk }: 
 function troubleLines({ id, unreachable, refused }: NodeView): string[] {
   const reason = refused ?? unreachable;
   return reason === undefined ? [] : [`Node ${id.slice(0, 8)}: ${reason}`];
+}
+
+function linkLines(nodes: readonly NodeView[]): string[] {
+  return nodes.flatMap((node) => {
+    const text = cutText(node, nodes);
+    return text === null ? [] : [`Node ${node.id.slice(0, 8)} ${text}`];
+  });
 }
 
 function diskLines({ id, disk }: NodeView): string[] {

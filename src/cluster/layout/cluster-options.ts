@@ -63,6 +63,8 @@ export interface ClusterOptions {
   readonly fsyncMs: () => number | null;
   /** Called once per gossip round. */
   readonly processReport: () => ProcessReport;
+  /** Whether `/readyz` returns 200. Called once per gossip round. */
+  readonly isReady: () => boolean;
   /** True also when the only rows are not committed yet. */
   readonly hasRows: () => boolean;
   /**

@@ -53,9 +53,19 @@ export function memberStatuses(
     if (statuses.has(id)) continue;
     statuses.set(id, { id, region, zone, role, ...unheard, state: "down", inLayout: true });
   }
-  return [...statuses.values()].sort((a, b) =>
+  const isDown = (id: NodeId): boolean => (statuses.get(id)?.state ?? "down") === "down";
+  return Array.from(statuses.values(), (status) => withLinks(status, isDown)).sort((a, b) =>
     a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region),
   );
+}
+
+/** A member that is down is reported as that, and not once more by each of its links. */
+function withLinks(status: MemberStatus, isDown: (node: NodeId) => boolean): MemberStatus {
+  const links = status.report?.serving?.links;
+  if (links === undefined) return status;
+  const cut = links.cut.filter((node) => !isDown(node));
+  const cutCount = links.cutCount - (links.cut.length - cut.length);
+  return { ...status, links: { ...links, cut, cutCount } };
 }
 
 /** The last running node keeps routing to the others, since the fault may be its own. The operator must still know. */

@@ -31,6 +31,18 @@ export const PROBE_TIMEOUT_MS = 1_000;
 export const REACH_PROBE_MS = 2_000;
 /** Such a node counts as unreachable after this many failed probes in a row. A local stall can fail only one. */
 export const UNREACHABLE_PROBES = 4;
+/** A member that has answered no gossip for this long is probed, so that a cut link shows between idle nodes too. */
+export const LINK_IDLE_MS = 15_000;
+/** Probes must fail for this long before a link counts as cut. A dead member's last heartbeats spread in less. */
+export const LINK_CUT_MS = 10_000;
+/** A cut link counts as restored after this many responses in a row, so that a lossy one does not flap. */
+export const LINK_RESTORED_PROBES = 3;
+/** Further probes of links wait for the next gossip round. Enough for MEMBERS_MAX within LINK_IDLE_MS. */
+export const LINK_PROBES_PER_ROUND_MAX = 128;
+/** A member's report names this many of its cut links, and counts the rest. */
+export const LINKS_NAMED_MAX = 8;
+/** It names this many unconfirmed links: enough to tell whether one leads to another node than a given one. */
+export const UNCONFIRMED_NAMED_MAX = 2;
 /** A node that hears from nobody suspects nobody. It still reports a member as down after this much silence. */
 export const UNANSWERED_DOWN_MS = 15_000;
 /** How often to check for overdue members and expired suspicions. */

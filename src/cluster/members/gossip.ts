@@ -27,6 +27,7 @@ import {
   KNOWN_MEMBERS_MAX,
   SETTINGS_DIGEST_BYTES,
 } from "./cluster-limits.ts";
+import type { LinkMonitor } from "./link-monitor.ts";
 import {
   compareLiveliness,
   type Liveliness,
@@ -103,6 +104,7 @@ export interface GossipParts {
   readonly members: MemberList;
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
+  readonly links: LinkMonitor;
   readonly clocks: ClockMonitor;
   readonly self: NodeId;
   readonly intervalMs: number;
@@ -185,7 +187,7 @@ export class Gossip {
   }
 
   async #exchange(target: Member, full: boolean): Promise<void> {
-    const { env, own, members, suspicion, reachability } = this.#parts;
+    const { env, own, members, suspicion, reachability, links } = this.#parts;
     const to = target.entry.id;
     const round = this.#rounds;
     this.#calling.add(to);
@@ -195,6 +197,7 @@ export class Gossip {
       const response = await this.#sendAndSample(to, message);
       reachability.note(to, true);
       this.#merge(response, to, true);
+      links.note(target, true);
       if (this.#lastGoodRound < round) {
         this.#lastGoodRound = round;
         suspicion.goodRound();
@@ -202,6 +205,7 @@ export class Gossip {
       if (full) await this.#sendWanted(to, response);
     } catch (error) {
       reachability.note(to, false, error);
+      links.note(target, false);
       env.logger.debug("gossip-failed", { node: to, error: String(error) });
     } finally {
       this.#calling.delete(to);

@@ -20,7 +20,7 @@ import {
 } from "../peers/wire-read.ts";
 import { coded } from "../peers/wire-struct.ts";
 import { ADDRESS_CHARACTERS_MAX } from "./cluster-limits.ts";
-import { type MemberReport, memberReport } from "./member-report.ts";
+import { type MemberReport, memberReport, newestReport } from "./member-report.ts";
 
 /**
  * A heartbeat, ordered by incarnation (a durable boot counter), then nonce (random at each start, so that two processes
@@ -144,10 +144,11 @@ export function encodeEntry(entry: MemberEntry): WireFields {
   ];
 }
 
-/** `entry` with the newer of the two reports. REQUIRES: both entries are of one process. */
+/** `entry` with the newest parts of the two reports. REQUIRES: both entries are of one process. */
 export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): MemberEntry {
-  const isNewer = report !== undefined && report.sequence > (entry.report?.sequence ?? -1);
-  return isNewer ? { ...entry, report } : entry;
+  if (report === undefined) return entry;
+  const newest = entry.report === undefined ? report : newestReport(entry.report, report);
+  return newest === entry.report ? entry : { ...entry, report: newest };
 }
 
 /**

@@ -2,7 +2,19 @@
  * What a member reports about itself, mostly for the operator. It travels in the member's gossip entry, and no routing
  * or layout decision depends on it.
  */
-import { boolean, count, nullable, number, optional, struct, text } from "../peers/wire-struct.ts";
+import type { NodeId } from "../../core/base/ids.ts";
+import {
+  boolean,
+  count,
+  list,
+  nodeId,
+  nullable,
+  number,
+  optional,
+  struct,
+  text,
+} from "../peers/wire-struct.ts";
+import { KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
 
 export interface DiskReport {
   /** The typical duration of a recent fsync; null if there were too few. */
@@ -32,6 +44,23 @@ export interface ProcessReport {
   readonly hasClients?: boolean | undefined;
 }
 
+/** The links from a member to the others. */
+export interface LinksReport {
+  /** Members that are up, but that it cannot reach. At most LINKS_NAMED_MAX of `cutCount`. */
+  readonly cut: readonly NodeId[];
+  readonly cutCount: number;
+  /** Some of the others that are down, have not responded yet, or failed the last probe. */
+  readonly unconfirmed: readonly NodeId[];
+}
+
+/** Whether a member can serve requests. Version 0.3.0 drops this part when it relays a report. */
+export interface ServingReport {
+  /** That of the report in which the member sent it. */
+  readonly sequence: number;
+  readonly isReady: boolean;
+  readonly links: LinksReport;
+}
+
 export interface MemberReport {
   /** Orders the reports of one process. The entry's counter cannot, because older nodes relay entries without them. */
   readonly sequence: number;
@@ -39,6 +68,15 @@ export interface MemberReport {
   /** The latest success of a cluster backup that the member knows of, in ms since 1970; 0 for none. */
   readonly backupMs?: number | undefined;
   readonly process?: ProcessReport | undefined;
+  readonly serving?: ServingReport | undefined;
+}
+
+/** The newest parts of two reports of one process. Returns `report` itself if `other` adds nothing. */
+export function newestReport(report: MemberReport, other: MemberReport): MemberReport {
+  const newest = other.sequence > report.sequence ? other : report;
+  const isNewer = (other.serving?.sequence ?? -1) > (report.serving?.sequence ?? -1);
+  const { serving } = isNewer ? other : report;
+  return serving === newest.serving ? newest : { ...newest, serving };
 }
 
 const durationMs = nullable(number(0));
@@ -55,10 +93,20 @@ const processReport = struct<ProcessReport>({
   hasClients: optional(boolean),
 });
 
+/** A later version may name more nodes than this one. */
+const nodeIds = list(nodeId, KNOWN_MEMBERS_MAX);
+
+const servingReport = struct<ServingReport>({
+  sequence: count,
+  isReady: boolean,
+  links: struct<LinksReport>({ cut: nodeIds, cutCount: count, unconfirmed: nodeIds }),
+});
+
 /** All lists take new fields at their end, which older nodes ignore. */
 export const memberReport = struct<MemberReport>({
   sequence: count,
   disk: struct<DiskReport>({ fsyncMs: durationMs, peersFsyncMs: durationMs, isSlow: boolean }),
   backupMs: optional(count),
   process: optional(processReport),
+  serving: optional(servingReport),
 });

@@ -5,7 +5,7 @@ import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
-import type { MemberReport } from "./member-report.ts";
+import type { LinksReport, MemberReport } from "./member-report.ts";
 
 /** `unavailable`: why the outcome is unknown. */
 export type DeleteNamespaceOutcome =
@@ -42,6 +42,8 @@ export interface MemberStatus {
   readonly clockIsOff: boolean;
   /** Absent if it is down, or too old to send one. */
   readonly report?: MemberReport;
+  /** Those of its report, without the cut links to members that this node sees down. Absent if there is none. */
+  readonly links?: LinksReport;
   /** It accepts requests without an access token, even in a closed cluster. */
   readonly isOpenAnyway: boolean;
   /** False for a node that only asks to join. */

@@ -42,6 +42,10 @@ export class Suspicion {
     this.#parts = parts;
   }
 
+  get stalls(): number {
+    return this.#stalls;
+  }
+
   /** Probes overdue members and expires suspicions. Returns the delay until the next check. */
   tick(): number {
     const { env, members, detector } = this.#parts;

@@ -12,8 +12,11 @@ interface Health {
   readonly trouble?: string;
 }
 
-const conditionOf = ({ state, disk }: Member): string =>
-  state === "up" && disk?.isSlow ? "with a slow disk" : state;
+function conditionOf({ state, disk, links }: Member): string {
+  if (state !== "up") return state;
+  if (links?.cutCount) return "with a cut link";
+  return disk?.isSlow ? "with a slow disk" : state;
+}
 
 function healthOf({ value, error }: Resource<Cluster>): Health {
   if (statusOf(error) === 401) return { text: "access token required" };

@@ -1,4 +1,4 @@
-/** The schemas of what one node has on its disk: backups, quarantined rows, reaping, and the disk's speed. */
+/** The schemas of one node: its backups, quarantined rows, reaping, restore, disk and links. */
 import { z } from "zod";
 import { list, optional, primitives } from "./primitives.ts";
 
@@ -41,9 +41,20 @@ export function nodeSchemas({ text, int, flag } = primitives()) {
   };
 }
 
-export function shardList({ text, int } = primitives()) {
+function shardList({ text, int } = primitives()) {
   const partitions = z.record(z.string(), text).describe("By placement policy, such as 0-3,7.");
   return z.object({ count: int, partitions });
+}
+
+export function restore({ text } = primitives()) {
+  return z
+    .object({
+      state: z.enum(["complete", "checking", "gaps"]),
+      waitsFor: z.array(text),
+      gaps: shardList(),
+      namespaces: z.array(text),
+    })
+    .describe("The shards that no backup held, after a whole-cluster restore.");
 }
 
 export function disk({ number, flag } = primitives()) {
@@ -71,6 +82,18 @@ export function peerTls({ int, flag } = primitives()) {
     })
     .nullable()
     .describe("Null without TLS between nodes. Absent like `disk`.");
+}
+
+export function links({ text, int } = primitives()) {
+  return z
+    .object({
+      cut: z.array(text).describe("Up to eight members that are up, but that it cannot reach."),
+      cutCount: int.describe("The number of all such members."),
+      unconfirmed: z
+        .array(text)
+        .describe("Up to two others that are down, have not responded yet, or failed a probe."),
+    })
+    .describe("Absent for a node that is down, or runs 0.3.0 or older.");
 }
 
 export function reaping({ text, int } = primitives()) {

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
 import * as admin from "./admin-bodies.ts";
 import { keySchemas, watchSchemas } from "./key-schemas.ts";
-import { disk, nodeSchemas, peerTls, reaping, shardList } from "./node-schemas.ts";
+import { disk, links, nodeSchemas, peerTls, reaping, restore } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
 import { usageSchemas } from "./usage-schemas.ts";
@@ -124,14 +124,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
       lastBackupMs: int
         .nullable()
         .describe("When the last complete cluster backup ended. Null if none was reported."),
-      restore: z
-        .object({
-          state: z.enum(["complete", "checking", "gaps"]),
-          waitsFor: z.array(text),
-          gaps: shardList(),
-          namespaces: z.array(text),
-        })
-        .describe("The shards that no backup held, after a whole-cluster restore."),
+      restore: restore(),
       nodes: list({
         id: text,
         region: text,
@@ -159,6 +152,8 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         disk: disk().optional(),
         peerTls: peerTls().optional(),
         isRebuilding: flag.optional().describe("It may lack writes, and does not count in reads."),
+        isReady: flag.optional().describe("Its `/readyz` returns 200. Absent like `links`."),
+        links: links().optional(),
       }),
     }),
     Ring: z.object({

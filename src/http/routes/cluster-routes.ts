@@ -92,6 +92,8 @@ export class ClusterRoutes {
       peerUrl: member.peerUrl,
       ...(member.version !== undefined && { version: member.version }),
       ...(member.report !== undefined && reportJson(member.report)),
+      ...(member.report?.serving !== undefined && { isReady: member.report.serving.isReady }),
+      ...(member.links !== undefined && { links: member.links }),
     };
   }
 

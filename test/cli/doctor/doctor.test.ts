@@ -133,6 +133,34 @@ test("no suggested command deletes or overwrites, or lets the shell read an addr
   );
 });
 
+test("a link that is cut in one direction shows in doctor, status and the metrics", async () => {
+  const { cluster, run, succeed, examine, idOf, environment } = await start();
+  cluster.cut.add("1>2");
+  await cluster.pass(30_000);
+  const cut = `cannot reach ${idOf(2)} (http://10.0.0.1:3)`;
+  expect(await examine()).toEqual([
+    `serious links: Member ${idOf(1)} (http://10.0.0.1:2) ${cut}, although both ends are up`,
+  ]);
+  expect(await succeed("status")).toContain(`\nNode ${idOf(1)} ${cut}\n`);
+  expect(await run("status", "--check")).toMatchObject({
+    code: 1,
+    err: expect.stringContaining(cut),
+  });
+  const headers = { authorization: `Bearer ${environment["GYRE_TOKEN"]?.trim()}` };
+  const scrape = async (at: number) => {
+    const text = cluster.live.fetch("/metrics", { headers }, at).then((got) => got.text());
+    return (await cluster.settle(text)).match(/^gyre_(?:cut_links|link_cut).*/gm)?.join("\n");
+  };
+  expect([await scrape(1), await scrape(2)]).toEqual([
+    `gyre_cut_links 1\ngyre_link_cut{member="${idOf(2)}",address="http://10.0.0.1:3"} 1`,
+    "gyre_cut_links 0",
+  ]);
+  cluster.cut.clear();
+  await cluster.pass(15_000);
+  expect(await examine()).toEqual([]);
+  await succeed("status", "--check");
+});
+
 test("two members that die together leave no quorum", async () => {
   const { cluster, examine } = await start();
   cluster.silent.add(1).add(2);

@@ -86,12 +86,42 @@ test("a report may have fields of a later version", () => {
   const fields = encodeEntry(entryOf({ report: reportOf(1) }));
   const later = [
     ...fields.slice(0, -1),
-    [1, [300.5, null, true, 1024], 5, ["9.9.9", 8, 4, [7, true, false, 1], true, false, 1], 1],
+    [
+      1,
+      [300.5, null, true, 1024],
+      5,
+      ["9.9.9", 8, 4, [7, true, false, 1], true, false, 1],
+      [1, true, [[NODE], 9, [], 1], 1],
+      1,
+    ],
   ];
   const peerTls = { expiresAtMs: 7, allowsPlain: true, isReloadRefused: false };
   const process = { version: "9.9.9", diskBytes: 8, freeBytes: 4, peerTls, isRebuilding: true };
-  const report = { ...reportOf(1), backupMs: 5, process: { ...process, hasClients: false } };
-  expect(decodeEntry(later)).toEqual(entryOf({ report }));
+  const serving = {
+    sequence: 1,
+    isReady: true,
+    links: { cut: [NODE], cutCount: 9, unconfirmed: [] },
+  };
+  expect(decodeEntry(later)).toEqual(
+    entryOf({
+      report: { ...reportOf(1), backupMs: 5, process: { ...process, hasClients: false }, serving },
+    }),
+  );
+});
+
+test("the links of a process survive a newer report that version 0.3.0 has relayed", () => {
+  const members = listOf();
+  const sequencesAfter = (sequence: number, hasLinks: boolean) => {
+    const links = { cut: [], cutCount: 0, unconfirmed: [] };
+    const serving = hasLinks ? { sequence, isReady: true, links } : undefined;
+    members.merge(entryOf({ counter: sequence, report: { ...reportOf(sequence), serving } }), 0);
+    const report = members.get(NODE)?.entry.report;
+    return [report?.sequence, report?.serving?.sequence];
+  };
+  expect(sequencesAfter(2, true)).toEqual([2, 2]);
+  expect(sequencesAfter(4, false)).toEqual([4, 2]);
+  expect(sequencesAfter(3, true)).toEqual([4, 3]);
+  expect(sequencesAfter(1, true)).toEqual([4, 3]);
 });
 
 test("the newest report of a process is kept, in whichever entry it arrives", () => {

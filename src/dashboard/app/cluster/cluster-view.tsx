@@ -2,7 +2,7 @@ import { statusOf } from "../kit/api.ts";
 import { NodeName } from "../kit/node-name.tsx";
 import { Facts } from "../kit/parts.tsx";
 import type { Resource } from "../kit/resource.ts";
-import { bytes, counted, dateTime, number, relative, rounded } from "../model/format.ts";
+import { bytes, counted, dateTime, number, relative, rounded, shortId } from "../model/format.ts";
 import { type Cluster, countUp, type Member } from "./members.ts";
 import { Rebalance } from "./rebalance.tsx";
 import { Ring } from "./ring.tsx";
@@ -62,7 +62,7 @@ function LastBackup({ atMs }: { readonly atMs: number | null }) {
 }
 
 function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: boolean }) {
-  const { hints, state, url } = node;
+  const { hints, state, url, links } = node;
   return (
     <article class={`card stack node ${state}`}>
       <div class="row">
@@ -76,6 +76,7 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
           clock: node.clockIsOff && (
             <span class="trouble">wrong: set the time of this machine</span>
           ),
+          links: links && links.cutCount > 0 && <CutLinks links={links} />,
           address: /^https?:/.test(url) && <a href={url}>{url}</a>,
           role: `${node.role} in zone ${node.zone}`,
           keys: `${number(node.keys)}, ${bytes(node.bytes)}`,
@@ -87,6 +88,12 @@ function NodeCard({ node, isSelf }: { readonly node: Member; readonly isSelf: bo
       />
     </article>
   );
+}
+
+function CutLinks({ links: { cut, cutCount } }: { readonly links: NonNullable<Member["links"]> }) {
+  const more = cutCount - cut.length;
+  const names = [...cut.map(shortId), ...(more > 0 ? [counted(more, "other member")] : [])];
+  return <span class="trouble">{`cannot reach ${names.join(", ")}`}</span>;
 }
 
 function Fsync({ disk }: { readonly disk: Member["disk"] }) {

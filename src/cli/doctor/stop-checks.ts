@@ -1,0 +1,96 @@
+/** Decides whether a node can be stopped: all other members must serve, and reach each other without it. */
+import { cutText, nameOf } from "../kit/links.ts";
+import type { ClusterView, NodeView } from "../kit/views.ts";
+import { type ClusterState, some } from "./finding.ts";
+import type { Survey } from "./member-survey.ts";
+import { namespacesNeeding } from "./placement-checks.ts";
+
+export interface Verdict {
+  /** Null if the cluster could not be read. */
+  readonly node: NodeView | null;
+  /** The node can be stopped if there is none. */
+  readonly obstacles: readonly string[];
+  /** What its stop costs however long one waits. */
+  readonly warnings: readonly string[];
+  readonly unchecked: readonly string[];
+}
+
+export function judgeStop(
+  node: NodeView,
+  state: ClusterState,
+  { answers, silent }: Survey,
+  allowsUnchecked: boolean,
+): Verdict {
+  const others = state.members.filter(({ id }) => id !== node.id);
+  // Any view may object: an older node knows no links, and counts a member that is refused as up.
+  const views = [state.cluster, ...Array.from(answers.values(), ({ view }) => view)];
+  const reporting = new Set(
+    views.flatMap(({ nodes }) => nodes.filter(({ links }) => links).map(({ id }) => id)),
+  );
+  const unasked = others.filter(({ id }) => silent.has(id));
+  const unknown = unasked.filter(({ id }) => !reporting.has(id));
+  const obstacles = [
+    ...views.flatMap((view) => obstaclesIn(view, node)),
+    ...others.flatMap((member) =>
+      (answers.get(member.id)?.problems ?? []).map((problem) => about(member, problem)),
+    ),
+    ...(allowsUnchecked ? [] : unknown).map((member) =>
+      about(
+        member,
+        `cannot be checked, because ${silent.get(member.id)}. Add its client address to --url, or check it on its own machine and give --allow-unchecked`,
+      ),
+    ),
+  ];
+  const linkless = others.filter(({ id, state }) => state !== "down" && !reporting.has(id));
+  const reported = unasked.filter(({ id }) => reporting.has(id));
+  const note = (members: readonly NodeView[], topic: string, reason: string): string[] =>
+    members.length === 0 ? [] : [`${topic} ${members.map(nameOf).join(", ")}: ${reason}`];
+  const needing = namespacesNeeding(state, node);
+  return {
+    node,
+    obstacles: [...new Set(obstacles)],
+    warnings: needing.map(
+      (names) => `Keys in ${names} have too few copies to keep a quorum without this node`,
+    ),
+    unchecked: [
+      ...note(linkless, "the links of", "versions up to 0.3.0 neither report nor relay them"),
+      ...note(allowsUnchecked ? unknown : [], "readiness and a quorum read at", "not asked"),
+      ...note(reported, "a quorum read at", "not asked, but judged by gossip"),
+    ],
+  };
+}
+
+/** By its id alone, because older nodes know other addresses than newer ones, and each obstacle is shown once. */
+function about({ id }: NodeView, problem: string): string {
+  return `Member ${id.slice(0, 8)} ${problem}`;
+}
+
+function obstaclesIn({ nodes }: ClusterView, stopping: NodeView): string[] {
+  return nodes
+    .filter(({ id, inLayout }) => id !== stopping.id && inLayout !== false)
+    .flatMap((member) => {
+      const problem = problemOf(member, nodes, stopping);
+      return problem === null ? [] : [about(member, problem)];
+    });
+}
+
+function problemOf(
+  member: NodeView,
+  nodes: readonly NodeView[],
+  stopping: NodeView,
+): string | null {
+  const { state, refused, unreachable, links } = member;
+  if (refused !== undefined) return `is refused. ${refused}`;
+  if (unreachable !== undefined) return `is unreachable. ${unreachable}`;
+  if (state !== "up") return `is ${state}`;
+  if (member.isRebuilding === true) return "is rebuilding its data";
+  if (member.isReady === false) return "is not ready";
+  if (links === undefined) return null;
+  // A link to the node that stops is lost anyway.
+  if (links.cutCount > (links.cut.includes(stopping.id) ? 1 : 0)) return cutText(member, nodes);
+  // A member that is not up is an obstacle of its own.
+  const awaited = nodes.filter(
+    ({ id, state }) => links.unconfirmed.includes(id) && id !== stopping.id && state === "up",
+  );
+  return awaited.length === 0 ? null : `has no response yet from ${some(awaited.map(nameOf))}`;
+}

@@ -1,0 +1,23 @@
+/** Words for the cut links that members report. */
+import { counted } from "./output.ts";
+import type { NodeView } from "./views.ts";
+
+/** With its peer address, because all nodes may advertise one client address. Released nodes tell only that one. */
+export function nameOf({ id, url, peerUrl = url }: NodeView): string {
+  return peerUrl === "" ? id.slice(0, 8) : `${id.slice(0, 8)} (${peerUrl})`;
+}
+
+/** The members that `node` names as cut off from it. */
+export function cutPeers(node: NodeView, nodes: readonly NodeView[]): NodeView[] {
+  return (node.links?.cut ?? []).flatMap((id) => nodes.find((each) => each.id === id) ?? []);
+}
+
+/** Such as `cannot reach 809c6ac8 (http://10.0.0.2:7071)`. Null if the node reports no cut link. */
+export function cutText(node: NodeView, nodes: readonly NodeView[]): string | null {
+  const count = node.links?.cutCount ?? 0;
+  if (count === 0) return null;
+  const names = cutPeers(node, nodes).map(nameOf);
+  if (names.length === 0) return `cannot reach ${counted(count, "member")}`;
+  const more = count - names.length;
+  return `cannot reach ${names.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+}

@@ -1,0 +1,180 @@
+/**
+ * Finds the members that are up, but that this node cannot reach. The failure detector never does, because other
+ * members vouch for them. The result is for the operator only (docs/decisions/0089-cut-links.md).
+ */
+import type { NodeId } from "../../core/base/ids.ts";
+import { stallMs } from "../../core/layout/failure-detector.ts";
+import type { Env } from "../../env/env.ts";
+import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
+import { PROBE } from "../peers/probe-message.ts";
+import {
+  LINK_CUT_MS,
+  LINK_IDLE_MS,
+  LINK_PROBES_PER_ROUND_MAX,
+  LINK_RESTORED_PROBES,
+  LINKS_NAMED_MAX,
+  REACH_PROBE_MS,
+  UNCONFIRMED_NAMED_MAX,
+  UNREACHABLE_PROBES,
+} from "./cluster-limits.ts";
+import type { Member, MemberList } from "./member-list.ts";
+import type { LinksReport } from "./member-report.ts";
+
+const ADVICE =
+  "that member is up, but this node cannot reach it: check firewalls, routes and DNS between the two, and stop no " +
+  "other node until then (docs/operations/troubleshooting.md)";
+
+const REQUEST = { timeoutMs: REACH_PROBE_MS, lane: "direct" } as const;
+
+export interface LinkMonitorParts {
+  readonly env: Env;
+  readonly channel: PeerChannel;
+  readonly members: MemberList;
+  /** The other members of the layout. */
+  readonly peers: () => readonly NodeId[];
+  /** Rises whenever this process is found to have stalled. */
+  readonly stalls: () => number;
+}
+
+/** The way from this node to one process of a member. */
+interface Link {
+  readonly nonce: number;
+  state: "unconfirmed" | "working" | "cut";
+  /** Infinite while a probe is under way. */
+  probeAtMs: number;
+  /** Failed probes in a row, and when the first was sent. */
+  failures: number;
+  failingSinceMs: number;
+  /** When the failures had lasted long enough. Only a later sign of life shows that the member is not just down. */
+  suspectedMs: number;
+  /** Responses in a row, while it is cut. */
+  responses: number;
+}
+
+export class LinkMonitor {
+  readonly #parts: LinkMonitorParts;
+  readonly #links = new Map<NodeId, Link>();
+
+  constructor(parts: LinkMonitorParts) {
+    this.#parts = parts;
+  }
+
+  report(): LinksReport {
+    const cut: NodeId[] = [];
+    const unconfirmed: NodeId[] = [];
+    for (const node of this.#parts.peers()) {
+      const member = this.#parts.members.get(node);
+      const state = member && this.#linkTo(member)?.state;
+      if (state === "cut") cut.push(node);
+      else if (state !== "working") unconfirmed.push(node);
+    }
+    return {
+      cut: cut.slice(0, LINKS_NAMED_MAX),
+      cutCount: cut.length,
+      unconfirmed: unconfirmed.slice(0, UNCONFIRMED_NAMED_MAX),
+    };
+  }
+
+  /** Records a gossip exchange. A response saves a probe. A failure only causes one: the batch lane may be full. */
+  note(member: Member, hasResponded: boolean): void {
+    const link = this.#linkTo(member);
+    if (link === undefined || link.state === "cut") return;
+    if (hasResponded) this.#onResponse(member, link);
+    else if (link.failures === 0 && Number.isFinite(link.probeAtMs)) link.probeAtMs = 0;
+  }
+
+  /** Starts the probes that are due, without waiting for them. Call once per gossip round. */
+  tick(): void {
+    const { env, members, peers } = this.#parts;
+    const nowMs = env.clock.monotonicMs();
+    const current = new Set(peers());
+    for (const node of this.#links.keys()) if (!current.has(node)) this.#links.delete(node);
+    const due: [Member, Link][] = [];
+    for (const node of current) {
+      const member = members.get(node);
+      const link = member && this.#linkTo(member);
+      if (member && link && link.probeAtMs <= nowMs) due.push([member, link]);
+    }
+    due.sort(([, a], [, b]) => a.probeAtMs - b.probeAtMs);
+    for (const [member, link] of due.slice(0, LINK_PROBES_PER_ROUND_MAX)) {
+      void this.#probe(member, link);
+    }
+  }
+
+  /** Undefined for a member that is down. Its return or restart begins a new link. */
+  #linkTo({ entry: { id, nonce }, state }: Member): Link | undefined {
+    if (state === "down") {
+      this.#links.delete(id);
+      return undefined;
+    }
+    const known = this.#links.get(id);
+    if (known?.nonce === nonce) return known;
+    const link: Link = {
+      nonce,
+      state: "unconfirmed",
+      // In a small cluster, gossip confirms it before that.
+      probeAtMs: this.#parts.env.clock.monotonicMs() + REACH_PROBE_MS,
+      failures: 0,
+      failingSinceMs: 0,
+      suspectedMs: Number.POSITIVE_INFINITY,
+      responses: 0,
+    };
+    this.#links.set(id, link);
+    return link;
+  }
+
+  async #probe(member: Member, link: Link): Promise<void> {
+    const { env, channel, stalls } = this.#parts;
+    const { id } = member.entry;
+    const sentMs = env.clock.monotonicMs();
+    const stallsBefore = stalls();
+    // The sign of life must precede the probe: a member that has just woken up has not refused anything yet.
+    const isAlive = member.roseMs > link.suspectedMs;
+    link.probeAtMs = Number.POSITIVE_INFINITY;
+    let failure: Error | null = null;
+    try {
+      await channel.send(id, PROBE, PROBE.request.encode(id), REQUEST);
+    } catch (error) {
+      failure = error instanceof Error ? error : new Error(String(error));
+    }
+    if (this.#linkTo(member) !== link) return;
+    link.probeAtMs = sentMs + REACH_PROBE_MS;
+    const code = failure instanceof PeerError ? failure.code : "";
+    // A node that is starting refuses, which is a response too.
+    if (failure === null || code === "not_ready") {
+      this.#onResponse(member, link);
+      return;
+    }
+    const lateMs = stallMs(sentMs + REACH_PROBE_MS, env.clock.monotonicMs());
+    const isOwnFault = code === "overloaded" || lateMs > 0 || stalls() !== stallsBefore;
+    if (isOwnFault) return;
+    this.#onFailure(link, sentMs);
+    const isStillSuspected = Number.isFinite(link.suspectedMs);
+    if (!isAlive || !isStillSuspected || member.state !== "up" || link.state === "cut") return;
+    link.state = "cut";
+    const address = member.entry.peerUrl;
+    env.logger.warn("link-cut", { node: id, address, reason: failure.message, advice: ADVICE });
+  }
+
+  #onFailure(link: Link, sentMs: number): void {
+    const nowMs = this.#parts.env.clock.monotonicMs();
+    if (link.state === "working") link.state = "unconfirmed";
+    link.responses = 0;
+    if (link.failures++ === 0) link.failingSinceMs = sentMs;
+    if (link.failures >= UNREACHABLE_PROBES && nowMs - link.failingSinceMs >= LINK_CUT_MS) {
+      link.suspectedMs = Math.min(link.suspectedMs, nowMs);
+    }
+  }
+
+  #onResponse({ entry }: Member, link: Link): void {
+    const { clock, logger } = this.#parts.env;
+    link.failures = 0;
+    link.suspectedMs = Number.POSITIVE_INFINITY;
+    if (link.state === "cut") {
+      if (++link.responses < LINK_RESTORED_PROBES) return;
+      logger.info("link-restored", { node: entry.id, address: entry.peerUrl });
+    }
+    link.state = "working";
+    if (Number.isFinite(link.probeAtMs)) link.probeAtMs = clock.monotonicMs() + LINK_IDLE_MS;
+  }
+}
