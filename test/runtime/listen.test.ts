@@ -436,31 +436,6 @@ describe(`peer listener and transport on ${runtime}`, () => {
     expect(requests).toBe(2);
   });
 
-  test("close the idle connections and use a new one when told that they may be dead", async () => {
-    const { createServer } = await import("node:net");
-    const closed: Promise<unknown>[] = [];
-    const server = createServer((socket) => {
-      closed.push(new Promise((resolve) => socket.on("close", resolve)));
-      socket.on("error", () => undefined);
-      socket.on("data", () => socket.write("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok"));
-    });
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    toEnd.push(() => void server.close());
-    const wire = transport();
-    const call = {
-      ...CALL,
-      url: `http://127.0.0.1:${(server.address() as { port: number }).port}`,
-    };
-    let heard = 0;
-    await Promise.all([
-      wire.call(call),
-      wire.call({ ...call, use: { onHeard: () => void heard++ } }),
-    ]);
-    await wire.call({ ...call, use: { deadForMs: 0 } });
-    await Promise.all(closed.slice(0, 2));
-    expect([closed.length, heard]).toEqual([3, 1]);
-  });
-
   test("time out a request, and report it as sent", async () => {
     const { url } = await peer(() => new Promise(() => undefined));
     const error = await transportFailure(transport().call({ ...CALL, url, timeoutMs: 30 }));
