@@ -27,7 +27,7 @@ export class LastBackup {
     return this.#storedMs > 0 && this.#isPlausible(this.#storedMs) ? this.#storedMs : null;
   }
 
-  /** Durable when it returns. @throws DiskFullError */
+  /** A change of `meta`. @throws DiskFullError */
   record(): number {
     this.#store(Math.floor(this.#nowMs()));
     return this.#storedMs;

@@ -129,6 +129,16 @@ export function decodeResponse(body: Uint8Array, messages: number): WireFields {
   return flat;
 }
 
+/** Whether a response refuses any of its messages as `overloaded`. False if it is malformed. */
+export function refusesForLoad(body: Uint8Array): boolean {
+  try {
+    const flat = decodeResponse(body, openEnvelope(new MsgpackReader(body, READ_LIMITS)) / 2);
+    return flat.some((mark, at) => mark === 1 && (flat[at + 1] as WireFields)[0] === "overloaded");
+  } catch {
+    return false;
+  }
+}
+
 export class UnsupportedVersionError extends Error {
   override readonly name = "UnsupportedVersionError";
 }

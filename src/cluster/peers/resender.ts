@@ -13,6 +13,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { ConnectionUse, PeerResponse } from "../../env/transport.ts";
 import { AwakeTimer } from "./awake-timer.ts";
 import { PeerError } from "./peer-channel.ts";
+import { refusesForLoad } from "./peer-codec.ts";
 
 export interface RacedResponse extends PeerResponse {
   /** Two copies were sent, so a refusal does not show that nothing was executed. */
@@ -62,6 +63,7 @@ export class Resender {
     let failures = 0;
     let isHeard = false;
     let isAnswered = false;
+    let refusedTrial: PeerResponse | undefined;
     const onHeard = (): void => {
       isHeard = true;
       this.#unheard.delete(unheard);
@@ -74,16 +76,23 @@ export class Resender {
     };
     const failed = (cause: unknown): void => {
       this.#unheard.delete(unheard);
-      if (++failures < copies) return;
-      // Even if the second copy certainly was not executed, the first may have been.
-      outcome.onFailure(
-        copies === 1 ? cause : new PeerError("timeout", "timeout", String(cause), { cause }),
-      );
+      if (refusedTrial !== undefined) responded(refusedTrial);
+      else if (++failures === copies) {
+        // Even if the second copy certainly was not executed, the first may have been.
+        outcome.onFailure(
+          copies === 1 ? cause : new PeerError("timeout", "timeout", String(cause), { cause }),
+        );
+      }
     };
     const resend = (isTrial: boolean): void => {
       const resentMs = this.#clock.monotonicMs();
       copies++;
       send(isTrial ? { deadForMs: resentMs - sentMs } : {}).then((response) => {
+        if (isTrial && failures === 0 && refusesForLoad(response.body)) {
+          // An overloaded peer refuses at once, and may still be working on the first copy.
+          refusedTrial = response;
+          return;
+        }
         if (isTrial && !isHeard) this.#presumeDead(resentMs);
         responded(response);
       }, failed);

@@ -37,7 +37,7 @@ export class NewShards {
     return this.#copied;
   }
 
-  /** Durable when it returns. @throws DiskFullError */
+  /** A change of `meta`. @throws DiskFullError */
   haveCopied(round: number): void {
     if (this.#copied === round) return;
     const bytes = new Uint8Array(ROUND_ID_BYTES);

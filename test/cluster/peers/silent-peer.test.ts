@@ -22,10 +22,12 @@ async function world(forwardMs = 0) {
   const clock = new VirtualClock();
   const own = clock.clockFor();
   const wire = new TestWire();
-  const bob = { isFull: false };
+  const bob = { isFull: false, isOverloaded: false, writeMs: 0 };
   const write = () => {
     if (bob.isFull) throw new DiskFullError("full");
-    return [];
+    if (bob.isOverloaded) throw new PeerError("refused", "overloaded", "busy");
+    if (bob.writeMs === 0) return [];
+    return new Promise<[]>((resolve) => clock.after(bob.writeMs, () => resolve([])));
   };
   const forward = () => new Promise<[]>((resolve) => clock.after(forwardMs, () => resolve([])));
   makeNode({ id: BOB, clock, wire, handlers: { write, forward, scan: () => [], probe: () => [] } });
@@ -117,6 +119,33 @@ describe("an overdue request", () => {
       await pass(10);
     }
     expect(client.stats.resent).toBe(3);
+  });
+
+  test("outlasts a second copy that an overloaded peer refuses, and no other is resent", async () => {
+    const { client, bob, pass, send } = await world();
+    bob.writeMs = 800;
+    const outcomes: Promise<string>[] = [];
+    for (let i = 0; i < 3; i++) {
+      outcomes.push(send());
+      await pass(10);
+    }
+    bob.isOverloaded = true;
+    await pass(900);
+    expect(await Promise.all(outcomes)).toEqual(["answered", "answered", "answered"]);
+    expect(client.stats.resent).toBe(1);
+  });
+
+  test("gets the refusal of its second copy when the first has failed", async () => {
+    const { wire, bob, own, pass, send } = await world();
+    const healthy = wire.wire;
+    wire.wire = () => {
+      wire.wire = healthy;
+      return new Promise((_, reject) => own.after(500, () => reject(new Error("reset"))));
+    };
+    bob.isOverloaded = true;
+    const outcome = send();
+    await pass(600);
+    expect(await outcome).toBe("timeout overloaded");
   });
 
   test("is not sent again while its response is arriving", async () => {
