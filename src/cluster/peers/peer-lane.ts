@@ -41,6 +41,8 @@ const PACE_MIN_MS = 1;
 const ROUND_TRIP_GUESS_MS = 50;
 /** A failure with at least this timeout counts against the peer, even if large responses inflated the round trip. */
 const CONCLUSIVE_MS = 1_000;
+/** A silence that is this much longer than twice the median is a stall, unless it begins this soon after another. */
+const STALL_MS = 400;
 const MESSAGE_OVERHEAD_BYTES = 8;
 
 interface Batch extends Listed {
@@ -70,10 +72,12 @@ export class PeerLane {
    * request that is older than an answered one does not count, or one dead connection would condemn the peer.
    */
   owedSinceMs = Number.POSITIVE_INFINITY;
-  /** The median of `latencyMs`, and at least the peer's distance. */
+  /** The median of `latencyMs` without stalls, and at least the peer's distance. */
   medianMs = 0;
   readonly #options: AloneLaneOptions;
   readonly #latencies = new LatencyRing();
+  /** A lane that is otherwise quiet may carry most of its requests during a stall. */
+  readonly #usualLatencies = new LatencyRing();
   readonly #batches = new Roster<Batch>();
   readonly #shedder: LoadShedder;
   readonly #alone: AloneLane;
@@ -88,6 +92,9 @@ export class PeerLane {
   #lastTripMs = 0;
   /** When the newest batch that got a response was sent. */
   #answeredSentMs = Number.NEGATIVE_INFINITY;
+  /** When the latest long silence ended, and the latest one that was a stall. */
+  #silenceEndMs = Number.NEGATIVE_INFINITY;
+  #stallEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: PeerLaneOptions) {
     this.#options = options;
@@ -107,7 +114,7 @@ export class PeerLane {
   /** The peer has responded, to a batch or to a hello. */
   noteResponse(): void {
     this.owedSinceMs = Number.POSITIVE_INFINITY;
-    this.medianMs = Math.max(this.#latencies.percentile(50), this.#options.caller.distanceMs);
+    this.medianMs = Math.max(this.#usualLatencies.percentile(50), this.#options.caller.distanceMs);
   }
 
   /** Smoothed time from sending a batch to its response (Jacobson 1988, gain 1/8); undefined before the first. */
@@ -312,8 +319,14 @@ export class PeerLane {
     this.#lastTripMs = tripMs;
     this.#roundTripMs =
       smoothed === undefined ? tripMs : Math.min(mostMs, smoothed + (tripMs - smoothed) / 8);
-    const oldest = batch.messages[0];
-    if (oldest !== undefined) this.#latencies.add(nowMs - oldest.queuedMs);
+    if (nowMs - this.owedSinceMs > 2 * this.medianMs + STALL_MS) {
+      // One silence after another shows a peer that has become slow.
+      if (this.owedSinceMs - this.#silenceEndMs > STALL_MS) this.#stallEndMs = nowMs;
+      this.#silenceEndMs = nowMs;
+    }
+    const queuedMs = batch.messages[0]?.queuedMs ?? batch.sentMs;
+    this.#latencies.add(nowMs - queuedMs);
+    if (queuedMs >= this.#stallEndMs) this.#usualLatencies.add(nowMs - queuedMs);
     this.noteResponse();
     this.#answeredSentMs = Math.max(this.#answeredSentMs, batch.sentMs);
     for (const { sentMs } of this.#batches.items) {

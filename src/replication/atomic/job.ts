@@ -62,6 +62,8 @@ export class Job implements Waiting {
   tried: readonly NodeId[] = [];
   /** A pass has taken too long. */
   wasKeptWaiting = false;
+  /** It has lost a round here to another owner. */
+  wasOutvoted = false;
   /** Of the last lost round. */
   acks: AckCounts | null = null;
   isOver = false;

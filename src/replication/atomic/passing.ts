@@ -8,6 +8,7 @@ import { slowResponseMs } from "./backoff.ts";
 import type { Job, JobOutcome } from "./job.ts";
 import { PASS, PASS_OUTCOME } from "./pass-message.ts";
 import { type RoundDeps, seemsUp } from "./round.ts";
+import type { Terms } from "./terms.ts";
 
 /** To an owner, and from there to the first owner. */
 export const HOPS_MAX = 2;
@@ -18,12 +19,14 @@ const CHECK_EVERY_MS = 25;
 
 export class Passing {
   readonly #idPrefix: string;
+  readonly #terms: Terms;
   readonly #reroute: (job: Job) => void;
   #passes = 0;
 
   /** `reroute` is called at most once for each pass: when it has failed, or takes too long. */
-  constructor(randomBytes: Uint8Array, reroute: (job: Job) => void) {
+  constructor(randomBytes: Uint8Array, terms: Terms, reroute: (job: Job) => void) {
     this.#idPrefix = bytesToHex(randomBytes);
+    this.#terms = terms;
     this.#reroute = reroute;
   }
 
@@ -34,7 +37,7 @@ export class Passing {
       key,
       id: this.#idPrefix + (++this.#passes).toString(36),
       // An owner has let this job wait, and the receiver would pass it to the same one.
-      hops: job.wasKeptWaiting ? HOPS_MAX : hops + 1,
+      hops: job.wasKeptWaiting ? HOPS_MAX : Math.min(hops + 1, HOPS_MAX),
       insists: job.setbacks > 0,
       isBulk,
       operation,
@@ -44,10 +47,11 @@ export class Passing {
     const overdueMs = r.lag.overdueMs(node);
     const slowMs = slowResponseMs(r, node, timeoutMs / PATIENCE_FACTOR);
     const endMs = nowMs + PATIENCE_FACTOR * Math.min(slowMs, overdueMs);
+    const untilOverdueMs = overdueMs - r.lag.waitedMs(node);
     // An owner that responds to other messages may be busy with this one. One that does not is left early.
     const waiting = {
       position: NO_POSITION,
-      dueMs: Math.min(endMs, nowMs + overdueMs),
+      dueMs: Math.min(endMs, nowMs + (untilOverdueMs > 0 ? untilOverdueMs : overdueMs)),
       tick: (atMs: number): void => {
         waiting.dueMs = Math.min(endMs, atMs + CHECK_EVERY_MS);
         // Leaving early must not force the next owner to write, or two owners could swap and compete.
@@ -67,7 +71,10 @@ export class Passing {
     const options = { timeoutMs, lane: "direct", group: groupOf(r, job, route) } as const;
     r.channel.send(node, PASS, fields, options).then(
       (response) => {
-        responded(job, outcomeOf(response));
+        const outcome = outcomeOf(response);
+        const isOwner = route.owners.reads.includes(r.self);
+        if (isOwner && outcome?.status === "decided") this.#terms.served(key);
+        responded(job, outcome);
         moveOn();
       },
       (error: unknown) => {

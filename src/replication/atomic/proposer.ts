@@ -198,6 +198,7 @@ export class KeyProposer {
     this.isResting = true;
     for (const job of this.#queue) {
       job.acks = lost.acks;
+      if (lost.status === "outvoted") job.wasOutvoted = true;
       if (lost.status === "unavailable") job.noteSetback();
       if (lost.status !== "disk-full") continue;
       job.fail({ status: "disk-full", disk: lost.full.map((node) => `node ${node}`).join(", ") });

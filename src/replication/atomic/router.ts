@@ -27,7 +27,7 @@ export class Router implements ProposerHost {
     this.single = single;
     this.bulk = bulk;
     this.terms = new Terms(single);
-    this.#passing = new Passing(single.env.random.bytes(8), (job) => this.reroute(job));
+    this.#passing = new Passing(single.env.random.bytes(8), this.terms, (job) => this.reroute(job));
   }
 
   /** Clocks that are split make values expire late, and another owner may know which half is right. */
@@ -64,11 +64,13 @@ export class Router implements ProposerHost {
   }
 
   /** Undefined if every owner has been tried. */
-  #writerOf({ request: { key, hops }, tried }: Job, route: Route): NodeId | undefined {
+  #writerOf({ request: { key, hops }, tried, wasOutvoted }: Job, route: Route): NodeId | undefined {
     const r = this.single;
     const { reads } = route.owners;
     const mayWrite = reads.includes(r.self) && r.may.showRows;
-    if (hops >= HOPS_MAX) return mayWrite ? r.self : undefined;
+    if (hops >= HOPS_MAX && !mayWrite) return undefined;
+    // Rivals that insist delay each other's passes, which then force further owners to write.
+    if (hops >= HOPS_MAX && !wasOutvoted) return r.self;
     if (mayWrite && this.isFit && this.#hasClaim(key)) return r.self;
     const untried = reads.filter((owner) => owner !== r.self && !tried.includes(owner));
     if (!mayWrite) {

@@ -13,6 +13,8 @@ export class Terms {
   readonly #ballots = new RecentMap<number>(ATOMIC_TERMS_MAX);
   /** By key id: when this node was last outvoted, monotonic. */
   readonly #outvotedMs = new RecentMap<number>(ATOMIC_TERMS_MAX);
+  /** By key id: when another owner last decided a job that this one had passed on, monotonic. */
+  readonly #servedMs = new RecentMap<number>(ATOMIC_TERMS_MAX);
 
   constructor(r: Needs<"clock" | "env">) {
     this.#r = r;
@@ -35,16 +37,24 @@ export class Terms {
     if (isOutvoted) this.#outvotedMs.set(key.id, this.#r.env.clock.monotonicMs());
   }
 
-  /** No other owner seems to be writing. A lost round shows that one is, even if its stamps look old. */
+  /** Another owner writes the key. If its votes do not reach this node, the row does not show that. */
+  served(key: Key): void {
+    this.#servedMs.set(key.id, this.#r.env.clock.monotonicMs());
+  }
+
+  /** No other owner seems to be writing. A lost round or a pass shows that one is, even if the stamps look old. */
   isCold(key: Key, row: CausalRecord | null): boolean {
-    if (this.isContended(key)) return false;
+    if (this.isContended(key) || this.#isRecent(this.#servedMs.get(key.id))) return false;
     const { clock } = this.#r;
     return row === null || clock.nowForExpiryMs() - termOf(newestStamp(row)) > ATOMIC_COLD_MS;
   }
 
   /** This node was outvoted lately. */
   isContended(key: Key): boolean {
-    const outvotedMs = this.#outvotedMs.get(key.id) ?? Number.NEGATIVE_INFINITY;
-    return this.#r.env.clock.monotonicMs() - outvotedMs <= ATOMIC_COLD_MS;
+    return this.#isRecent(this.#outvotedMs.get(key.id));
+  }
+
+  #isRecent(atMs = Number.NEGATIVE_INFINITY): boolean {
+    return this.#r.env.clock.monotonicMs() - atMs <= ATOMIC_COLD_MS;
   }
 }
