@@ -236,6 +236,10 @@ export interface SimOptions {
   readonly ring: RingOptions | null;
   /** Overrides the probability of the availability check after healing (availability.ts). */
   readonly outOfReach?: number;
+  /** Mean virtual ms until a NAT forgets the connections of a node; by default never. */
+  readonly natResetMs?: number;
+  /** Before the faults, latency is checked beside a silent peer (gray/latency-trial.ts). */
+  readonly checksLatency?: true;
   /** All nodes run with `--wait-for-co-owners`. */
   readonly waitForCoOwners?: boolean;
   readonly antiEntropyIntervalMs: number;

@@ -10,6 +10,8 @@ import { judgeValueFiles } from "./checkers/value-files.ts";
 import { Faults } from "./faults/faults.ts";
 import { withSyncs } from "./faults/slow-disks.ts";
 import { formCluster } from "./forming.ts";
+import { withGrayFaults } from "./gray/draw-gray.ts";
+import { checkLatency } from "./gray/latency-trial.ts";
 import { converge, heal } from "./healing.ts";
 import { judgeKinds } from "./kinds/judge-kinds.ts";
 import { withLateness } from "./late/draw-lateness.ts";
@@ -45,7 +47,7 @@ export async function runSeed(
   partitionKeys?: boolean,
 ): Promise<SeedResult> {
   const drawn = drawWorld(seed, { profile, partitionKeys });
-  const world = new World(withSyncs(withLateness(drawn)), hasher, keepTrace);
+  const world = new World(withGrayFaults(withSyncs(withLateness(drawn))), hasher, keepTrace);
   try {
     await run(world);
   } catch (error) {
@@ -77,6 +79,7 @@ async function run(world: World): Promise<void> {
   await formCluster(world);
   if (options.partitionKeys !== undefined) world.count("partition keys");
   const token = options.watch?.hasToken ? await Token.create(world) : null;
+  await checkLatency(world, workload);
   world.network.beginFaults();
   const faults = new Faults(world, workload);
   faults.start();

@@ -47,6 +47,10 @@ const SALTS = {
   "quotas of lists": 0x72be5d75,
   "ranges of lists": 0x80deb1ff,
   "narrow lists after healing": 0x9bdc06a7,
+  "options of gray faults": 0xc19bf175,
+  "NAT resets": 0xe49b69c1,
+  "scene of the latency check": 0xefbe4787,
+  "requests of the latency check": 0x0fc19dc7,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

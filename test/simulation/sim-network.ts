@@ -1,6 +1,6 @@
 /**
  * The network between nodes. It delays messages by a region matrix, and loses, duplicates and reorders them. Links can
- * be cut in one direction or both. It never changes a byte, because peers authenticate their messages.
+ * be cut in one direction or both, and connections can die. It never changes a byte, because peers authenticate their messages.
  */
 
 import { bodyBytes } from "../../src/core/base/slab.ts";
@@ -8,6 +8,7 @@ import type { Timer } from "../../src/env/clock.ts";
 import type { PeerRequest, PeerResponse, Transport } from "../../src/env/transport.ts";
 import { TransportError } from "../../src/env/transport.ts";
 import type { VirtualClock } from "../support/virtual-clock.ts";
+import { type Connection, Connections } from "./connections.ts";
 import type { HangingProxy } from "./late/proxy.ts";
 import type { NetworkOptions } from "./options.ts";
 import type { SeededRandom } from "./seeded-random.ts";
@@ -66,6 +67,7 @@ interface Call {
   readonly from: SimProcess;
   readonly to: number;
   readonly request: PeerRequest;
+  readonly connection: Connection;
   done: boolean;
   /** A request is never both delivered and refused, because a refusal reports it as not sent. */
   fate: "under-way" | "delivered" | "refused";
@@ -84,11 +86,21 @@ export function peerUrlOf(index: number): string {
   return `http://node-${index}:7071`;
 }
 
+/** The second copy of an overdue request, on a new connection. A hello asks for one too, but closes none. */
+export function isResent({ use }: PeerRequest): boolean {
+  return Number.isFinite(use?.deadForMs);
+}
+
 export class SimNetwork {
   /** During the faults, these requests get no connection. */
   refuses: (request: PeerRequest) => boolean = () => false;
   /** It also carries the requests of clients. Null in a directed schedule. */
   proxy: HangingProxy | null = null;
+  readonly connections = new Connections();
+  /** Called when a dead connection swallows a request that was sent at this time, or its response. */
+  onSwallowed: (request: PeerRequest, sentMs: number) => void = () => undefined;
+  /** Requests above this size take time to send. */
+  thinLink: { readonly aboveBytes: number; readonly bytesPerMs: number } | null = null;
   readonly #parts: NetworkParts;
   /** How many faults at once cut a link. */
   readonly #cut = new Map<string, number>();
@@ -145,6 +157,13 @@ export class SimNetwork {
     this.#faulty = false;
     this.#cut.clear();
     this.#slow.clear();
+    this.connections.revive();
+  }
+
+  /** The least one-way delay. */
+  distanceMs(from: number, to: number): number {
+    const { options, regionOf } = this.#parts;
+    return options.farMs[regionOf(from)]?.[regionOf(to)] ?? options.nearMs;
   }
 
   transportFor(from: SimProcess): Transport {
@@ -154,11 +173,13 @@ export class SimNetwork {
           // A dead process waits for ever.
           if (!from.alive) return;
           const to = Number(/node-(\d+):/.exec(request.url)?.[1] ?? "-1");
+          const sentMs = this.#parts.clock.monotonicMs();
           this.#send({
-            sentMs: this.#parts.clock.monotonicMs(),
+            sentMs,
             from,
             to,
             request,
+            connection: this.connections.take(from, to, sentMs, request.use),
             done: false,
             fate: "under-way",
             takenBy: null,
@@ -177,6 +198,7 @@ export class SimNetwork {
     this.messages++;
     this.#parts.onRequest(from, to, request);
     const id = this.messages;
+    if (isResent(request)) count("request resent");
     call.timeout = from.clock.after(request.timeoutMs, () =>
       this.#fail(call, true, "no answer in time"),
     );
@@ -185,10 +207,11 @@ export class SimNetwork {
       return;
     }
     const lost =
+      this.#swallows(call) ||
       this.#isCut(from.index, to) ||
       this.#closed.has(to) ||
       (this.#faulty && random.chance(options.loseRequest));
-    const delayMs = this.#delayMs(from.index, to);
+    const delayMs = this.#delayMs(from.index, to) + this.#sendingMs(request);
     trace.add(
       clock.monotonicMs(),
       `m${id} ${from.index}>${to} ${request.path} ${request.body.length} ${lost ? "lost" : delayMs}`,
@@ -255,6 +278,7 @@ export class SimNetwork {
     this.#parts.onResponse(target.index, call.from.index, call.request, response);
     target.sent();
     const lost =
+      this.#swallows(call) ||
       this.#isCut(call.to, call.from.index) ||
       (this.#faulty && random.chance(options.loseResponse));
     const delayMs = this.#delayMs(call.to, call.from.index);
@@ -272,6 +296,8 @@ export class SimNetwork {
         if (call.done) return;
         call.done = true;
         call.timeout?.cancel();
+        call.request.use?.onHeard?.();
+        this.connections.release(call.connection, clock.monotonicMs());
         this.#parts.onReceived(call.from, call.to, { request: call.request, response });
         call.resolve({ ...response, body: bodyBytes.copy(response.body) });
       });
@@ -282,8 +308,22 @@ export class SimNetwork {
     if (call.done || !call.from.alive) return;
     call.done = true;
     call.timeout?.cancel();
+    this.connections.close(call.connection);
     this.#parts.onUnanswered(call.from, call.to);
     call.reject(new TransportError(`simulated: ${why}`, { sent }));
+  }
+
+  #swallows({ connection, request, sentMs }: Call): boolean {
+    if (!connection.isDead) return false;
+    this.#parts.count("swallowed by a dead connection");
+    this.onSwallowed(request, sentMs);
+    return true;
+  }
+
+  #sendingMs({ body }: PeerRequest): number {
+    const { thinLink } = this;
+    if (thinLink === null || body.length <= thinLink.aboveBytes) return 0;
+    return body.length / thinLink.bytesPerMs;
   }
 
   #isCut(from: number, to: number): boolean {
@@ -291,8 +331,8 @@ export class SimNetwork {
   }
 
   #delayMs(from: number, to: number): number {
-    const { random, options, regionOf, count } = this.#parts;
-    const base = options.farMs[regionOf(from)]?.[regionOf(to)] ?? options.nearMs;
+    const { random, options, count } = this.#parts;
+    const base = this.distanceMs(from, to);
     const u = random.fraction();
     // A long tail without Math.log: the cube of a fraction is usually small and occasionally near one.
     let delayMs = this.isSteady ? base : base * (1 + options.jitter * u * u * u);

@@ -12,6 +12,7 @@ import { BACKUP_SCHEDULES } from "./backups.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
+import { GRAY_SCHEDULES } from "./gray.ts";
 import { INCREMENT_SCHEDULES } from "./increments.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
 import { LIST_SCHEDULES } from "./lists.ts";
@@ -48,6 +49,7 @@ export const SCHEDULES = [
   ...OVERLOAD_SCHEDULES,
   ...ATOMIC_SCHEDULES,
   ...TIME_SCHEDULES,
+  ...GRAY_SCHEDULES,
   ...WATCH_SOURCE_SCHEDULES,
   ...WATCH_HUB_SCHEDULES,
   ...WATCH_POLL_SCHEDULES,

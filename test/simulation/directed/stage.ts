@@ -46,14 +46,14 @@ export class Stage {
   readonly world: World;
   readonly traffic: Traffic;
   readonly key: KeyState;
-  readonly #workload: Workload;
+  readonly workload: Workload;
   /** The nodes that the current put may reach. */
   #reached: readonly number[] = [];
   #writesBack: number | null = null;
 
   constructor(world: World, workload: Workload) {
     this.world = world;
-    this.#workload = workload;
+    this.workload = workload;
     this.key = world.ledger.key(world.options.kinds?.counterKeys ? "counter-0" : "key-0");
     const watch = new LayoutWatch(world);
     this.traffic = new Traffic(
@@ -190,7 +190,7 @@ export class Stage {
     const call = { kind, key: this.key, node: nodes[0], known: null, terms: this.#termsOf(query) };
     this.#reached = nodes;
     const answered = this.#begin((onResponse) =>
-      this.#workload.write({ ...call, ...fields, onResponse }),
+      this.workload.write({ ...call, ...fields, onResponse }),
     );
     return async () => {
       const isDone = await answered();
@@ -214,14 +214,14 @@ export class Stage {
   /** Returns a function that waits for the response. */
   beginRead(node: number): () => Promise<boolean> {
     const call = { key: this.key, node, terms: this.#termsOf(STRICT_READ) };
-    return this.#begin((onResponse) => this.#workload.read({ ...call, onResponse }));
+    return this.#begin((onResponse) => this.workload.read({ ...call, onResponse }));
   }
 
   /** Returns a function that waits for the response. REQUIRES: the key is atomic. */
   beginAtomic(node: number, request: KeyRequest, ttlSeconds?: number): () => Promise<boolean> {
     const { key } = this;
     return this.#begin((onResponse) =>
-      this.#workload.kinds?.askAtomic(request, { key, node, ttlSeconds, onResponse }),
+      this.workload.kinds?.askAtomic(request, { key, node, ttlSeconds, onResponse }),
     );
   }
 
@@ -234,7 +234,7 @@ export class Stage {
     let repeat = (): void => undefined;
     await this.#begin((onResponse) => {
       const asked = { key: this.key, node, onResponse, isKeyed: true, issuedAheadMs };
-      const call = this.#workload.kinds?.askAtomic(request, asked);
+      const call = this.workload.kinds?.askAtomic(request, asked);
       repeat = () => call?.repeat(node);
     })();
     return repeat;
@@ -248,7 +248,7 @@ export class Stage {
       const onResponse = (): void => {
         if (++answered < count) next();
       };
-      this.#workload.write({ kind: "put", ...call, onResponse });
+      this.workload.write({ kind: "put", ...call, onResponse });
     };
     next();
     await this.until("all puts are answered", () => answered === count);
@@ -256,7 +256,7 @@ export class Stage {
 
   /** Strict gets of the keys, in one slice of a batch. */
   async readInSlice(node: number, keys: readonly KeyState[]): Promise<void> {
-    const ops = this.#workload.readInSlice(node, keys, this.#termsOf(STRICT_READ));
+    const ops = this.workload.readInSlice(node, keys, this.#termsOf(STRICT_READ));
     await this.until("the batch succeeds", () => ops.every(({ status }) => status === "ok"));
   }
 
@@ -267,7 +267,7 @@ export class Stage {
       status = given;
     };
     const usual = { key: this.key, range: ALL_NAMES, reverse: false, limit: 8, level: null };
-    this.#workload.list({ ...usual, ...options, onStatus }, node);
+    this.workload.list({ ...usual, ...options, onStatus }, node);
     await this.until("the client gets a page", () => status !== null);
     if (status !== 200) throw new Error(`A list at ${node} gets ${status}`);
   }

@@ -3,7 +3,7 @@ import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
 import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
 import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
 import { MESSAGES, type MessageName } from "../../support/peer-messages.ts";
-import type { Passage } from "../sim-network.ts";
+import { isResent, type Passage } from "../sim-network.ts";
 
 export interface Message {
   /** Sender and receiver of the request, also in a response. */
@@ -18,7 +18,7 @@ export interface Message {
 export type Match = (message: Message) => boolean;
 
 export interface Rule {
-  /** How many requests and responses it has stopped. */
+  /** How many requests and responses it has stopped. A request that is resent counts once. */
   readonly met: () => number;
   /** Removes the rule. Delayed messages continue, unless another rule stops them. */
   readonly lift: () => void;
@@ -77,7 +77,8 @@ export class Traffic {
 
   #add(barrier: Barrier): Rule {
     this.#barriers.add(barrier);
-    return { met: () => barrier.stopped.length, lift: () => this.#lift(barrier) };
+    const met = (): number => barrier.stopped.filter(({ request }) => !isResent(request)).length;
+    return { met, lift: () => this.#lift(barrier) };
   }
 
   #lift(barrier: Barrier): void {

@@ -1,8 +1,9 @@
-/** Links that are cut, flapping or slow. */
+/** Links that are cut, flapping or slow, and connections that die. */
 import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
 import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import type { PartitionShape } from "../options.ts";
+import { streamOf } from "../seeded-random.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { FaultKit } from "./fault-kit.ts";
 
@@ -115,6 +116,20 @@ export function slowNode(kit: FaultKit): void {
   kit.trace(`slow ${node.index} ${factor}`);
   world.network.slow(node.index, factor);
   kit.later(random.integer(500, 3_000), () => world.network.slow(node.index, 1));
+}
+
+/** A NAT in front of a node forgets all its connections, or the idle ones. Draws from its own random stream. */
+export function natResets(kit: FaultKit): void {
+  const { world } = kit;
+  const random = streamOf(world.options.seed, "NAT resets");
+  const reset = (): void => {
+    const { index } = random.pick(world.nodes);
+    const which = random.pick(["all", "idle"] as const);
+    world.count(`NAT forgot ${which} connections`);
+    kit.trace(`NAT of ${index} forgets ${which}`);
+    world.network.connections.forget(index, which);
+  };
+  kit.repeat(world.options.natResetMs ?? 0, reset, random);
 }
 
 /** Keeps nodes from passing atomic operations on. Otherwise one owner would write nearly all of them, without rivals. */

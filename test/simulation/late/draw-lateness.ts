@@ -60,7 +60,7 @@ function drawTrial({ reaping, watch }: SimOptions, random: SeededRandom): LateOp
 }
 
 /** The trials measure time, so they need the default limits, a local network, and clocks that are close. */
-function likeProduction(drawn: SimOptions): SimOptions {
+export function likeProduction(drawn: SimOptions): SimOptions {
   const { network, kinds } = drawn;
   const farMs = network.farMs.map((row) => row.map((ms) => Math.min(ms, network.nearMs)));
   return {

@@ -35,6 +35,8 @@ export interface WriteCall {
   readonly stays?: boolean;
   /** Drawn, unless given. */
   readonly ttlSeconds?: number;
+  /** The size of the value. Drawn, unless given. */
+  readonly bytes?: number;
   /** Receives the last response, or null if there is none. */
   readonly onResponse?: (response: KeyResponse | null) => void;
 }
@@ -52,7 +54,7 @@ export function write(desk: Desk, call: WriteCall): void {
     condition: conditionOf(condition),
   });
   const options = {
-    bytes: desk.drawValueBytes(op),
+    bytes: call.bytes ?? desk.drawValueBytes(op),
     token: known?.token ?? null,
     ttlSeconds:
       call.ttlSeconds ??
