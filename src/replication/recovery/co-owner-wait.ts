@@ -13,25 +13,18 @@ type Deps = Needs<"env" | "membership" | "self">;
 
 /** Tracks the co-owners that have yet to respond, and tells the operator about them. */
 export class CoOwnerWait {
+  /**
+   * The co-owners that the node waits for, each with its peer address. Null if there are none. Not computed on demand:
+   * the list of members includes this node's readiness, which depends on this field.
+   */
+  awaited: string | null = null;
   readonly #r: Deps;
   #coOwners: { readonly layout: ActiveLayout; readonly nodes: readonly NodeId[] } | null = null;
-  #awaited: readonly NodeId[] = [];
   /** Null until a wait was logged. */
   #loggedMs: number | null = null;
 
   constructor(r: Deps) {
     this.#r = r;
-  }
-
-  /** The co-owners that the node waits for, each with its peer address. Null if there are none. */
-  get awaited(): string | null {
-    if (this.#awaited.length === 0) return null;
-    const members = this.#r.membership.members();
-    const named = this.#awaited.map((node) => {
-      const url = members.find(({ id }) => id === node)?.peerUrl ?? "";
-      return url === "" ? node : `${node} (${url})`;
-    });
-    return named.join(", ");
   }
 
   /** Whether a co-owner under the current layout is not among the nodes that have responded. */
@@ -42,8 +35,8 @@ export class CoOwnerWait {
     if (this.#coOwners?.layout !== layout) {
       this.#coOwners = { layout, nodes: coOwnersOf(layout, self) };
     }
-    this.#awaited = this.#coOwners.nodes.filter((node) => !met.has(node));
-    const { awaited } = this;
+    const awaited = this.#describe(this.#coOwners.nodes.filter((node) => !met.has(node)));
+    this.awaited = awaited;
     if (awaited === null) {
       if (this.#loggedMs !== null) env.logger.info("co-owner-wait-ended", {});
       return false;
@@ -59,6 +52,16 @@ export class CoOwnerWait {
         "this node without the option",
     });
     return true;
+  }
+
+  #describe(nodes: readonly NodeId[]): string | null {
+    if (nodes.length === 0) return null;
+    const members = this.#r.membership.members();
+    const named = nodes.map((node) => {
+      const url = members.find(({ id }) => id === node)?.peerUrl ?? "";
+      return url === "" ? node : `${node} (${url})`;
+    });
+    return named.join(", ");
   }
 }
 
