@@ -44,7 +44,10 @@ async function measure(directory: string): Promise<Budgets> {
     const after = totals();
     const functions = await takeCalls(inspector);
     const calls = Object.values(functions).reduce((sum, each) => sum + each, 0);
-    const each = Object.entries(after).map(([name, total]) => [name, (total - (before[name] ?? 0)) / REQUESTS]);
+    const each = Object.entries(after).map(([name, total]) => [
+      name,
+      (total - (before[name] ?? 0)) / REQUESTS,
+    ]);
     return { totals: { calls, ...Object.fromEntries(each) }, functions };
   };
   // The gets begin only when the checkpoints and repairs after the puts have ended.
@@ -62,7 +65,9 @@ async function takeCalls(inspector: Session): Promise<Record<string, number>> {
   const { result } = await inspector.post("Profiler.takePreciseCoverage");
   const calls: Record<string, number> = {};
   for (const { url, functions } of result) {
-    const file = url.includes("/node_modules/") ? url.split("/node_modules/").at(-1) : url.startsWith(root) && url.slice(root.length);
+    const file = url.includes("/node_modules/")
+      ? url.split("/node_modules/").at(-1)
+      : url.startsWith(root) && url.slice(root.length);
     if (!file || file.startsWith("test/")) continue;
     for (const { functionName, ranges } of functions) {
       const name = `${file} ${functionName || "(anonymous)"}`;
@@ -74,11 +79,16 @@ async function takeCalls(inspector: Session): Promise<Record<string, number>> {
 
 function report(measured: Budgets): number {
   const budgets = JSON.parse(readFileSync(BUDGET, "utf8")) as Budgets;
-  const verdicts = (["put", "get"] as const).map((name) => judge(name, budgets[name], measured[name]));
-  const sum = (what: "passed" | "failed"): number => verdicts.reduce((total, verdict) => total + verdict[what], 0);
+  const verdicts = (["put", "get"] as const).map((name) =>
+    judge(name, budgets[name], measured[name]),
+  );
+  const sum = (what: "passed" | "failed"): number =>
+    verdicts.reduce((total, verdict) => total + verdict[what], 0);
   for (const line of verdicts.flatMap(({ lines }) => lines)) console.log(line);
   if (sum("failed") > 0) {
-    console.log("If the change is intended, run `npm run work -- --update`. The commit must say why a count rose.");
+    console.log(
+      "If the change is intended, run `npm run work -- --update`. The commit must say why a count rose.",
+    );
   }
   console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
   return sum("failed") === 0 ? 0 : 1;
@@ -91,16 +101,25 @@ async function main(): Promise<number> {
     options: { update: { type: "flag", description: "Write the counts to test/work/budget.json" } },
   });
   if (!V8_FLAGS.every((flag) => process.execArgv.includes(flag))) {
-    return spawnSync(process.execPath, [...V8_FLAGS, ...process.argv.slice(1)], { stdio: "inherit" }).status ?? 1;
+    return (
+      spawnSync(process.execPath, [...V8_FLAGS, ...process.argv.slice(1)], { stdio: "inherit" })
+        .status ?? 1
+    );
   }
   if (update && !existsSync(IO)) {
-    console.error("Cannot update the budget: only Linux counts the bytes that are written to files");
+    console.error(
+      "Cannot update the budget: only Linux counts the bytes that are written to files",
+    );
     return 2;
   }
   const directory = mkdtempSync(join(tmpdir(), "gyre-work-"));
   try {
     const { put, get } = await measure(directory);
-    if (update) writeFileSync(BUDGET, `${JSON.stringify({ put: budgetOf(put), get: budgetOf(get) }, null, 2)}\n`);
+    if (update)
+      writeFileSync(
+        BUDGET,
+        `${JSON.stringify({ put: budgetOf(put), get: budgetOf(get) }, null, 2)}\n`,
+      );
     return report({ put, get });
   } finally {
     rmSync(directory, { recursive: true, force: true });

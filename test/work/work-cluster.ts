@@ -47,9 +47,20 @@ export class WorkCluster {
       const logger = { debug: ignore, info: ignore, warn: ignore, error: console.error };
       const random = new SeededRandom(index + 1);
       const env = { ...(await createSystemEnv(logger)), clock: this.#clock, random };
-      const data = openData({ path: join(directory, region), files, driver, durability: "power", ...env });
+      const data = openData({
+        path: join(directory, region),
+        files,
+        driver,
+        durability: "power",
+        ...env,
+      });
       const config = configOf(index, region);
-      const node = createNode({ runtime: driver.name, env: { ...env, transport: this.#transport }, data, config });
+      const node = createNode({
+        runtime: driver.name,
+        env: { ...env, transport: this.#transport },
+        data,
+        config,
+      });
       this.#peers.set(config.peerUrl, node.peer);
       this.#nodes.push(node);
     }
@@ -59,8 +70,15 @@ export class WorkCluster {
   }
 
   /** Sends the requests as a listener's fast path does. `keyOf` defaults to a random key. @throws Error if one fails */
-  async run(method: "PUT" | "GET", total: number, keyOf = (_sent: number) => this.#random.below(KEYS)): Promise<void> {
-    const wireHeaders = { host: HOST, ...(method === "PUT" && { "content-length": `${VALUE.length}` }) };
+  async run(
+    method: "PUT" | "GET",
+    total: number,
+    keyOf = (_sent: number) => this.#random.below(KEYS),
+  ): Promise<void> {
+    const wireHeaders = {
+      host: HOST,
+      ...(method === "PUT" && { "content-length": `${VALUE.length}` }),
+    };
     const wireBody = method === "PUT" ? VALUE : undefined;
     let sent = 0;
     let answered = 0;
