@@ -127,11 +127,6 @@ export const regionsByUrl: z.ZodType<ReadonlyMap<string, string>> = z
     return regions;
   });
 
-/** True for addresses that only this machine can reach. */
-export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127(\.\d{1,3}){3}$/.test(host);
-}
-
 /** True for the all-interfaces address, which a node can listen on but cannot advertise. */
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || /^[0:]+$/.test(host);

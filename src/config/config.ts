@@ -16,7 +16,8 @@ import {
 } from "./config-options.ts";
 import { type PeerTlsConfig, peerTlsOf } from "./config-peer-tls.ts";
 import { explainSlip, findPathSlip, findSlip, type Slip } from "./config-slips.ts";
-import { isLoopback, isWildcard, type ListenAddress, urlOf } from "./config-values.ts";
+import { isWildcard, type ListenAddress, urlOf } from "./config-values.ts";
+import { isLoopback } from "./loopback.ts";
 import { encodingFault } from "./text-encoding.ts";
 
 /** Everything needed to start a node, except the secrets, which the runtime reads from their file. */

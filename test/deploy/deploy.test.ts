@@ -20,7 +20,7 @@ import { parse } from "yaml";
 import { planRegions } from "../../deploy/regions/plan.ts";
 import { NODE_FLAGS } from "../../runtimes/cli/node-flags.ts";
 import { resolveServeConfig } from "../../src/config/config.ts";
-import { isLoopback } from "../../src/config/config-values.ts";
+import { isLoopback } from "../../src/config/loopback.ts";
 import { freePortRange } from "../e2e/ports.ts";
 
 const DEPLOY = resolve(import.meta.dirname, "../../deploy");

@@ -2,7 +2,7 @@
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/errors.ts";
-import { isLoopback } from "../../config/config-values.ts";
+import { isLoopback } from "../../config/loopback.ts";
 import { type ConnectionFlags, connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { ClusterView, NodeView } from "../kit/views.ts";

@@ -1,7 +1,7 @@
 /** Turns client errors into an actionable message and an exit code. */
 
 import { GyreConnectionError, GyreError, GyreHeaderError } from "../../client/errors.ts";
-import { isLoopback } from "../../config/config-values.ts";
+import { isLoopback } from "../../config/loopback.ts";
 import { shellWord } from "../../core/base/shell-word.ts";
 import { DEFAULT_URL } from "./connection.ts";
 import { CliError, EXIT, usageError } from "./errors.ts";

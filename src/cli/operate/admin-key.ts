@@ -1,7 +1,7 @@
 /** Authenticates `gyre token`: with an admin token, or a short-lived token sealed with the cluster secret. */
 
 import { parseSecrets } from "../../config/config.ts";
-import { isLoopback } from "../../config/config-values.ts";
+import { isLoopback } from "../../config/loopback.ts";
 import { sealFirstToken } from "../../offline/first-token.ts";
 import {
   type ConnectionFlags,

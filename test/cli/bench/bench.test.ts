@@ -306,7 +306,7 @@ describe("the namespace", () => {
     clock.after(500, signal);
     clock.after(1_500, signal);
     await bench();
-    expect(said).toMatch(/gyre namespace delete bench-\w+ --yes/);
+    expect(said).toMatch(/gyre namespace delete bench-\w+\n/);
   });
 
   test.each([401, 403])("needs an admin token: %d", async (status) => {

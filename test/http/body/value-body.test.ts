@@ -158,26 +158,43 @@ describe("a large value", () => {
     expect(filesLeft()).toBe(0);
   });
 
-  test("that stops is 408, however long the node itself took", async () => {
+  /** Each write of a piece lasts until the returned function is called. */
+  function holdWrites(): () => void {
     const { store } = world;
     let written = (): void => undefined;
     store.beginValue = () => {
       const writer = store.values.begin();
       return { ...writer, write: () => new Promise((resolve) => (written = resolve)) };
     };
+    return () => written();
+  }
+
+  test("that stops is 408, however long the node itself took", async () => {
+    const finishWrite = holdWrites();
+    const put = upload(VALUE_BYTES_MAX);
+    const sendPiece = async (diskMs: number): Promise<void> => {
+      put.send(bytesOf(PIECE_BYTES));
+      await turn();
+      world.advance(diskMs);
+      finishWrite();
+      await turn();
+    };
+    for (let bytes = 0; bytes < 4 << 20; bytes += PIECE_BYTES) await sendPiece(0);
+    // The disk stands still for longer than a client may, but within the deadline of a value of this size.
+    await sendPiece(8_000);
+    await sendPiece(0);
+    world.advance(5_000);
+    expect((await problemOf(await put.response))["code"]).toBe("request_timeout");
+    expect(filesLeft()).toBe(0);
+  });
+
+  test("is refused at its deadline if the disk hangs", async () => {
+    holdWrites();
     const put = upload(VALUE_BYTES_MAX);
     put.send(bytesOf(PIECE_BYTES));
     await turn();
-    // The disk stood still for a minute. Its client could send nothing.
-    world.advance(60_000);
-    written();
-    await turn();
-    put.send(bytesOf(PIECE_BYTES));
-    await turn();
-    written();
-    await turn();
-    world.advance(5_000);
-    expect((await problemOf(await put.response))["code"]).toBe("request_timeout");
+    world.advance(6_000);
+    expect((await problemOf(await put.response))["code"]).toBe("overloaded");
     expect(filesLeft()).toBe(0);
   });
 

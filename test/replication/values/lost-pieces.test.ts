@@ -7,6 +7,7 @@ import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import type { Sibling } from "../../../src/core/records/version.ts";
 import { OpenFilesError } from "../../../src/env/files.ts";
 import { ValueLostError, type ValueReader } from "../../../src/replication/replica/requests.ts";
+import { mergeShown, ownCopy } from "../../../src/replication/values/merge-shown.ts";
 import { withOwnValues } from "../../../src/replication/values/own-values.ts";
 import { done, found } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes } from "../../support/large-cluster.ts";
@@ -216,4 +217,25 @@ test("a wait for a value that another transfer is fetching ends at its own deadl
     ).catch((error: unknown) => [(error as PeerError).code, world.clock.monotonicMs() - startMs]);
   void fetchWithin(30_000);
   expect(await world.settle(fetchWithin(600))).toEqual(["expired", 600]);
+});
+
+test("a peer's record is neither copied nor merged while its value cannot be fetched", async () => {
+  const world = new LargeCluster();
+  const { owners, others } = world.positions("k");
+  done(await world.putLarge(owners[0] as FakeNode, "k", VALUE, ALL));
+  const gateway = others[0] as FakeNode;
+  const [sibling] = found(await world.getAt(gateway, "k")).chosen as readonly [Sibling];
+  const incoming = () => ({
+    key: world.key("k"),
+    record: { context: [sibling.dot], siblings: [sibling] },
+    diesMs: world.clock.monotonicMs() + 600,
+  });
+  world.also = (_from, _to, kind) => (kind === "piece" ? "silence" : "deliver");
+  const first = incoming();
+  expect(await world.settle(ownCopy(gateway.replication, first))).toBeNull();
+  expect(world.clock.monotonicMs()).toBe(first.diesMs);
+  expect(await world.settle(mergeShown(gateway.replication, incoming()))).toBe(false);
+  world.also = () => "deliver";
+  const copy = await world.settle(ownCopy(gateway.replication, incoming()));
+  expect(copy?.siblings.map(({ dot }) => dot)).toEqual([sibling.dot]);
 });
