@@ -83,7 +83,14 @@ export class UpgradeLoad {
   /** Resolves after `count` more responses. */
   async untilAnswered(count: number): Promise<void> {
     const enough = this.answered + count;
-    await until(`${count} more responses`, () => (this.answered >= enough ? true : undefined));
+    try {
+      await until(`${count} more responses`, () => (this.answered >= enough ? true : undefined));
+    } catch (cause) {
+      const last = this.faults.slice(-CLIENTS).join("\n");
+      throw new Error(`The load stands still. The last of ${this.faults.length} faults:\n${last}`, {
+        cause,
+      });
+    }
   }
 
   /** Requests to the node may fail for as long as `act` takes. */
