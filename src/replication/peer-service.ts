@@ -57,6 +57,11 @@ type Deps = RecordMerge &
   Needs<"actors" | "gaps" | "hints" | "isSilent" | "refreshLayout" | "lag" | "region"> &
   Needs<"clock" | "reapHorizon">;
 
+interface Fetched {
+  /** Its values are local. One that a row of 0.1.0 holds inline still looks foreign, and must not be fetched again. */
+  readonly isFetched?: true;
+}
+
 interface ForwardTerms {
   readonly namespace: NamespaceEntry;
   readonly timeoutMs: number;
@@ -101,13 +106,13 @@ export class PeerService {
   }
 
   #merge(
-    message: WriteMessage,
+    message: WriteMessage & Fetched,
     context: MessageContext,
     isSecondTry = false,
   ): WireFields | Promise<WireFields> {
     const { owners } = this.#guard.owner(message.key);
     if (this.#r.membership.refusesWrites()) throw notFormed();
-    if (hasForeignValue(message.record)) {
+    if (!message.isFetched && hasForeignValue(message.record)) {
       return this.#fetchFirst(WRITE, message, context, (own) => this.#merge(own, context));
     }
     this.#r.counters.replicaWrites++;
@@ -134,13 +139,13 @@ export class PeerService {
   }
 
   /** Stores a record as a hint for an unreachable owner. */
-  #keep(message: HintMessage, context: MessageContext): WireFields | Promise<WireFields> {
+  #keep(message: HintMessage & Fetched, context: MessageContext): WireFields | Promise<WireFields> {
     const { key, target, record, needed } = message;
     const route = this.#guard.route(key);
     // Both sides have the same layout, so they agree on the fallbacks of each owner.
     if (!mayBeFallback(route.layout, route, this.#r.self, target)) throw notOwner(route);
     if (this.#r.membership.refusesWrites()) throw notFormed();
-    if (hasForeignValue(record)) {
+    if (!message.isFetched && hasForeignValue(record)) {
       if (this.#r.hints.isFull) throw hintsFull();
       return this.#fetchFirst(HINT, message, context, (own) => this.#keep(own, context));
     }
@@ -162,7 +167,7 @@ export class PeerService {
     const { diesMs } = context;
     return withOwnValues(this.#r, { key, record, diesMs }, (own) =>
       this.#guard.checkKeys(checks, layoutVersion, key.namespace, context, () =>
-        merge({ ...message, record: own }),
+        merge({ ...message, record: own, isFetched: true }),
       ),
     );
   }
