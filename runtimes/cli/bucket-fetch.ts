@@ -97,7 +97,9 @@ function begin(target: URL, request: BucketRequest, signal: AbortSignal): Client
     return send(target, { method, headers, ...trust, agent: agentFor(target, proxy), tunnel });
   }
   return send(proxy, {
-    ...{ method, path: target.href, agent: agentFor(proxy, null) },
+    method,
+    path: target.href,
+    agent: agentFor(proxy, null),
     ...proxyOptions(proxy, headers, trust),
   });
 }
@@ -132,7 +134,10 @@ function openTunnel({ target, proxy, trust, signal }: Tunnel): Promise<Duplex> {
   return new Promise((resolve, reject) => {
     const authority = `${target.hostname}:${target.port || 443}`;
     const call = send(proxy, {
-      ...{ method: "CONNECT", path: authority, agent: agentFor(proxy, null), signal },
+      method: "CONNECT",
+      path: authority,
+      agent: agentFor(proxy, null),
+      signal,
       ...proxyOptions(proxy, { host: authority }, trust),
     });
     call.on("error", reject);

@@ -50,7 +50,9 @@ export async function verifyPoints(
     ...new Set([...all.map(({ fault }) => fault), ...results.flatMap((one) => one.faults)]),
   ];
   const report: Report = {
-    ...{ sound: lost.size === 0 && wrongKey.length === 0, path: place, points: points.length },
+    sound: lost.size === 0 && wrongKey.length === 0,
+    path: place,
+    points: points.length,
     bytes: points.reduce((sum, point) => sum + storedBytes(point), 0),
     notDecrypted: results.filter(({ closed }) => closed !== null).length,
     faults: faults.filter((fault) => fault !== null),

@@ -23,7 +23,10 @@ export async function readState(client: GyreClient): Promise<ClusterState> {
     }),
   ]);
   return {
-    ...{ cluster, members, ring, namespaces },
+    cluster,
+    members,
+    ring,
+    namespaces,
     change: change.status === 200 ? jsonOf<ChangeView>(change) : null,
   };
 }

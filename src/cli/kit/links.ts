@@ -2,7 +2,7 @@
 import { counted } from "./output.ts";
 import type { NodeView } from "./views.ts";
 
-/** With its peer address, because all nodes may advertise one client address. Released nodes tell only that one. */
+/** Names a node by its peer address, since nodes may share a client address. Up to 0.3.0 only that is reported. */
 export function nameOf({ id, url, peerUrl = url }: NodeView): string {
   return peerUrl === "" ? id.slice(0, 8) : `${id.slice(0, 8)} (${peerUrl})`;
 }

@@ -299,7 +299,7 @@ export class Repository {
   }
 }
 
-/** What is wrong with the first part that the listing of their generation lacks, or shows with another size. */
+/** Describes the first part of `points` that is missing from the listing `present`, or has the wrong size. */
 export function faultyPartIn(
   present: ReadonlyMap<string, ObjectFacts>,
   points: readonly Point[],
