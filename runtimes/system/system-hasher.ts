@@ -1,5 +1,6 @@
 import { createBLAKE3, createXXHash64, type IHasher } from "hash-wasm";
 import type { Env } from "../../src/env/env.ts";
+import { SHORT_BYTES_MAX, shortXxHash64 } from "./short-xxhash.ts";
 
 type Hash64 = ReturnType<Env["hasher"]["hash64"]>;
 type Hash64Parts = ReturnType<Env["hasher"]["hash64InParts"]>;
@@ -19,14 +20,15 @@ export async function createSystemHasher(): Promise<Env["hasher"]> {
   const blake3 = await createBLAKE3(DIGEST_BITS);
   const xxhash = await createXXHash64();
   return {
-    hash64: bunHash64() ?? wasmHash64(xxhash),
+    hash64: bunHash64() ?? portableHash64(xxhash),
     hash64InParts: () => hashInParts(xxhash),
     hash128: (bytes) => blake3.init().update(withBuffer(bytes)).digest("binary"),
   };
 }
 
-function wasmHash64(state: IHasher): Env["hasher"]["hash64"] {
-  return (bytes) => hash64Of(state.init().update(withBuffer(bytes)));
+function portableHash64(state: IHasher): Env["hasher"]["hash64"] {
+  return (bytes) =>
+    bytes.length <= SHORT_BYTES_MAX ? shortXxHash64(bytes) : hash64Of(state.init().update(bytes));
 }
 
 /** Saves the state between parts, because other hashes use the shared instance meanwhile. */
