@@ -6,7 +6,7 @@
  * before it leaves a function or an iteration. So the rotations are written out, and the accumulators are in typed
  * arrays. With a function for the rotation, the hash took 40 times as long.
  */
-import type { Hash64 } from "../../src/core/base/hasher.ts";
+import type { Env } from "../../src/env/env.ts";
 
 export const SHORT_BYTES_MAX = 512;
 const LANES = 4;
@@ -26,7 +26,7 @@ const lanes = new BigUint64Array(LANES) as BigUint64Array & Record<0 | 1 | 2 | 3
 const sum = new BigUint64Array(1) as BigUint64Array & Record<0, bigint>;
 
 /** REQUIRES: at most SHORT_BYTES_MAX bytes. */
-export function shortXxHash64(bytes: Uint8Array): Hash64 {
+export function shortXxHash64(bytes: Uint8Array): ReturnType<Env["hasher"]["hash64"]> {
   const { length } = bytes;
   const stripesEnd = length - (length % STRIPE_BYTES);
   input.set(bytes);
