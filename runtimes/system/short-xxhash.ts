@@ -8,7 +8,8 @@
  */
 import type { Env } from "../../src/env/env.ts";
 
-export const SHORT_BYTES_MAX = 512;
+/** On Node 22, hash-wasm is faster from about here. */
+export const SHORT_BYTES_MAX = 256;
 const LANES = 4;
 const WORD_BYTES = 8;
 const STRIPE_BYTES = LANES * WORD_BYTES;

@@ -19,7 +19,7 @@ export interface PlainRequest {
 const HEAD_BYTES_MAX = 12_288;
 const BODY_BYTES_MAX = 32_768;
 
-/** A target without "\" or "#" (see `isInTarget`), then up to 64 ASCII fields with one space after the colon and none trailing. */
+/** A target without "\" or "#", then up to 64 ASCII fields with one space after the colon and none trailing. */
 const HEAD =
   /^(?:GET|PUT|DELETE|POST) \/[!$-[\]-~]* HTTP\/1\.1\r\n(?:[A-Za-z0-9-]+: [!-~][ -~]*(?<! )\r\n){1,64}\r\n$/;
 const LENGTH = /^(?:0|[1-9]\d{0,4})$/;
@@ -62,7 +62,7 @@ export function readRepeatedRequest(bytes: Buffer, last: PlainRequest): PlainReq
   return { method, target, headers, head, headBytes, bodyBytes };
 }
 
-/** Visible ASCII, except for the quotation mark, "#" and "\". */
+/** As in HEAD: visible ASCII, except for the quotation mark, "#" and "\". */
 function isInTarget(byte: number): boolean {
   return byte > 0x20 && byte < 0x7f && byte !== 0x22 && byte !== 0x23 && byte !== 0x5c;
 }
