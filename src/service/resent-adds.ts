@@ -4,6 +4,8 @@
  */
 import { BoundedMap } from "../core/base/bounded-map.ts";
 import { RESENT_ADDS_MAX } from "../core/base/limits.ts";
+import type { Clock } from "../env/clock.ts";
+import { within } from "../env/worker.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
@@ -17,12 +19,21 @@ export interface WriteId {
   readonly issuedMs: number;
 }
 
+const UNKNOWN: ChangeOutcome = {
+  status: "quorum-not-reached",
+  acks: { primary: 0, fallback: 0, of: 0 },
+  needed: 1,
+  indeterminate: true,
+};
+
 export class ResentAdds {
   readonly #store: ReplicatedStore;
+  readonly #clock: Clock;
   /** Oldest first. */
   readonly #outcomes = new BoundedMap<string, Promise<ChangeOutcome>>(RESENT_ADDS_MAX);
 
-  constructor(store: ReplicatedStore) {
+  constructor(store: ReplicatedStore, clock: Clock) {
+    this.#clock = clock;
     this.#store = store;
   }
 
@@ -35,7 +46,10 @@ export class ResentAdds {
     if (id === null) return await this.#store.change(request);
     const name = JSON.stringify([request.namespace.id, request.key.text, id, request.change]);
     const known = this.#outcomes.get(name);
-    if (known !== undefined) return await known;
+    if (known !== undefined) {
+      // The copy may have waited longer for admission than the first, and so have the earlier deadline.
+      return (await within(this.#clock, request.timeoutMs, known)) ?? UNKNOWN;
+    }
     const outcome = Promise.resolve(this.#store.change(request));
     this.#outcomes.set(name, outcome);
     let mayCount = false;

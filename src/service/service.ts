@@ -62,7 +62,6 @@ import {
   keyRequest,
   locateKey,
   type NamespaceView,
-  putRequest,
   staleSecondsOf,
   termsOf,
 } from "./targets.ts";
@@ -104,7 +103,7 @@ export class Service {
     this.whenDurable = () => deps.barrier?.(deps.requestTimeoutMs) ?? null;
     const sealer = new Sealer(deps.env, deps.keyring, deps.confirmedWallMs);
     const staleCache = new StaleCache(deps);
-    const resentAdds = new ResentAdds(deps.store);
+    const resentAdds = new ResentAdds(deps.store, deps.env.clock);
     const admission = new Admission({
       ...deps.signals,
       clock: new WakefulClock(deps.env.clock),
@@ -234,15 +233,14 @@ export class Service {
         const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
         const intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
         running.receiving();
-        const received = put.receive(running.hold(intake));
-        content = draft.complete(received instanceof Promise ? await received : received);
+        content = draft.complete(await put.receive(running.hold(intake)));
         running.received();
         const { value } = content;
         if (!(value instanceof Uint8Array))
           timeoutMs = timeoutForBytesMs(timeoutMs, value.valueBytes);
       }
       const head = keyRequest(target, terms, timeoutMs);
-      const plain = putRequest(head, { context, ifMatch, ifNoneMatch, content });
+      const plain = { ...head, context, ifMatch, ifNoneMatch, content };
       const request =
         target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, input) : plain;
       refuseIfLate(request, input);
