@@ -435,6 +435,7 @@ function ownEntry(state: OwnState): MemberEntry {
     knowsKinds: true,
     knowsPartitionKeys: true,
     knowsLimits: true,
+    takesSlices: true,
     knowsTokens: true,
     isOpenAnyway: config.open,
   };

@@ -114,6 +114,10 @@ export class Cluster implements Membership {
     return guessedRoundTripMs(entry?.region === region, entry?.zone === zone);
   }
 
+  takesSlices(node: NodeId): boolean {
+    return this.#parts.members.get(node)?.entry.takesSlices === true;
+  }
+
   takesPieces(node: NodeId): boolean {
     return node === this.self || this.#parts.members.get(node)?.entry.takesPieces === true;
   }

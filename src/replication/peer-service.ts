@@ -16,10 +16,10 @@ import { hasTombstone } from "../core/records/record.ts";
 import { DiskFullError } from "../env/disk.ts";
 import type { TakenValue } from "../storage/contract/large-values.ts";
 import { AtomicService } from "./atomic-service.ts";
-import { handleReadSlice, READ_SLICE } from "./bulk/read-slice-message.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { type DataGuard, notOwner } from "./data-guard.ts";
 import { fallbackRead, localRead } from "./get/local-read.ts";
+import { handleReadSlice, READ_SLICE } from "./get/read-slice-message.ts";
 import { scanLocal } from "./get/scan-local.ts";
 import { HELD } from "./handoff/held.ts";
 import {
@@ -43,6 +43,7 @@ import {
 } from "./messages/refusals.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import { diskFull } from "./put/put-outcomes.ts";
+import { handleWriteSlice, WRITE_SLICE } from "./put/write-slice-message.ts";
 import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";
 import type { LocalRead, Needs, RecordMerge } from "./replica/context.ts";
 import type { PutOutcome } from "./replica/requests.ts";
@@ -86,7 +87,12 @@ export class PeerService {
     return [
       guard.serveEncoded(WRITE, (message, context) => this.#merge(message, context)),
       guard.serveEncoded(READ, (message, context) => this.#read(message, context)),
-      guard.serve(READ_SLICE, (message) => handleReadSlice(r, message)),
+      guard.serveEncoded(WRITE_SLICE, (message, { from }) =>
+        handleWriteSlice(r, guard, message, from),
+      ),
+      guard.serveEncoded(READ_SLICE, (message, { timeoutMs }) =>
+        handleReadSlice(r, guard, message, timeoutMs),
+      ),
       ...pieceHandlers(r, guard),
       ...pushHandlers(r, guard),
       guard.serveEncoded(FORWARD, (message, context) => this.#forward(message, context)),

@@ -1,19 +1,46 @@
-/** Bugs in the path of large batches. */
+/** Bugs in the messages that several puts or gets share. */
 import type { Mutation } from "./mutation.ts";
 
 export const SLICE_MUTATIONS: readonly Mutation[] = [
   {
-    name: "a slice of gets ignores the records of all owners but the nearest",
+    name: "shared: gets ignore the records of all owners but the nearest",
     schedule: "sliced-reads",
-    file: "src/replication/bulk/slice-reader.ts",
-    find: "if (isAgreed && record !== undefined &&",
-    replace: "if (record !== undefined &&",
+    file: "src/replication/get/shared-reads.ts",
+    find: "if (found !== undefined && !isSame(found, record)) return undefined;",
+    replace: "",
   },
   {
-    name: "a slice of gets pairs each key with the record of the first",
+    name: "shared: each get is paired with the record of the first",
     schedule: "sliced-reads",
-    file: "src/replication/bulk/slice-reader.ts",
-    find: "resolve(this.#found(request, record, acks));",
-    replace: "resolve(this.#found(request, isOwner ? gets[0].known : record, acks));",
+    file: "src/replication/get/shared-reads.ts",
+    find: "this.#found(get.request, record, group.acks)",
+    replace: "this.#found(get.request, group.gets[0].known, group.acks)",
+  },
+  {
+    name: "shared: an ack is sent before its rows are durable",
+    schedule: "hung-fsync-of-shared-write",
+    file: "src/replication/put/write-slice-message.ts",
+    find: "r.store.whenAllDurable(sequences)",
+    replace: "Promise.resolve()",
+  },
+  {
+    name: "shared: an ack waits for its first row only",
+    schedule: "shared-write-in-two-commits",
+    file: "src/replication/put/write-slice-message.ts",
+    find: "r.store.whenAllDurable(sequences)",
+    replace: "r.store.whenAllDurable(sequences.slice(0, 1))",
+  },
+  {
+    name: "shared: a write that failed at an owner counts",
+    schedule: "shared-writes-lost",
+    file: "src/replication/put/shared-writes.ts",
+    find: "if (isUsual) this.#count(member);",
+    replace: "if (isUsual || ack === null) this.#count(member);",
+  },
+  {
+    name: "shared: a coordinator counts itself before its commit",
+    file: "src/replication/put/shared-writes.ts",
+    find: "this.#durable.then(() => {",
+    replace: "Promise.resolve().then(() => {",
   },
 ];

@@ -68,9 +68,7 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "fsync: a row counts as unchanged while it waits for the disk",
-    profile: "atomic",
-    partitionKeys: true,
-    seed: 18,
+    schedule: "hung-fsync-of-tombstone",
     file: "src/replication/reaping/quiet-tracker.ts",
     find: "this.#store.lastDurable()",
     replace: "this.#store.lastSequence()",

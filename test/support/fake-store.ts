@@ -64,7 +64,9 @@ export class FakeStore implements RecordStore {
   #sequence = 0;
   #durable = 0;
   #epoch = 0;
-  #waiting: { upTo: number; resolve: () => void; reject: (error: Error) => void }[] = [];
+  /** Shared by all that wait for the open batch, as in the real store. */
+  #committed: PromiseWithResolvers<void> | null = null;
+  #beforeCommit: Promise<void> | null = null;
   readonly values = new MemoryValues(hasher);
   readonly #clock: VirtualClock;
   readonly #side = new FakeSideTables();
@@ -137,9 +139,8 @@ export class FakeStore implements RecordStore {
   commit(): void {
     this.#durable = this.#sequence;
     this.#before.clear();
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const one of waiting) one.resolve();
+    this.#committed?.resolve();
+    this.#committed = null;
   }
 
   /** Rolls back the commit batch, as a full disk does. */
@@ -155,16 +156,18 @@ export class FakeStore implements RecordStore {
 
   #refuseAll(): void {
     this.#before.clear();
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const one of waiting) one.reject(new DiskFullError("full"));
+    this.#committed?.reject(new DiskFullError("full"));
+    this.#committed = null;
   }
 
   /** False in tests of puts that send before the commit. Other tests see one step at a time. */
   isTight = true;
 
   beforeCommit(): Promise<void> {
-    return Promise.resolve();
+    this.#beforeCommit ??= Promise.resolve().then(() => {
+      this.#beforeCommit = null;
+    });
+    return this.#beforeCommit;
   }
 
   isBacklogged = false;
@@ -209,9 +212,8 @@ export class FakeStore implements RecordStore {
 
   whenDurable(sequence: number): Promise<void> {
     if (this.isDurable(sequence)) return Promise.resolve();
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ upTo: sequence, resolve, reject });
-    });
+    this.#committed ??= Promise.withResolvers();
+    return this.#committed.promise;
   }
 
   async whenAllDurable(sequences: readonly number[]): Promise<void> {

@@ -412,6 +412,7 @@ function membershipOf(world: Omit<HttpWorld, "app" | "service" | "call" | "key">
     liveness: (node) => (node === NODE_A ? "up" : "down"),
     roundTripMs: () => 12.34,
     takesPieces: () => true,
+    takesSlices: () => true,
     members: () => [
       status(NODE_A, "eu", "up"),
       { ...status(NODE_B, "us", "down"), ...world.otherMember },

@@ -31,12 +31,13 @@ import {
   KEY_ROWS,
   POSITION,
 } from "../../src/replication/backup/increment-messages.ts";
-import { READ_SLICE } from "../../src/replication/bulk/read-slice-message.ts";
 import { SINGLES } from "../../src/replication/bulk/single-requests.ts";
+import { READ_SLICE } from "../../src/replication/get/read-slice-message.ts";
 import { HELD } from "../../src/replication/handoff/held.ts";
 import { READ, SCAN, WRITE } from "../../src/replication/messages/data-messages.ts";
 import { FORWARD } from "../../src/replication/messages/forward-message.ts";
 import { HINT, HINTS } from "../../src/replication/messages/hint-messages.ts";
+import { WRITE_SLICE } from "../../src/replication/put/write-slice-message.ts";
 import { HORIZONS, REAP_ASK, REAP_DO } from "../../src/replication/reaping/reap-messages.ts";
 import { RESTORED } from "../../src/replication/reaping/restored-messages.ts";
 import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
@@ -89,6 +90,7 @@ export const MESSAGES = kindsOnly({
   window: WINDOW,
   singles: SINGLES,
   readSlice: READ_SLICE,
+  writeSlice: WRITE_SLICE,
   push: PUSH,
   pushAbort: PUSH_ABORT,
   manyHeldRows: MANY_HELD_ROWS,

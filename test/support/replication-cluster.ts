@@ -123,7 +123,7 @@ export class ReplicationCluster {
   digestKeyId = "key-1";
   readonly clocksOff = new Set<NodeId>();
   readonly unsure = new Set<NodeId>();
-  /** Nodes of a release that cannot send values in pieces. */
+  /** Nodes of 0.1.0, which takes neither values in pieces nor shared messages. */
   readonly released = new Set<NodeId>();
   /** Of every shard at every node. */
   reapHorizon = 0;
@@ -378,6 +378,7 @@ export class ReplicationCluster {
       liveness: (node) => (this.down.has(node) ? "down" : "up"),
       roundTripMs: (node) => 1 + Number.parseInt(node.slice(-2), 16),
       takesPieces: (node) => !this.released.has(node),
+      takesSlices: (node) => !this.released.has(node),
       members: () => [],
       refusesWrites: () => false,
       whyNoLimits: () => Promise.resolve(null),

@@ -53,6 +53,8 @@ export interface Abilities {
   readonly knowsPartitionKeys: boolean;
   /** Supports the limits of namespaces, and the right `backup`. */
   readonly knowsLimits: boolean;
+  /** Takes the writes of several puts, and any reads of several gets, in one message. */
+  readonly takesSlices: boolean;
   /**
    * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a released voter would add
    * it.
@@ -107,6 +109,7 @@ const JOINS_ON_ORDER = 16;
 const KNOWS_KINDS = 32;
 const KNOWS_PARTITION_KEYS = 64;
 const KNOWS_LIMITS = 128;
+const TAKES_SLICES = 256;
 /** Fields that a later version adds at the end are ignored. */
 const ENTRY_FIELDS_MAX = 32;
 
@@ -138,7 +141,8 @@ export function encodeEntry(entry: MemberEntry): WireFields {
       (entry.joinsOnOrder ? JOINS_ON_ORDER : 0) +
       (entry.knowsKinds ? KNOWS_KINDS : 0) +
       (entry.knowsPartitionKeys ? KNOWS_PARTITION_KEYS : 0) +
-      (entry.knowsLimits ? KNOWS_LIMITS : 0),
+      (entry.knowsLimits ? KNOWS_LIMITS : 0) +
+      (entry.takesSlices ? TAKES_SLICES : 0),
     ...(entry.replaces === "" && entry.report === undefined ? [] : [entry.replaces]),
     ...(entry.report === undefined ? [] : [memberReport.write(entry.report)]),
   ];
@@ -163,6 +167,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
   const knowsKinds = entry.knowsKinds || other.knowsKinds;
   const knowsPartitionKeys = entry.knowsPartitionKeys || other.knowsPartitionKeys;
   const knowsLimits = entry.knowsLimits || other.knowsLimits;
+  const takesSlices = entry.takesSlices || other.takesSlices;
   const joinsOnOrder = entry.joinsOnOrder || other.joinsOnOrder;
   const replaces = entry.replaces || other.replaces;
   const isSame =
@@ -173,6 +178,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsKinds === entry.knowsKinds &&
     knowsPartitionKeys === entry.knowsPartitionKeys &&
     knowsLimits === entry.knowsLimits &&
+    takesSlices === entry.takesSlices &&
     joinsOnOrder === entry.joinsOnOrder &&
     replaces === entry.replaces;
   if (isSame) return entry;
@@ -185,6 +191,7 @@ export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry
     knowsKinds,
     knowsPartitionKeys,
     knowsLimits,
+    takesSlices,
     joinsOnOrder,
     replaces,
   };
@@ -220,6 +227,7 @@ export function decodeEntry(value: WireValue | undefined): MemberEntry {
     knowsKinds: (abilities & KNOWS_KINDS) !== 0,
     knowsPartitionKeys: (abilities & KNOWS_PARTITION_KEYS) !== 0,
     knowsLimits: (abilities & KNOWS_LIMITS) !== 0,
+    takesSlices: (abilities & TAKES_SLICES) !== 0,
     knowsTokens: (abilities & KNOWS_TOKENS) !== 0,
     isOpenAnyway: (abilities & IS_OPEN_ANYWAY) !== 0,
     joinsOnOrder: (abilities & JOINS_ON_ORDER) !== 0,

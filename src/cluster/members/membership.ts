@@ -69,6 +69,8 @@ export interface Membership {
   roundTripMs(node: NodeId): number;
   /** Whether the node transfers large values in pieces. Others get them whole. Always true for self. */
   takesPieces(node: NodeId): boolean;
+  /** Whether several puts or gets may share a message to the peer. Up to 0.3.0 each needs its own. */
+  takesSlices(node: NodeId): boolean;
   members(): readonly MemberStatus[];
   /**
    * True while formation may replace the layout, or the node waits for its co-owners after a restart. Puts then get 503

@@ -26,6 +26,8 @@ export interface MessageKind<Name extends string = string> {
   readonly isRepeatable?: true;
   /** A client waits for it in the direct lane, so its peer is pinged if it takes unusually long. */
   readonly isAwaited?: true;
+  /** How many reads or writes a request of this node stands for, in the limits of the batch lane. Otherwise one. */
+  readonly operationsIn?: (fields: WireFields) => number;
 }
 
 /** What @msgpack/msgpack can carry. Decoded bytes are views of the request: copy them to keep them. */

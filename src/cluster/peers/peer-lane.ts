@@ -62,6 +62,10 @@ function afterPresentJobs(act: () => void): void {
   void READY.then(nothing).then(nothing).then(nothing).then(act);
 }
 
+function operationsIn(kind: MessageKind, fields: WireFields): number {
+  return kind.operationsIn === undefined ? 1 : Math.max(1, kind.operationsIn(fields));
+}
+
 export interface PeerLaneOptions extends AloneLaneOptions {
   readonly shedder: LoadShedder;
 }
@@ -84,6 +88,7 @@ export class PeerLane {
   readonly #deadlines: DeadlineTimer;
   #queue: PendingMessage[] = [];
   #queuedBytes = 0;
+  #queuedOperations = 0;
   #flushing = false;
   #greeting = false;
   #paceTimer: Timer | null = null;
@@ -162,6 +167,7 @@ export class PeerLane {
         settled: false,
       });
       this.#queuedBytes += bytes;
+      this.#queuedOperations += operationsIn(kind, fields);
       this.#deadlines.arm(deadlineMs, nowMs);
       if (!this.#flushing) this.#schedule(nowMs, gather);
     });
@@ -170,7 +176,8 @@ export class PeerLane {
   #isFull(bytes: number): boolean {
     if (this.#queue.length === 0) return false;
     return (
-      this.#queue.length >= PEER_QUEUE_ITEMS_MAX || this.#queuedBytes + bytes > PEER_QUEUE_BYTES_MAX
+      this.#queuedOperations >= PEER_QUEUE_ITEMS_MAX ||
+      this.#queuedBytes + bytes > PEER_QUEUE_BYTES_MAX
     );
   }
 
@@ -232,6 +239,7 @@ export class PeerLane {
         const waiting = this.#queue;
         this.#queue = [];
         this.#queuedBytes = 0;
+        this.#queuedOperations = 0;
         for (const message of waiting) fail(message, asPeerError(error));
       },
     );
@@ -242,13 +250,16 @@ export class PeerLane {
     const queue = this.#queue;
     let bytes = 0;
     let count = 0;
+    let operations = 0;
     for (const message of queue) {
       const alone = message.bytes > RECORD_ALONE_BYTES;
       if (count > 0 && (alone || bytes + message.bytes > BATCH_BYTES_MAX)) break;
       bytes += message.bytes;
       count++;
-      if (alone || count === PEER_BATCH_MESSAGES_MAX) break;
+      operations += operationsIn(message.kind, message.fields);
+      if (alone || operations >= PEER_BATCH_MESSAGES_MAX) break;
     }
+    this.#queuedOperations -= operations;
     this.#queuedBytes -= bytes;
     this.#queue = count === queue.length ? [] : queue.slice(count);
     return count === queue.length ? queue : queue.slice(0, count);
@@ -340,6 +351,7 @@ export class PeerLane {
     for (const message of this.#queue) {
       if (message.deadlineMs > nowMs) continue;
       this.#queuedBytes -= message.bytes;
+      this.#queuedOperations -= operationsIn(message.kind, message.fields);
       this.#options.stats.expired++;
       fail(message, expired());
     }

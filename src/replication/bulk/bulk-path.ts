@@ -8,11 +8,11 @@ import type { PeerLag } from "../../cluster/peers/peer-lag.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { FALLBACK_AFTER_MIN_MS, SLICE_FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import { Reader } from "../get/reader.ts";
+import { SharedReads } from "../get/shared-reads.ts";
 import { PutPath } from "../put/put-path.ts";
 import type { Replication } from "../replica/context.ts";
 import { LaggingPeers } from "./lagging-peers.ts";
 import type { SingleRequests } from "./single-requests.ts";
-import { SliceReader } from "./slice-reader.ts";
 
 /** What runs the gets and puts of one kind of traffic. */
 export interface RequestPath {
@@ -20,13 +20,13 @@ export interface RequestPath {
   readonly r: Replication;
   readonly reader: Reader;
   /** Runs the gets of clients. */
-  readonly gets: Pick<SliceReader, "get">;
+  readonly gets: Pick<SharedReads, "get">;
   readonly putPath: PutPath;
 }
 
 export function singlePath(r: Replication): RequestPath {
   const reader = new Reader(r);
-  return { r, reader, gets: reader, putPath: new PutPath(r, reader) };
+  return { r, reader, gets: new SharedReads(r, reader, "single"), putPath: new PutPath(r, reader) };
 }
 
 export function bulkPath(single: Replication, singles: SingleRequests): RequestPath {
@@ -54,7 +54,12 @@ export function bulkPath(single: Replication, singles: SingleRequests): RequestP
     // The latency of single requests says nothing about slices.
     patienceMaxMs: () => Number.POSITIVE_INFINITY,
   };
-  return { r, reader, gets: new SliceReader(reading, reader), putPath: new PutPath(r, reader) };
+  return {
+    r,
+    reader,
+    gets: new SharedReads(reading, reader, "bulk"),
+    putPath: new PutPath(r, reader),
+  };
 }
 
 /** A peer that is busy with slices is late with single requests too. */

@@ -51,7 +51,18 @@ export interface ReadRoundResult {
   readonly overtaken: { readonly values: Promise<void>; readonly untilMs: number } | null;
 }
 
-const WHOLE = Number.MAX_SAFE_INTEGER;
+/** The first requests of a read, which were sent together with others (shared-reads.ts). */
+export interface Asked {
+  readonly plan: Plan;
+  /** Monotonic. */
+  readonly beganMs: number;
+  readonly nodes: readonly NodeId[];
+  /** For each node. Null if the peer needs a read of its own. @throws PeerError */
+  readonly responses: readonly (ReadResponse | Promise<ReadResponse | null>)[];
+}
+
+/** As `bodyBytesMax`: all values. */
+export const WHOLE = Number.MAX_SAFE_INTEGER;
 const UNREADABLE: ReadResponse | Promise<ReadResponse> = { record: null, counts: false };
 
 export class ReadRound implements Waiting {
@@ -111,11 +122,17 @@ export class ReadRound implements Waiting {
   }
 
   /** `enough` asks R owners, and others only when one of them fails or is slow. */
-  run(first: "enough" | "all", spares: SpareBudget): Promise<ReadRoundResult> {
+  run(first: "enough" | "all" | Asked, spares: SpareBudget): Promise<ReadRoundResult> {
     return new Promise((resolve) => {
       this.#resolve = resolve;
       const nowMs = this.#r.env.clock.monotonicMs();
-      if (first === "all") {
+      let waitedMs = 0;
+      if (typeof first === "object") {
+        waitedMs = nowMs - first.beganMs;
+        first.nodes.forEach((node, at) => {
+          this.#askOwner(node, first.beganMs, first.responses[at]);
+        });
+      } else if (first === "all") {
         for (const node of this.#unasked.splice(0)) this.#ask(node, nowMs);
       } else {
         for (const group of this.#requirement.groups) this.#askGroup(group, nowMs);
@@ -123,7 +140,9 @@ export class ReadRound implements Waiting {
       this.#evaluate();
       // A session may need what only the slow owner has, and would then ask all nodes anyway.
       if (this.#resolve === null || this.#session?.minimum != null) return;
-      this.#spare.begin(this.#unasked, this.#tally, (spare) => this.#askSpare(spare, spares));
+      this.#spare.begin(this.#unasked, this.#tally, waitedMs, (spare) =>
+        this.#askSpare(spare, spares),
+      );
     });
   }
 
@@ -199,9 +218,9 @@ export class ReadRound implements Waiting {
     return node !== undefined;
   }
 
-  #askOwner(node: NodeId, nowMs: number): void {
+  #askOwner(node: NodeId, nowMs: number, earlier?: Asked["responses"][number]): void {
     this.#unasked.splice(this.#unasked.indexOf(node), 1);
-    this.#ask(node, nowMs);
+    this.#ask(node, nowMs, earlier);
   }
 
   /** Asks a fallback of an owner that the quorum needs. False when the read is strict, or none is left. */
@@ -229,10 +248,14 @@ export class ReadRound implements Waiting {
     return this.#fallbacks;
   }
 
-  #ask(node: NodeId, nowMs: number): void {
+  #ask(node: NodeId, nowMs: number, earlier?: Asked["responses"][number]): void {
     const bodyBytesMax = this.#dataAsked ? DIGEST_INLINE_BYTES : WHOLE;
     this.#dataAsked = true;
     this.#hedgeAtMs = nowMs + this.#r.patienceMs(node, this.#deadlineMs - nowMs);
+    if (earlier !== undefined && !(earlier instanceof Promise)) {
+      this.#count(node, earlier);
+      return;
+    }
     if (node === this.#r.self) {
       this.#askSelf(node, nowMs);
       return;
@@ -242,9 +265,11 @@ export class ReadRound implements Waiting {
     this.#spare.asked(node);
     const known = this.#responses.get(this.#r.self)?.record ?? null;
     const { version } = this.#route.layout;
-    const timeoutMs = this.#deadlineMs - nowMs;
-    const read = { version, key: this.#key, bodyBytesMax, known, timeoutMs };
-    const heard = remoteRead(this.#r, node, read).then(
+    const read = { version, key: this.#key, bodyBytesMax, known, deadlineMs: this.#deadlineMs };
+    const asking =
+      earlier?.then((response) => response ?? remoteRead(this.#r, node, read)) ??
+      remoteRead(this.#r, node, read);
+    const heard = asking.then(
       (response) => this.#responded(node, response),
       (error: unknown) => this.#failed(node, error),
     );
@@ -435,7 +460,7 @@ interface RemoteRead {
   readonly bodyBytesMax: number;
   /** This node's record. A peer with the same one says only that. */
   readonly known: CausalRecord | null;
-  readonly timeoutMs: number;
+  readonly deadlineMs: number;
 }
 
 /** Reads a key from a peer. The reads of one event-loop turn share an HTTP request. @throws PeerError */
@@ -444,7 +469,8 @@ function remoteRead(
   node: NodeId,
   read: RemoteRead,
 ): Promise<ReadResponse> {
-  const { version, key, bodyBytesMax, known, timeoutMs } = read;
+  const { version, key, bodyBytesMax, known, deadlineMs } = read;
+  const timeoutMs = deadlineMs - r.env.clock.monotonicMs();
   const fields = encodeRead(version, key, bodyBytesMax, known);
   return r.channel
     .send(node, READ, fields, { timeoutMs, lane: "batch", gather: "turn" })

@@ -16,7 +16,7 @@ import { type Route, votersOf } from "../routing/route.ts";
 import { fetchValues, lacksValue } from "./fetch-values.ts";
 import { mergeResponses } from "./merge-responses.ts";
 import { ReadRepair } from "./read-repair.ts";
-import { ReadRound, type ReadRoundResult } from "./read-round.ts";
+import { type Asked, ReadRound, type ReadRoundResult } from "./read-round.ts";
 import { SpareBudget } from "./spare-budget.ts";
 
 type Deps = RecordMerge &
@@ -45,7 +45,7 @@ const lacksChosen: Lacks = (_record, chosen) => chosen.some(lacksValue);
 export class Reader {
   readonly #r: Deps;
   readonly #repair: ReadRepair;
-  readonly #spares = new SpareBudget();
+  readonly spares = new SpareBudget();
   #asked: "all" | "enough" = "enough";
   #nextLotMs = Number.NEGATIVE_INFINITY;
 
@@ -54,21 +54,22 @@ export class Reader {
     this.#repair = new ReadRepair(r);
   }
 
-  /** Asks every owner at once, for a key whose nearest owners have just disagreed or were late. */
-  getFromAll(request: GetRequest): Promise<GetOutcome> {
-    return this.get(request, lacksChosen, "all");
+  /** Continues a get whose first requests were sent together with others. */
+  resume(request: GetRequest, asked: Asked): Promise<GetOutcome> {
+    return this.get(request, lacksChosen, asked);
   }
 
-  async get(request: GetRequest, lacks: Lacks = lacksChosen, asked?: "all"): Promise<GetOutcome> {
-    const beganMs = this.#r.env.clock.monotonicMs();
+  async get(request: GetRequest, lacks: Lacks = lacksChosen, asked?: Asked): Promise<GetOutcome> {
+    const beganMs = asked?.beganMs ?? this.#r.env.clock.monotonicMs();
     const deadlineMs = beganMs + request.timeoutMs;
     let acks: AckCounts = { primary: 0, fallback: 0, of: 0 };
-    this.#spares.earn();
+    this.spares.earn();
     for (let round = 0; round < ROUNDS_MAX; round++) {
-      const plan = planOf(this.#r, request);
+      const first = round === 0 ? asked : undefined;
+      const plan = first?.plan ?? planOf(this.#r, request);
       if ("status" in plan) return plan;
       const asking = new ReadRound(this.#r, plan, request.key, deadlineMs, request.session);
-      const result = await asking.run(asked ?? this.#whomToAsk(beganMs), this.#spares);
+      const result = await asking.run(first ?? this.whomToAsk(beganMs), this.spares);
       if (result.outcome === "stale-layout") continue;
       const isFirst = request.session !== null && result.outcome === "won";
       if (isFirst) {
@@ -101,7 +102,8 @@ export class Reader {
     return this.#repair.idle();
   }
 
-  #whomToAsk(nowMs: number): "all" | "enough" {
+  /** Decided by lot. */
+  whomToAsk(nowMs: number): "all" | "enough" {
     if (nowMs >= this.#nextLotMs) {
       this.#nextLotMs = nowMs + ASK_ALL_LOT_MS;
       this.#asked = this.#r.env.random.below(ASK_ALL_ONE_IN) === 0 ? "all" : "enough";

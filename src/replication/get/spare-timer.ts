@@ -24,11 +24,16 @@ export class SpareTimer {
   /**
    * Calls `help` at most once, and not before the spare's round-trip time. `unasked`: nearest first, shrinks meanwhile.
    */
-  begin(unasked: readonly NodeId[], tally: QuorumTally, help: (spare: NodeId) => void): void {
+  begin(
+    unasked: readonly NodeId[],
+    tally: QuorumTally,
+    waitedMs: number,
+    help: (spare: NodeId) => void,
+  ): void {
     const spare = this.#usualMs === 0 ? undefined : this.#choose(unasked, tally);
     if (spare === undefined) return;
     const afterMs = Math.max(this.#usualMs, this.#r.membership.roundTripMs(spare));
-    this.#timer = this.#r.env.clock.after(afterMs, () => {
+    this.#timer = this.#r.env.clock.after(Math.max(0, afterMs - waitedMs), () => {
       if (this.#choose(unasked, tally) === spare) help(spare);
     });
   }

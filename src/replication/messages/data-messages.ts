@@ -18,7 +18,12 @@ import {
 import { bytesFromByteString, equalBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
-import { actorIdFromBytes, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
+import {
+  actorIdFromBytes,
+  type NamespaceId,
+  type NodeId,
+  parseNamespaceId,
+} from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
 import { KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../../core/base/limits.ts";
@@ -68,7 +73,16 @@ export const actorId = mapped(exactBytes(16), actorIdFromBytes, bytesFromByteStr
 /** The namespace's id at `at`, and the key's text after it. */
 export function decodeKey(hasher: Hasher, fields: WireFields, at: number): Key {
   const namespace = parseNamespaceId(readInt(fields, at, "namespace", 1, 0xffff_ffff));
-  const text = readString(fields, at + 1, "key", KEY_BYTES_MAX);
+  return decodeKeyText(hasher, namespace, fields, at + 1);
+}
+
+export function decodeKeyText(
+  hasher: Hasher,
+  namespace: NamespaceId,
+  fields: WireFields,
+  at: number,
+): Key {
+  const text = readString(fields, at, "key", KEY_BYTES_MAX);
   const fault = checkKeyText(text);
   if (fault !== null) throw badMessage(`key: ${fault}`);
   return makeKey(hasher, namespace, text);

@@ -33,7 +33,7 @@ import { sendRecord } from "../values/send-record.ts";
 /** The time that a busy node takes to write one piece. */
 const PIECE_WRITE_MS = 200;
 
-type Deps = RecordSend &
+export type FanOutDeps = RecordSend &
   Needs<
     | "actors"
     | "adoptRefusal"
@@ -51,14 +51,30 @@ export interface FanOutResult {
   readonly acks: AckCounts;
 }
 
+/** An ack's generation of each owner of the key. */
+type Generations = readonly number[];
+
+/** What became of a record that was sent together with others (shared-writes.ts). */
+export interface Sent {
+  /** Monotonic. */
+  readonly atMs: number;
+  /** What this node knew at that time. */
+  readonly known: Generations;
+  /** This node's own commit. */
+  readonly durable: Promise<void>;
+  /** Null if the owner has yet to be sent the record, or, for this node, has yet to commit it. @throws PeerError */
+  ackOf(owner: NodeId): Generations | null | Promise<Generations | null>;
+}
+
 export class FanOut implements Waiting {
   position = NO_POSITION;
-  readonly #r: Deps;
+  readonly #r: FanOutDeps;
   readonly #plan: PutPlan;
   readonly #key: Key;
   readonly #written: { readonly record: CausalRecord; readonly head: Uint8Array };
   readonly #tally: WriteTally;
   readonly #actors: AckedActors;
+  readonly #sent: Sent | null;
   readonly #startedMs: number;
   /** The client's deadline. */
   readonly #endMs: number;
@@ -77,11 +93,12 @@ export class FanOut implements Waiting {
   #resolve: ((result: FanOutResult) => void) | null = null;
 
   constructor(
-    r: Deps,
+    r: FanOutDeps,
     plan: PutPlan,
     key: Key,
     written: { readonly record: CausalRecord; readonly head: Uint8Array },
     deadlineMs: number,
+    sent: Sent | null = null,
   ) {
     const { all } = plan.route.owners;
     this.#r = r;
@@ -89,8 +106,9 @@ export class FanOut implements Waiting {
     this.#key = key;
     this.#written = written;
     this.#tally = new WriteTally(plan.requirements);
-    this.#actors = new AckedActors(all, r.actors.generationsOf(all));
-    this.#startedMs = r.env.clock.monotonicMs();
+    this.#actors = new AckedActors(all, sent?.known ?? r.actors.generationsOf(all));
+    this.#sent = sent;
+    this.#startedMs = sent?.atMs ?? r.env.clock.monotonicMs();
     this.#endMs = deadlineMs;
     this.#deadlineMs = deadlineMs;
     this.#checkAtMs = plan.sloppy
@@ -108,7 +126,7 @@ export class FanOut implements Waiting {
    */
   run(
     fallbackFor: NodeId | null = null,
-    durable: Promise<void> | null = null,
+    durable: Promise<void> | null = this.#sent?.durable ?? null,
   ): Promise<FanOutResult> {
     return new Promise((resolve) => {
       this.#resolve = resolve;
@@ -118,13 +136,21 @@ export class FanOut implements Waiting {
       let down: NodeId[] | null = null;
       const { all } = this.#plan.route.owners;
       for (const owner of all) {
+        const earlier = this.#sent?.ackOf(owner) ?? null;
+        if (earlier !== null && !(earlier instanceof Promise)) {
+          this.#acked(owner, earlier);
+          continue;
+        }
         if (owner === self) {
           if (durable === null) this.#ackMyself();
           else this.#awaitMyself(durable);
           continue;
         }
         const isDown = membership.liveness(owner) === "down";
-        this.#send(owner, isDown);
+        // An owner that is believed down gets the record too, in case it is up. It counts as failed until it responds.
+        if (isDown) this.#tally.fail(owner);
+        if (earlier === null) this.#send(owner);
+        else this.#awaitSent(owner, earlier);
         if (!isDown) continue;
         down ??= [];
         down.push(owner);
@@ -132,6 +158,8 @@ export class FanOut implements Waiting {
       if (down !== null) for (const owner of down) this.#askFallbackFor(owner);
       this.#evaluate();
       if (this.#open > 0 && this.#mayAskFallbacks()) this.#r.sweeper.add(this);
+      // The record may have waited so long that an owner is late already.
+      if (this.#sent !== null && this.#open > 0) this.tick(this.#r.env.clock.monotonicMs());
     });
   }
 
@@ -182,18 +210,27 @@ export class FanOut implements Waiting {
     this.#putFallbacksOf().keptAt(this.#r.self, owner);
   }
 
-  /**
-   * An owner that is believed down gets the record too, in case it is up. It counts as failed until it acknowledges.
-   */
-  #send(owner: NodeId, isDown: boolean): void {
+  #awaitSent(owner: NodeId, ack: Promise<Generations | null>): void {
+    this.#open++;
+    ack.then(
+      (generations) => {
+        this.#open--;
+        if (generations === null) this.#send(owner);
+        else this.#acked(owner, generations);
+        this.#evaluate();
+      },
+      (error: unknown) => this.#failed(owner, error),
+    );
+  }
+
+  #send(owner: NodeId): void {
     this.#fields ??= this.#encode();
     this.#open++;
-    if (isDown) this.#tally.fail(owner);
-    const timeoutMs = this.#deadlineMs - this.#startedMs;
+    const timeoutMs = this.#deadlineMs - this.#r.env.clock.monotonicMs();
     sendRecord(this.#r, owner, WRITE, this.#fields, this.#written.record, timeoutMs).then(
       (response) => {
         try {
-          this.#acked(owner, response);
+          this.#acked(owner, this.#decode(response));
         } catch (error) {
           this.#failed(owner, error);
           return;
@@ -211,8 +248,11 @@ export class FanOut implements Waiting {
   }
 
   /** @throws PeerError when the response cannot be decoded, in which case it is no ack. */
-  #acked(node: NodeId, response: WireFields): void {
-    const generations = decodeAck(response, this.#plan.route.owners.all.length);
+  #decode(response: WireFields): Generations {
+    return decodeAck(response, this.#plan.route.owners.all.length);
+  }
+
+  #acked(node: NodeId, generations: Generations): void {
     this.#tally.ack(node);
     this.#putFallbacks?.postponed.delete(node);
     // The response may show that another node has lost its database since its ack, which then no longer counts.
@@ -286,7 +326,7 @@ export class FanOut implements Waiting {
     };
     sendRecord(this.#r, node, HINT, fields, this.#written.record, timeoutMs).then((response) => {
       try {
-        this.#acked(node, response);
+        this.#acked(node, this.#decode(response));
       } catch (error) {
         failed(error);
         return;

@@ -18,8 +18,10 @@ import type { Failure, PutOutcome, PutRequest } from "../replica/requests.ts";
 import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, putPlanOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
+import type { Sent } from "./fan-out.ts";
 import { type CheckedPut, needsCheck, PutCheck } from "./put-check.ts";
 import { type DiskFull, diskFull, noAcks, putDone } from "./put-outcomes.ts";
+import { SharedWrites, type WrittenPut } from "./shared-writes.ts";
 import { ALONE, isAlone, type Spreading, spread, type Written } from "./spread.ts";
 
 type Deps = RecordMerge &
@@ -44,6 +46,8 @@ interface Attempt {
   readonly isRetry: boolean;
 }
 
+interface WrittenAttempt extends Attempt, WrittenPut {}
+
 interface Step {
   readonly plan: PutPlan;
   /** Null while a read is needed to decide what may be written. */
@@ -60,11 +64,13 @@ export class PutPath {
   readonly #r: Deps;
   readonly #check: PutCheck;
   readonly #siblings: SiblingWarnings;
+  readonly #shared: SharedWrites<WrittenAttempt>;
 
   constructor(r: Deps, reader: Reader) {
     this.#r = r;
     this.#check = new PutCheck(r, reader);
     this.#siblings = new SiblingWarnings(r);
+    this.#shared = new SharedWrites(r, (put, sent) => this.#continueAlone(put, sent));
   }
 
   /** The owners and the quorum of the put under the current layout. */
@@ -77,17 +83,27 @@ export class PutPath {
    * REQUIRES: this node owns the key under its layout, or it was asked to act as a fallback and may do so.
    * `planned`: given by a caller that has made it and has not awaited since.
    */
-  async coordinate(
+  coordinate(
     request: PutRequest,
     asFallback = false,
     planned: PutPlan | Failure = this.plan(request),
     isRetry = false,
   ): Promise<PutOutcome> {
-    const { store, env, self } = this.#r;
-    const deadlineMs = env.clock.monotonicMs() + request.timeoutMs;
+    if ("status" in planned) return Promise.resolve(planned);
+    const deadlineMs = this.#r.env.clock.monotonicMs() + request.timeoutMs;
     const attempt = { request, asFallback, deadlineMs, isRetry };
-    if ("status" in planned) return planned;
-    let step: Step | Failure = { plan: planned, put: needsCheck(request) ? null : request };
+    if (needsCheck(request)) return this.#checkFirst(attempt, planned);
+    try {
+      return this.#writeAndSend(attempt, planned, request);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async #checkFirst(attempt: Attempt, planned: PutPlan): Promise<PutOutcome> {
+    const { store } = this.#r;
+    const { request, deadlineMs } = attempt;
+    let step: Step | Failure = { plan: planned, put: null };
     while (step.put === null) {
       const { sequence } = this.#check.local(request.key);
       // The read may miss a row that is not durable yet, because the other owners can respond before this one.
@@ -97,21 +113,48 @@ export class PutPath {
       if ("status" in step) return step;
     }
     // There is no await between the last confirmation and the write.
-    const { plan, put } = step;
+    return await this.#writeAndSend(attempt, step.plan, step.put);
+  }
+
+  #writeAndSend(attempt: Attempt, plan: PutPlan, put: CheckedPut): Promise<PutOutcome> {
+    const { request, asFallback, deadlineMs, isRetry } = attempt;
     const keptFor = this.#fallbackFor(plan, asFallback);
-    if (keptFor === undefined) return { status: "not-formed" };
-    if (keptFor !== null && this.#r.hints.isFull) return { status: "overloaded" };
+    if (keptFor === undefined) return Promise.resolve({ status: "not-formed" });
+    if (keptFor !== null && this.#r.hints.isFull) return Promise.resolve({ status: "overloaded" });
     const written = this.#write(put, plan, keptFor, deadlineMs);
+    const isWritten = written.status === "written";
+    if (isWritten && keptFor === null && this.#maySendBeforeSync(written, plan.route)) {
+      return this.#shared.add({ request, asFallback, deadlineMs, isRetry, plan, written });
+    }
+    return this.#sendAfterSync(attempt, plan, written, keptFor);
+  }
+
+  /** For a put that SharedWrites has not sent, or cannot finish. */
+  #continueAlone(put: WrittenAttempt, sent: Sent | null): Promise<PutOutcome> {
+    const { store } = this.#r;
+    const { request, plan, written, deadlineMs } = put;
+    if (sent !== null) {
+      const { durable } = sent;
+      return this.#spread(request, plan, written, { keptFor: null, deadlineMs, durable, sent });
+    }
+    if (store.isDurable(written.sequence) || store.isRolledBack(written.sequence)) {
+      return this.#sendAfterSync(put, plan, written, null);
+    }
+    const durable = store.whenDurable(written.sequence);
+    return this.#spread(request, plan, written, { keptFor: null, deadlineMs, durable });
+  }
+
+  async #sendAfterSync(
+    attempt: Attempt,
+    plan: PutPlan,
+    written: CoordinatedOutcome | Failure,
+    keptFor: NodeId | null,
+  ): Promise<PutOutcome> {
+    const { store, self } = this.#r;
+    const { request, deadlineMs } = attempt;
     const isWritten = written.status === "written";
     // A refusal waits for the commit too: it may depend on a row of the open commit batch.
     const sequence = isWritten ? written.sequence : store.lastSequence();
-    if (isWritten && keptFor === null && this.#maySendBeforeSync(written, plan.route)) {
-      await store.beforeCommit();
-      if (!store.isDurable(sequence) && !store.isRolledBack(sequence)) {
-        const durable = store.whenDurable(sequence);
-        return this.#spread(request, plan, written, { keptFor, deadlineMs, durable });
-      }
-    }
     try {
       if (!store.isDurable(sequence)) {
         const synced = await this.#r.sweeper.until(deadlineMs, store.whenDurable(sequence));

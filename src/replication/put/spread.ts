@@ -10,7 +10,7 @@ import type { Failure } from "../replica/requests.ts";
 import { LATE } from "../replica/sweeper.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
-import { FanOut } from "./fan-out.ts";
+import { FanOut, type Sent } from "./fan-out.ts";
 
 type Deps = RecordSend &
   Needs<
@@ -30,7 +30,7 @@ const LAYOUT_ROUNDS_MAX = 5;
 
 export type Written = Extract<CoordinatedOutcome, { status: "written" }>;
 
-type Sent = Pick<Written, "record" | "head" | "sibling">;
+type Row = Pick<Written, "record" | "head" | "sibling">;
 
 export interface Spreading {
   /** The owner for which this node keeps the record as a fallback, or null. */
@@ -38,6 +38,8 @@ export interface Spreading {
   readonly deadlineMs: number;
   /** The pending local commit when the record is sent during the fsync. Null when it is already durable. */
   readonly durable: Promise<void> | null;
+  /** Set if the owners were already sent the record under the first plan. */
+  readonly sent?: Sent;
 }
 
 interface Spread {
@@ -58,10 +60,10 @@ export function isAlone({ self }: Deps, { owners: { all } }: Route): boolean {
 export async function spread(
   r: Deps,
   key: Key,
-  written: Sent,
+  written: Row,
   first: PutPlan,
   planAgain: () => PutPlan | Failure,
-  { keptFor, deadlineMs, durable }: Spreading,
+  { keptFor, deadlineMs, durable, sent }: Spreading,
 ): Promise<Spread> {
   let plan = withTermsOf(written.sibling, first);
   let fallbackFor = keptFor;
@@ -74,7 +76,7 @@ export async function spread(
   for (let round = 0; round < LAYOUT_ROUNDS_MAX; round++) {
     const { needed } = plan;
     if (isAlone(r, plan.route) && fallbackFor === null) return { isWon: true, acks: ALONE, needed };
-    const fanOut = new FanOut(r, plan, key, written, deadlineMs);
+    const fanOut = new FanOut(r, plan, key, written, deadlineMs, round === 0 ? sent : null);
     const result = await fanOut.run(fallbackFor, round === 0 ? durable : null);
     acks = result.acks;
     if (result.outcome === "won") return { isWon: true, acks, needed };
@@ -105,7 +107,7 @@ export async function spread(
 async function holdAgain(
   { self, store, replica }: Deps,
   key: Key,
-  written: Sent,
+  written: Row,
   { route }: PutPlan,
   keptFor: NodeId | null,
 ): Promise<NodeId | null> {

@@ -92,13 +92,9 @@ export class NamespaceSizes {
       this.#startAgain();
       return;
     }
-    const old = before && ("record" in before ? before.record : decodeHead(before.head));
-    const position = positionOf(key.hash);
-    const removed = old && this.#shareOf(key.namespace, position, key.bytes, old);
-    const added = after && this.#shareOf(key.namespace, position, key.bytes, after);
-    if (removed?.bytes === added?.bytes && removed?.endMs === added?.endMs) return;
-    if (removed !== null) this.#change(removed, -1);
-    if (added !== null) this.#change(added, 1);
+    if (before !== null)
+      this.#change(key, "record" in before ? before.record : decodeHead(before.head), -1);
+    if (after !== null) this.#change(key, after, 1);
   }
 
   committed(): void {
@@ -147,7 +143,9 @@ export class NamespaceSizes {
     return (namespace - cursor.namespace || compareBytes(bytes, cursor.start)) < 0;
   }
 
-  #change(share: Share, sign: number): void {
+  #change({ namespace, hash, bytes }: Key, record: CausalRecord, sign: number): void {
+    const share = this.#shareOf(namespace, positionOf(hash), bytes, record);
+    if (share === null) return;
     this.#add(share, sign);
     this.#open.push([share, sign]);
   }

@@ -24,6 +24,7 @@ function entryOf(changes: Partial<MemberEntry>): MemberEntry {
     ...{ knowsTokens: true, isOpenAnyway: false, knowsRebalance: true, knowsKinds: true },
     knowsPartitionKeys: true,
     knowsLimits: true,
+    takesSlices: true,
     ...changes,
   };
 }
@@ -52,6 +53,7 @@ test("an entry says whether its node takes pieces; a released node's does not", 
       knowsKinds: false,
       knowsPartitionKeys: false,
       knowsLimits: false,
+      takesSlices: false,
     }),
   );
 });

@@ -88,6 +88,7 @@ describe("member entries", () => {
     knowsKinds: true,
     knowsPartitionKeys: true,
     knowsLimits: true,
+    takesSlices: true,
     knowsTokens: true,
     isOpenAnyway: false,
   };

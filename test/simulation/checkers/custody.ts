@@ -40,8 +40,11 @@ export function acksIn(ledger: Ledger, request: Uint8Array, response: Uint8Array
   for (let at = 0; 3 * at < flat.length; at++) {
     const [isRefusal, said] = responses.slice(2 * at);
     const kind = flat[3 * at] as number;
-    if (isRefusal !== 0 || !isAck(kind, said as WireFields)) continue;
     const fields = flat[3 * at + 2] as WireFields;
+    if (isRefusal !== 0) continue;
+    if (kind === MESSAGES.writeSlice.id)
+      acks.push(...acksOfSlice(ledger, fields, said as WireFields));
+    if (!isAck(kind, said as WireFields)) continue;
     const key = ledger.keys.get(fields[2] as string);
     if (key === undefined || key.namespace !== fields[1]) continue;
     const sideTable = kind === MESSAGES.hint.id ? `hint/${fields[5] as string}` : OWN_ROWS;
@@ -50,6 +53,26 @@ export function acksIn(ledger: Ledger, request: Uint8Array, response: Uint8Array
     acks.push({ key, sideTable, dots, generations });
   }
   return acks;
+}
+
+/** One ack for each row that was not skipped. */
+function acksOfSlice(ledger: Ledger, fields: WireFields, said: WireFields): LeavingAck[] {
+  const flat = fields[2] as WireFields;
+  const [ofAll, skipped] = said as [readonly number[], readonly number[]];
+  const keys = Array.from({ length: flat.length / 3 }, (_, row) => {
+    const key = ledger.keys.get(flat[3 * row] as string);
+    return key?.namespace === fields[1] ? key : undefined;
+  });
+  // The generations are in the order of the owners at that time, which is known only if none has changed.
+  const isKnown = keys.every((key) => key?.moves.length === 0);
+  const owners = [...new Set(keys.flatMap((key) => key?.owners ?? []))];
+  const generationOf = (owner: number): number =>
+    isKnown ? (ofAll[owners.indexOf(owner)] ?? 0) : Math.max(...ofAll);
+  return keys.flatMap((key, row) => {
+    if (key === undefined || skipped.includes(row)) return [];
+    const dots = decodeHead(flat[3 * row + 1] as Uint8Array).siblings.map(({ dot }) => dot);
+    return [{ key, sideTable: OWN_ROWS, dots, generations: key.owners.map(generationOf) }];
+  });
 }
 
 function isAck(kind: number, said: WireFields): boolean {

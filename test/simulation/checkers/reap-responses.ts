@@ -74,7 +74,7 @@ function objectionTo({ node, isRotten, quietMs, lifeMs }: Asked, key: KeyState, 
   return ms < QUIET_LIVES * lifeMs ? `has changed its row ${Math.floor(ms)} ms ago` : null;
 }
 
-const WRITES: readonly unknown[] = [MESSAGES.write.id, MESSAGES.hint.id];
+const WRITES: readonly unknown[] = [MESSAGES.write.id, MESSAGES.writeSlice.id, MESSAGES.hint.id];
 
 /** True if the request was one write or hint, and it succeeded. In a batch, the time of each merge is unknown. */
 export function isOneWriteDone(request: Uint8Array, response: Uint8Array): boolean {

@@ -14,4 +14,13 @@ export const SLICE_SCHEDULES = [
       await stage.readInSlice(A, [stage.key, second]);
     },
   },
+  {
+    // Two puts share their messages, which reach no other owner.
+    name: "shared-writes-lost",
+    owners: [A, B, C],
+    world: { workload: { ...WORKLOAD, keys: 2 } },
+    async play(stage) {
+      await stage.writeTogether([A], [stage.key, stage.world.ledger.key("key-1")])();
+    },
+  },
 ] as const satisfies readonly Schedule[];

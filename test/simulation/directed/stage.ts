@@ -33,6 +33,7 @@ const LIMIT_MS = 60_000;
 /** How long to wait for something that must not happen: the driving voter polls several times, and each worker runs. */
 const OPPORTUNITY_MS = 4_000;
 const STEP_MS = 20;
+const WRITES = new Set<Message["kind"]>(["write", "writeSlice"]);
 /** Responses to these messages can reveal a newer layout. */
 const ASKS_FOR_NEWS = new Set<Message["kind"]>(["layout", "join", "prepare", "accept"]);
 
@@ -64,7 +65,7 @@ export class Stage {
     this.traffic.lose(({ kind }) => kind === "treeRoots");
     this.traffic.lose(
       ({ kind, from, to }) =>
-        kind === "write" && from !== this.#writesBack && !this.#reached.includes(to),
+        WRITES.has(kind) && from !== this.#writesBack && !this.#reached.includes(to),
     );
   }
 
@@ -256,8 +257,21 @@ export class Stage {
 
   /** Strict gets of the keys, in one slice of a batch. */
   async readInSlice(node: number, keys: readonly KeyState[]): Promise<void> {
-    const ops = this.workload.readInSlice(node, keys, this.#termsOf(STRICT_READ));
+    const ops = this.workload.inSlice("get", node, keys, this.#termsOf(STRICT_READ));
     await this.until("the batch succeeds", () => ops.every(({ status }) => status === "ok"));
+  }
+
+  /** Strict puts of the keys in one batch, which reach only these nodes. Returns a function that waits for its end. */
+  writeTogether(
+    nodes: readonly [number, ...number[]],
+    keys: readonly KeyState[],
+  ): () => Promise<void> {
+    this.#reached = nodes;
+    const ops = this.workload.inSlice("put", nodes[0], keys, this.#termsOf(STRICT_READ));
+    return async () => {
+      await this.until("the batch ends", () => ops.every(({ status }) => status !== "pending"));
+      this.#reached = [];
+    };
   }
 
   /** Lists up to eight keys. @throws Error unless the list succeeds. */

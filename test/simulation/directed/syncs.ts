@@ -4,7 +4,7 @@ import { NO_ORDER } from "../../../src/cluster/rebalance/control.ts";
 import { CALM } from "../draw-ring.ts";
 import { STRICT_READ } from "../terms.ts";
 import { ATOMIC_WORLD, begin } from "./atomic.ts";
-import { A, B, C, type Schedule, Z } from "./schedule.ts";
+import { A, B, C, type Schedule, WORKLOAD, Z } from "./schedule.ts";
 import { ownedBy, type Stage } from "./stage.ts";
 import type { Match } from "./traffic.ts";
 import { OWNERS, watchWorld, withReaders, writes } from "./watch-stage.ts";
@@ -41,14 +41,16 @@ async function untilRestarted(stage: Stage, index: number): Promise<void> {
   await stage.allow();
 }
 
+const REAPING = { messageLifeMs: 2_000, graceMs: 4_000, contextEntriesMax: 64 };
+
 /** Each write fills a commit batch. */
 const ONE_ROW_BATCHES = { syncMs: 0, slowDiskMs: 0, blackoutMs: 0, batchRecords: 1 };
 
 /** Hangs the node's fsync, and makes more commits than the log has places for. */
-async function fillLog(stage: Stage, index: number): Promise<void> {
+async function fillLog(stage: Stage, index: number, key = stage.key): Promise<void> {
   await hang(stage, index);
   for (let i = 0; i < 4; i++) {
-    stage.beginWrite([index]);
+    stage.beginWrite([index], STRICT_READ, "put", { key });
     await stage.allow(undefined, 1);
   }
 }
@@ -70,6 +72,56 @@ export const SYNC_SCHEDULES = [
       await stage.allow();
       cutPower(stage, A);
       await stage.allow();
+    },
+  },
+  {
+    // B's tombstone is old enough to be reaped when it is committed at last, but its quiet time begins only then.
+    name: "hung-fsync-of-tombstone",
+    owners: [A, B],
+    world: {
+      nodes: 3,
+      reaping: REAPING,
+      syncs: ONE_ROW_BATCHES,
+      workload: { ...WORKLOAD, keys: 2 },
+    },
+    async play(stage) {
+      await stage.write([A, B]);
+      await fillLog(stage, B, stage.world.ledger.key("key-1"));
+      await stage.write([A, B], "w=1", "delete");
+      await stage.allow(undefined, REAPING.graceMs + 8 * REAPING.messageLifeMs);
+      release(stage, B);
+      await stage.expect("the tombstone is reaped", () => !stage.hasRow(A) && !stage.hasRow(B));
+    },
+  },
+  {
+    // Two puts share their message to B, whose disk hangs. Neither may be acknowledged.
+    name: "hung-fsync-of-shared-write",
+    owners: [A, B],
+    world: { nodes: 3, workload: { ...WORKLOAD, keys: 2 } },
+    async play(stage) {
+      await hang(stage, B);
+      await stage.writeTogether([A, B], [stage.key, stage.world.ledger.key("key-1")])();
+      cutPower(stage, B);
+      await stage.allow();
+    },
+  },
+  {
+    // B has the first row durably from a read repair when the shared message arrives. The second waits for its disk.
+    name: "shared-write-in-two-commits",
+    owners: [A, B],
+    world: { nodes: 3, workload: { ...WORKLOAD, keys: 2 } },
+    async play(stage) {
+      const shared = stage.traffic.hold(({ kind }) => kind === "writeSlice");
+      const written = stage.writeTogether([A, B], [stage.key, stage.world.ledger.key("key-1")]);
+      await stage.until("the rows are on their way", () => shared.met() > 0);
+      await stage.beginRead(B)();
+      await stage.until("B is repaired", () => stage.hasRow(B));
+      await stage.allow(undefined, 100);
+      stage.world.node(B).heldSyncs = [];
+      shared.lift();
+      await stage.allow(undefined, 100);
+      cutPower(stage, B);
+      await written();
     },
   },
   {

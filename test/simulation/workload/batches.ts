@@ -43,13 +43,14 @@ export function batch(desk: Desk, node: number, client: Client): void {
 }
 
 /** REQUIRES: the keys are in one namespace. */
-export function readInSlice(
+export function inSlice(
   desk: Desk,
+  kind: "get" | "put",
   node: number,
   keys: readonly KeyState[],
   terms: Terms,
 ): readonly Op[] {
-  const ops = keys.map((key) => desk.calls.begin({ kind: "get", key, node, terms }));
+  const ops = keys.map((key) => desk.calls.begin({ kind, key, node, terms }));
   const call = { node, client: new Client(false), keys, ops, tokens: [] };
   send(desk, call, { stride: 1, length: SLICED_OPS, query: terms.query });
   return ops;

@@ -7,7 +7,7 @@ import { keyNameOf, RULED_SPACE } from "../partition-keys.ts";
 import { copiesOf } from "../ring/owner-sets.ts";
 import { majority, readTerms, STRICT_READ, type Terms } from "../terms.ts";
 import type { World } from "../world.ts";
-import { batch, readInSlice } from "./batches.ts";
+import { batch, inSlice } from "./batches.ts";
 import type { Client } from "./client.ts";
 import { Desk } from "./desk.ts";
 import { ACTIVE_SHARE, PERIODS } from "./periods.ts";
@@ -62,8 +62,13 @@ export class Workload {
     listPage(this.#desk, listing, node, null);
   }
 
-  readInSlice(node: number, keys: readonly KeyState[], terms: Terms): readonly Op[] {
-    return readInSlice(this.#desk, node, keys, terms);
+  inSlice(
+    kind: "get" | "put",
+    node: number,
+    keys: readonly KeyState[],
+    terms: Terms,
+  ): readonly Op[] {
+    return inSlice(this.#desk, kind, node, keys, terms);
   }
 
   write(call: Omit<WriteCall, "client">): void {

@@ -1,5 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { decodeReadSlice } from "../../../src/replication/bulk/read-slice-message.ts";
+import type { MessageHandler } from "../../../src/cluster/peers/peer-channel.ts";
+import { singlePath } from "../../../src/replication/bulk/bulk-path.ts";
+import { decodeReadSlice } from "../../../src/replication/get/read-slice-message.ts";
 import type { GetOutcome, GetRequest } from "../../../src/replication/replica/requests.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 
@@ -36,6 +38,58 @@ function count(cluster: ReplicationCluster, wanted: string): number {
   return cluster.node(0).sent.filter(({ kind }) => kind === wanted).length;
 }
 
+describe("the single gets of one turn", () => {
+  const SINGLE = { isBulk: false };
+  const kindsSent = (cluster: ReplicationCluster) => cluster.node(0).sent.map(({ kind }) => kind);
+
+  test("share one message", async () => {
+    const cluster = await filled();
+    expect((await getAll(cluster, SINGLE)).map(shown)).toEqual(KEYS);
+    expect(kindsSent(cluster)).toEqual(["readSlice"]);
+  });
+
+  test("need no second read when the peer has a newer value, siblings, or a commit under way", async () => {
+    const cluster = await filled();
+    const [self, peer] = [cluster.node(0), cluster.node(1)];
+    cluster.drop = (_from, to) => (to === self.id ? "refuse" : "deliver");
+    await cluster.put(1, "k1", "sibling", { context: { entries: [], newestStamp: 0 } });
+    await cluster.put(1, "new", "new");
+    peer.store.autoCommit = false;
+    void peer.coordinator.put(cluster.putRequest("late", "late"));
+    cluster.clock.after(5, () => peer.store.commit());
+    const got = await getAll(cluster, { ...SINGLE, conflict: "siblings" }, ["k1", "new", "late"]);
+    expect(got.map((one) => shown(one).split(",").sort().join())).toEqual([
+      "k1,sibling",
+      "new",
+      "late",
+    ]);
+    expect(kindsSent(cluster).filter((kind) => kind !== "write")).toEqual(["readSlice"]);
+  });
+
+  test("ask a spare owner when the peer is slow, and do not ask that peer again", async () => {
+    const cluster = await filled();
+    cluster.drop = (_from, to) => (to === cluster.node(1).id ? "silence" : "deliver");
+    const beganMs = cluster.clock.monotonicMs();
+    expect((await getAll(cluster, SINGLE)).map(shown)).toEqual(KEYS);
+    // A spare is asked after 20 ms, and a hedged request only after 150 ms.
+    expect(cluster.clock.monotonicMs() - beganMs).toBeLessThan(50);
+    const toSlow = cluster.node(0).sent.filter(({ to }) => to === cluster.node(1).id);
+    expect(toSlow.map(({ kind }) => kind)).toEqual(["readSlice"]);
+  });
+
+  test("read a key alone that the peer has left out, as 0.3.0 does with siblings", async () => {
+    const cluster = await filled();
+    const { handlers } = cluster.node(1);
+    const inner = handlers.readSlice as MessageHandler;
+    handlers.readSlice = (fields, context) => inner(fields.slice(0, 4), context);
+    cluster.drop = (_from, to) => (to === cluster.node(0).id ? "refuse" : "deliver");
+    await cluster.put(1, "k1", "sibling", { context: { entries: [], newestStamp: 0 } });
+    const got = await getAll(cluster, { ...SINGLE, conflict: "siblings" }, ["k0", "k1"]);
+    expect(got.map((one) => shown(one).split(",").length)).toEqual([1, 2]);
+    expect([count(cluster, "readSlice"), count(cluster, "read")]).toEqual([1, 1]);
+  });
+});
+
 describe("the gets of a slice", () => {
   test("share one message to the nearest owner, absent keys included", async () => {
     const cluster = await filled();
@@ -48,9 +102,9 @@ describe("the gets of a slice", () => {
     for (const level of ["one", "local-quorum", "quorum", "each-quorum", "all"] as const) {
       const options = { consistency: { level }, sloppy: false };
       const inSlice = await getAll(cluster, options);
-      expect(count(cluster, "read")).toBe(0);
-      expect(inSlice).toEqual(await getAll(cluster, { ...options, isBulk: false }));
-      cluster.node(0).sent.length = 0;
+      const { reader } = singlePath(cluster.node(0).replication);
+      const alone = KEYS.map((key) => reader.get(cluster.getRequest(key, options)));
+      expect(inSlice).toEqual(await cluster.settle(Promise.all(alone)));
     }
   });
 
@@ -87,15 +141,14 @@ describe("the gets of a slice", () => {
     expect((await getAll(cluster)).map(shown)).toEqual(KEYS);
   });
 
-  test("become single reads for a released node, which is asked only once", async () => {
+  test("become single reads for an older node, also before gossip shows its downgrade", async () => {
     const cluster = await filled();
-    for (const { handlers } of cluster.nodes) {
-      delete handlers.readSlice;
-      delete handlers.singles;
-    }
+    const { id, handlers } = cluster.node(1);
+    delete handlers.readSlice;
     expect((await getAll(cluster)).map(shown)).toEqual(KEYS);
+    cluster.released.add(id);
     expect((await getAll(cluster)).map(shown)).toEqual(KEYS);
-    expect(count(cluster, "readSlice")).toBe(1);
+    expect([count(cluster, "readSlice"), count(cluster, "read")]).toEqual([1, 2 * KEYS.length]);
   });
 
   test("are refused as a bad message if there are too many", () => {
