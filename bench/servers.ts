@@ -17,6 +17,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { NODE_FLAGS } from "../runtimes/cli/node-flags.ts";
+import { bundleOf } from "../scripts/cached-bundle.ts";
 import type { LoadOptions, LoadResult } from "./load.ts";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
@@ -219,7 +220,7 @@ export function bareServer(runtime: Runtime, port: number): Server {
 
 /** Runs a command of `gyre` on Node, such as `import`. */
 export function runCommand(args: readonly string[]): ChildProcess {
-  const child = spawn(process.execPath, [`${ROOT}runtimes/node.ts`, ...args], {
+  const child = spawn(process.execPath, [bundleOf("node"), ...args], {
     stdio: ["ignore", "ignore", "inherit"],
   });
   endWithThis(child);
@@ -231,7 +232,7 @@ interface NodeOverrides {
   /** Flags for `gyre serve`. */
   readonly flags?: readonly string[];
   readonly runtimeFlags?: readonly string[];
-  /** Runs the sources in this directory instead. */
+  /** Runs the sources in this directory, unbundled as up to 0.3.0, instead of this checkout's bundle. */
   readonly root?: string;
   /** Runs this file instead of any sources, such as a bundle. */
   readonly entry?: string;
@@ -306,9 +307,10 @@ export class Workspace {
     extra: readonly string[],
     overrides: NodeOverrides,
   ): Server {
+    const { entry, root } = overrides;
     const args = [
       ...(overrides.runtimeFlags ?? []),
-      overrides.entry ?? `${overrides.root ?? ROOT}runtimes/${runtime}.ts`,
+      entry ?? (root === undefined ? bundleOf(runtime) : `${root}runtimes/${runtime}.ts`),
       "serve",
       ...["--log-level", overrides.logLevel ?? "warn", ...(overrides.flags ?? [])],
       ...["--data", join(this.path, name)],

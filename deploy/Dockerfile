@@ -8,17 +8,28 @@ COPY package.json package-lock.json .npmrc ./
 # better-sqlite3 ships a prebuilt binary, so no compiler or install script is needed.
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund && npm cache clean --force
 
+FROM node:${NODE_VERSION}-bookworm-slim AS bundle
+WORKDIR /app
+COPY package.json package-lock.json .npmrc ./
+RUN npm ci --ignore-scripts --no-audit --no-fund
+COPY scripts/build-image.mjs scripts/bundle.mjs scripts/bundle-positions.mjs scripts/
+COPY src src
+COPY runtimes runtimes
+RUN node scripts/build-image.mjs
+
 FROM node:${NODE_VERSION}-bookworm-slim
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/tmp/node-compile-cache \
     GYRE_DATA=/data \
     GYRE_LOG_FORMAT=json
 WORKDIR /app
+# The bundle loads only better-sqlite3 from here. The other packages hold the licences of what it contains.
 COPY --from=packages /app/node_modules node_modules
 COPY package.json ./
 COPY bin bin
-COPY src src
-COPY runtimes runtimes
+COPY --from=bundle /app/dist dist
+# Manifests start runtimes/node.ts, which the images of all versions have.
+RUN mkdir runtimes && ln -s ../dist/runtimes/node.js runtimes/node.ts
 # For `docker exec NAME gyre status`.
 RUN ln -s /app/bin/gyre.mjs /usr/local/bin/gyre
 # A named volume inherits the owner of its mount point.

@@ -64,6 +64,7 @@ spec:
         - name: gyre
           image: gyre
           # The first node creates the cluster, unless FIRST_JOIN is set.
+          # In the image, runtimes/node.ts is a link to the bundle.
           command: [sh, -c]
           args:
             - |

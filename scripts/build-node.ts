@@ -6,8 +6,8 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, copyFileSync, mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, dirname, join, resolve } from "node:path";
-import { build } from "esbuild";
 import { NODE_FLAGS } from "../runtimes/cli/node-flags.ts";
+import { writeEmbeddedScript } from "./bundle.mjs";
 
 /** The sentinel that postject sets in the Node binary after an injection. The value is from Node's documentation. */
 const FUSE = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
@@ -19,27 +19,9 @@ const WORK = join(ROOT, ".cache", "build-node", basename(OUTPUT));
 
 mkdirSync(WORK, { recursive: true });
 mkdirSync(dirname(OUTPUT), { recursive: true });
-await bundle();
+writeEmbeddedScript(ROOT, join(WORK, "gyre.cjs"));
 embed();
 console.log(`${OUTPUT}: ${Math.round(statSync(OUTPUT).size / 1e6)} MB`);
-
-/** Bundles into one CommonJS file, the only form that Node can embed. */
-async function bundle(): Promise<void> {
-  await build({
-    absWorkingDir: ROOT,
-    entryPoints: ["runtimes/node.ts"],
-    outfile: join(WORK, "gyre.cjs"),
-    bundle: true,
-    platform: "node",
-    format: "cjs",
-    target: "node24",
-    minifyWhitespace: true,
-    legalComments: "linked",
-    // The program reads an undefined `import.meta.url` as "not running from source".
-    define: { "import.meta.url": "undefined" },
-    logLevel: "warning",
-  });
-}
 
 function embed(): void {
   const blob = join(WORK, "gyre.blob");

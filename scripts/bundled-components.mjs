@@ -17,13 +17,12 @@ import { join } from "node:path";
 const BUILT_IN = ["node_modules/preact"];
 
 /**
+ * The npm packages that the program consists of.
  * @param {string} root
  * @returns {Component[]}
  */
-export function bundledComponents(root) {
-  /** @param {string} path */
-  const read = (path) => readFileSync(join(root, path), "utf8");
-  const packages = Object.entries(JSON.parse(read("package-lock.json")).packages)
+export function bundledPackages(root) {
+  return Object.entries(JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")).packages)
     .filter(([path, { dev }]) => path !== "" && (dev !== true || BUILT_IN.includes(path)))
     .map(([path, { version, license, integrity }]) => {
       const name = path.replace(/.*node_modules\//, "");
@@ -37,6 +36,16 @@ export function bundledComponents(root) {
         text: licenceIn([join(root, path)]),
       };
     });
+}
+
+/**
+ * The packages, and the runtimes of the executables.
+ * @param {string} root
+ * @returns {Component[]}
+ */
+export function bundledComponents(root) {
+  /** @param {string} path */
+  const read = (path) => readFileSync(join(root, path), "utf8");
   const { node, bun } = JSON.parse(read("scripts/runtimes/package.json")).dependencies;
   const builds = join(root, "scripts/runtimes/node_modules/node/node_modules");
   const nodeFolders = readdirSync(builds)
@@ -45,7 +54,7 @@ export function bundledComponents(root) {
   const header = read("node_modules/better-sqlite3/deps/sqlite3/sqlite3.h");
   const sqlite = /#define SQLITE_VERSION +"(.+)"/.exec(header)?.[1] ?? "";
   return [
-    ...packages,
+    ...bundledPackages(root),
     other("sqlite", sqlite, "blessing", "SQLite is in the public domain."),
     other("node", node, "MIT", licenceIn(nodeFolders)),
     // It links JavaScriptCore statically.
@@ -102,15 +111,14 @@ export function sbomOf(version, components) {
 
 /**
  * @param {string} root
+ * @param {string} introduction says which files contain the components
  * @param {Component[]} components
  */
-export function licenceText(root, components) {
+export function licenceText(root, introduction, components) {
   const rule = "=".repeat(80);
   const sections = components.map(
     ({ name, version, licence, text }) =>
       `${rule}\n${name} ${version} (${licence})\n${rule}\n\n${text.trim()}\n`,
   );
-  const introduction =
-    "The executables contain the software below. Node and SQLite are in the Node executable, and Bun is in the other.\n";
-  return [readFileSync(join(root, "LICENSE"), "utf8"), introduction, ...sections].join("\n");
+  return [readFileSync(join(root, "LICENSE"), "utf8"), `${introduction}\n`, ...sections].join("\n");
 }

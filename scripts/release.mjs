@@ -41,7 +41,9 @@ writeFileSync(
   join(out, "sbom.cdx.json"),
   `${JSON.stringify(sbomOf(version, components), null, 2)}\n`,
 );
-writeFileSync(join(out, "LICENSES.txt"), licenceText(root, components));
+const introduction =
+  "The executables contain the software below. Node and SQLite are in the Node executable, and Bun is in the other.";
+writeFileSync(join(out, "LICENSES.txt"), licenceText(root, introduction, components));
 
 const files = readdirSync(out).sort();
 const sums = files.map((file) => {

@@ -1,11 +1,19 @@
-// `npm start`: installs missing packages, then runs a local cluster (gyre dev) on the pinned Node. Flags are passed
-// through: npm start -- --nodes 3. Must run on Node 18, like ensure.mjs.
-import { spawn } from "node:child_process";
+// `npm start`: installs missing packages, bundles the sources if they have changed, then runs a local cluster (gyre dev)
+// on the pinned Node. Flags are passed through: npm start -- --nodes 3. Must run on Node 18, like ensure.mjs.
+import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { ensureInstalled } from "./ensure.mjs";
 
 const { root, node, env } = ensureInstalled();
-const entry = join(root, "runtimes", "node.ts");
+// Read before the build, during which the parent may end.
+const parent = process.ppid;
+const bundled = spawnSync(node, [join(root, "scripts", "print-bundle.ts")], {
+  stdio: ["ignore", "pipe", "inherit"],
+  encoding: "utf8",
+  env,
+});
+if (bundled.status !== 0) process.exit(bundled.status ?? 1);
+const entry = bundled.stdout.trimEnd();
 const child = spawn(node, [entry, "dev", ...process.argv.slice(2)], { stdio: "inherit", env });
 // Stay alive during the graceful shutdown, so that the shell prompt returns only after all nodes have exited.
 for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
@@ -13,7 +21,6 @@ for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
 }
 // npm runs this through a shell. A signal sent only to npm kills that shell without reaching this process. Detect that
 // by the change of parent, and stop the cluster.
-const parent = process.ppid;
 setInterval(() => {
   if (process.ppid !== parent) child.kill("SIGTERM");
 }, 250).unref();

@@ -62,7 +62,7 @@ const QUICK_E2E = ["test/e2e/dev.test.ts"];
 const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts"];
 /** A step of its own, because it takes a cluster of each release through an upgrade, one after another. */
 const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
-/** Hundreds of processes start in these steps, so they run a bundle (test/e2e/bundled-program.ts). */
+/** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 
 /** These steps keep their temporary files on the real disk. The others keep them in memory, where there is room. */

@@ -1,6 +1,6 @@
 /** A running cluster of any size in three regions, with the keys that the scale benchmark reads. */
 import { join } from "node:path";
-import { bundledCommand } from "../../test/e2e/dev-cluster.ts";
+import { bundleOf } from "../../scripts/cached-bundle.ts";
 import { until } from "../../test/e2e/requests.ts";
 import { BATCH_ITEMS, VALUE } from "../bulk/batches.ts";
 import { REGIONS, type Runtime, type Server, Workspace } from "../servers.ts";
@@ -37,7 +37,7 @@ export class ScaleCluster {
   readonly #workspace = new Workspace();
 
   constructor({ runtime, nodes, port, root }: ClusterOptions) {
-    const [, entry = ""] = bundledCommand(runtime, root);
+    const entry = bundleOf(runtime, root);
     const shape = { name: "scale", port, founders: nodes };
     this.servers = Array.from({ length: nodes }, (_, index) => {
       const server = this.#workspace.member(runtime, shape, index, { entry });

@@ -16,7 +16,7 @@ export interface Program {
   readonly entries: Entries | null;
 }
 
-/** The entry points of a checkout (sources) or of an installed package (compiled). */
+/** The entry points of a checkout (sources) or of an installed package (bundles). */
 interface Entries {
   /** The directory with package.json. */
   readonly root: string;
@@ -80,7 +80,11 @@ export function shellCommand(program: Program): string {
   if (entries?.root === join(here, "node_modules/gyre/")) return "npx gyre";
   // In a checkout, npx finds the program and runs it on the Node that `npm start` installed.
   const byNpm = runtime === "node" && (process.env["npm_execpath"] ?? "") !== "";
-  if (byNpm && entries?.root === join(here, "/")) return "npx gyre";
+  // `npm start` runs a bundle, whose path changes with the sources.
+  const isStartBundle =
+    process.env["npm_lifecycle_event"] === "start" &&
+    entries?.root.startsWith(join(here, ".cache/bundles/")) === true;
+  if (byNpm && (isStartBundle || entries?.root === join(here, "/"))) return "npx gyre";
   const words =
     entries !== null && needsStripFlag(program, runtime)
       ? [process.execPath, join(entries.root, "bin", "gyre.mjs")]

@@ -1,6 +1,8 @@
 import process from "node:process";
+import { inspect } from "node:util";
 import { runCli } from "../../src/cli/main.ts";
 import type { RuntimeParts } from "../startup/runtime-parts.ts";
+import { withSourcePositions } from "../system/source-positions.ts";
 import { createPlatform } from "./platform.ts";
 import type { Program } from "./platform-spawn.ts";
 import { createSourceAccess } from "./source-access.ts";
@@ -11,6 +13,8 @@ export async function runProgram(
   argv: readonly string[],
   loadParts: () => Promise<RuntimeParts>,
 ): Promise<never> {
+  process.on("unhandledRejection", crash);
+  process.on("uncaughtException", crash);
   const platform = createPlatform(program, {
     startNode: async (config, isStopping) => {
       // Only `serve` needs the node and its drivers, so other commands do not wait for them to load.
@@ -30,4 +34,10 @@ export async function runProgram(
     },
   });
   process.exit(await runCli(argv, platform));
+}
+
+/** The runtime's own report would show positions in the bundle. */
+function crash(cause: unknown): never {
+  process.stderr.write(`${withSourcePositions(inspect(cause))}\n`);
+  process.exit(1);
 }

@@ -30,6 +30,7 @@ function endOnUnhandled(logger: Logger): void {
     });
     process.exit(1);
   };
-  process.on("unhandledRejection", end("unhandled-rejection"));
-  process.on("uncaughtException", end("uncaught-exception"));
+  // These come before the listeners of run-program.ts, which would print a trace that is no log line.
+  process.prependListener("unhandledRejection", end("unhandled-rejection"));
+  process.prependListener("uncaughtException", end("uncaught-exception"));
 }

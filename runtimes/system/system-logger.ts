@@ -2,6 +2,7 @@ import { writeSync } from "node:fs";
 import { configureSync, getLogger, type LogLevel, type LogRecord } from "@logtape/logtape";
 import { terminalName } from "../../src/cli/kit/output.ts";
 import type { LogFields, Logger } from "../../src/env/logger.ts";
+import { withSourcePositions } from "./source-positions.ts";
 
 /** The lowest level that is logged. `silent` logs nothing. */
 export type SystemLogLevel = "debug" | "info" | "warn" | "error" | "silent";
@@ -29,7 +30,7 @@ export function createSystemLogger(
 ): Logger {
   configureSync({
     reset: true,
-    sinks: { lines: (record) => write(formatLine(record)) },
+    sinks: { lines: (record) => write(withSourcePositions(formatLine(record))) },
     loggers: [
       { category: "gyre", lowestLevel: LOGTAPE_LEVEL[level], sinks: ["lines"] },
       { category: "gyre-audit", lowestLevel: level === "silent" ? null : "info", sinks: ["lines"] },

@@ -1,8 +1,9 @@
 /** The files in deploy/ match their schemas and agree with each other. */
 import { describe, expect, test } from "bun:test";
-import { spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -14,7 +15,7 @@ import {
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { Ajv } from "ajv";
 import { parse } from "yaml";
 import { planRegions } from "../../deploy/regions/plan.ts";
@@ -24,6 +25,7 @@ import { isLoopback } from "../../src/config/loopback.ts";
 import { freePortRange } from "../e2e/ports.ts";
 
 const DEPLOY = resolve(import.meta.dirname, "../../deploy");
+const PINNED = join(DEPLOY, "../node_modules/.bin");
 const compose = readFileSync(join(DEPLOY, "compose.yaml"), "utf8");
 const dockerfile = readFileSync(join(DEPLOY, "Dockerfile"), "utf8");
 
@@ -169,6 +171,35 @@ describe("regions.ts", () => {
   }, 60_000);
 });
 
+/**
+ * Follows the Dockerfile's steps that fill /app, with a folder for each stage, and returns the last one. This
+ * checkout's packages stand in for `npm ci`.
+ */
+function replayDockerfile(directory: string): string {
+  let app = "";
+  for (const line of dockerfile.split("\n")) {
+    const [instruction, ...words] = line.split(" ");
+    if (instruction === "FROM") {
+      app = join(directory, words[2] ?? "image");
+      mkdirSync(app);
+    } else if (instruction === "COPY") {
+      const stage = /--from=(\S+)/.exec(line)?.[1];
+      const from = stage === undefined ? join(DEPLOY, "..") : join(directory, stage);
+      const to = words.at(-1) ?? "";
+      for (const name of words.slice(stage === undefined ? 0 : 1, -1)) {
+        const target = join(app, to, to.endsWith("/") ? basename(name) : "");
+        cpSync(join(from, name.replace("/app/", "")), target, { recursive: true });
+      }
+    } else if (line.startsWith("RUN npm ci ")) {
+      symlinkSync(join(PINNED, ".."), join(app, "node_modules"));
+    } else if (instruction === "RUN" && !line.includes(" /")) {
+      const env = { PATH: `${PINNED}:${process.env["PATH"]}` };
+      execFileSync("sh", ["-c", words.join(" ")], { cwd: app, env });
+    }
+  }
+  return app;
+}
+
 describe("the image", () => {
   test("starts Node as gyre dev does, also in Kubernetes", () => {
     const command = ["node", ...NODE_FLAGS, "runtimes/node.ts"];
@@ -203,22 +234,22 @@ describe("the image", () => {
     expect(config.warnings).toEqual([]);
   });
 
-  test("has all that the command `gyre` needs", () => {
+  test("runs a bundle, both as the command `gyre` and by its entry point", () => {
     const directory = mkdtempSync(join(tmpdir(), "gyre-image-"));
     try {
-      for (const [, from = ""] of dockerfile.matchAll(/^COPY (?!--from)(.+) \S+$/gm)) {
-        for (const name of from.split(" ").filter((each) => !each.startsWith(".")))
-          cpSync(join(DEPLOY, "..", name), join(directory, "app", name), { recursive: true });
-      }
-      symlinkSync(join(DEPLOY, "../node_modules"), join(directory, "app/node_modules"));
-      const [, target = "", link = ""] = /^RUN ln -s (\S+) (\S+)$/m.exec(dockerfile) ?? [];
+      const app = replayDockerfile(directory);
+      expect(existsSync(join(app, "src"))).toBe(false);
+      const [, target = "", link = ""] = /^RUN ln -s \/app\/(\S+) (\S+)$/m.exec(dockerfile) ?? [];
       expect(link).toBe("/usr/local/bin/gyre");
-      symlinkSync(join(directory, target), join(directory, "gyre"));
-      const node = join(DEPLOY, "../node_modules/.bin/node");
-      const done = spawnSync(node, [join(directory, "gyre"), "verify", directory], {
-        encoding: "utf8",
-      });
-      expect([done.status, done.stderr]).toEqual([1, expect.stringContaining("gyre verify: ")]);
+      symlinkSync(join(app, target), join(directory, "gyre"));
+      const [, ...entryPoint] = JSON.parse(/^ENTRYPOINT (.+)$/m.exec(dockerfile)?.[1] ?? "[]");
+      for (const words of [[join(directory, "gyre")], entryPoint]) {
+        const done = spawnSync(join(PINNED, "node"), [...words, "verify", directory], {
+          cwd: app,
+          encoding: "utf8",
+        });
+        expect([done.status, done.stderr]).toEqual([1, expect.stringContaining("gyre verify: ")]);
+      }
     } finally {
       rmSync(directory, { recursive: true });
     }

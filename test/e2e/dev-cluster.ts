@@ -4,7 +4,7 @@ import { once } from "node:events";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { bundleOf } from "./bundled-program.ts";
+import { bundleOf } from "../../scripts/cached-bundle.ts";
 import { freePortRange } from "./ports.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
@@ -30,7 +30,7 @@ export function gyreCommand(runtime: Runtime, root = ROOT): readonly [string, ..
 
 /** Like `gyreCommand`, but always runs a bundle, which starts faster. */
 export function bundledCommand(runtime: Runtime, root = ROOT): readonly [string, ...string[]] {
-  return commandOf(runtime, `${bundleOf(root)}/dist/runtimes/${runtime}.js`);
+  return commandOf(runtime, bundleOf(runtime, root));
 }
 
 function commandOf(runtime: Runtime, entry: string): readonly [string, ...string[]] {

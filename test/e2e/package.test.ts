@@ -19,7 +19,7 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
-import { DevCluster, freeDevPort } from "./dev-cluster.ts";
+import { DevCluster, freeDevPort, RUNTIMES } from "./dev-cluster.ts";
 import { freePorts } from "./ports.ts";
 import {
   expectBundledToBeListed,
@@ -251,6 +251,21 @@ describe("the packed package, installed in an empty folder", () => {
     );
     for (const name of ["node", "bun", "deno", "vitest", "typescript"])
       expect(existsSync(join(app, "node_modules", name))).toBe(false);
+  });
+
+  test("has a command that needs none of its modules, and the licences of what that contains", () => {
+    const alone = join(folder, "alone");
+    const installed = join(app, "node_modules/gyre");
+    for (const name of [
+      "package.json",
+      "bin",
+      ...RUNTIMES.map((each) => `dist/runtimes/${each}.js`),
+    ])
+      cpSync(join(installed, name), join(alone, name), { recursive: true });
+    for (const runtime of ["node", "bun", "deno run -A"])
+      expect(run([...runtime.split(" "), "bin/gyre.mjs", "--help"], alone)).toContain("serve");
+    const licences = readFileSync(join(installed, "dist/runtimes/LICENSES.txt"), "utf8");
+    for (const name of ["hono", "zod", "preact"]) expect(licences).toContain(`\n${name} `);
   });
 
   test("has types that work with old compilers and in browser projects", () => {
