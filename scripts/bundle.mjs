@@ -16,7 +16,7 @@ const MODULE = {
   format: "esm",
   // It finds its addon relative to its own files.
   external: ["better-sqlite3"],
-  banner: { js: `${POSITIONS}\n${REQUIRE}` },
+  banner: { js: `${POSITIONS}\nconst BUNDLE_URL = import.meta.url;\n${REQUIRE}` },
 };
 
 /** @type {import("esbuild").BuildOptions} */
@@ -25,7 +25,7 @@ const EMBEDDED = {
   format: "cjs",
   // The program reads an undefined `import.meta.url` as "in a single executable".
   define: { "import.meta.url": "undefined" },
-  banner: { js: `"use strict"; ${POSITIONS}` },
+  banner: { js: `"use strict"; ${POSITIONS}\nconst BUNDLE_URL = undefined;` },
 };
 
 /**

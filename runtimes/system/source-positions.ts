@@ -25,6 +25,8 @@ type Ranges = readonly [
 
 /** Declared by scripts/bundle.mjs, and by nothing if the program runs from its modules. */
 declare const BUNDLE_POSITIONS: Positions | undefined;
+/** Stands for `import.meta.url`, about which a bundler would warn an application that embeds a node as CommonJS. */
+declare const BUNDLE_URL: string | undefined;
 
 /** The name under which scripts/build-node.ts embeds the bundle. */
 const EMBEDDED_NAME = "gyre.cjs";
@@ -33,7 +35,7 @@ const EMBEDDED_NAME = "gyre.cjs";
 export const withSourcePositions: (text: string) => string =
   typeof BUNDLE_POSITIONS === "undefined"
     ? (text) => text
-    : createTranslator(BUNDLE_POSITIONS, namesOf(import.meta.url));
+    : createTranslator(BUNDLE_POSITIONS, namesOf(BUNDLE_URL));
 
 /** Node names a module by its URL, Deno by its URL without escapes, and Bun by its path. */
 function namesOf(url: string | undefined): readonly string[] {
