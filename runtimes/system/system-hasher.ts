@@ -1,5 +1,6 @@
 import { createBLAKE3, createXXHash64, type IHasher } from "hash-wasm";
 import type { Env } from "../../src/env/env.ts";
+import { SHORT_BYTES_MAX, shortXxHash64 } from "./short-xxhash.ts";
 
 type Hash64 = ReturnType<Env["hasher"]["hash64"]>;
 type Hash64Parts = ReturnType<Env["hasher"]["hash64InParts"]>;
@@ -19,14 +20,15 @@ export async function createSystemHasher(): Promise<Env["hasher"]> {
   const blake3 = await createBLAKE3(DIGEST_BITS);
   const xxhash = await createXXHash64();
   return {
-    hash64: bunHash64() ?? wasmHash64(xxhash),
+    hash64: bunHash64() ?? portableHash64(xxhash),
     hash64InParts: () => hashInParts(xxhash),
-    hash128: (bytes) => blake3.init().update(withBuffer(bytes)).digest("binary"),
+    hash128: (bytes) => blake3.init().update(bytes).digest("binary"),
   };
 }
 
-function wasmHash64(state: IHasher): Env["hasher"]["hash64"] {
-  return (bytes) => hash64Of(state.init().update(withBuffer(bytes)));
+function portableHash64(state: IHasher): Env["hasher"]["hash64"] {
+  return (bytes) =>
+    bytes.length <= SHORT_BYTES_MAX ? shortXxHash64(bytes) : hash64Of(state.init().update(bytes));
 }
 
 /** Saves the state between parts, because other hashes use the shared instance meanwhile. */
@@ -54,23 +56,6 @@ function bunHash64(): Env["hasher"]["hash64"] | null {
     halves.setBigUint64(0, xxHash64(bytes));
     return { hi: halves.getUint32(0), lo: halves.getUint32(4) };
   };
-}
-
-/**
- * V8 and JavaScriptCore keep a short array on the heap, and allocate its ArrayBuffer only on access, as hash-wasm does.
- * That allocation and its garbage collection cost more than the hash, so short inputs are copied into a scratch buffer
- * (550 -> 220 ns per key on Node, 340 -> 180 on Bun).
- */
-const SCRATCH_BYTES = 512;
-const scratch = new Uint8Array(new ArrayBuffer(SCRATCH_BYTES));
-const views: Uint8Array[] = [];
-for (let length = 0; length <= SCRATCH_BYTES; length++) views.push(scratch.subarray(0, length));
-
-function withBuffer(bytes: Uint8Array): Uint8Array {
-  const view = views[bytes.length];
-  if (view === undefined) return bytes;
-  scratch.set(bytes);
-  return view;
 }
 
 /** The canonical form of xxHash64 is big-endian. */

@@ -169,7 +169,9 @@ export class Sealer {
     const named = this.#keys.active(purpose);
     const head = this.#headOf(named);
     const mac = this.#env.crypto.hmacSha256(named.key, head, binding, payload);
-    return base64UrlEncode(concatBytes(head, payload, mac.subarray(0, MAC_BYTES)));
+    // Cut after the copy: a view of the MAC itself would make V8 allocate a buffer for it.
+    const tokenBytes = head.length + payload.length + MAC_BYTES;
+    return base64UrlEncode(concatBytes(head, payload, mac).subarray(0, tokenBytes));
   }
 
   /** The version and key id, which all tokens signed with one key share. */
@@ -227,15 +229,16 @@ function contextBinding(key: Key): Uint8Array {
 function contextPayload(entries: Context, stamp: Stamp): Uint8Array {
   const payload = new ByteWriter(16 + entries.length * 25);
   payload.varint(stamp);
-  const actors = new Map<ActorId, Dot[]>();
+  // A context is sorted, so the columns of an actor are adjacent.
+  const actors: [Dot, ...Dot[]][] = [];
   for (const entry of entries) {
-    const columns = actors.get(entry.actor);
-    if (columns === undefined) actors.set(entry.actor, [entry]);
-    else columns.push(entry);
+    const columns = actors.at(-1);
+    if (columns?.[0].actor === entry.actor) columns.push(entry);
+    else actors.push([entry]);
   }
-  payload.varint(actors.size);
-  for (const [actor, columns] of actors) {
-    payload.byteString(actor);
+  payload.varint(actors.length);
+  for (const columns of actors) {
+    payload.byteString(columns[0].actor);
     payload.varint(columns.length);
     for (const column of columns) {
       payload.varint(column.epoch);

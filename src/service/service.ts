@@ -62,6 +62,7 @@ import {
   keyRequest,
   locateKey,
   type NamespaceView,
+  putRequest,
   staleSecondsOf,
   termsOf,
 } from "./targets.ts";
@@ -233,14 +234,15 @@ export class Service {
         const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
         const intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
         running.receiving();
-        content = draft.complete(await put.receive(running.hold(intake)));
+        const received = put.receive(running.hold(intake));
+        content = draft.complete(received instanceof Promise ? await received : received);
         running.received();
         const { value } = content;
         if (!(value instanceof Uint8Array))
           timeoutMs = timeoutForBytesMs(timeoutMs, value.valueBytes);
       }
       const head = keyRequest(target, terms, timeoutMs);
-      const plain = { ...head, context, ifMatch, ifNoneMatch, content };
+      const plain = putRequest(head, { context, ifMatch, ifNoneMatch, content });
       const request =
         target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, input) : plain;
       refuseIfLate(request, input);

@@ -8,7 +8,7 @@ import type { Consistency, ConsistencyLevel } from "../core/layout/consistency.t
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { demandOf, NEW_SESSION, type Session } from "../core/records/session.ts";
 import { within } from "../env/worker.ts";
-import type { GetRequest } from "../replication/replica/requests.ts";
+import type { GetRequest, PutRequest } from "../replication/replica/requests.ts";
 import type { Running } from "./entry.ts";
 import type { NamespaceInput, Options } from "./inputs.ts";
 import type { KeyOperation } from "./operation.ts";
@@ -190,5 +190,26 @@ export function keyRequest(
     timeoutMs,
     session: session === null ? null : demandOf(session, key.hash),
     isBulk,
+  };
+}
+
+/** Lists the fields, because adding fields after a spread is slow, and every put comes through here. */
+export function putRequest(
+  head: GetRequest,
+  write: Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch" | "content">,
+): PutRequest {
+  return {
+    key: head.key,
+    namespace: head.namespace,
+    consistency: head.consistency,
+    sloppy: head.sloppy,
+    conflict: head.conflict,
+    timeoutMs: head.timeoutMs,
+    session: head.session,
+    isBulk: head.isBulk === true,
+    context: write.context,
+    ifMatch: write.ifMatch,
+    ifNoneMatch: write.ifNoneMatch,
+    content: write.content,
   };
 }

@@ -7,7 +7,10 @@ import { setTimeout as after } from "node:timers/promises";
 import fc from "fast-check";
 import { bindServer } from "../../runtimes/http-server/bind-server.ts";
 import { FastPath } from "../../runtimes/http-server/fast-path/fast-path.ts";
-import { readPlainRequest } from "../../runtimes/http-server/fast-path/plain-request.ts";
+import {
+  readPlainRequest,
+  readRepeatedRequest,
+} from "../../runtimes/http-server/fast-path/plain-request.ts";
 import { listenClient } from "../../runtimes/http-server/listen-node.ts";
 import type { ClientFetch } from "../../runtimes/http-server/listener.ts";
 import type { LiveBody } from "../../src/env/live-body.ts";
@@ -171,6 +174,31 @@ describe.skipIf("Bun" in globalThis || "Deno" in globalThis)("the fast path", ()
       });
     expect(taken.length).toBeGreaterThan(30);
     for (const text of taken) await waysOf([text]);
+  });
+
+  test("takes a request for a repeat of the last one exactly if only its target differs", () => {
+    const whole = put(`Ab: c d\r\n${THREE}`);
+    const bytesOf = (text: string) => Buffer.from(text, "latin1");
+    const first = readPlainRequest(bytesOf(whole.replace("/kv/a", "/kv/first")));
+    const last = first && readRepeatedRequest(bytesOf(whole.replace("/kv/a", "/")), first);
+    if (last === null) throw new Error("Want a repeated request");
+    const texts = [whole.replace("/kv/a", `/${"a".repeat(13_000)}`)];
+    for (let at = 0; at < whole.length; at++) {
+      const start = whole.slice(0, at);
+      texts.push(start, start + whole.slice(at + 1));
+      for (let byte = 0; byte < 256; byte++) {
+        const changed = start + String.fromCharCode(byte);
+        texts.push(changed + whole.slice(at), changed + whole.slice(at + 1));
+      }
+    }
+    const expected = (text: string) => {
+      const parsed = readPlainRequest(bytesOf(text));
+      const isRepeat = parsed?.head.replace(/\/\S*/, "/kv/first") === last.head;
+      return isRepeat ? { ...parsed, head: last.head } : null;
+    };
+    expect(texts.map((text) => readRepeatedRequest(bytesOf(text), last))).toEqual(
+      texts.map(expected),
+    );
   });
 
   test("loses no byte and keeps the order, wherever packets end", async () => {

@@ -7,7 +7,7 @@ import type { ClientFetch } from "../listener.ts";
 import { FAILED, LATE, problemResponse } from "../refusals.ts";
 import { endGently, refuseOnWire } from "../refuse-node.ts";
 import { SocketSink } from "./plain-live-body.ts";
-import { type PlainRequest, readPlainRequest } from "./plain-request.ts";
+import { type PlainRequest, readPlainRequest, readRepeatedRequest } from "./plain-request.ts";
 import type { PlainResponses, ResponseParts } from "./plain-response.ts";
 
 export interface PlainTerms {
@@ -40,6 +40,7 @@ export class PlainConnection {
   /** The long-lived body that is being sent. */
   #live: SocketSink | null = null;
   #requestBytes = 0;
+  #lastRequest: PlainRequest | null = null;
   /** The last Host header that was found to be in canonical URL form. */
   #host: string | null = null;
   #idleMs = 0;
@@ -94,7 +95,9 @@ export class PlainConnection {
   readonly #isGone = (): boolean => !this.#socket.writable;
 
   #read(received: Buffer): void {
-    const request = readPlainRequest(received);
+    const last = this.#lastRequest;
+    const request = (last && readRepeatedRequest(received, last)) ?? readPlainRequest(received);
+    this.#lastRequest = request;
     const missing = request === null ? 0 : request.headBytes + request.bodyBytes - received.length;
     // node:http applies backpressure to a client that sends again before reading its response.
     const isAhead = missing < 0 || this.#socket.writableLength > 0;

@@ -12,12 +12,12 @@ export interface ResponseParts {
 
 /** The kernel usually accepts this much in one write. */
 const BODY_BYTES_MAX = 32_768;
-const NOT_PLAIN = /[^ -~]/;
+const PLAIN_LINE = /^[ -~]*\r\n$/;
 
 export class PlainResponses {
   readonly #keepAlive: string;
-  /** The validated header values of the previous response. Most repeat in the next one. */
-  readonly #checked: string[] = [];
+  /** The last valid line of each field, by name. Most repeat in the next response. */
+  readonly #lines = new Map<string, { value: string; text: string }>();
   #second = -1;
   #lastFields = "";
 
@@ -52,15 +52,25 @@ export class PlainResponses {
 
   #fieldsOf(headers: ResponseParts["headers"]): string | null {
     let fields = "";
-    let at = 0;
     for (const name in headers) {
-      const value = headers[name] as string;
-      if (name === "content-length" || name === "connection") return null;
-      if (this.#checked[at] !== value && NOT_PLAIN.test(value)) return null;
-      this.#checked[at++] = value;
-      fields += `${name}: ${value}\r\n`;
+      const line = this.#lineOf(name, headers[name] as string);
+      if (line === null) return null;
+      fields += line;
     }
     return fields;
+  }
+
+  #lineOf(name: string, value: string): string | null {
+    const last = this.#lines.get(name);
+    if (last?.value === value) return last.text;
+    const text = `${name}: ${value}\r\n`;
+    if (name === "content-length" || name === "connection" || !PLAIN_LINE.test(text)) return null;
+    if (last === undefined) this.#lines.set(name, { value, text });
+    else {
+      last.value = value;
+      last.text = text;
+    }
+    return text;
   }
 
   #closingFields(): string {

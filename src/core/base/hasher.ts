@@ -10,7 +10,7 @@ export interface Hash64Parts {
   end(): Hash64;
 }
 
-/** Synchronous, deterministic, and identical on all runtimes, which supply both algorithms (hash-wasm). */
+/** Synchronous, deterministic, and identical on all runtimes, which supply both algorithms. */
 export interface Hasher {
   /** xxHash64 with seed 0. Not cryptographic: an attacker who chooses the input can produce collisions. */
   hash64(bytes: Uint8Array): Hash64;

@@ -72,6 +72,8 @@ export function actorIdFromBytes(bytes: Uint8Array, offset = 0): ActorId {
 
 /** A direct-mapped cache, indexed by the low bits of the id's first byte, which is random. */
 const internedActors: (ActorId | undefined)[] = new Array<ActorId | undefined>(64).fill(undefined);
+/** The bytes of those ids, which compare faster than their characters. */
+const internedBytes = new Uint8Array(64 * 16);
 
 /**
  * Like actorIdFromBytes, but returns the same string for a recently seen actor. Contexts repeat a handful of actors,
@@ -80,14 +82,15 @@ const internedActors: (ActorId | undefined)[] = new Array<ActorId | undefined>(6
 export function internActorId(bytes: Uint8Array, offset = 0): ActorId {
   const slot = (bytes[offset] ?? 0) & 63;
   const cached = internedActors[slot];
-  if (cached !== undefined && isAt(cached, bytes, offset)) return cached;
+  if (cached !== undefined && isInterned(slot, bytes, offset)) return cached;
   const actor = actorIdFromBytes(bytes, offset);
   internedActors[slot] = actor;
+  for (let i = 0; i < 16; i++) internedBytes[slot * 16 + i] = bytes[offset + i] as number;
   return actor;
 }
 
-function isAt(actor: ActorId, bytes: Uint8Array, offset: number): boolean {
-  for (let i = 0; i < 16; i++) if (actor.charCodeAt(i) !== bytes[offset + i]) return false;
+function isInterned(slot: number, bytes: Uint8Array, offset: number): boolean {
+  for (let i = 0; i < 16; i++) if (internedBytes[slot * 16 + i] !== bytes[offset + i]) return false;
   return true;
 }
 

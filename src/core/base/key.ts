@@ -3,7 +3,7 @@ import type { Hash64, Hasher } from "./hasher.ts";
 import type { NamespaceId, PartitionId } from "./ids.ts";
 import { type KeyRange, successorOfPrefix } from "./key-range.ts";
 import { partitionKeyLength } from "./partition-key.ts";
-import { passingBytes } from "./slab.ts";
+import { scratchBytes } from "./slab.ts";
 
 /**
  * A key, parsed once at the interface and passed down through the layers. `text` is well-formed Unicode (1 to 512 UTF-8
@@ -54,7 +54,7 @@ export function partitionOfRange(
 }
 
 function wholeHashOf(hasher: Hasher, namespace: number, bytes: Uint8Array): Hash64 {
-  const hashed = passingBytes.take(4 + bytes.length);
+  const hashed = scratchBytes(4 + bytes.length);
   hashed[0] = namespace >>> 24;
   hashed[1] = namespace >>> 16;
   hashed[2] = namespace >>> 8;

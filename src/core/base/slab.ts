@@ -36,6 +36,19 @@ export class Slab {
   }
 }
 
+/** A longer array costs more to fill than to allocate. */
+const SCRATCH_BYTES = 1024;
+const scratch = new Uint8Array(SCRATCH_BYTES);
+/** One view for each length, because creating a view takes longer than filling it. */
+const scratchViews = new Array<Uint8Array | undefined>(SCRATCH_BYTES + 1).fill(undefined);
+
+/** Space for the input of one hash. It holds old bytes, and the next call of this function overwrites it. */
+export function scratchBytes(length: number): Uint8Array {
+  if (length > SCRATCH_BYTES) return new Uint8Array(length);
+  scratchViews[length] ??= scratch.subarray(0, length);
+  return scratchViews[length];
+}
+
 /** For bytes that do not outlive the request: heads, texts, rows being written to disk. */
 export const passingBytes = new Slab(4096, 512);
 

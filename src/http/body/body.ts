@@ -16,8 +16,9 @@ import { announcedBytes, BodyStream, checkLength, notArrived } from "./body-stre
 export async function readBody(req: HttpRequest, bytesMax: number): Promise<Uint8Array> {
   const announced = announcedBytes(req, bytesMax);
   if (announced !== null && announced <= BODY_BYTES_UNTIMED) {
+    const arrived = takeArrivedBody(req, announced);
+    if (arrived !== null) return arrived;
     holdBytes(req, announced);
-    if (req.wireBody?.length === announced) return keptBytes.copy(req.wireBody);
     let bytes: ArrayBuffer;
     try {
       bytes = await req.raw.arrayBuffer();
@@ -40,6 +41,13 @@ export async function readBody(req: HttpRequest, bytesMax: number): Promise<Uint
   } finally {
     stream.end();
   }
+}
+
+/** Like `readBody`, for a short body that came whole with its head. Null for any other. @throws Refusal 503 */
+export function takeArrivedBody(req: HttpRequest, announced: number): Uint8Array | null {
+  if (req.wireBody?.length !== announced || announced > BODY_BYTES_UNTIMED) return null;
+  holdBytes(req, announced);
+  return keptBytes.copy(req.wireBody);
 }
 
 /** A growing buffer for one body, counted against the memory budget. */

@@ -9,19 +9,30 @@ import type { Clock } from "../../env/clock.ts";
 import { freeBytes } from "../../env/free-bytes.ts";
 import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import type { HttpRequest } from "../message/http-request.ts";
-import { GatheredBody, readBody } from "./body.ts";
+import { GatheredBody, readBody, takeArrivedBody } from "./body.ts";
 import { announcedBytes, BodyStream } from "./body-stream.ts";
 
 /** A client counts as slow if one piece takes longer than this. */
 const SLOW_PIECE_MS = 1_000;
 
-/** @throws HttpProblem 400, 408, 413, 415; Refusal 503; DiskFullError */
-export async function readValue(req: HttpRequest, intake: ValueIntake): Promise<ReceivedValue> {
-  const { bytesMax } = intake;
-  const announced = announcedBytes(req, bytesMax);
-  if (announced !== null && announced <= LARGE_VALUE_BYTES) {
-    return intake.whole(await readBody(req, bytesMax));
-  }
+/** Returns a promise only if it must wait. @throws HttpProblem 400, 408, 413, 415; Refusal 503; DiskFullError */
+export function readValue(
+  req: HttpRequest,
+  intake: ValueIntake,
+): ReceivedValue | Promise<ReceivedValue> {
+  const announced = announcedBytes(req, intake.bytesMax);
+  if (announced === null || announced > LARGE_VALUE_BYTES)
+    return streamValue(req, intake, announced);
+  const arrived = takeArrivedBody(req, announced);
+  if (arrived !== null) return intake.whole(arrived);
+  return readBody(req, intake.bytesMax).then((value) => intake.whole(value));
+}
+
+async function streamValue(
+  req: HttpRequest,
+  intake: ValueIntake,
+  announced: number | null,
+): Promise<ReceivedValue> {
   const reserve = () => reserveUpload(req, UPLOAD_BYTES);
   // A chunked body reserves memory only once it turns out to be large.
   if (announced === null) intake.begin(new GatheredBody(req, LARGE_VALUE_BYTES), reserve);
@@ -29,7 +40,7 @@ export async function readValue(req: HttpRequest, intake: ValueIntake): Promise<
     await reserve();
     intake.begin(null);
   }
-  const stream = new BodyStream(req, announced, bytesMax);
+  const stream = new BodyStream(req, announced, intake.bytesMax);
   try {
     const speed = new ClientSpeed(req.env.clock);
     for (;;) {

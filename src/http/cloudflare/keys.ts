@@ -101,7 +101,7 @@ function expiryAsked({ query, deps }: Call): Expiry | null {
 export async function putBody(call: Call, metadata: string | null): Promise<void> {
   const { deps, req, permit } = call;
   const bytes = announcedBytes(req, Number.POSITIVE_INFINITY) ?? 0;
-  const receive = (intake: ValueIntake): Promise<ReceivedValue> => {
+  const receive = (intake: ValueIntake): ReceivedValue | Promise<ReceivedValue> => {
     checkSize("Value", bytes, intake.bytesMax);
     return readValue(req, intake);
   };

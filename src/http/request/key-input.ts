@@ -111,7 +111,7 @@ export class HttpWriteInput extends HttpKeyInput implements PutInput {
   }
 
   /** Only this sends `100 Continue`, so a client that is refused earlier need not upload the body. */
-  receive(intake: ValueIntake): Promise<ReceivedValue> {
+  receive(intake: ValueIntake): ReceivedValue | Promise<ReceivedValue> {
     return readValue(this.req, intake);
   }
 }

@@ -1,5 +1,6 @@
 import { writeU32 } from "../../core/base/big-endian.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
+import { scratchBytes } from "../../core/base/slab.ts";
 
 /**
  * A row's 128-bit digest as four signed 32-bit words, most significant first. A byte array would take ten times its
@@ -22,34 +23,24 @@ const FIXED_BYTES = 6;
  */
 export class RowDigester {
   readonly #hasher: Hasher;
-  readonly #secretBytes: number;
-  #scratch: Uint8Array;
+  readonly #secret: Uint8Array;
 
   constructor(hasher: Hasher, secret: Uint8Array) {
     this.#hasher = hasher;
-    this.#secretBytes = secret.length;
-    this.#scratch = new Uint8Array(1024);
-    this.#scratch.set(secret, 0);
+    this.#secret = secret;
   }
 
   /** `head` includes the hashes of the values. Node-local state (sequence, minted) is not part of the digest. */
   digest(namespace: number, key: Uint8Array, head: Uint8Array): RowDigest {
-    const at = this.#secretBytes;
-    const length = at + FIXED_BYTES + key.length + head.length;
-    if (length > this.#scratch.length) this.#grow(length * 2);
-    const bytes = this.#scratch;
+    const at = this.#secret.length;
+    const bytes = scratchBytes(at + FIXED_BYTES + key.length + head.length);
+    bytes.set(this.#secret);
     writeU32(bytes, at, namespace);
     bytes[at + 4] = key.length >>> 8;
     bytes[at + 5] = key.length;
     bytes.set(key, at + FIXED_BYTES);
     bytes.set(head, at + FIXED_BYTES + key.length);
-    return digestFromBytes(this.#hasher.hash128(bytes.subarray(0, length)));
-  }
-
-  #grow(length: number): void {
-    const larger = new Uint8Array(length);
-    larger.set(this.#scratch.subarray(0, this.#secretBytes));
-    this.#scratch = larger;
+    return digestFromBytes(this.#hasher.hash128(bytes));
   }
 }
 

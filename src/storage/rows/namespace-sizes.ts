@@ -92,9 +92,13 @@ export class NamespaceSizes {
       this.#startAgain();
       return;
     }
-    if (before !== null)
-      this.#change(key, "record" in before ? before.record : decodeHead(before.head), -1);
-    if (after !== null) this.#change(key, after, 1);
+    const old = before && ("record" in before ? before.record : decodeHead(before.head));
+    const position = positionOf(key.hash);
+    const removed = old && this.#shareOf(key.namespace, position, key.bytes, old);
+    const added = after && this.#shareOf(key.namespace, position, key.bytes, after);
+    if (removed?.bytes === added?.bytes && removed?.endMs === added?.endMs) return;
+    if (removed !== null) this.#change(removed, -1);
+    if (added !== null) this.#change(added, 1);
   }
 
   committed(): void {
@@ -143,9 +147,7 @@ export class NamespaceSizes {
     return (namespace - cursor.namespace || compareBytes(bytes, cursor.start)) < 0;
   }
 
-  #change({ namespace, hash, bytes }: Key, record: CausalRecord, sign: number): void {
-    const share = this.#shareOf(namespace, positionOf(hash), bytes, record);
-    if (share === null) return;
+  #change(share: Share, sign: number): void {
     this.#add(share, sign);
     this.#open.push([share, sign]);
   }

@@ -1,6 +1,7 @@
 import { writeU32, writeU64 } from "../../core/base/big-endian.ts";
 import { equalBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
+import { scratchBytes } from "../../core/base/slab.ts";
 import type { DiskRowHead, SideRow } from "../../env/disk.ts";
 import { MINTED_BYTES, writeMinted } from "./row-bytes.ts";
 import { sumOf } from "./sqlite-meta.ts";
@@ -21,8 +22,6 @@ type Summed = Omit<DiskRowHead, "headSum"> & Partial<Pick<SideRow, "sideTable" |
  */
 export class RowChecksum {
   readonly #hasher: Hasher;
-  // Rows are checked one at a time, so one buffer serves all.
-  #scratch = new Uint8Array(1024);
 
   constructor(hasher: Hasher) {
     this.#hasher = hasher;
@@ -33,8 +32,7 @@ export class RowChecksum {
     const sideTable = row.sideTable === undefined ? NO_BYTES : utf8Encode(row.sideTable);
     const note = row.note ?? NO_BYTES;
     const length = FIXED_BYTES + row.key.length + sideTable.length + note.length + row.head.length;
-    if (length > this.#scratch.length) this.#scratch = new Uint8Array(length * 2);
-    const bytes = this.#scratch;
+    const bytes = scratchBytes(length);
     writeU32(bytes, 0, row.namespace);
     writeU64(bytes, 4, row.position);
     writeU64(bytes, 12, row.sequence);
@@ -51,7 +49,7 @@ export class RowChecksum {
       at += sideTable.length + note.length;
     }
     bytes.set(row.head, at);
-    return sumOf(this.#hasher, bytes.subarray(0, length));
+    return sumOf(this.#hasher, bytes);
   }
 
   matches(row: Summed & Pick<DiskRowHead, "headSum">): boolean {

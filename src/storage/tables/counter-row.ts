@@ -1,6 +1,7 @@
 /** The single row of the table `counter`. Every commit writes it, so it is exact after any stop. */
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
+import { passingBytes } from "../../core/base/slab.ts";
 import { type SqliteDatabase, SqliteError, type SqlRow } from "../../env/sqlite.ts";
 import { numberOf } from "./row-bytes.ts";
 import { sumOf } from "./sqlite-meta.ts";
@@ -125,11 +126,17 @@ function sumOfCounters(hasher: Hasher, counters: Counters): Uint8Array {
   return sumOf(hasher, doubles([rows, bytes, sequence, commits, clean ? 1 : 0]));
 }
 
+const field = new DataView(new ArrayBuffer(FIELD_BYTES));
+const fieldBytes = new Uint8Array(field.buffer);
+
 /** Big-endian. */
 function doubles(numbers: readonly number[]): Uint8Array {
-  const fields = new DataView(new ArrayBuffer(numbers.length * FIELD_BYTES));
-  for (const [i, number] of numbers.entries()) fields.setFloat64(i * FIELD_BYTES, number);
-  return new Uint8Array(fields.buffer);
+  const bytes = passingBytes.take(numbers.length * FIELD_BYTES);
+  for (const [i, number] of numbers.entries()) {
+    field.setFloat64(0, number);
+    bytes.set(fieldBytes, i * FIELD_BYTES);
+  }
+  return bytes;
 }
 
 /** The count, and a checksum that ties it to this commit. Older releases update the other columns but not this one. */

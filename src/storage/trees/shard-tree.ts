@@ -47,6 +47,16 @@ export class ShardTree {
     this.add(leaf, negative(digest));
   }
 
+  /** Like `subtract` and `add`, with one search for the leaf. */
+  replace(leaf: number, before: RowDigest, after: RowDigest): void {
+    const at = this.#sumAt(leaf);
+    const removed = negative(before);
+    addAt(this.#words, at, removed);
+    addAt(this.#words, at, after);
+    addAt(this.#words, 0, removed);
+    addAt(this.#words, 0, after);
+  }
+
   root(): RowDigest {
     return digestAt(this.#words, 0);
   }
@@ -151,7 +161,8 @@ export class ShardTree {
   /** The index of the first sum at or after this leaf. */
   #firstFrom(leaf: number): number {
     if (!this.#isSparse) return leaf;
-    let [from, to] = [0, this.#count];
+    let from = 0;
+    let to = this.#count;
     while (from < to) {
       const middle = (from + to) >>> 1;
       if (this.#leafOf(middle) < leaf) from = middle + 1;

@@ -342,8 +342,9 @@ function replace(
   before: RowDigest | null,
   after: RowDigest | null,
 ): void {
-  if (before !== null) shard.subtract(leaf, before);
-  if (after !== null) shard.add(leaf, after);
+  if (before !== null && after !== null) shard.replace(leaf, before, after);
+  else if (before !== null) shard.subtract(leaf, before);
+  else if (after !== null) shard.add(leaf, after);
 }
 
 function shardsOf(shards: Shards, policy: string): (ShardTree | undefined)[] {
