@@ -12,12 +12,24 @@ export interface ResponseParts {
 
 /** The kernel usually accepts this much in one write. */
 const BODY_BYTES_MAX = 32_768;
-const PLAIN_LINE = /^[ -~]*\r\n$/;
+const NOT_PLAIN = /[^ -~]/;
+
+/**
+ * The last valid value of a field. A write costs more for each piece that its text was concatenated from, so what
+ * repeats is made one piece with `join`.
+ */
+interface Field {
+  /** The end of the previous line, the name and the colon. */
+  readonly start: string;
+  value: string;
+  /** `start` and `value`, once the value has repeated. */
+  line: string | null;
+}
 
 export class PlainResponses {
   readonly #keepAlive: string;
-  /** The last valid line of each field, by name. Most repeat in the next response. */
-  readonly #lines = new Map<string, { value: string; text: string }>();
+  /** By name. Most values repeat in the next response. */
+  readonly #fields = new Map<string, Field>();
   #second = -1;
   #lastFields = "";
 
@@ -29,7 +41,7 @@ export class PlainResponses {
   encode({ status, headers, body }: ResponseParts): string | Buffer | null {
     const fields = this.#fieldsOf(headers);
     if (fields === null) return null;
-    const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${fields}${this.#closingFields()}`;
+    const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}${fields}${this.#closingFields()}`;
     if (status === 204 || status === 304) return `${head}\r\n`;
     const isText = typeof body === "string";
     if (!isText && !(body instanceof Uint8Array)) return null;
@@ -47,7 +59,7 @@ export class PlainResponses {
   encodeLiveHead(headers: ResponseParts["headers"]): string | null {
     const fields = this.#fieldsOf(headers);
     if (fields === null) return null;
-    return `HTTP/1.1 200 OK\r\n${fields}${this.#closingFields()}Transfer-Encoding: chunked\r\n\r\n`;
+    return `HTTP/1.1 200 OK${fields}${this.#closingFields()}Transfer-Encoding: chunked\r\n\r\n`;
   }
 
   #fieldsOf(headers: ResponseParts["headers"]): string | null {
@@ -61,23 +73,28 @@ export class PlainResponses {
   }
 
   #lineOf(name: string, value: string): string | null {
-    const last = this.#lines.get(name);
-    if (last?.value === value) return last.text;
-    const text = `${name}: ${value}\r\n`;
-    if (name === "content-length" || name === "connection" || !PLAIN_LINE.test(text)) return null;
-    if (last === undefined) this.#lines.set(name, { value, text });
-    else {
-      last.value = value;
-      last.text = text;
+    let field = this.#fields.get(name);
+    if (field === undefined) {
+      if (name === "content-length" || name === "connection") return null;
+      field = { start: ["\r\n", name, ": "].join(""), value: "", line: null };
+      this.#fields.set(name, field);
     }
-    return text;
+    if (field.value === value) {
+      field.line ??= [field.start, value].join("");
+      return field.line;
+    }
+    if (NOT_PLAIN.test(value)) return null;
+    field.value = value;
+    field.line = null;
+    return field.start + value;
   }
 
   #closingFields(): string {
     const second = Math.floor(Date.now() / 1000);
     if (second !== this.#second) {
       this.#second = second;
-      this.#lastFields = `Date: ${new Date(second * 1000).toUTCString()}\r\n${this.#keepAlive}`;
+      const date = new Date(second * 1000).toUTCString();
+      this.#lastFields = ["\r\nDate: ", date, "\r\n", this.#keepAlive].join("");
     }
     return this.#lastFields;
   }

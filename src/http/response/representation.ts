@@ -172,6 +172,12 @@ export function cacheControl(
   return `max-age=${Math.min(maxAgeSeconds, leftSeconds)}`;
 }
 
-export function acksText(acks: AckCounts): string {
-  return `primary=${acks.primary} fallback=${acks.fallback} of=${acks.of}`;
+/** Nearly every response has the same counts as the previous one, and the fast path compares equal strings at once. */
+let lastAcks = { primary: -1, fallback: -1, of: -1, text: "" };
+
+export function acksText({ primary, fallback, of }: AckCounts): string {
+  if (primary !== lastAcks.primary || fallback !== lastAcks.fallback || of !== lastAcks.of) {
+    lastAcks = { primary, fallback, of, text: `primary=${primary} fallback=${fallback} of=${of}` };
+  }
+  return lastAcks.text;
 }

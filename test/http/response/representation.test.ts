@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
-import { Representations } from "../../../src/http/response/representation.ts";
+import { acksText, Representations } from "../../../src/http/response/representation.ts";
 import { dotOf, siblingOf, tombstoneOf } from "../../support/arbitraries.ts";
 import { createHttpWorld, type HttpWorld } from "../../support/http-world.ts";
 
@@ -172,4 +172,19 @@ describe("Representations", () => {
     const head = representations.headOf(siblingOf(dotOf(1, 0, 1), { contentType: "a\r\nb: c" }));
     expect(head.contentType).toBe("application/octet-stream");
   });
+});
+
+test("the text of acks follows a change of any one count", () => {
+  const texts = [
+    { primary: 2, fallback: 0, of: 3 },
+    { primary: 1, fallback: 0, of: 3 },
+    { primary: 1, fallback: 1, of: 3 },
+    { primary: 1, fallback: 1, of: 5 },
+  ].map(acksText);
+  expect(texts).toEqual([
+    "primary=2 fallback=0 of=3",
+    "primary=1 fallback=0 of=3",
+    "primary=1 fallback=1 of=3",
+    "primary=1 fallback=1 of=5",
+  ]);
 });
