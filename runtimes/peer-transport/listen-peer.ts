@@ -6,11 +6,19 @@
 import { Buffer } from "node:buffer";
 import { createServer, type Socket } from "node:net";
 import { freeBytes } from "../../src/env/free-bytes.ts";
-import type { PeerResponse } from "../../src/env/transport.ts";
+import type { PeerReply, PeerResponse } from "../../src/env/transport.ts";
 import { bindServer } from "../http-server/bind-server.ts";
 import { CLOSE_GRACE_MS, type Listener, type PeerListenOptions } from "../http-server/listener.ts";
 import { takeBytes } from "../system/send-slab.ts";
-import { parseHead, type RequestHead, TLS_HEADER, WANTS_TLS } from "./peer-head.ts";
+import {
+  parseHead,
+  type RequestHead,
+  SWITCHING_PROTOCOLS,
+  TLS_HEADER,
+  UPGRADE_HEADERS,
+  WANTS_TLS,
+} from "./peer-head.ts";
+import { plain, UpgradedSocket } from "./upgraded-socket.ts";
 
 /** Timeouts from a request's first byte: for its head, and for all of it (the maximum lifetime of a message). */
 const HEAD_MS = 10_000;
@@ -108,6 +116,7 @@ class Connection {
   #refusal: PeerResponse | null = null;
   /** This request's share of the listener's `arrivingBytes`. */
   #arrivingBytes = 0;
+  #upgraded: UpgradedSocket | null = null;
   #responding = false;
   #isProven = false;
   /** No more input is read. The socket closes once the response is sent. */
@@ -137,7 +146,8 @@ class Connection {
 
   closeWhenIdle(): void {
     this.#closing = true;
-    if (!this.#responding && this.#bytes === 0 && this.#head === null) this.destroy();
+    if (this.#upgraded !== null) this.#upgraded.reader.drain();
+    else if (!this.#responding && this.#bytes === 0 && this.#head === null) this.destroy();
   }
 
   /** The handler has no timeout here: it enforces the sender's deadline itself. */
@@ -146,10 +156,15 @@ class Connection {
     let limitMs = IDLE_MS;
     if (this.#head !== null) limitMs = REQUEST_MS;
     else if (this.#bytes > 0 || this.#over) limitMs = HEAD_MS;
+    if (this.#upgraded?.wasUsed()) this.#sinceMs = nowMs;
     if (nowMs - this.#sinceMs > limitMs) this.destroy();
   }
 
   #onData(chunk: Buffer): void {
+    if (this.#upgraded !== null) {
+      this.#upgraded.onData(chunk);
+      return;
+    }
     if (this.#over) return;
     // A Gyre peer waits for the response before it sends again.
     if (this.#responding) {
@@ -226,7 +241,7 @@ class Connection {
     this.#chunks = [];
   }
 
-  #respond({ path, auth, keepsConnection }: RequestHead): void {
+  #respond({ path, auth, keepsConnection, asksUpgrade }: RequestHead): void {
     if (this.#socket.writableLength > UNREAD_BYTES_MAX) {
       this.destroy();
       return;
@@ -243,8 +258,7 @@ class Connection {
       return;
     }
     this.#responding = true;
-    // Not a Buffer, whose `slice` returns a view where callers expect a copy.
-    const body = new Uint8Array(whole.buffer, whole.byteOffset, whole.length);
+    const body = plain(whole, whole.length);
     // The handler never rejects. If a bug makes it, the rejection should stay unhandled.
     void this.#listener.options.handler({ path, auth, body }).then((response) => {
       this.#responding = false;
@@ -252,8 +266,19 @@ class Connection {
         this.#isProven = true;
         this.#listener.isProven(this);
       }
-      this.#finish(response, keepsConnection);
+      if (response.accept === undefined) this.#finish(response, keepsConnection);
+      else if (asksUpgrade && !this.#closing) this.#upgrade(response.auth, response.accept);
+      else this.#refuse(400);
     });
+  }
+
+  #upgrade(auth: string, accept: NonNullable<PeerReply["accept"]>): void {
+    const tls = this.#isSecure ? "" : TLS_HEADER;
+    const head = `HTTP/1.1 ${SWITCHING_PROTOCOLS} \r\ngyre-auth: ${auth}\r\n${tls}${UPGRADE_HEADERS}\r\n`;
+    this.#socket.write(head, "latin1");
+    this.#sinceMs = performance.now();
+    const isCurrent = (): boolean => this.#tlsReloads === this.#listener.options.tls?.reloads;
+    this.#upgraded = new UpgradedSocket(this.#socket, isCurrent, accept);
   }
 
   #finish(response: PeerResponse, keepsConnection: boolean): void {

@@ -4,6 +4,9 @@
 export const TLS_HEADER = "gyre-tls: 1\r\n";
 /** Upgrade Required: the request was not processed, and should be sent again over TLS. */
 export const WANTS_TLS = 426;
+/** In the request for a stream, and in the response that accepts it. */
+export const UPGRADE_HEADERS = "connection: upgrade\r\nupgrade: gyre-frames/1\r\n";
+export const SWITCHING_PROTOCOLS = 101;
 
 export interface RequestHead {
   readonly path: string;
@@ -11,6 +14,8 @@ export interface RequestHead {
   readonly bodyBytes: number;
   readonly keepsConnection: boolean;
   readonly knowsTls: boolean;
+  /** False if a proxy has removed the header. */
+  readonly asksUpgrade: boolean;
 }
 
 /** `text` ends with CRLF. Returns the head, or the status with which to reject it. */
@@ -30,10 +35,11 @@ export function parseHead(text: string, bodyBytesMax: number): RequestHead | num
     bodyBytes: Number(length),
     keepsConnection: !/\r\nconnection: *close *(?=\r\n)/i.test(text),
     knowsTls: text.includes(TLS_HEADER),
+    asksUpgrade: /\r\nupgrade: *gyre-frames\/1 *(?=\r\n)/i.test(text),
   };
 }
 
-/** Peers never send obsolete line folding or interim responses, so neither is supported. */
+/** Peers never send obsolete line folding or other interim responses than 101, so neither is supported. */
 export interface ResponseHead {
   readonly status: number;
   readonly auth: string;
@@ -45,7 +51,7 @@ export interface ResponseHead {
 }
 
 export function parseResponseHead(text: string): ResponseHead | undefined {
-  const status = /^HTTP\/1\.1 ([2-5]\d\d)(?: |\r\n)/.exec(text)?.[1];
+  const status = /^HTTP\/1\.1 (101|[2-5]\d\d)(?: |\r\n)/.exec(text)?.[1];
   if (status === undefined || /\r\ntransfer-encoding:/i.test(text)) return undefined;
   const length = /\r\ncontent-length: *(\d{1,10})(?=\r\n)/i.exec(text)?.[1];
   return {

@@ -9,13 +9,22 @@ import { connect, type Socket } from "node:net";
 import { freeBytes } from "../../src/env/free-bytes.ts";
 import {
   type PeerRequest,
-  type PeerResponse,
+  type StreamReader,
   type Transport,
   TransportError,
+  type UpgradeResponse,
 } from "../../src/env/transport.ts";
 import { takeBytes } from "../system/send-slab.ts";
 import type { PeerTls } from "../tls/peer-tls.ts";
-import { parseResponseHead, type ResponseHead, TLS_HEADER, WANTS_TLS } from "./peer-head.ts";
+import {
+  parseResponseHead,
+  type ResponseHead,
+  SWITCHING_PROTOCOLS,
+  TLS_HEADER,
+  UPGRADE_HEADERS,
+  WANTS_TLS,
+} from "./peer-head.ts";
+import { plain, UpgradedSocket } from "./upgraded-socket.ts";
 
 export interface NetTransportOptions {
   /** A larger response fails the request. */
@@ -25,7 +34,7 @@ export interface NetTransportOptions {
   readonly tls?: PeerTls | null;
 }
 
-export interface NetTransport extends Transport {
+export interface NetTransport extends Required<Transport> {
   /** Closes all connections, which fails the requests in flight. */
   close(): void;
 }
@@ -42,6 +51,7 @@ const HEAD_BYTES_MAX = 16_384;
 const ONE_WRITE_BYTES_MAX = 16_384;
 /** A body that spans several reads is preallocated only up to this size, because its length is unauthenticated. */
 const GATHERED_BYTES_MAX = 1 << 20;
+const NEW_CONNECTION = { deadForMs: Number.POSITIVE_INFINITY };
 
 export function createNetTransport(options: NetTransportOptions): NetTransport {
   const pools = new Map<string, Pool>();
@@ -49,20 +59,22 @@ export function createNetTransport(options: NetTransportOptions): NetTransport {
     for (const pool of pools.values()) pool.closeIdle(performance.now() - IDLE_MS);
   }, SWEEP_MS);
   sweep.unref();
-  return {
-    call: (request) => {
-      let pool = pools.get(request.url);
-      if (pool === undefined) {
-        const address = parseAddress(request.url);
-        if (address === undefined) {
-          const message = `Cannot call a peer, want http://host:port: ${request.url}`;
-          return Promise.reject(new TransportError(message, { sent: false }));
-        }
-        pool = new Pool(address, options);
-        pools.set(request.url, pool);
+  const call = (request: PeerRequest, reader: StreamReader | null): Promise<UpgradeResponse> => {
+    let pool = pools.get(request.url);
+    if (pool === undefined) {
+      const address = parseAddress(request.url);
+      if (address === undefined) {
+        const message = `Cannot call a peer, want http://host:port: ${request.url}`;
+        return Promise.reject(new TransportError(message, { sent: false }));
       }
-      return pool.call(request);
-    },
+      pool = new Pool(address, options);
+      pools.set(request.url, pool);
+    }
+    return pool.call(request, reader);
+  };
+  return {
+    call: (request) => call(request, null),
+    upgrade: (request, reader) => call({ ...request, use: NEW_CONNECTION }, reader),
     close: () => {
       clearInterval(sweep);
       for (const pool of pools.values()) pool.close();
@@ -72,7 +84,9 @@ export function createNetTransport(options: NetTransportOptions): NetTransport {
 
 interface PendingRequest {
   readonly request: PeerRequest;
-  readonly resolve: (response: PeerResponse) => void;
+  /** Set if the request asks for an upgrade. */
+  readonly reader: StreamReader | null;
+  readonly resolve: (response: UpgradeResponse) => void;
   readonly reject: (error: TransportError) => void;
   timer: ReturnType<typeof setTimeout>;
   connection: Connection | null;
@@ -100,10 +114,11 @@ class Pool {
     this.speaksTls = tls !== null && !tls.allowsPlain;
   }
 
-  call(request: PeerRequest): Promise<PeerResponse> {
+  call(request: PeerRequest, reader: StreamReader | null): Promise<UpgradeResponse> {
     return new Promise((resolve, reject) => {
       const pending: PendingRequest = {
         request,
+        reader,
         resolve,
         reject,
         timer: setTimeout(() => this.#onTimeout(pending), request.timeoutMs),
@@ -182,7 +197,7 @@ function fail(
   pending.reject(new TransportError(message, { sent, cause, isTls }));
 }
 
-/** One socket, with one request at a time. */
+/** One socket, with one request at a time until it is upgraded. */
 class Connection {
   lastUsedMs = 0;
   readonly #pool: Pool;
@@ -196,6 +211,7 @@ class Connection {
   #connected = false;
   #closed = false;
   #pending: PendingRequest | null = null;
+  #upgraded: UpgradedSocket | null = null;
   #head: ResponseHead | null = null;
   /** Unconsumed bytes: of the head until it is complete, then of the body. */
   #chunks: Buffer[] = [];
@@ -238,7 +254,8 @@ class Connection {
     pending.connection = this;
     const { address } = this.#pool;
     const { path, auth, body } = pending.request;
-    const head = `POST ${address.basePath}${path} HTTP/1.1\r\nhost: ${address.authority}\r\ncontent-length: ${body.length}\r\ngyre-auth: ${auth}\r\n${this.#unusedTls === null ? "" : TLS_HEADER}\r\n`;
+    const upgrade = pending.reader === null ? "" : UPGRADE_HEADERS;
+    const head = `POST ${address.basePath}${path} HTTP/1.1\r\nhost: ${address.authority}\r\ncontent-length: ${body.length}\r\ngyre-auth: ${auth}\r\n${this.#unusedTls === null ? "" : TLS_HEADER}${upgrade}\r\n`;
     if (body.length <= ONE_WRITE_BYTES_MAX) {
       const whole = takeBytes(head.length + body.length);
       whole.write(head, 0, "latin1");
@@ -266,6 +283,10 @@ class Connection {
   }
 
   #onData(chunk: Buffer): void {
+    if (this.#upgraded !== null) {
+      this.#upgraded.onData(chunk);
+      return;
+    }
     if (this.#pending === null) {
       this.close("the peer sent unsolicited data");
       return;
@@ -335,21 +356,20 @@ class Connection {
     this.#pending = null;
     clearTimeout(pending.timer);
     this.lastUsedMs = performance.now();
-    const isCurrent = this.#tlsReloads === this.#pool.tls?.reloads;
-    if (head.keepsConnection && !upgrades && isCurrent) this.#pool.release(this);
+    const { status, auth } = head;
+    const isCurrent = (): boolean => this.#tlsReloads === this.#pool.tls?.reloads;
+    const switches = status === SWITCHING_PROTOCOLS;
+    if (switches && pending.reader !== null && !upgrades) {
+      const { reader } = pending;
+      this.#upgraded = new UpgradedSocket(this.#socket, isCurrent, () => reader);
+      pending.resolve({ status, auth, body: new Uint8Array(0), socket: this.#upgraded });
+      return;
+    }
+    if (head.keepsConnection && !upgrades && !switches && isCurrent()) this.#pool.release(this);
     else this.close();
     if (upgrades) this.#pool.speaksTls = true;
-    pending.resolve({
-      status: head.status,
-      auth: head.auth,
-      body: plain(whole ?? Buffer.alloc(0), head.bodyBytes),
-    });
+    pending.resolve({ status, auth, body: plain(whole ?? Buffer.alloc(0), head.bodyBytes) });
   }
-}
-
-/** Not a Buffer, whose `slice` returns a view where callers expect a copy. */
-function plain(buffer: Buffer, bytes: number): Uint8Array {
-  return new Uint8Array(buffer.buffer, buffer.byteOffset, bytes);
 }
 
 /** A peer's URL, split into what a connection and a request need. */

@@ -44,11 +44,14 @@ interface Pads {
 
 /** Keys are long-lived, so their pads are cached until the key is garbage-collected. */
 const pads = new WeakMap<Uint8Array, Pads>();
-const scratch = new Uint8Array(1024);
+/** Fits a frame of a peer stream. */
+const scratch = new Uint8Array(17 * 1024);
+const VIEWS_MAX = 1024;
 const views: Uint8Array[] = [];
 
 /** Caches one view per length, because creating a view takes longer than filling it. */
 function scratchOf(length: number): Uint8Array {
+  if (length >= VIEWS_MAX) return scratch.subarray(0, length);
   views[length] ??= scratch.subarray(0, length);
   return views[length];
 }

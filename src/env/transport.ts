@@ -33,6 +33,31 @@ export interface PeerReply extends PeerResponse {
    * because a replayed hello gets the same response as the original.
    */
   readonly isCallerProven?: true;
+  /** Set with status 101. The listener sends the response, and then calls this to hand the connection over. */
+  readonly accept?: (socket: StreamSocket) => StreamReader;
+}
+
+/** One end of an upgraded connection. Bytes arrive in order and at most once. Both methods do nothing after a close. */
+export interface StreamSocket {
+  /** REQUIRES: the bytes never change afterwards. */
+  write(bytes: Uint8Array): void;
+  /** Ends the connection after what has been written. */
+  close(): void;
+}
+
+/** Receives the events of an upgraded connection. */
+export interface StreamReader {
+  /** The reader owns `chunk`. */
+  onData(chunk: Uint8Array): void;
+  /** The connection has ended, for whatever reason. */
+  onClose(): void;
+  /** Asks the reader to finish the requests under way and close: the node is stopping, or has a new certificate. */
+  drain(): void;
+}
+
+export interface UpgradeResponse extends PeerResponse {
+  /** Absent unless the server has switched protocols. */
+  readonly socket?: StreamSocket;
 }
 
 /** The request failed. `sent` is false only if it is certain that no byte of it reached the peer. */
@@ -52,6 +77,8 @@ export class TransportError extends Error {
 export interface Transport {
   /** @throws TransportError and nothing else. Never follows a redirect. limits.ts bounds the response body. */
   call(request: PeerRequest): Promise<PeerResponse>;
+  /** Like `call` on a new connection, which it asks the server to upgrade. Absent if the transport has no streams. */
+  upgrade?(request: PeerRequest, reader: StreamReader): Promise<UpgradeResponse>;
 }
 
 /**

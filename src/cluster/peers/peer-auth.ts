@@ -10,6 +10,7 @@ import {
   base64UrlDecode,
   base64UrlEncode,
   concatBytes,
+  utf8Encode,
   utf8Length,
   utf8Write,
 } from "../../core/base/bytes.ts";
@@ -20,6 +21,7 @@ import type { Keyring } from "./keyring.ts";
 
 export const HELLO_PATH = "/peer/v1/hello";
 export const MESSAGES_PATH = "/peer/v1/messages";
+export const STREAM_PATH = "/peer/v1/stream";
 
 /** The status of a signed refusal of expired messages. None was executed, and the caller must open a new session. */
 export const EXPIRED_STATUS = 408;
@@ -129,6 +131,28 @@ export function responseContext(
 /** A refusal without a session is bound to the whole header of the request that it refuses. */
 export function refusalContext(path: string, status: number, request: string): string {
   return `gyre peer refusal 1${LINE_END}${path}${LINE_END}${status}${LINE_END}${request}`;
+}
+
+export function upgradeContext(): string {
+  return `gyre peer upgrade 1${LINE_END}${STREAM_PATH}`;
+}
+
+export function upgradeResponseContext(upgrade: string): string {
+  return `gyre peer upgrade answer 1${LINE_END}${upgrade}`;
+}
+
+/** `upgrade` and `response` are whole headers. Each has a fresh nonce, so no two streams have the same keys. */
+export function deriveStreamKeys(
+  crypto: Crypto,
+  session: SessionKeys,
+  upgrade: string,
+  response: string,
+): SessionKeys {
+  const salt = utf8Encode(upgrade + LINE_END + response);
+  return {
+    request: crypto.hkdfSha256(session.request, salt, "gyre/1/stream", MAC_BYTES),
+    response: crypto.hkdfSha256(session.response, salt, "gyre/1/stream", MAC_BYTES),
+  };
 }
 
 /** Both nonces are fresh, so the keys of a session were never used before and are never derived again. */

@@ -9,12 +9,14 @@ import type { Crypto } from "../../env/crypto.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
 import type { PeerReply, PeerResponse } from "../../env/transport.ts";
+import { Framer } from "./frames.ts";
 import type { Keyring } from "./keyring.ts";
 import { LogLimiter } from "./log-limiter.ts";
 import {
   bodyDigest,
   decodeBase64Url,
   deriveSessionKeys,
+  deriveStreamKeys,
   HELLO_PATH,
   helloContext,
   helloResponseContext,
@@ -29,6 +31,8 @@ import {
   responseContext,
   type SessionKeys,
   sealHeader,
+  upgradeContext,
+  upgradeResponseContext,
 } from "./peer-auth.ts";
 import { ReplayWindow } from "./replay-window.ts";
 
@@ -59,12 +63,25 @@ interface Proven {
   readonly fields: readonly string[];
 }
 
-export interface Admitted {
+/** What authentication tells about a request. */
+export interface Origin {
   readonly from: NodeId;
-  readonly session: Session;
-  readonly sequence: number;
   /** Age of its oldest message. Never an underestimate, apart from clock drift. */
   readonly ageMs: number;
+}
+
+export interface Admitted extends Origin {
+  readonly session: Session;
+  readonly sequence: number;
+}
+
+export interface AdmittedUpgrade {
+  /** The `gyre-auth` header of the response. */
+  readonly auth: string;
+  readonly framer: Framer;
+  /** Call for each authentic request frame. */
+  readonly admit: (beganMs: number) => Origin;
+  readonly onForged: () => void;
 }
 
 export interface PeerAuthenticatorOptions {
@@ -139,7 +156,7 @@ export class PeerAuthenticator {
 
   /** Authenticates a request, or returns the refusal. */
   admit(auth: string, body: Uint8Array): Admitted | PeerResponse {
-    const { crypto, clock } = this.#options;
+    const { crypto } = this.#options;
     const proven = this.#prove(auth, body.length);
     if ("status" in proven) return proven;
     const { session, fields } = proven;
@@ -152,9 +169,41 @@ export class PeerAuthenticator {
     // Unsigned: a signed refusal would mean "not executed", but the first copy of this request may be running.
     if (!session.window.take(sequence)) return unsigned(401);
     this.#use(session);
-    // The caller counts from when it received the hello response, so this is an upper bound.
-    const ageMs = clock.monotonicMs() - session.openedMs - beganMs;
-    return { from: session.source, session, sequence, ageMs };
+    return { from: session.source, session, sequence, ageMs: this.#ageMs(session, beganMs) };
+  }
+
+  /** The caller counts from when it received the hello response, so this is an upper bound. */
+  #ageMs(session: Session, beganMs: number): number {
+    return this.#options.clock.monotonicMs() - session.openedMs - beganMs;
+  }
+
+  /** Authenticates a request for a stream, or returns the refusal. It uses up a sequence number like any request. */
+  upgrade(upgrade: string): AdmittedUpgrade | PeerResponse {
+    const { crypto, random } = this.#options;
+    const [kind, sessionId = "", sequenceText, ...rest] = upgrade.split(".");
+    if (kind !== "u1" || rest.length !== 2) return this.#unauthorized("");
+    const session = this.#used.get(sessionId) ?? this.#opened.get(sessionId);
+    // This node has restarted. The caller's next request finds that out.
+    if (session === undefined) return unsigned(401);
+    if (openHeader(crypto, session.keys.request, upgradeContext(), upgrade) === undefined) {
+      return this.#unauthorized(session.source);
+    }
+    const sequence = Number(sequenceText);
+    const isNew = Number.isSafeInteger(sequence) && sequence >= 1 && session.window.take(sequence);
+    if (!isNew) return unsigned(401);
+    this.#use(session);
+    const header = joinFields("s1", base64UrlEncode(random.bytes(NONCE_BYTES)));
+    const auth = sealHeader(crypto, session.keys.response, upgradeResponseContext(upgrade), header);
+    const keys = deriveStreamKeys(crypto, session.keys, upgrade, auth);
+    return {
+      auth,
+      framer: new Framer(crypto, keys.response, keys.request),
+      admit: (beganMs) => {
+        this.#use(session);
+        return { from: session.source, ageMs: this.#ageMs(session, beganMs) };
+      },
+      onForged: () => void this.#unauthorized(session.source),
+    };
   }
 
   /** Signs the response to an admitted request. */

@@ -3,6 +3,8 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { PEER_SESSION_LIFE_MS } from "../../core/base/limits.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
 import { type ConnectionUse, type PeerResponse, TransportError } from "../../env/transport.ts";
+import type { CallerStream, FramedRequest } from "./caller-stream.ts";
+import { FRAME_BODY_BYTES_MAX } from "./frames.ts";
 import { LogLimiter } from "./log-limiter.ts";
 import { EXPIRED_STATUS, HELLO_PATH, MESSAGES_PATH } from "./peer-auth.ts";
 import { PeerError } from "./peer-channel.ts";
@@ -14,7 +16,8 @@ import {
   readHelloResponse,
 } from "./peer-sessions.ts";
 import type { PeerStats } from "./peer-stats.ts";
-import { type Outcome, Resender, resendAfterMs, type SendCopy } from "./resender.ts";
+import { type Outcome, Resender, resendAfterMs, type SendCopy, StreamLoss } from "./resender.ts";
+import { StreamKeeper } from "./stream-keeper.ts";
 
 /** A hello is served from memory, so a longer silence means a dead or blocked peer. */
 const HELLO_TIMEOUT_MS = 3_000;
@@ -49,6 +52,7 @@ export interface Repeatable extends Outcome {
   readonly sentMs: number;
   /** How long such a request takes. */
   readonly medianMs: number;
+  readonly mayStream?: true | undefined;
 }
 
 /** Sends authenticated requests to one peer. Holds the session, and renews it when the peer has lost it. */
@@ -59,6 +63,9 @@ export class PeerCaller {
   readonly #options: PeerCallerOptions;
   readonly #logLimiter: LogLimiter;
   #session: CallerSession | undefined;
+  /** Of the session. Undefined if the transport has no streams. */
+  #streams: StreamKeeper | undefined;
+  #isClosed = false;
   #opening: Promise<void> | undefined;
   #greeting: Promise<void> | undefined;
   /** The session's peer and address. At another address, another process may have the same id. */
@@ -106,11 +113,33 @@ export class PeerCaller {
     this.#unanswered = 0;
   }
 
+  /** Call for a response that could not have travelled on a stream, in a lane that uses one. */
+  noteLargeResponse(nowMs: number): void {
+    this.#streams?.noteLargeResponse(nowMs);
+  }
+
+  /** Cancels the timers. Requests in flight are abandoned. */
+  close(): void {
+    this.#isClosed = true;
+    this.resender.close();
+    this.#dropStreams();
+  }
+
+  #dropSession(): void {
+    this.#session = undefined;
+    this.#dropStreams();
+  }
+
+  #dropStreams(): void {
+    this.#streams?.drain();
+    this.#streams = undefined;
+  }
+
   #validSession(): CallerSession | undefined {
     const session = this.#session;
     if (session === undefined) return undefined;
     const ageMs = this.#options.identity.clock.monotonicMs() - session.openedMs;
-    if (ageMs > PEER_SESSION_LIFE_MS) this.#session = undefined;
+    if (ageMs > PEER_SESSION_LIFE_MS) this.#dropSession();
     return this.#session;
   }
 
@@ -178,11 +207,56 @@ export class PeerCaller {
 
   /** Like `call`, for repeatable messages. An overdue request is sent once more. */
   callRepeatable(body: Uint8Array, beganMs: number, timeoutMs: number, request: Repeatable): void {
-    const { clock } = this.#options.env;
-    const { sentMs, medianMs } = request;
-    const send: SendCopy = (use) =>
-      this.call(body, beganMs, sentMs + timeoutMs - clock.monotonicMs(), false, use);
+    const { env, addressOf } = this.#options;
+    const { sentMs, medianMs, mayStream } = request;
+    const deadlineMs = sentMs + timeoutMs;
+    const fits = mayStream === true && body.length <= FRAME_BODY_BYTES_MAX;
+    const send: SendCopy = (use) => {
+      // The stream may be dead too. All its requests are then older than this trial, and are resent if that wins.
+      if (use.deadForMs !== undefined) this.#streams?.drain();
+      const isFramed = fits && use.onHeard !== undefined && this.hasSession;
+      const stream = isFramed ? this.#streams?.take(addressOf(), sentMs) : null;
+      if (stream) return this.#callInFrame(stream, body, beganMs, sentMs, deadlineMs);
+      return this.call(body, beganMs, deadlineMs - env.clock.monotonicMs(), false, use);
+    };
     this.resender.race(sentMs, resendAfterMs(medianMs, body.length), send, request);
+  }
+
+  /** REQUIRES: `stream` belongs to the present session. @throws PeerError `timeout` */
+  #callInFrame(
+    stream: CallerStream,
+    body: Uint8Array,
+    beganMs: number,
+    sentMs: number,
+    deadlineMs: number,
+  ): Promise<PeerResponse> {
+    const { env, stats } = this.#options;
+    const session = this.#session as CallerSession;
+    stats.requests++;
+    stats.framed++;
+    stats.bytesSent += body.length;
+    return new Promise((resolve, reject) => {
+      const settle: FramedRequest["settle"] = (outcome, nowMs) => {
+        if (typeof outcome !== "string") {
+          this.#noteResponse(outcome, sentMs, nowMs);
+          if (outcome.status === EXPIRED_STATUS) this.#loseSession(session);
+          resolve(outcome);
+        } else if (outcome === "timeout" || this.#isClosed) {
+          this.#noteFailure(sentMs);
+          reject(new PeerError("timeout", "timeout", "The peer did not respond in time"));
+        } else {
+          if (outcome === "too-large") this.noteLargeResponse(nowMs);
+          reject(new StreamLoss(outcome));
+        }
+      };
+      const ageMs = env.clock.monotonicMs() - beganMs;
+      stream.send(body, session.beganMs(ageMs), { sentMs, deadlineMs, settle });
+    });
+  }
+
+  #loseSession(session: CallerSession): void {
+    if (this.#session === session) this.#dropSession();
+    this.#options.onSessionLost();
   }
 
   /**
@@ -213,8 +287,7 @@ export class PeerCaller {
       }
       const verdict = session.verify(request, response);
       if (verdict === "response" && response.status !== EXPIRED_STATUS) return response;
-      if (this.#session === session) this.#session = undefined;
-      this.#options.onSessionLost();
+      this.#loseSession(session);
       if (verdict === "response") return response;
       if (verdict === "forged") throw this.#unauthenticated(response.status);
       this.#options.stats.rehellos++;
@@ -251,6 +324,7 @@ export class PeerCaller {
     if (session !== undefined) {
       this.#session = session;
       this.#url = url;
+      this.#keepStreams(session, url);
       this.#reached = `${session.peer} ${url}`;
       this.#isChecked = checkFirstContact === undefined || this.#checked === this.#reached;
       onSession?.();
@@ -276,6 +350,13 @@ export class PeerCaller {
     );
   }
 
+  #keepStreams(session: CallerSession, url: string): void {
+    const { env, stats } = this.#options;
+    if (env.transport.upgrade === undefined || this.#isClosed) return;
+    const onForged = (): void => this.#noteForged();
+    this.#streams = new StreamKeeper({ env, stats, session, url, onForged });
+  }
+
   async #transport(
     path: string,
     auth: string,
@@ -293,25 +374,37 @@ export class PeerCaller {
     const calledMs = env.clock.monotonicMs();
     try {
       const response = await env.transport.call({ url, path, auth, body, timeoutMs, use });
-      stats.bytesReceived += response.body.length;
-      this.#unanswered = 0;
-      if (calledMs > this.#answeredSentMs) this.#answeredSentMs = calledMs;
-      this.heardMs = env.clock.monotonicMs();
-      const tookMs = this.heardMs - calledMs;
-      if (path === HELLO_PATH || tookMs < this.#leastRoundTripMs) this.#leastRoundTripMs = tookMs;
+      if (path === HELLO_PATH) this.#leastRoundTripMs = Number.POSITIVE_INFINITY;
+      this.#noteResponse(response, calledMs, env.clock.monotonicMs());
       return response;
     } catch (cause) {
-      stats.failures++;
-      const isNews = calledMs >= this.#answeredSentMs;
-      if (isNews && this.#unanswered++ === 0) this.#unansweredSinceMs = calledMs;
+      this.#noteFailure(calledMs);
       throw transportFailure(url, cause);
     }
   }
 
-  /** The next hello shows the cause: a changed secret, another server at the address, or tampering. */
-  #unauthenticated(status: number): PeerError {
+  #noteResponse(response: PeerResponse, calledMs: number, nowMs: number): void {
+    this.#options.stats.bytesReceived += response.body.length;
+    this.#unanswered = 0;
+    if (calledMs > this.#answeredSentMs) this.#answeredSentMs = calledMs;
+    this.heardMs = nowMs;
+    this.#leastRoundTripMs = Math.min(this.#leastRoundTripMs, nowMs - calledMs);
+  }
+
+  #noteFailure(calledMs: number): void {
+    this.#options.stats.failures++;
+    const isNews = calledMs >= this.#answeredSentMs;
+    if (isNews && this.#unanswered++ === 0) this.#unansweredSinceMs = calledMs;
+  }
+
+  #noteForged(): void {
     this.#options.stats.unauthenticatedResponses++;
     this.#logUnauthorized("peer-answer-unauthenticated");
+  }
+
+  /** The next hello shows the cause: a changed secret, another server at the address, or tampering. */
+  #unauthenticated(status: number): PeerError {
+    this.#noteForged();
     return new PeerError(
       "timeout",
       "unauthenticated_answer",

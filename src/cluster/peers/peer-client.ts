@@ -219,7 +219,7 @@ export class PeerClient implements PeerChannel, PeerLag {
       peer.heavy.close();
       peer.bulk.close();
       peer.pinger.close();
-      peer.caller.resender.close();
+      peer.caller.close();
     }
   }
 
@@ -242,7 +242,7 @@ export class PeerClient implements PeerChannel, PeerLag {
     const caller = this.#newCaller(node, () => addressOf(node), onSession);
     const pinger = new Pinger({ clock: env.clock, caller, ping });
     const laneOptions = { env, caller, clusterId, stats: this.stats, shedder, pinger };
-    const lane = new PeerLane(laneOptions);
+    const lane = new PeerLane({ ...laneOptions, mayStream: true });
     const peer: Peer = {
       caller,
       shedder,

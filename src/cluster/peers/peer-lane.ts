@@ -14,6 +14,7 @@ import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
 import type { Timer } from "../../env/clock.ts";
 import { AloneLane, type AloneLaneOptions } from "./alone-lane.ts";
 import { DeadlineTimer } from "./deadline-timer.ts";
+import { FRAME_BODY_BYTES_MAX } from "./frames.ts";
 import { LatencyRing } from "./latency-ring.ts";
 import type { LoadShedder } from "./load-shedder.ts";
 import { type MessageKind, PeerError, type WireFields, type WireValue } from "./peer-channel.ts";
@@ -68,6 +69,8 @@ function operationsIn(kind: MessageKind, fields: WireFields): number {
 
 export interface PeerLaneOptions extends AloneLaneOptions {
   readonly shedder: LoadShedder;
+  /** Its small repeatable requests may travel on the peer's stream. */
+  readonly mayStream?: true;
 }
 
 export class PeerLane {
@@ -266,7 +269,7 @@ export class PeerLane {
   }
 
   #dispatch(messages: readonly PendingMessage[], nowMs: number): void {
-    const { caller, clusterId, stats } = this.#options;
+    const { caller, clusterId, stats, mayStream } = this.#options;
     const flat: WireValue[] = [];
     let timeoutMs = 0;
     let isRepeatable = true;
@@ -293,7 +296,7 @@ export class PeerLane {
     const onResponse = (response: RacedResponse): void => this.#onResponse(batch, response);
     const onFailure = (error: unknown): void => this.#onFailure(batch, asPeerError(error));
     if (isRepeatable) {
-      const request = { sentMs: nowMs, medianMs: this.medianMs, onResponse, onFailure };
+      const request = { sentMs: nowMs, medianMs: this.medianMs, mayStream, onResponse, onFailure };
       caller.callRepeatable(body, beganMs, timeoutMs, request);
     } else caller.call(body, beganMs, timeoutMs).then(onResponse, onFailure);
   }
@@ -303,6 +306,8 @@ export class PeerLane {
     this.#batches.delete(batch);
     this.#shedder.open();
     this.#observe(batch, nowMs);
+    const { caller, mayStream } = this.#options;
+    if (mayStream && response.body.length > FRAME_BODY_BYTES_MAX) caller.noteLargeResponse(nowMs);
     settleWith(batch.messages, response, this.#alone);
     if (this.#queue.length > 0 && !this.#flushing) this.#scheduleNow();
   }

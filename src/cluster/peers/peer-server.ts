@@ -18,8 +18,8 @@ import type {
 import { withBarrier } from "./durable-response.ts";
 import type { Keyring } from "./keyring.ts";
 import { LogLimiter } from "./log-limiter.ts";
-import { EXPIRED_STATUS, HELLO_PATH, MESSAGES_PATH } from "./peer-auth.ts";
-import { type Admitted, PeerAuthenticator, unsigned } from "./peer-authenticator.ts";
+import { EXPIRED_STATUS, HELLO_PATH, MESSAGES_PATH, STREAM_PATH } from "./peer-auth.ts";
+import { type Origin, PeerAuthenticator, unsigned } from "./peer-authenticator.ts";
 import {
   type MessageContext,
   type MessageHandlers,
@@ -35,6 +35,7 @@ import {
   UnsupportedVersionError,
 } from "./peer-codec.ts";
 import { PeerResponses } from "./peer-responses.ts";
+import { type Respond, ServedStream } from "./served-stream.ts";
 
 /** Messages being handled, over all peers. Further ones are refused with `overloaded`. */
 const IN_FLIGHT_MAX = 16_384;
@@ -88,56 +89,79 @@ class PeerServer {
   }
 
   admit(path: string, auth: string, bodyBytes: number): PeerResponse | null {
-    if (path === HELLO_PATH) return bodyBytes === 0 ? null : unsigned(400);
-    if (path !== MESSAGES_PATH) return unsigned(404);
-    return this.#authenticator.expect(auth, bodyBytes);
+    if (path === MESSAGES_PATH) return this.#authenticator.expect(auth, bodyBytes);
+    if (path !== HELLO_PATH && path !== STREAM_PATH) return unsigned(404);
+    return bodyBytes === 0 ? null : unsigned(400);
   }
 
   handle(path: string, auth: string, body: Uint8Array): Promise<PeerReply> {
-    if (path === HELLO_PATH) {
-      const response = body.length === 0 ? this.#authenticator.hello(auth) : unsigned(400);
-      return Promise.resolve(response);
+    const authenticator = this.#authenticator;
+    if (path !== MESSAGES_PATH) {
+      const refusal = this.admit(path, auth, body.length);
+      if (refusal !== null) return Promise.resolve(refusal);
+      return Promise.resolve(path === HELLO_PATH ? authenticator.hello(auth) : this.#upgrade(auth));
     }
-    if (path !== MESSAGES_PATH) return Promise.resolve(unsigned(404));
-    const admitted = this.#authenticator.admit(auth, body);
+    const admitted = authenticator.admit(auth, body);
     if ("status" in admitted) return Promise.resolve(admitted);
-    const agePercent = (100 * admitted.ageMs) / this.#options.messageLifeMs;
+    return new Promise((resolve) =>
+      this.#serve(admitted, body, (status, response) =>
+        resolve(authenticator.respond(admitted, status, response)),
+      ),
+    );
+  }
+
+  #upgrade(upgrade: string): PeerReply {
+    const admitted = this.#authenticator.upgrade(upgrade);
+    if ("status" in admitted) return admitted;
+    const { auth, framer, admit, onForged } = admitted;
+    const serve = (beganMs: number, body: Uint8Array, respond: Respond): void =>
+      this.#serve(admit(beganMs), body, respond);
+    return {
+      ...unsigned(101),
+      auth,
+      isCallerProven: true,
+      accept: (socket) => new ServedStream({ socket, framer, serve, onForged }),
+    };
+  }
+
+  /** Serves an authenticated request, whether it came by HTTP or in a frame. */
+  #serve(origin: Origin, body: Uint8Array, respond: Respond): void {
+    const agePercent = (100 * origin.ageMs) / this.#options.messageLifeMs;
     // A caller's time far ahead means that this node was paused, so all ages in this session are wrong.
     if (agePercent > MESSAGE_AGE_PERCENT || agePercent < -CLOCK_GAP_PERCENT) {
-      return Promise.resolve(this.#refuseLate(admitted));
+      this.#refuseLate(origin, respond);
+      return;
     }
     let request: DecodedRequest;
     try {
       request = decodeRequest(body);
     } catch (error) {
-      return Promise.resolve(this.#refuseUnreadable(admitted, error));
+      this.#refuseUnreadable(origin, error, respond);
+      return;
     }
     const own = this.#options.clusterId();
     // A node that has not joined yet belongs to no cluster. It may talk to any.
     if (own !== undefined && request.clusterId !== "" && request.clusterId !== own) {
-      return Promise.resolve(this.#refuseCluster(admitted, request.clusterId, own));
-    }
-    return this.#run(admitted, request.flat);
+      this.#refuseCluster(origin, request.clusterId, own, respond);
+    } else this.#run(origin, request.flat, respond);
   }
 
   /** Starts all handlers without waiting for each other. Responds at once if all of them are synchronous. */
-  #run(admitted: Admitted, request: WireFields): Promise<PeerReply> {
+  #run(origin: Origin, request: WireFields, respond: Respond): void {
     const messages = request.length / 3;
     const responses = new PeerResponses(messages);
     const { env, messageLifeMs } = this.#options;
-    const diesMs = env.clock.monotonicMs() - Math.max(0, admitted.ageMs) + messageLifeMs;
+    const diesMs = env.clock.monotonicMs() - Math.max(0, origin.ageMs) + messageLifeMs;
     const whenEncoded = (act: () => void): void => void responses.whenEncoded.push(act);
     for (let index = 0; index < messages; index++) {
       const kind = request[3 * index] as number;
       const timeoutMs = request[3 * index + 1] as number;
       const fields = request[3 * index + 2] as WireFields;
-      const context = { from: admitted.from, timeoutMs, diesMs, whenEncoded };
+      const context = { from: origin.from, timeoutMs, diesMs, whenEncoded };
       this.#start(responses, index, kind, fields, context);
     }
-    if (responses.missing === 0) return Promise.resolve(this.#respond(admitted, responses));
-    return new Promise((resolve) => {
-      responses.onComplete = () => resolve(this.#respond(admitted, responses));
-    });
+    if (responses.missing === 0) this.#respond(origin, responses, respond);
+    else responses.onComplete = () => this.#respond(origin, responses, respond);
   }
 
   #start(
@@ -205,8 +229,11 @@ class PeerServer {
     responses.refuse(index, "internal", "The handler failed; the log of the peer says why");
   }
 
-  #respond(admitted: Admitted, responses: PeerResponses): PeerReply {
-    if (responses.areExpired) return this.#refuseLate(admitted);
+  #respond(origin: Origin, responses: PeerResponses, respond: Respond): void {
+    if (responses.areExpired) {
+      this.#refuseLate(origin, respond);
+      return;
+    }
     let body: Uint8Array;
     responses.fit();
     try {
@@ -220,49 +247,49 @@ class PeerServer {
       body = encodeResponse(responses.flat);
     }
     for (const act of responses.whenEncoded) act();
-    return this.#authenticator.respond(admitted, 200, body);
+    respond(200, body);
   }
 
   /** Refuses the whole request, with a signature. The sender knows the secret, so it has another version or a bug. */
-  #refuseUnreadable(admitted: Admitted, error: unknown): PeerReply {
+  #refuseUnreadable(origin: Origin, error: unknown, respond: Respond): void {
     const code = error instanceof UnsupportedVersionError ? "unsupported_version" : "bad_message";
-    if (this.#logLimiter.allow(admitted.from)) {
+    if (this.#logLimiter.allow(origin.from)) {
       this.#options.env.logger.warn("peer-message-unreadable", {
-        peer: admitted.from,
+        peer: origin.from,
         error: describe(error),
       });
     }
-    return this.#refuseAll(admitted, 400, code, error instanceof Error ? error.message : "");
+    refuseAll(respond, 400, code, error instanceof Error ? error.message : "");
   }
 
   /**
    * Refuses a request that is too old: it could resurrect a key whose tombstone was reaped since. Alternatively this
    * node's clock jumped and the whole session looks older than it is, so the caller opens a new session.
    */
-  #refuseLate(admitted: Admitted): PeerReply {
-    if (this.#logLimiter.allow(admitted.from)) {
-      const ageMs = Math.round(admitted.ageMs);
-      this.#options.env.logger.warn("peer-message-late", { peer: admitted.from, ageMs });
+  #refuseLate(origin: Origin, respond: Respond): void {
+    if (this.#logLimiter.allow(origin.from)) {
+      const ageMs = Math.round(origin.ageMs);
+      this.#options.env.logger.warn("peer-message-late", { peer: origin.from, ageMs });
     }
-    return this.#refuseAll(admitted, EXPIRED_STATUS, "expired", "The message is too old");
+    refuseAll(respond, EXPIRED_STATUS, "expired", "The message is too old");
   }
 
-  #refuseCluster(admitted: Admitted, theirs: string, own: string): PeerReply {
-    if (this.#logLimiter.allow(admitted.from)) {
+  #refuseCluster(origin: Origin, theirs: string, own: string, respond: Respond): void {
+    if (this.#logLimiter.allow(origin.from)) {
       this.#options.env.logger.warn("peer-of-another-cluster", {
-        peer: admitted.from,
+        peer: origin.from,
         theirs: theirs.slice(0, 32),
         own,
       });
     }
-    return this.#refuseAll(admitted, 421, "wrong_cluster", `This node belongs to cluster ${own}`);
+    refuseAll(respond, 421, "wrong_cluster", `This node belongs to cluster ${own}`);
   }
+}
 
-  #refuseAll(admitted: Admitted, status: number, code: string, message: string): PeerReply {
-    const responses = new PeerResponses(1);
-    responses.refuse(0, code, message);
-    return this.#authenticator.respond(admitted, status, encodeResponse(responses.flat));
-  }
+function refuseAll(respond: Respond, status: number, code: string, message: string): void {
+  const responses = new PeerResponses(1);
+  responses.refuse(0, code, message);
+  respond(status, encodeResponse(responses.flat));
 }
 
 function describe(error: unknown): string {

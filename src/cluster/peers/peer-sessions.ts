@@ -5,11 +5,13 @@ import type { MachineClock } from "../../env/clock.ts";
 import type { Crypto } from "../../env/crypto.ts";
 import type { Random } from "../../env/random.ts";
 import type { PeerResponse } from "../../env/transport.ts";
+import { Framer } from "./frames.ts";
 import type { Keyring } from "./keyring.ts";
 import {
   bodyDigest,
   decodeBase64Url,
   deriveSessionKeys,
+  deriveStreamKeys,
   HELLO_PATH,
   helloContext,
   helloResponseContext,
@@ -23,6 +25,8 @@ import {
   responseContext,
   type SessionKeys,
   sealHeader,
+  upgradeContext,
+  upgradeResponseContext,
 } from "./peer-auth.ts";
 
 /** What the caller and all its sessions share. */
@@ -104,6 +108,7 @@ export class CallerSession {
   readonly openedMs: number;
   readonly #clock: MachineClock;
   readonly #crypto: Crypto;
+  readonly #random: Random;
   readonly #keys: SessionKeys;
   readonly #refusalKey: Uint8Array | undefined;
   readonly #sessionId: string;
@@ -121,20 +126,25 @@ export class CallerSession {
     this.#clock = identity.clock;
     this.openedMs = identity.clock.monotonicMs();
     this.#crypto = identity.crypto;
+    this.#random = identity.random;
     this.#keys = keys;
     this.#refusalKey = identity.keyring.find("peer-response", keyId)?.key;
     this.#sessionId = sessionId;
     this.#prefix = joinFields("q1", keyId, identity.self, peer, sessionId);
   }
 
+  /** The session time at which a message of this age began. */
+  beganMs(ageMs: number): number {
+    return Math.floor(this.#clock.monotonicMs() - ageMs - this.openedMs);
+  }
+
   /** `ageMs` is the age of the oldest message in the body. */
   sign(body: Uint8Array, ageMs: number): SignedRequest {
     const sequence = ++this.#sequence;
-    const beganMs = this.#clock.monotonicMs() - ageMs - this.openedMs;
     const header = joinFields(
       this.#prefix,
       String(sequence),
-      String(Math.floor(beganMs)),
+      String(this.beganMs(ageMs)),
       bodyDigest(this.#crypto, body),
     );
     const context = requestContext(MESSAGES_PATH, body.length);
@@ -148,6 +158,22 @@ export class CallerSession {
     const header = openHeader(this.#crypto, this.#keys.response, context, response.auth);
     if (header === undefined) return "forged";
     return header === joinFields("r1", bodyDigest(this.#crypto, body)) ? "response" : "forged";
+  }
+
+  /** The `gyre-auth` header of a request to STREAM_PATH, whose body is empty. */
+  signUpgrade(): string {
+    const nonce = base64UrlEncode(this.#random.bytes(NONCE_BYTES));
+    const header = joinFields("u1", this.#sessionId, String(++this.#sequence), nonce);
+    return sealHeader(this.#crypto, this.#keys.request, upgradeContext(), header);
+  }
+
+  /** Takes the headers of an upgrade and its response. Undefined if the response is not authentic. */
+  verifyUpgrade(upgrade: string, response: string): Framer | undefined {
+    const context = upgradeResponseContext(upgrade);
+    const header = openHeader(this.#crypto, this.#keys.response, context, response);
+    if (header === undefined) return undefined;
+    const keys = deriveStreamKeys(this.#crypto, this.#keys, upgrade, response);
+    return new Framer(this.#crypto, keys.request, keys.response);
   }
 
   #verifyRefusal(request: SignedRequest, response: PeerResponse): ResponseVerdict {

@@ -10,7 +10,9 @@ import {
 const COUNTED = {
   messages: ["peer_messages", "Messages sent to peers."],
   // Includes hellos. Messages per request shows how well batching works.
-  requests: ["peer_requests", "HTTP requests to peers; each carries a batch of messages."],
+  requests: ["peer_requests", "Requests to peers; each carries a batch of messages."],
+  framed: ["peer_framed_requests", "Requests to peers that were sent on a stream, not by HTTP."],
+  streams: ["peer_streams_opened", "Streams opened to peers."],
   bytesSent: ["peer_sent_bytes", "Bytes of request bodies sent to peers."],
   bytesReceived: ["peer_received_bytes", "Bytes of response bodies received from peers."],
   failures: ["peer_failures", "Requests to peers that got no response."],

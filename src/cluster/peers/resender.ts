@@ -20,7 +20,14 @@ export interface RacedResponse extends PeerResponse {
   readonly isRepeated?: true;
 }
 
-/** Sends one copy of a request. @throws PeerError */
+/** A stream could not deliver the response. That is no fault of the peer, so the request is repeated at once. */
+export class StreamLoss extends PeerError {
+  constructor(reason: string) {
+    super("timeout", "timeout", `The stream to the peer gave no response: ${reason}`);
+  }
+}
+
+/** Sends one copy of a request. Only the first has `onHeard`. @throws PeerError */
 export type SendCopy = (use: ConnectionUse) => Promise<PeerResponse>;
 
 /** Exactly one of these is called, once. Callbacks save two promises for each request. */
@@ -76,6 +83,7 @@ export class Resender {
     };
     const failed = (cause: unknown): void => {
       this.#unheard.delete(unheard);
+      if (copies === 1 && cause instanceof StreamLoss) resend(false);
       if (refusedTrial !== undefined) responded(refusedTrial);
       else if (++failures === copies) {
         // Even if the second copy certainly was not executed, the first may have been.
