@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { Hono } from "hono";
 import * as bunListeners from "../runtimes/http-server/listen-bun.ts";
 import * as nodeListener from "../runtimes/http-server/listen-node.ts";
-import * as netListener from "../runtimes/peer-transport/listen-peer.ts";
+import { listenPeer } from "../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../runtimes/peer-transport/transport-net.ts";
 import type { SqliteDriver } from "../src/env/sqlite.ts";
 import { configureConnection } from "../src/storage/tables/schema.ts";
@@ -168,7 +168,7 @@ app.put("/v1/kv/:ns/:key", async (c) => {
   return c.body(null, 204);
 });
 
-await (isBun ? bunListeners : netListener).listenPeer({
+await listenPeer({
   ...{ host: HOST, port: port + PEER_PORTS_ABOVE, connectionsMax: 64 },
   ...{ bodyBytesMax: BYTES_MAX, arrivingBytesMax: BYTES_MAX, admit: () => null },
   handler: async ({ body }) => {

@@ -5,8 +5,7 @@
  * Reports the CPU time of both ends together, which bounds the throughput of a cluster on few cores.
  */
 import process from "node:process";
-import * as bunListeners from "../runtimes/http-server/listen-bun.ts";
-import * as netListener from "../runtimes/peer-transport/listen-peer.ts";
+import { listenPeer } from "../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../runtimes/peer-transport/transport-net.ts";
 import { systemClock } from "../runtimes/system/system-clock.ts";
 import { systemCrypto } from "../runtimes/system/system-crypto.ts";
@@ -50,7 +49,6 @@ const env: DeadlineEnv = {
 const keyring = new Keyring(systemCrypto, [env.random.bytes(32)]);
 const cluster = parseClusterId("c".repeat(32));
 const target = parseNodeId("b".repeat(32));
-const { listenPeer } = "Bun" in globalThis ? bunListeners : netListener;
 
 /** About the fields of a write of a 100-byte value, and of its acknowledgement. */
 const write: WireFields = [

@@ -1,18 +1,15 @@
-/** Listeners over Bun.serve. */
-import { freeBytes } from "../../src/env/free-bytes.ts";
-import type { PeerResponse } from "../../src/env/transport.ts";
+/** The client listener over Bun.serve. */
 import { BODY_TIMES } from "../../src/node/node-config.ts";
 import { asLast, Drain } from "./drain-bun.ts";
 import {
   CLOSE_GRACE_MS,
   type ClientListenOptions,
   type Listener,
-  type PeerListenOptions,
   urlOf,
 } from "./listener.ts";
 import { respondLive } from "./live-body-bun.ts";
 import { respondToLong } from "./long-body-bun.ts";
-import { NativeResponse, toNative } from "./native-response.ts";
+import { toNative } from "./native-response.ts";
 import { FAILED, problemResponse, UNMET } from "./refusals.ts";
 import { createResponder } from "./respond-bun.ts";
 
@@ -37,64 +34,7 @@ interface BunApi {
 /** Bun closes a connection that is idle for this long, even in the middle of a slow response. At most 255. */
 const IDLE_SECONDS = 120;
 
-/**
- * Bodies up to this size usually arrive with their head, so checking their sender's MAC first is not worth it. That
- * holds only while half of the memory budget is free: the rest is for peers, whatever strangers announce.
- */
-const UNCHECKED_BYTES_MAX = 16_384;
-
-/** The peer listener. Accepts only POST with a length, and passes each body to the handler whole. */
-export function listenPeer(options: PeerListenOptions): Promise<Listener> {
-  let arrivingBytes = 0;
-  let isStopping = false;
-  const server = serve(options, options.bodyBytesMax, async (request) => {
-    if (request.method !== "POST") return new NativeResponse(null, { status: 405 });
-    const { url, headers } = request;
-    const length = headers.get("content-length");
-    if (length === null && request.body !== null) return new NativeResponse(null, { status: 411 });
-    const bodyBytes = Number(length ?? 0);
-    const path = url.slice(url.indexOf("/", 8));
-    const auth = headers.get("gyre-auth") ?? "";
-    const hasHeadroom = arrivingBytes + bodyBytes <= options.arrivingBytesMax / 2;
-    if (bodyBytes > UNCHECKED_BYTES_MAX || !hasHeadroom) {
-      const refusal = options.admit({ path, auth, bodyBytes });
-      if (refusal !== null) return await respondAfterBody(request, refusal);
-    }
-    if (arrivingBytes + bodyBytes > options.arrivingBytesMax) {
-      return await respondAfterBody(request, { status: 503, auth: "", body: new Uint8Array(0) });
-    }
-    arrivingBytes += bodyBytes;
-    let body: Uint8Array;
-    try {
-      body = new Uint8Array(await request.arrayBuffer());
-    } finally {
-      arrivingBytes -= bodyBytes;
-    }
-    const response = responseOf(await options.handler({ path, auth, body }));
-    return isStopping ? asLast(response) : response;
-  });
-  return listenerOf(options.host, server, () => {
-    isStopping = true;
-    return server.stop(false);
-  });
-}
-
-/** Drains the body first: closing the connection early would lose the response. */
-async function respondAfterBody(request: Request, response: PeerResponse): Promise<Response> {
-  const reader = request.body?.getReader();
-  while (reader !== undefined && !(await reader.read()).done);
-  return responseOf(response);
-}
-
-function responseOf({ status, auth, body }: PeerResponse): Response {
-  const headers = { "gyre-auth": auth };
-  const response = new NativeResponse(body as Uint8Array<ArrayBuffer>, { status, headers });
-  // The Response has copied the body.
-  freeBytes(body);
-  return response;
-}
-
-/** The client listener. Bun hides the raw request target, and sends `100 Continue` before we see the request. */
+/** Bun hides the raw request target, and sends `100 Continue` before we see the request. */
 export function listenClient(options: ClientListenOptions): Promise<Listener> {
   const info = { respond: createResponder(), respondLive, isBodyOurs: true } as const;
   const drain = new Drain();
@@ -106,8 +46,7 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
     const response = options.fetch(request, info);
     return "then" in response ? response.then(finish) : finish(response);
   };
-  // The application rejects oversized bodies. Bun would close the connection before the client read the response.
-  const server = serve(options, Number.MAX_SAFE_INTEGER, (request) => {
+  const server = serve(options, (request) => {
     const { method, headers } = request;
     if (method === "GET" || method === "HEAD") return handle(request);
     const expected = headers.get("expect");
@@ -124,7 +63,6 @@ export function listenClient(options: ClientListenOptions): Promise<Listener> {
 
 function serve(
   { host, port }: { readonly host: string; readonly port: number },
-  bodyBytesMax: number,
   fetch: (request: Request) => Promise<Response> | Response,
 ): BunServer {
   const { Bun } = globalThis as unknown as { readonly Bun: BunApi };
@@ -135,7 +73,8 @@ function serve(
     // Otherwise `development: false` lets another process share the port, and the two respond alternately.
     reusePort: false,
     idleTimeout: IDLE_SECONDS,
-    maxRequestBodySize: bodyBytesMax,
+    // The application rejects oversized bodies. Bun would close the connection before the client read the response.
+    maxRequestBodySize: Number.MAX_SAFE_INTEGER,
     fetch,
     error: () => problemResponse(FAILED),
   });

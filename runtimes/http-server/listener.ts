@@ -22,7 +22,6 @@ export interface PeerListenOptions {
   readonly bodyBytesMax: number;
   /** Limit for all bodies being received; above it, 503. */
   readonly arrivingBytesMax: number;
-  /** Not enforced on Bun. */
   readonly connectionsMax: number;
   /** Not on Deno. */
   readonly tls?: PeerTls | null;

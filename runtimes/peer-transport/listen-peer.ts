@@ -1,5 +1,5 @@
 /**
- * The peer listener over node:net, on Node and Deno. Its only client is transport-net.ts, so it parses only what that
+ * The peer listener over node:net, on all runtimes. Its only client is transport-net.ts, so it parses only what that
  * sends: POST with a content-length, one request at a time per connection. node:http would allocate two streams and the
  * headers for each request, and send each response in two writes, which more than doubles the kernel's cost.
  */

@@ -1,7 +1,7 @@
 /** The Bun-specific parts of a node. */
 import process from "node:process";
-import { listenClient, listenPeer } from "../http-server/listen-bun.ts";
-import { listenPeer as listenPeerNet } from "../peer-transport/listen-peer.ts";
+import { listenClient } from "../http-server/listen-bun.ts";
+import { listenPeer } from "../peer-transport/listen-peer.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
 import { loadBunSqlite } from "../sqlite/sqlite-bun.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -11,6 +11,6 @@ export const bunParts: RuntimeParts = {
   loadSqlite: loadBunSqlite,
   createTransport: createNetTransport,
   listenClient,
-  // Bun.serve cannot accept TLS and plain connections on one port.
-  listenPeer: (options) => (options.tls ? listenPeerNet : listenPeer)(options),
+  // Bun.serve can neither hand over an upgraded connection, nor accept TLS and plain connections on one port.
+  listenPeer,
 };

@@ -9,7 +9,7 @@ import type {
   Listener,
   PeerListenOptions,
 } from "../../runtimes/http-server/listener.ts";
-import * as netListener from "../../runtimes/peer-transport/listen-peer.ts";
+import { listenPeer } from "../../runtimes/peer-transport/listen-peer.ts";
 import {
   createNetTransport,
   type NetTransport,
@@ -22,7 +22,6 @@ function whichRuntime(): "bun" | "deno" | "node" {
 }
 
 const runtime = whichRuntime();
-const listenPeer = runtime === "bun" ? bunListeners.listenPeer : netListener.listenPeer;
 const listenClient = runtime === "bun" ? bunListeners.listenClient : nodeListeners.listenClient;
 
 const BODY_BYTES_MAX = 1 << 20;
@@ -289,7 +288,7 @@ describe(`peer listener and transport on ${runtime}`, () => {
     expect(asked).toContain("stranger");
   });
 
-  test.skipIf(runtime === "bun")(
+  test(
     "close the oldest connection that proved nothing when there are too many",
     async () => {
       const { url } = await peer(ECHO, { connectionsMax: 3 });
@@ -303,7 +302,7 @@ describe(`peer listener and transport on ${runtime}`, () => {
   );
 
   // Regression: a recorded hello, replayed on every connection, locked all peers out.
-  test.skipIf(runtime === "bun")("do not treat an answered hello as authentication", async () => {
+  test("do not treat an answered hello as authentication", async () => {
     const { url } = await peer(ECHO, { connectionsMax: 3 });
     const wires = [transport(), transport(), transport()];
     for (const wire of wires) {
@@ -312,7 +311,7 @@ describe(`peer listener and transport on ${runtime}`, () => {
     expect((await transport().call({ ...CALL, url })).status).toBe(200);
   });
 
-  test.skipIf(runtime === "bun")(
+  test(
     "stop responding to a caller that reads no responses",
     async () => {
       let handled = 0;
@@ -347,7 +346,7 @@ describe(`peer listener and transport on ${runtime}`, () => {
     expect(response.split("\r\n")[0]).toContain("405");
   });
 
-  test.skipIf(runtime === "bun")(
+  test(
     "refuse what is not written by a Gyre peer, and go on",
     async () => {
       const { url } = await peer(ECHO);
@@ -370,7 +369,7 @@ describe(`peer listener and transport on ${runtime}`, () => {
     },
   );
 
-  test.skipIf(runtime === "bun")(
+  test(
     "take a request in any pieces, and answer once on a connection that is to be closed",
     async () => {
       const { url } = await peer(ECHO);

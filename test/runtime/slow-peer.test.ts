@@ -1,11 +1,9 @@
 /** A large value on its way through a slow link. */
 import { expect, test } from "bun:test";
 import { connect } from "node:net";
-import * as bunListeners from "../../runtimes/http-server/listen-bun.ts";
-import * as netListener from "../../runtimes/peer-transport/listen-peer.ts";
+import { listenPeer } from "../../runtimes/peer-transport/listen-peer.ts";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
 
-const { listenPeer } = "Bun" in globalThis ? bunListeners : netListener;
 
 // Regression: requests were cut off after 30 s, so a slower value never arrived.
 test("a peer's request may take as long as its sender waits", async () => {

@@ -41,3 +41,31 @@ test("a request within the region, or to an unlisted address, is not delayed", a
     expect(await callTook(url)).toEqual({ sentMs: 0, answeredMs: 0, timeoutMs: 1000 });
   }
 });
+
+test("frames to another region are delayed in both directions, and the close follows them", async () => {
+  const clock = new VirtualClock();
+  const events: string[] = [];
+  const note = (what: string): void => void events.push(`${what} ${clock.monotonicMs()}`);
+  const response = { status: 101, auth: "", body: new Uint8Array() };
+  const echoing: Transport = {
+    call: () => Promise.resolve(response),
+    upgrade: (_, far) => {
+      const write = (bytes: Uint8Array): void => {
+        note("arrived");
+        far.onData(bytes);
+      };
+      return Promise.resolve({ ...response, socket: { write, close: () => far.onClose() } });
+    },
+  };
+  const regions = new Map([[US, "us"]]);
+  const transport = withWanDelay(echoing, clock, { region: "eu", delayMs: 40, regions });
+  const request = { url: US, path: "/", auth: "", body: response.body, timeoutMs: 1000 };
+  const reader = { onData: () => note("echoed"), onClose: () => note("closed"), drain: () => note("drain") };
+  void transport.upgrade?.(request, reader).then(({ socket }) => {
+    note("open");
+    socket?.write(Uint8Array.of(1));
+    socket?.close();
+  });
+  await clock.run(500);
+  expect(events).toEqual(["open 80", "arrived 120", "echoed 160", "closed 160"]);
+});

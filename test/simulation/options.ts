@@ -238,6 +238,8 @@ export interface SimOptions {
   readonly outOfReach?: number;
   /** Mean virtual ms until a NAT forgets the connections of a node; by default never. */
   readonly natResetMs?: number;
+  /** Busy peers upgrade a connection, and send frames on it. Otherwise they use only HTTP. */
+  readonly hasStreams?: boolean;
   /** Before the faults, latency is checked beside a silent peer (gray/latency-trial.ts). */
   readonly checksLatency?: true;
   /** All nodes run with `--wait-for-co-owners`. */

@@ -5,7 +5,7 @@
 
 import { bodyBytes } from "../../src/core/base/slab.ts";
 import type { Timer } from "../../src/env/clock.ts";
-import type { PeerRequest, PeerResponse, Transport } from "../../src/env/transport.ts";
+import type { PeerReply, PeerRequest, PeerResponse, StreamReader, Transport, UpgradeResponse } from "../../src/env/transport.ts";
 import { TransportError } from "../../src/env/transport.ts";
 import type { VirtualClock } from "../support/virtual-clock.ts";
 import { type Connection, Connections } from "./connections.ts";
@@ -13,6 +13,7 @@ import type { HangingProxy } from "./late/proxy.ts";
 import type { NetworkOptions } from "./options.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import type { SimProcess } from "./sim-process.ts";
+import { SimStream, type Transit } from "./sim-stream.ts";
 import type { Trace } from "./trace.ts";
 
 export interface Exchange {
@@ -24,6 +25,8 @@ export interface NetworkParts {
   readonly clock: VirtualClock;
   readonly random: SeededRandom;
   readonly options: NetworkOptions;
+  /** Whether its transport can upgrade a connection. */
+  readonly hasStreams: boolean;
   readonly trace: Trace;
   /** The living process behind a node's address; undefined when it is down. */
   readonly processAt: (index: number) => SimProcess | undefined;
@@ -67,13 +70,15 @@ interface Call {
   readonly from: SimProcess;
   readonly to: number;
   readonly request: PeerRequest;
+  /** Set if the request asks for an upgrade. */
+  readonly reader: StreamReader | null;
   readonly connection: Connection;
   done: boolean;
   /** A request is never both delivered and refused, because a refusal reports it as not sent. */
   fate: "under-way" | "delivered" | "refused";
   /** The process that received the first copy. The connection dies with it, so no later process can respond. */
   takenBy: SimProcess | null;
-  readonly resolve: (response: PeerResponse) => void;
+  readonly resolve: (response: UpgradeResponse) => void;
   readonly reject: (error: TransportError) => void;
   /** Cancelled by the response, because each event costs a turn of the real event loop. */
   timeout: Timer | null;
@@ -86,7 +91,7 @@ export function peerUrlOf(index: number): string {
   return `http://node-${index}:7071`;
 }
 
-/** The second copy of an overdue request, on a new connection. A hello asks for one too, but closes none. */
+/** The second copy of an overdue request, on a new connection. A hello or an upgrade asks for one too, but closes none. */
 export function isResent({ use }: PeerRequest): boolean {
   return Number.isFinite(use?.deadForMs);
 }
@@ -167,29 +172,61 @@ export class SimNetwork {
   }
 
   transportFor(from: SimProcess): Transport {
-    return {
-      call: (request) =>
-        new Promise((resolve, reject) => {
-          // A dead process waits for ever.
-          if (!from.alive) return;
-          const to = Number(/node-(\d+):/.exec(request.url)?.[1] ?? "-1");
-          const sentMs = this.#parts.clock.monotonicMs();
-          this.#send({
-            sentMs,
-            from,
-            to,
-            request,
-            connection: this.connections.take(from, to, sentMs, request.use),
-            done: false,
-            fate: "under-way",
-            takenBy: null,
-            resolve,
-            reject,
-            timeout: null,
-          });
-          from.sent();
-        }),
-    };
+    const call: Transport["call"] = (request) => this.#call(from, request, null);
+    if (!this.#parts.hasStreams) return { call };
+    const use = { deadForMs: Number.POSITIVE_INFINITY };
+    return { call, upgrade: (request, reader) => this.#call(from, { ...request, use }, reader) };
+  }
+
+  #call(from: SimProcess, request: PeerRequest, reader: StreamReader | null) {
+    return new Promise<UpgradeResponse>((resolve, reject) => {
+      // A dead process waits for ever.
+      if (!from.alive) return;
+      const to = Number(/node-(\d+):/.exec(request.url)?.[1] ?? "-1");
+      const sentMs = this.#parts.clock.monotonicMs();
+      this.#send({
+        sentMs,
+        from,
+        to,
+        request,
+        reader,
+        connection: this.connections.take(from, to, sentMs, request.use),
+        done: false,
+        fate: "under-way",
+        takenBy: null,
+        resolve,
+        reject,
+        timeout: null,
+      });
+      from.sent();
+    });
+  }
+
+  /** Undefined unless the reply accepts an upgrade. */
+  #streamOf(call: Call, receiver: SimProcess, { accept }: PeerReply): SimStream | undefined {
+    const { from: caller, connection, reader } = call;
+    if (accept === undefined || reader === null) return undefined;
+    connection.isUpgraded = true;
+    this.#parts.count("stream opened");
+    return new SimStream({
+      ...{ network: this.#parts, caller, receiver, connection, reader, accept },
+      transit: (direction, exchange) => this.#transit({ ...call, ...exchange }, direction),
+      holds: (deliver) => this.proxy?.holds("peer message", deliver) === true,
+      onClose: () => this.connections.close(connection),
+    });
+  }
+
+  /** A frame meets the faults of a request or response. Where those get lost by chance, half of the streams break. */
+  #transit(call: Call, direction: "request" | "response"): Transit {
+    const { random, options } = this.#parts;
+    const isRequest = direction === "request";
+    const [from, to] = isRequest ? [call.from.index, call.to] : [call.to, call.from.index];
+    if (this.#swallows(call) || this.#isCut(from, to)) return "lost";
+    if (isRequest && this.#closed.has(to)) return "lost";
+    if (this.#faulty && random.chance(isRequest ? options.loseRequest : options.loseResponse)) {
+      return random.pick(["lost", "reset"] as const);
+    }
+    return this.#delayMs(from, to) + (isRequest ? this.#sendingMs(call.request) : 0);
   }
 
   #send(call: Call): void {
@@ -272,7 +309,7 @@ export class SimNetwork {
     });
   }
 
-  #respond(call: Call, target: SimProcess, response: PeerResponse, id: number): void {
+  #respond(call: Call, target: SimProcess, response: PeerReply, id: number): void {
     const { clock, random, options, trace, count } = this.#parts;
     if (!target.alive || call.done || target !== call.takenBy) return;
     this.#parts.onResponse(target.index, call.from.index, call.request, response);
@@ -299,7 +336,8 @@ export class SimNetwork {
         call.request.use?.onHeard?.();
         this.connections.release(call.connection, clock.monotonicMs());
         this.#parts.onReceived(call.from, call.to, { request: call.request, response });
-        call.resolve({ ...response, body: bodyBytes.copy(response.body) });
+        const socket = this.#streamOf(call, target, response);
+        call.resolve({ ...response, body: bodyBytes.copy(response.body), ...(socket && { socket }) });
       });
     });
   }

@@ -158,6 +158,7 @@ export class World {
       clock: this.clock,
       random: this.#random.fork(),
       options: options.network,
+      hasStreams: options.hasStreams === true,
       trace: this.trace,
       processAt: (index) => {
         const process = this.nodes[index]?.process;

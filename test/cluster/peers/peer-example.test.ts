@@ -1,10 +1,11 @@
-/** Recomputes the example in docs/internals/protocol/authentication.md. A difference is a protocol change. */
+/** Recomputes the examples in docs/internals/protocol/authentication.md and streams.md. A difference is a protocol change. */
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
+import { EMPTY_STATUS, type Framer, REQUEST_STATUS } from "../../../src/cluster/peers/frames.ts";
 import { Keyring } from "../../../src/cluster/peers/keyring.ts";
-import { type Admitted, PeerAuthenticator } from "../../../src/cluster/peers/peer-authenticator.ts";
+import { type Admitted, type AdmittedUpgrade, PeerAuthenticator } from "../../../src/cluster/peers/peer-authenticator.ts";
 import { encodeRequest, encodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
 import {
   type CallerSession,
@@ -22,8 +23,8 @@ function countingRandom(start: number): Random {
   return { bytes: (count) => new Uint8Array(count).fill(next++), below: () => 0 };
 }
 
-/** Each step of the example, by its name in the page. */
-function example(): Readonly<Record<string, string>> {
+/** For each page, the steps of its example by their names. */
+function examples(): Readonly<Record<string, Readonly<Record<string, string>>>> {
   const secret = Uint8Array.from({ length: 32 }, (_, i) => i);
   const keyring = new Keyring(systemCrypto, [secret]);
   const clock = new VirtualClock();
@@ -54,7 +55,19 @@ function example(): Readonly<Record<string, string>> {
     self: BOB,
   });
   const rehello = restarted.admit(lost.auth, body);
-  return {
+  const upgrade = session.signUpgrade();
+  const accepted = authenticator.upgrade(upgrade) as AdmittedUpgrade;
+  const caller = session.verifyUpgrade(upgrade, accepted.auth) as Framer;
+  const empty = new Uint8Array(0);
+  const streams = {
+    upgrade,
+    "upgrade answer": accepted.auth,
+    "first frame": bytesToHex(caller.seal(REQUEST_STATUS, 0, empty)),
+    "first answer frame": bytesToHex(accepted.framer.seal(EMPTY_STATUS, 1, empty)),
+    "request frame": bytesToHex(caller.seal(REQUEST_STATUS, 0, body)),
+    "answer frame": bytesToHex(accepted.framer.seal(200, 2, response.body)),
+  };
+  const authentication = {
     "key id": keyring.active("peer-request").keyId,
     "request key": bytesToHex(keyring.active("peer-request").key),
     "answer key": bytesToHex(keyring.active("peer-response").key),
@@ -66,17 +79,18 @@ function example(): Readonly<Record<string, string>> {
     response: response.auth,
     rehello: "auth" in rehello ? rehello.auth : "",
   };
+  return { authentication, streams };
 }
 
-describe("docs/internals/protocol/authentication.md", () => {
+describe.each(Object.entries(examples()))("docs/internals/protocol/%s.md", (topic, steps) => {
   const page = readFileSync(
-    new URL("../../../docs/internals/protocol/authentication.md", import.meta.url),
+    new URL(`../../../docs/internals/protocol/${topic}.md`, import.meta.url),
     "utf8",
   );
-  for (const [name, value] of Object.entries(example())) {
+  for (const [name, value] of Object.entries(steps)) {
     test(`shows the ${name} of the worked example as it is`, () => {
       expect(value.length).toBeGreaterThan(0);
-      expect(page).toContain(value);
+      expect(page.replaceAll(" ", "")).toContain(value);
     });
   }
 });

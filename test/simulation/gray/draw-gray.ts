@@ -1,16 +1,19 @@
-/** Adds NAT resets to a world, and the check of latency to some. Draws from its own random stream. */
+/** Adds NAT resets and peer streams to a world, and the check of latency to some. Draws from its own random streams. */
 import { likeProduction } from "../late/draw-lateness.ts";
 import type { SimOptions } from "../options.ts";
 import { streamOf } from "../seeded-random.ts";
 
 const NAT_SHARE = 0.25;
+/** Only requests by HTTP are duplicated and overtake each other, so the other worlds remain as important. */
+const STREAMS_SHARE = 0.5;
 /** Of the worlds that allow it. The check costs about as much as a small world. */
 const LATENCY_SHARE = 0.15;
 
 export function withGrayFaults(drawn: SimOptions): SimOptions {
   const random = streamOf(drawn.seed, "options of gray faults");
   const natResetMs = random.chance(NAT_SHARE) ? drawn.safetyMs / random.between(1, 4) : 0;
-  const options = { ...drawn, natResetMs };
+  const hasStreams = streamOf(drawn.seed, "peer streams").chance(STREAMS_SHARE);
+  const options = { ...drawn, natResetMs, hasStreams };
   return random.chance(LATENCY_SHARE) && allowsLatencyCheck(drawn) ? measurable(options) : options;
 }
 
