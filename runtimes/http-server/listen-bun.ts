@@ -1,12 +1,7 @@
 /** The client listener over Bun.serve. */
 import { BODY_TIMES } from "../../src/node/node-config.ts";
 import { asLast, Drain } from "./drain-bun.ts";
-import {
-  CLOSE_GRACE_MS,
-  type ClientListenOptions,
-  type Listener,
-  urlOf,
-} from "./listener.ts";
+import { CLOSE_GRACE_MS, type ClientListenOptions, type Listener, urlOf } from "./listener.ts";
 import { respondLive } from "./live-body-bun.ts";
 import { respondToLong } from "./long-body-bun.ts";
 import { toNative } from "./native-response.ts";

@@ -288,18 +288,15 @@ describe(`peer listener and transport on ${runtime}`, () => {
     expect(asked).toContain("stranger");
   });
 
-  test(
-    "close the oldest connection that proved nothing when there are too many",
-    async () => {
-      const { url } = await peer(ECHO, { connectionsMax: 3 });
-      const wire = transport();
-      expect((await wire.call({ ...CALL, url })).status).toBe(200);
-      const [oldest, ...others] = [open(url), open(url), open(url)];
-      expect(await oldest?.closed).toBe("");
-      expect((await wire.call({ ...CALL, url })).status).toBe(200);
-      for (const { socket } of others) socket.destroy();
-    },
-  );
+  test("close the oldest connection that proved nothing when there are too many", async () => {
+    const { url } = await peer(ECHO, { connectionsMax: 3 });
+    const wire = transport();
+    expect((await wire.call({ ...CALL, url })).status).toBe(200);
+    const [oldest, ...others] = [open(url), open(url), open(url)];
+    expect(await oldest?.closed).toBe("");
+    expect((await wire.call({ ...CALL, url })).status).toBe(200);
+    for (const { socket } of others) socket.destroy();
+  });
 
   // Regression: a recorded hello, replayed on every connection, locked all peers out.
   test("do not treat an answered hello as authentication", async () => {
@@ -311,31 +308,28 @@ describe(`peer listener and transport on ${runtime}`, () => {
     expect((await transport().call({ ...CALL, url })).status).toBe(200);
   });
 
-  test(
-    "stop responding to a caller that reads no responses",
-    async () => {
-      let handled = 0;
-      let answered = (): void => undefined;
-      const { url } = await peer(async ({ auth }) => {
-        const isIdler = auth === "idler";
-        if (isIdler) handled++;
-        setImmediate(() => answered());
-        return { status: 200, auth: "", body: new Uint8Array(isIdler ? 16 << 20 : 0) };
-      });
-      const { socket } = open(url);
-      socket.pause();
-      const first = new Promise<void>((resolve) => {
-        answered = resolve;
-      });
-      socket.write(headOf("idler", 0, ""));
-      await first;
-      socket.write(headOf("idler", 0, ""));
-      // What it wrote has arrived long before the second of these.
-      const wire = transport();
-      for (let i = 0; i < 2; i++) expect((await wire.call({ ...CALL, url })).status).toBe(200);
-      expect(handled).toBe(1);
-    },
-  );
+  test("stop responding to a caller that reads no responses", async () => {
+    let handled = 0;
+    let answered = (): void => undefined;
+    const { url } = await peer(async ({ auth }) => {
+      const isIdler = auth === "idler";
+      if (isIdler) handled++;
+      setImmediate(() => answered());
+      return { status: 200, auth: "", body: new Uint8Array(isIdler ? 16 << 20 : 0) };
+    });
+    const { socket } = open(url);
+    socket.pause();
+    const first = new Promise<void>((resolve) => {
+      answered = resolve;
+    });
+    socket.write(headOf("idler", 0, ""));
+    await first;
+    socket.write(headOf("idler", 0, ""));
+    // What it wrote has arrived long before the second of these.
+    const wire = transport();
+    for (let i = 0; i < 2; i++) expect((await wire.call({ ...CALL, url })).status).toBe(200);
+    expect(handled).toBe(1);
+  });
 
   test("refuse another method than POST", async () => {
     const { url } = await peer(ECHO);
@@ -346,61 +340,55 @@ describe(`peer listener and transport on ${runtime}`, () => {
     expect(response.split("\r\n")[0]).toContain("405");
   });
 
-  test(
-    "refuse what is not written by a Gyre peer, and go on",
-    async () => {
-      const { url } = await peer(ECHO);
-      const refused: readonly (readonly [string, string])[] = [
-        ["400", "SSH-2.0-OpenSSH_9.6\r\n\r\n"],
-        ["400", "POST /peer/v1/messages HTTP/1.0\r\n\r\n"],
-        ["400", "POST http://x/peer HTTP/1.1\r\n\r\n"],
-        ["400", "POST /p HTTP/1.1\r\ncontent-length: -1\r\n\r\n"],
-        ["400", "POST /p HTTP/1.1\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nab"],
-        ["400", "POST /p HTTP/1.1\r\ncontent-length: 1\r\n\r\nab"],
-        ["431", `POST /p HTTP/1.1\r\nx: ${"y".repeat(20_000)}`],
-      ];
-      for (const [status, text] of refused) {
-        expect([text.slice(0, 60), (await raw(url, text)).split("\r\n")[0]]).toEqual([
-          text.slice(0, 60),
-          `HTTP/1.1 ${status} `,
-        ]);
-      }
-      expect((await transport().call({ ...CALL, url })).status).toBe(200);
-    },
-  );
-
-  test(
-    "take a request in any pieces, and answer once on a connection that is to be closed",
-    async () => {
-      const { url } = await peer(ECHO);
-      const text =
-        "POST /a HTTP/1.1\r\nConnection: close\r\nGyre-Auth:  me\r\nContent-Length: 3\r\n\r\nabc";
-      const response = await new Promise<string>((resolve, reject) => {
-        const socket = connect({
-          port: Number(new URL(url).port),
-          host: "127.0.0.1",
-          noDelay: true,
-        });
-        let received = "";
-        socket.on("data", (chunk) => {
-          received += chunk.toString("latin1");
-        });
-        socket.on("close", () => resolve(received));
-        socket.on("error", reject);
-        const pieces = [...text];
-        const next = (): void => {
-          const piece = pieces.shift();
-          if (piece !== undefined) socket.write(piece, () => setImmediate(next));
-        };
-        next();
-      });
-      expect([header(response, "gyre-auth"), header(response, "connection")]).toEqual([
-        "me:/a",
-        "close",
+  test("refuse what is not written by a Gyre peer, and go on", async () => {
+    const { url } = await peer(ECHO);
+    const refused: readonly (readonly [string, string])[] = [
+      ["400", "SSH-2.0-OpenSSH_9.6\r\n\r\n"],
+      ["400", "POST /peer/v1/messages HTTP/1.0\r\n\r\n"],
+      ["400", "POST http://x/peer HTTP/1.1\r\n\r\n"],
+      ["400", "POST /p HTTP/1.1\r\ncontent-length: -1\r\n\r\n"],
+      ["400", "POST /p HTTP/1.1\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nab"],
+      ["400", "POST /p HTTP/1.1\r\ncontent-length: 1\r\n\r\nab"],
+      ["431", `POST /p HTTP/1.1\r\nx: ${"y".repeat(20_000)}`],
+    ];
+    for (const [status, text] of refused) {
+      expect([text.slice(0, 60), (await raw(url, text)).split("\r\n")[0]]).toEqual([
+        text.slice(0, 60),
+        `HTTP/1.1 ${status} `,
       ]);
-      expect(response.endsWith("\r\n\r\nabc")).toBe(true);
-    },
-  );
+    }
+    expect((await transport().call({ ...CALL, url })).status).toBe(200);
+  });
+
+  test("take a request in any pieces, and answer once on a connection that is to be closed", async () => {
+    const { url } = await peer(ECHO);
+    const text =
+      "POST /a HTTP/1.1\r\nConnection: close\r\nGyre-Auth:  me\r\nContent-Length: 3\r\n\r\nabc";
+    const response = await new Promise<string>((resolve, reject) => {
+      const socket = connect({
+        port: Number(new URL(url).port),
+        host: "127.0.0.1",
+        noDelay: true,
+      });
+      let received = "";
+      socket.on("data", (chunk) => {
+        received += chunk.toString("latin1");
+      });
+      socket.on("close", () => resolve(received));
+      socket.on("error", reject);
+      const pieces = [...text];
+      const next = (): void => {
+        const piece = pieces.shift();
+        if (piece !== undefined) socket.write(piece, () => setImmediate(next));
+      };
+      next();
+    });
+    expect([header(response, "gyre-auth"), header(response, "connection")]).toEqual([
+      "me:/a",
+      "close",
+    ]);
+    expect(response.endsWith("\r\n\r\nabc")).toBe(true);
+  });
 
   test("distinguish an unreachable peer from one that died during the request", async () => {
     const listener = await peer(ECHO);

@@ -1,5 +1,13 @@
 /** Streams between a real transport and this runtime's peer listener. */
-import { afterAll, afterEach, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  describe,
+  expect,
+  setDefaultTimeout,
+  test,
+} from "bun:test";
 import { copyFileSync } from "node:fs";
 import { createServer as createHttpServer, request as httpRequest } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -13,7 +21,14 @@ import { PeerClient } from "../../src/cluster/peers/peer-client.ts";
 import { MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
 import type { PeerHandler } from "../../src/env/transport.ts";
 import { PEER_LISTENER_LIMITS } from "../../src/node.ts";
-import { ALICE, BOB, CLUSTER, LogCapture, makeNode, TestWire } from "../cluster/peers/peer-harness.ts";
+import {
+  ALICE,
+  BOB,
+  CLUSTER,
+  LogCapture,
+  makeNode,
+  TestWire,
+} from "../cluster/peers/peer-harness.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { MESSAGES } from "../support/peer-messages.ts";
 import { RUNTIME, temporaryDirectory } from "../support/sqlite-drivers.ts";
@@ -39,7 +54,10 @@ function install(name: string, source: string): void {
 async function openTls(name: string, allowsPlain = false): Promise<PeerTls> {
   install(name, "old");
   const files = { certFile: at(`${name}.pem`), keyFile: at(`${name}.key`), caFile: at("ca.pem") };
-  const tls = await PeerTls.open({ ...files, allowsPlain }, { clock: systemClock, logger: new LogCapture() });
+  const tls = await PeerTls.open(
+    { ...files, allowsPlain },
+    { clock: systemClock, logger: new LogCapture() },
+  );
   undo.push(() => tls.close());
   return tls;
 }
@@ -95,7 +113,10 @@ async function pair({ callerTls, listenerTls, wrap, through }: Setting = {}) {
 /** An HTTP proxy that drops the hop-by-hop headers, as nginx does by default. */
 async function strippingProxy(url: string): Promise<string> {
   const proxy = createHttpServer((incoming, outgoing) => {
-    const headers = { "gyre-auth": incoming.headers["gyre-auth"], "content-length": incoming.headers["content-length"] };
+    const headers = {
+      "gyre-auth": incoming.headers["gyre-auth"],
+      "content-length": incoming.headers["content-length"],
+    };
     const passed = httpRequest(url + incoming.url, { method: "POST", headers }, (response) => {
       const { connection: _, ...kept } = response.headers;
       response.pipe(outgoing.writeHead(response.statusCode ?? 502, kept));
@@ -130,7 +151,13 @@ describe("a stream over sockets", () => {
   });
 
   test.each<[string, Setting]>([
-    ["an older node", { wrap: (handle) => (request) => handle(request.path === STREAM_PATH ? { ...request, path: "/unknown" } : request) }],
+    [
+      "an older node",
+      {
+        wrap: (handle) => (request) =>
+          handle(request.path === STREAM_PATH ? { ...request, path: "/unknown" } : request),
+      },
+    ],
     ["a proxy that strips the upgrade", { through: strippingProxy }],
   ])("is not needed: requests reach %s by HTTP", async (_, setting) => {
     const { state, stats, logger, echoUntil } = await pair(setting);
@@ -142,17 +169,23 @@ describe("a stream over sockets", () => {
 });
 
 describe.skipIf(RUNTIME === "deno")("a stream over TLS", () => {
-  test.each([false, true])("carries frames (plain connections allowed: %s)", async (allowsPlain) => {
-    const tls = await openTls("both", allowsPlain);
-    const { stats, echoUntil } = await pair({ callerTls: tls, listenerTls: tls });
-    await echoUntil(() => stats.framed >= 100);
-    expect(stats.failures).toBe(0);
-  });
+  test.each([false, true])(
+    "carries frames (plain connections allowed: %s)",
+    async (allowsPlain) => {
+      const tls = await openTls("both", allowsPlain);
+      const { stats, echoUntil } = await pair({ callerTls: tls, listenerTls: tls });
+      await echoUntil(() => stats.framed >= 100);
+      expect(stats.failures).toBe(0);
+    },
+  );
 
   test.each(["callerTls", "listenerTls"] as const)(
     "is replaced when %s has a new certificate, and no request fails",
     async (side) => {
-      const tls = { callerTls: await openTls("callerTls"), listenerTls: await openTls("listenerTls") };
+      const tls = {
+        callerTls: await openTls("callerTls"),
+        listenerTls: await openTls("listenerTls"),
+      };
       const { stats, echoUntil } = await pair(tls);
       await echoUntil(() => stats.framed > 0);
       install(side, "new");

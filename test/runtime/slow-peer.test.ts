@@ -4,7 +4,6 @@ import { connect } from "node:net";
 import { listenPeer } from "../../runtimes/peer-transport/listen-peer.ts";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
 
-
 // Regression: requests were cut off after 30 s, so a slower value never arrived.
 test("a peer's request may take as long as its sender waits", async () => {
   let isMet = (): void => undefined;

@@ -60,7 +60,11 @@ test("frames to another region are delayed in both directions, and the close fol
   const regions = new Map([[US, "us"]]);
   const transport = withWanDelay(echoing, clock, { region: "eu", delayMs: 40, regions });
   const request = { url: US, path: "/", auth: "", body: response.body, timeoutMs: 1000 };
-  const reader = { onData: () => note("echoed"), onClose: () => note("closed"), drain: () => note("drain") };
+  const reader = {
+    onData: () => note("echoed"),
+    onClose: () => note("closed"),
+    drain: () => note("drain"),
+  };
   void transport.upgrade?.(request, reader).then(({ socket }) => {
     note("open");
     socket?.write(Uint8Array.of(1));

@@ -27,7 +27,9 @@ export class Connections {
   /** The connection that was used last, or a new one. */
   take(from: Process, to: number, nowMs: number, { deadForMs }: ConnectionUse = {}): Connection {
     const idleMs = (one: Connection): number =>
-      one.from === from && one.to === to && one.idleSinceMs !== null && !one.isUpgraded ? nowMs - one.idleSinceMs : -1;
+      one.from === from && one.to === to && one.idleSinceMs !== null && !one.isUpgraded
+        ? nowMs - one.idleSinceMs
+        : -1;
     if (deadForMs === undefined) {
       const idle = this.#open.findLast((one) => idleMs(one) >= 0);
       if (idle !== undefined) {

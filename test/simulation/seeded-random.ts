@@ -51,6 +51,7 @@ const SALTS = {
   "NAT resets": 0xe49b69c1,
   "scene of the latency check": 0xefbe4787,
   "requests of the latency check": 0x0fc19dc7,
+  "peer streams": 0x240ca1cd,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

@@ -20,7 +20,7 @@ import {
 } from "../../src/storage/contract/meta-names.ts";
 import { MESSAGES } from "../support/peer-messages.ts";
 import type { Report } from "./checkers/report.ts";
-import type { Exchange } from "./sim-network.ts";
+import type { Exchange } from "./network-parts.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { SimProcess } from "./sim-process.ts";
 

@@ -5,53 +5,20 @@
 
 import { bodyBytes } from "../../src/core/base/slab.ts";
 import type { Timer } from "../../src/env/clock.ts";
-import type { PeerReply, PeerRequest, PeerResponse, StreamReader, Transport, UpgradeResponse } from "../../src/env/transport.ts";
+import type {
+  PeerReply,
+  PeerRequest,
+  PeerResponse,
+  StreamReader,
+  Transport,
+  UpgradeResponse,
+} from "../../src/env/transport.ts";
 import { TransportError } from "../../src/env/transport.ts";
-import type { VirtualClock } from "../support/virtual-clock.ts";
 import { type Connection, Connections } from "./connections.ts";
 import type { HangingProxy } from "./late/proxy.ts";
-import type { NetworkOptions } from "./options.ts";
-import type { SeededRandom } from "./seeded-random.ts";
+import type { NetworkParts } from "./network-parts.ts";
 import type { SimProcess } from "./sim-process.ts";
 import { SimStream, type Transit } from "./sim-stream.ts";
-import type { Trace } from "./trace.ts";
-
-export interface Exchange {
-  readonly request: PeerRequest;
-  readonly response: PeerResponse;
-}
-
-export interface NetworkParts {
-  readonly clock: VirtualClock;
-  readonly random: SeededRandom;
-  readonly options: NetworkOptions;
-  /** Whether its transport can upgrade a connection. */
-  readonly hasStreams: boolean;
-  readonly trace: Trace;
-  /** The living process behind a node's address; undefined when it is down. */
-  readonly processAt: (index: number) => SimProcess | undefined;
-  readonly regionOf: (index: number) => number;
-  readonly count: (event: string) => void;
-  /** Called before a node handles a request of this age. The returned function receives the response. */
-  readonly onTake: (
-    node: number,
-    request: PeerRequest,
-    ageMs: number,
-  ) => (response: PeerResponse) => void;
-  /** Called when a process sends a request, whether or not it arrives. */
-  readonly onRequest: (from: SimProcess, to: number, request: PeerRequest) => void;
-  /** Called when a response reaches the requester in time. */
-  readonly onReceived: (by: SimProcess, from: number, exchange: Exchange) => void;
-  /** Called when a request fails without a response. */
-  readonly onUnanswered: (by: SimProcess, from: number) => void;
-  /** Called when a node sends a response. */
-  readonly onResponse: (
-    from: number,
-    to: number,
-    request: PeerRequest,
-    response: PeerResponse,
-  ) => void;
-}
 
 /** A request or response that is about to be delivered. */
 export interface Passage {
@@ -337,7 +304,11 @@ export class SimNetwork {
         this.connections.release(call.connection, clock.monotonicMs());
         this.#parts.onReceived(call.from, call.to, { request: call.request, response });
         const socket = this.#streamOf(call, target, response);
-        call.resolve({ ...response, body: bodyBytes.copy(response.body), ...(socket && { socket }) });
+        call.resolve({
+          ...response,
+          body: bodyBytes.copy(response.body),
+          ...(socket && { socket }),
+        });
       });
     });
   }

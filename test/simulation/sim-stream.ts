@@ -14,7 +14,7 @@ import type {
   StreamSocket,
 } from "../../src/env/transport.ts";
 import type { Connection } from "./connections.ts";
-import type { NetworkParts } from "./sim-network.ts";
+import type { NetworkParts } from "./network-parts.ts";
 import type { SimProcess } from "./sim-process.ts";
 
 /** What the network does to one attempt to send a frame. A number is its delay. */

@@ -81,7 +81,7 @@ export class PeerLane {
   owedSinceMs = Number.POSITIVE_INFINITY;
   /** The median of `latencyMs` without stalls, and at least the peer's distance. */
   medianMs = 0;
-  readonly #options: AloneLaneOptions;
+  readonly #options: PeerLaneOptions;
   readonly #latencies = new LatencyRing();
   /** A lane that is otherwise quiet may carry most of its requests during a stall. */
   readonly #usualLatencies = new LatencyRing();

@@ -51,7 +51,9 @@ describe("frames", () => {
     ];
     const { caller, receiver } = sessionWithBob().openStream();
     for (let cut = 0; cut < 100; cut++) {
-      const bytes = concatBytes(...frames.map((one) => caller.seal(one.status, one.mark, one.body)));
+      const bytes = concatBytes(
+        ...frames.map((one) => caller.seal(one.status, one.mark, one.body)),
+      );
       const opened: unknown[] = [];
       for (const chunk of [bytes.slice(0, cut), bytes.slice(cut, -1), bytes.slice(-1)]) {
         expect(receiver.open(chunk, (frame) => opened.push(frame))).toBe(true);
@@ -106,7 +108,9 @@ describe("frames", () => {
   test("are refused at their head if they are too large", () => {
     const { receiver } = sessionWithBob().openStream();
     const length = FRAME_BODY_BYTES_MAX + 1;
-    expect(read(receiver, Uint8Array.of(length >> 8, length, 0, 0, 0, 0, 0, 0))).toEqual(["refused"]);
+    expect(read(receiver, Uint8Array.of(length >> 8, length, 0, 0, 0, 0, 0, 0))).toEqual([
+      "refused",
+    ]);
   });
 });
 

@@ -5,7 +5,11 @@ import { readFileSync } from "node:fs";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
 import { EMPTY_STATUS, type Framer, REQUEST_STATUS } from "../../../src/cluster/peers/frames.ts";
 import { Keyring } from "../../../src/cluster/peers/keyring.ts";
-import { type Admitted, type AdmittedUpgrade, PeerAuthenticator } from "../../../src/cluster/peers/peer-authenticator.ts";
+import {
+  type Admitted,
+  type AdmittedUpgrade,
+  PeerAuthenticator,
+} from "../../../src/cluster/peers/peer-authenticator.ts";
 import { encodeRequest, encodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
 import {
   type CallerSession,

@@ -32,6 +32,11 @@ import {
 const ONE_WAY_MS = 5;
 const BATCH: SendOptions = { timeoutMs: 5_000, lane: "batch" };
 
+interface Outcome {
+  /** "pending", and then how the request ended and after how many milliseconds. */
+  text: string;
+}
+
 interface TestStream {
   readonly caller: StreamReader;
   readonly served: StreamReader;
@@ -97,19 +102,22 @@ function world(obstacle: StreamWire["obstacle"] = "none") {
   const bob = startBob();
   const alice = makeNode({ id: ALICE, clock, wire });
   const pass = (ms: number) => clock.run(clock.monotonicMs() + ms);
-  /** Resolves to the outcome and its delay. */
   const send = (fields: WireFields = [], options = BATCH, kind: MessageKind = MESSAGES.write) => {
     const sentMs = clock.monotonicMs();
-    return alice.client
+    const outcome: Outcome = { text: "pending" };
+    void alice.client
       .send(BOB, kind, fields, options)
       .then(
         () => "answered",
         (error: unknown) => (error instanceof PeerError ? `${error.outcome} ${error.code}` : "bug"),
       )
-      .then((outcome) => `${outcome} ${Math.round(clock.monotonicMs() - sentMs)}`);
+      .then((end) => {
+        outcome.text = `${end} ${Math.round(clock.monotonicMs() - sentMs)}`;
+      });
+    return outcome;
   };
   const load = async (requests: number, everyMs = 20, ...what: Parameters<typeof send>) => {
-    const outcomes: Promise<string>[] = [];
+    const outcomes: Outcome[] = [];
     for (let i = 0; i < requests; i++) {
       outcomes.push(send(...what));
       await pass(everyMs);
@@ -117,7 +125,7 @@ function world(obstacle: StreamWire["obstacle"] = "none") {
     return outcomes;
   };
   const { stats } = alice.client;
-  return { clock, wire, state, alice, bob, stats, startBob, pass, send, load };
+  return { clock, wire, state, alice, bob, stats, startBob, pass, load };
 }
 
 async function streaming() {
@@ -128,17 +136,16 @@ async function streaming() {
   return { ...made, stream: made.wire.streams[0] as TestStream };
 }
 
-const distinct = async (outcomes: readonly Promise<string>[]): Promise<string[]> => [
-  ...new Set(await Promise.all(outcomes)),
-];
+const texts = (outcomes: readonly Outcome[]): string[] => outcomes.map(({ text }) => text);
+const distinct = (outcomes: readonly Outcome[]): string[] => [...new Set(texts(outcomes))];
 
 describe("a stream", () => {
   test("is opened to a busy peer without delaying a request, and carries all but one a second", async () => {
     const { wire, stats, load } = world();
     await load(1);
-    expect(await distinct(await load(10))).toEqual(["answered 10"]);
+    expect(distinct(await load(10))).toEqual(["answered 10"]);
     wire.requests.length = 0;
-    expect(await distinct(await load(100))).toEqual(["answered 10"]);
+    expect(distinct(await load(100))).toEqual(["answered 10"]);
     expect([stats.streams, wire.requests.length]).toEqual([1, 2]);
   });
 
@@ -156,20 +163,20 @@ describe("a stream", () => {
       ...(await load(1, 20, [], { ...BATCH, isHeavy: true })),
       ...(await load(1, 20, [], BATCH, MESSAGES.prepare)),
     ];
-    expect([await distinct(outcomes), stats.framed]).toEqual([["answered 10"], 0]);
+    expect([distinct(outcomes), stats.framed]).toEqual([["answered 10"], 0]);
   });
 
   test("returns responses in any order", async () => {
     const { stats, load } = await streaming();
     const outcomes = [...(await load(1, 20, [60])), ...(await load(1, 100))];
-    expect(await Promise.all(outcomes)).toEqual(["answered 70", "answered 10"]);
+    expect(texts(outcomes)).toEqual(["answered 70", "answered 10"]);
     expect(stats.framed).toBe(2);
   });
 
   test("leaves a large response to HTTP, and is bypassed for as long as such responses go on", async () => {
     const { stats, load } = await streaming();
     const outcomes = await load(100, 100, [0, FRAME_BODY_BYTES_MAX]);
-    expect([await distinct(outcomes), stats.framed]).toEqual([["answered 20", "answered 10"], 1]);
+    expect([distinct(outcomes), stats.framed]).toEqual([["answered 20", "answered 10"], 1]);
     await load(60, 100);
     expect(stats.framed).toBeGreaterThan(1);
   });
@@ -179,9 +186,14 @@ describe("a stream", () => {
     async (obstacle) => {
       const { wire, alice, bob, stats, load } = world(obstacle);
       await load(1);
-      expect(await distinct(await load(600, 100))).toEqual(["answered 10"]);
+      expect(distinct(await load(600, 100))).toEqual(["answered 10"]);
       expect(wire.upgrades).toBeLessThanOrEqual(6);
-      expect([stats.framed, stats.failures, alice.logger.lines, bob.logger.lines]).toEqual([0, 0, [], []]);
+      expect([stats.framed, stats.failures, alice.logger.lines, bob.logger.lines]).toEqual([
+        0,
+        0,
+        [],
+        [],
+      ]);
       wire.obstacle = "none";
       await load(400, 100);
       expect(stats.streams).toBe(1);
@@ -200,7 +212,7 @@ describe("a stream", () => {
     const { stream, pass, load } = await streaming();
     stream.requests = () => [];
     await pass(31_000);
-    expect(await distinct(await load(10))).toEqual(["answered 10"]);
+    expect(distinct(await load(10))).toEqual(["answered 10"]);
   });
 });
 
@@ -209,7 +221,7 @@ describe("a request on a stream", () => {
     const { stream, stats, pass, load } = await streaming();
     stream.requests = () => [];
     const outcomes = await load(20);
-    expect(await distinct(outcomes)).toEqual(["answered 110", "answered 10"]);
+    expect(distinct(outcomes)).toEqual(["answered 110", "answered 10"]);
     await pass(BATCH.timeoutMs);
     expect([stream.isClosed, stats.streams]).toEqual([true, 2]);
   });
@@ -221,7 +233,7 @@ describe("a request on a stream", () => {
       ...(await load(1, 2)),
       ...(await load(1, 200, [60])),
     ];
-    expect(await Promise.all(outcomes)).toEqual(["timeout timeout 30", "answered 10", "answered 70"]);
+    expect(texts(outcomes)).toEqual(["timeout timeout 30", "answered 10", "answered 70"]);
     expect(stream.isClosed).toBe(false);
   });
 
@@ -229,7 +241,7 @@ describe("a request on a stream", () => {
     const { stream, load } = await streaming();
     stream.requests = () => [];
     const outcomes = await load(2, 50, [], { ...BATCH, timeoutMs: 30 });
-    expect(await Promise.all(outcomes)).toEqual(["timeout timeout 30", "answered 10"]);
+    expect(texts(outcomes)).toEqual(["timeout timeout 30", "answered 10"]);
   });
 
   test("may have been executed if the stream breaks, whatever its second copy meets", async () => {
@@ -240,7 +252,7 @@ describe("a request on a stream", () => {
       else wire.handlers.delete(urlOf(BOB));
       stream.caller.onClose();
       await pass(50);
-      expect([await outcome, state.executed]).toEqual([expect.stringMatching(/^timeout /), 1]);
+      expect([outcome?.text, state.executed]).toEqual([expect.stringMatching(/^timeout /), 1]);
     }
   });
 
@@ -250,14 +262,14 @@ describe("a request on a stream", () => {
     stream.served.drain();
     outcomes.push(...(await load(1)));
     await pass(100);
-    expect(await Promise.all(outcomes)).toEqual(["answered 30", "answered 33"]);
+    expect(texts(outcomes)).toEqual(["answered 30", "answered 33"]);
     expect([state.executed, stream.isClosed]).toEqual([2, true]);
   });
 
   test("is not executed again if it is replayed, and that ends the stream", async () => {
     const { stream, state, bob, load } = await streaming();
     stream.requests = (frame) => [frame, frame];
-    expect(await distinct(await load(1))).toEqual(["answered 10"]);
+    expect(distinct(await load(1))).toEqual(["answered 10"]);
     expect([state.executed, stream.isClosed]).toEqual([1, true]);
     expect(bob.logger.count("peer-unauthorized")).toBe(1);
   });
@@ -269,7 +281,7 @@ describe("a request on a stream", () => {
       stream.caller.onData(frame);
       return [];
     };
-    expect(await distinct(await load(1))).toEqual(["timeout timeout 0"]);
+    expect(distinct(await load(1))).toEqual(["timeout timeout 0"]);
     expect([stats.unauthenticatedResponses, stream.isClosed]).toEqual([1, true]);
   });
 
@@ -291,11 +303,12 @@ describe("a request on a stream", () => {
       startBob(secrets, seed);
     };
     restart(2, OTHER_SECRET, SECRET);
-    for (const outcome of await distinct(await load(20))) expect(outcome).toMatch(/^answered/);
+    for (const outcome of distinct(await load(20))) expect(outcome).toMatch(/^answered/);
     expect(stats.streams).toBe(2);
     restart(3, OTHER_SECRET);
     const outcomes = await load(20, 200);
-    for (const outcome of await distinct(outcomes)) expect(outcome).not.toMatch(/^answered/);
+    for (const outcome of distinct(outcomes))
+      expect(outcome).toMatch(/^(timeout|refused|unreachable) /);
     expect(stats.streams).toBe(2);
   });
 });
