@@ -39,6 +39,11 @@ export class CallerStream implements StreamReader {
     return !this.#isDraining;
   }
 
+  /** When the oldest unanswered request was sent; Infinity if there is none. */
+  get owedSinceMs(): number {
+    return this.#unanswered.values().next().value?.sentMs ?? Number.POSITIVE_INFINITY;
+  }
+
   /** Call when the peer has accepted the upgrade. */
   attach(socket: StreamSocket, framer: Framer): void {
     if (this.#isDraining) socket.close();

@@ -215,7 +215,7 @@ export class PeerCaller {
       // The stream may be dead too. All its requests are then older than this trial, and are resent if that wins.
       if (use.deadForMs !== undefined) this.#streams?.drain();
       const isFramed = fits && use.onHeard !== undefined && this.hasSession;
-      const stream = isFramed ? this.#streams?.take(addressOf(), sentMs) : null;
+      const stream = isFramed ? this.#streams?.take(addressOf(), this.distanceMs, sentMs) : null;
       if (stream) return this.#callInFrame(stream, body, beganMs, sentMs, deadlineMs);
       return this.call(body, beganMs, deadlineMs - env.clock.monotonicMs(), false, use);
     };

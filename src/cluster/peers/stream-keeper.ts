@@ -23,6 +23,13 @@ const IDLE_MS = 30_000;
 const BYPASS_MS = 5_000;
 /** One request in this time uses HTTP, so that the other lanes find a pooled connection that is known to work. */
 const HTTP_EVERY_MS = 1_000;
+/**
+ * While a request has waited this much longer than the peer's distance, new ones use HTTP. On a congested link a stream
+ * gets only one connection's share, and a lost packet holds up all that follows.
+ */
+const LATE_MS = 40;
+/** They go on doing so for this many round trips, up to BYPASS_MS. A nearby peer that is late is usually just busy. */
+const LATE_BYPASS_TRIPS = 100;
 const EMPTY = new Uint8Array(0);
 
 export interface StreamKeeperParts {
@@ -50,10 +57,14 @@ export class StreamKeeper {
   }
 
   /** The stream for a request that is sent now, or null if it must use HTTP. */
-  take(url: string | undefined, nowMs: number): CallerStream | null {
+  take(url: string | undefined, distanceMs: number, nowMs: number): CallerStream | null {
     if (this.#isOpening || nowMs < this.#bypassUntilMs || url !== this.#parts.url) return null;
     const stream = this.#stream;
     const isUsable = stream?.takesRequests === true && nowMs - stream.heardMs < IDLE_MS;
+    if (isUsable && nowMs - stream.owedSinceMs > distanceMs + LATE_MS) {
+      this.#bypassUntilMs = nowMs + Math.min(LATE_BYPASS_TRIPS * distanceMs, BYPASS_MS);
+      return null;
+    }
     if (isUsable && nowMs - this.#httpMs < HTTP_EVERY_MS) return stream;
     this.#httpMs = nowMs;
     if (isUsable) return null;

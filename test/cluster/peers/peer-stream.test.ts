@@ -173,6 +173,15 @@ describe("a stream", () => {
     expect(stats.framed).toBe(2);
   });
 
+  test("takes no request for a hundred round trips after one that is late", async () => {
+    const { stats, load } = await streaming();
+    await load(1, 60, [80]);
+    await load(10, 100);
+    expect(stats.framed).toBe(1);
+    await load(3);
+    expect(stats.framed).toBeGreaterThan(1);
+  });
+
   test("leaves a large response to HTTP, and is bypassed for as long as such responses go on", async () => {
     const { stats, load } = await streaming();
     const outcomes = await load(100, 100, [0, FRAME_BODY_BYTES_MAX]);
@@ -223,6 +232,7 @@ describe("a request on a stream", () => {
     const outcomes = await load(20);
     expect(distinct(outcomes)).toEqual(["answered 110", "answered 10"]);
     await pass(BATCH.timeoutMs);
+    await load(8);
     expect([stream.isClosed, stats.streams]).toEqual([true, 2]);
   });
 
