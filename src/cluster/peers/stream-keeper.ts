@@ -19,7 +19,7 @@ const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 300_000;
 /** As for pooled connections: a NAT may have forgotten it, and the listener closes it after 65 s. */
 const IDLE_MS = 30_000;
-/** How long requests use HTTP after a response that was too large for a frame. Each such response costs a round trip. */
+/** How long requests use HTTP after a response that was too large for a frame. Each costs a round trip. */
 const BYPASS_MS = 5_000;
 /** One request in this time uses HTTP, so that the other lanes find a pooled connection that is known to work. */
 const HTTP_EVERY_MS = 1_000;
