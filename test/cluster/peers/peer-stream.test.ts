@@ -231,9 +231,10 @@ describe("a request on a stream", () => {
     stream.requests = () => [];
     const outcomes = await load(20);
     expect(distinct(outcomes)).toEqual(["answered 110", "answered 10"]);
+    await load(20, 100);
+    expect(stats.streams).toBe(2);
     await pass(BATCH.timeoutMs);
-    await load(8);
-    expect([stream.isClosed, stats.streams]).toEqual([true, 2]);
+    expect(stream.isClosed).toBe(true);
   });
 
   test("times out alone", async () => {
