@@ -26,6 +26,8 @@ export interface MessageKind<Name extends string = string> {
   readonly isRepeatable?: true;
   /** A client waits for it in the direct lane, so its peer is pinged if it takes unusually long. */
   readonly isAwaited?: true;
+  /** A client waits for the response, which may hold values of any size. To a distant peer it avoids the stream. */
+  readonly asksForValues?: (fields: WireFields) => boolean;
   /** How many reads or writes a request of this node stands for, in the limits of the batch lane. Otherwise one. */
   readonly operationsIn?: (fields: WireFields) => number;
 }

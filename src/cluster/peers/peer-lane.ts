@@ -44,6 +44,8 @@ const ROUND_TRIP_GUESS_MS = 50;
 const CONCLUSIVE_MS = 1_000;
 /** A silence that is this much longer than twice the median is a stall, unless it begins this soon after another. */
 const STALL_MS = 400;
+/** A response that is too large for a frame costs a second round trip, which only a peer this near may risk. */
+const NEAR_MS = 5;
 const MESSAGE_OVERHEAD_BYTES = 8;
 
 interface Batch extends Listed {
@@ -269,7 +271,9 @@ export class PeerLane {
   }
 
   #dispatch(messages: readonly PendingMessage[], nowMs: number): void {
-    const { caller, clusterId, stats, mayStream } = this.#options;
+    const { caller, clusterId, stats } = this.#options;
+    const isFar = caller.distanceMs > NEAR_MS;
+    let { mayStream } = this.#options;
     const flat: WireValue[] = [];
     let timeoutMs = 0;
     let isRepeatable = true;
@@ -277,6 +281,7 @@ export class PeerLane {
       const leftMs = Math.ceil(deadlineMs - nowMs);
       flat.push(kind.id, leftMs, fields);
       if (kind.isRepeatable !== true) isRepeatable = false;
+      if (isFar && kind.asksForValues?.(fields) === true) mayStream = undefined;
       if (leftMs > timeoutMs) timeoutMs = leftMs;
     }
     let body: Uint8Array;

@@ -29,6 +29,7 @@ export const VOTE = dataMessage({
   // An old copy of the database may also have forgotten promises.
   showsRows: true,
   expires: true,
+  asksForValues: () => true,
   request: {
     encode: ({ layoutVersion, key, proposal, knownBallot }: VoteMessage) =>
       encodeVoteMessage(layoutVersion, key, proposal, knownBallot),

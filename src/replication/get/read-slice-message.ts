@@ -4,7 +4,7 @@ import { readArray, readBoolean, readBytesOrNull, readInt } from "../../cluster/
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { SLICE_BYTES, SLICE_OPERATION_BYTES } from "../../core/base/limits.ts";
+import { DIGEST_INLINE_BYTES, SLICE_BYTES, SLICE_OPERATION_BYTES } from "../../core/base/limits.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { DataGuard } from "../data-guard.ts";
@@ -29,6 +29,7 @@ export const READ_SLICE = dataMessage({
   isRepeatable: true,
   layout: "key-owners",
   showsRows: true,
+  asksForValues: (fields) => (fields[4] as number) > DIGEST_INLINE_BYTES,
   operationsIn: (fields) => (fields[3] as WireFields).length / 2,
   request: {
     encode: ({ layoutVersion, namespace, wantsValues, flat, bodyBytesMax }: ReadSliceMessage) => {

@@ -26,7 +26,7 @@ import {
 } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
-import { KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../../core/base/limits.ts";
+import { DIGEST_INLINE_BYTES, KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import { Memo } from "../../core/base/memo.ts";
 import { keptBytes, passingBytes } from "../../core/base/slab.ts";
 import { LARGE_NAME_BYTES } from "../../core/records/large-value.ts";
@@ -202,6 +202,7 @@ export const READ = dataMessage({
   isRepeatable: true,
   layout: "key-owners",
   showsRows: true,
+  asksForValues: (fields) => (fields[3] as number) > DIGEST_INLINE_BYTES,
   request: {
     encode: ({ layoutVersion, key, bodyBytesMax, known, sibling }: ReadMessage) =>
       readFields(layoutVersion, key, bodyBytesMax, known, sibling),

@@ -190,6 +190,13 @@ describe("a stream", () => {
     expect(stats.framed).toBeGreaterThan(1);
   });
 
+  test("does not carry a request for values to a distant peer, where a second round trip would show", async () => {
+    const { stats, load } = await streaming();
+    const asking = { ...MESSAGES.write, asksForValues: () => true };
+    const outcomes = await load(5, 20, [0, FRAME_BODY_BYTES_MAX], BATCH, asking);
+    expect([distinct(outcomes), stats.framed]).toEqual([["answered 10"], 0]);
+  });
+
   test.each(["older node", "proxy that swallows frames"] as const)(
     "is tried ever more rarely with an obstacle, and costs no request and no log line: %s",
     async (obstacle) => {
