@@ -7,7 +7,6 @@ import type { Key } from "../../core/base/key.ts";
 import { DIGEST_INLINE_BYTES, SLICE_BYTES, SLICE_OPERATION_BYTES } from "../../core/base/limits.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import type { DataGuard } from "../data-guard.ts";
 import {
   badMessage,
   decodeKeyText,
@@ -19,6 +18,7 @@ import {
 } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
 export const READ_SLICE = dataMessage({
@@ -134,7 +134,7 @@ function readOrNull(r: LocalRead, key: Key, keptMs: number): ReturnType<typeof l
 /** Responds when all rows are durable. REQUIRES: the message's layout version was admitted. @throws PeerError */
 export function handleReadSlice(
   r: LocalRead & Needs<"self">,
-  guard: Pick<DataGuard, "route">,
+  guard: { route(key: Key): Route },
   message: ReadSliceMessage,
   timeoutMs: number,
 ): WireFields | Promise<WireFields> {

@@ -8,7 +8,6 @@ import { HEAVY_RECORD_BYTES } from "../../core/base/limits.ts";
 import { passingBytes } from "../../core/base/slab.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import type { DataGuard } from "../data-guard.ts";
 import {
   badMessage,
   decodeAck,
@@ -19,6 +18,7 @@ import {
 import { dataMessage } from "../messages/declaration.ts";
 import { notFormed } from "../messages/refusals.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
+import type { Route } from "../routing/route.ts";
 
 export const WRITE_SLICE_ROWS_MAX = 256;
 
@@ -94,7 +94,7 @@ function decodeSliceAck(fields: WireFields, owners: number): SliceAck {
 /** REQUIRES: the message's layout version was admitted. @throws PeerError, DiskFullError */
 export function handleWriteSlice(
   r: RecordMerge & Needs<"actors">,
-  guard: Pick<DataGuard, "owner">,
+  guard: { owner(key: Key): Route },
   { rows }: WriteSliceMessage,
   from: NodeId,
 ): Promise<WireFields> {
