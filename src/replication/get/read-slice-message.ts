@@ -29,7 +29,9 @@ export const READ_SLICE = dataMessage({
   isRepeatable: true,
   layout: "key-owners",
   showsRows: true,
-  asksForValues: (fields) => (fields[4] as number) > DIGEST_INLINE_BYTES,
+  // Digests include small values, which add up if the sender has no records to compare.
+  asksForValues: (fields) =>
+    (fields[4] as number) > DIGEST_INLINE_BYTES || (fields[3] as WireFields).includes(null),
   operationsIn: (fields) => (fields[3] as WireFields).length / 2,
   request: {
     encode: ({ layoutVersion, namespace, wantsValues, flat, bodyBytesMax }: ReadSliceMessage) => {

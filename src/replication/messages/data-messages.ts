@@ -193,6 +193,11 @@ export interface Known {
   readonly knownRecord: CausalRecord | null;
 }
 
+/** Whether the fields of a read ask for more than a digest. */
+export function allowsValues(fields: WireFields): boolean {
+  return (fields[3] as number) > DIGEST_INLINE_BYTES;
+}
+
 /** A rebuilding owner would take the empty response of an old copy as proof that it has no record. */
 export const READ = dataMessage({
   id: 2,
@@ -202,7 +207,7 @@ export const READ = dataMessage({
   isRepeatable: true,
   layout: "key-owners",
   showsRows: true,
-  asksForValues: (fields) => (fields[3] as number) > DIGEST_INLINE_BYTES,
+  asksForValues: allowsValues,
   request: {
     encode: ({ layoutVersion, key, bodyBytesMax, known, sibling }: ReadMessage) =>
       readFields(layoutVersion, key, bodyBytesMax, known, sibling),

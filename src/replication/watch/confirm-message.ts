@@ -5,6 +5,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Vote } from "../atomic/vote.ts";
 import {
+  allowsValues,
   decodeAck,
   decodeReadResponse,
   encodeAck,
@@ -25,6 +26,7 @@ export const CONFIRM = dataMessage({
   isRepeatable: true,
   layout: "key-owners",
   showsRows: true,
+  asksForValues: allowsValues,
   request: READ.request,
   response: {
     encode: encodeHeldRow,
