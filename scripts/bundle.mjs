@@ -14,8 +14,8 @@ const REQUIRE =
 /** @type {import("esbuild").BuildOptions} */
 const MODULE = {
   format: "esm",
-  // It finds its addon relative to its own files.
-  external: ["better-sqlite3"],
+  // better-sqlite3 finds its addon relative to its own files. The tests also bundle 0.1.0, which imports bun:sqlite.
+  external: ["better-sqlite3", "bun:sqlite"],
   banner: { js: `${POSITIONS}\nconst BUNDLE_URL = import.meta.url;\n${REQUIRE}` },
 };
 
