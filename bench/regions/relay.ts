@@ -59,18 +59,33 @@ function forward(from: Socket, to: Socket, link: Link, opensMs: number): void {
   from.on("error", () => send(() => to.destroy()));
 }
 
+/**
+ * Reading Linux's tables takes tens of milliseconds. Done for each of a burst of connections, it would stall the relay
+ * until requests time out and open yet more. So one reading serves all connections that it lists.
+ */
+let tables = { readMs: 0, sockets: "", filesByPid: new Map<number, string[]>() };
+/** Too short for a pair of ports to be used again. */
+const TABLES_LIFE_MS = 1_000;
+
 /** All callers have the same address, so this asks Linux for the caller's socket. Null if it is closed. */
 function otherEndOf(accepted: Socket): string | null {
   const hex = (port = 0): string => `0100007F:${port.toString(16).toUpperCase().padStart(4, "0")}`;
-  const table = readFileSync("/proc/net/tcp", "latin1");
-  const at = table.indexOf(`${hex(accepted.remotePort)} ${hex(accepted.localPort)} 01 `);
+  const row = `${hex(accepted.remotePort)} ${hex(accepted.localPort)} 01 `;
+  if (performance.now() - tables.readMs > TABLES_LIFE_MS || !tables.sockets.includes(row)) {
+    const sockets = readFileSync("/proc/net/tcp", "latin1");
+    tables = { readMs: performance.now(), sockets, filesByPid: new Map() };
+  }
+  const at = tables.sockets.indexOf(row);
   if (at < 0) return null;
-  const inode = table.slice(at, table.indexOf("\n", at)).split(/ +/)[8];
+  const inode = tables.sockets.slice(at, tables.sockets.indexOf("\n", at)).split(/ +/)[8];
   return `socket:[${inode}]`;
 }
 
 function holds(pid: number | undefined, socket: string): boolean {
-  return pid !== undefined && openFilesOf(pid).includes(socket);
+  if (pid === undefined) return false;
+  const files = tables.filesByPid.get(pid) ?? openFilesOf(pid);
+  tables.filesByPid.set(pid, files);
+  return files.includes(socket);
 }
 
 function openFilesOf(pid: number): string[] {
