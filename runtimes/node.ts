@@ -15,6 +15,10 @@ async function main(): Promise<never> {
   setFlagsFromString("--heap-growing-percent=100");
   // Little outlives a request, so one thread scavenges it faster than helper threads can be scheduled.
   setFlagsFromString("--no-parallel-scavenge");
+  // V8 discards all compiled code that uses typed arrays when the process first detaches a buffer. That would happen
+  // during the first overload, when no core is free to compile it again.
+  const buffer = new ArrayBuffer(1);
+  structuredClone(buffer, { transfer: [buffer] });
   const [{ describeProgram }, { runProgram }] = await Promise.all([
     import("./cli/platform-spawn.ts"),
     import("./cli/run-program.ts"),

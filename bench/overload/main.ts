@@ -49,6 +49,10 @@ const values = await readCommandLine({
     },
     only: { type: "choices", of: SCENARIOS, default: SCENARIOS.join(), description: "Scenarios" },
     seconds: { type: "count", default: 6, min: 2, description: "Length of an overload or flood" },
+    peak: {
+      type: "count",
+      description: "Take this for the peak, in requests a second, to give all stores the same load",
+    },
     rounds: { type: "count", default: 7, description: "Rounds of `cpu`" },
     flooded: {
       type: "choice",
@@ -85,7 +89,7 @@ async function* overloads(loud: Workload): AsyncGenerator<Result> {
     const findings = [{ title: `peak: ${kind}s a second`, measured: whole(peak) }];
     yield { name: `peak of ${kind}s`, findings, runs: [] };
     for (const { name, times } of wanted) {
-      const shape = { kind, peak, times, seconds: values.seconds };
+      const shape = { kind, peak: values.peak ?? peak, times, seconds: values.seconds };
       const run = await overload(workload, shape);
       yield { name, findings: judgeOverload(run, shape), runs: [run] };
     }

@@ -35,9 +35,12 @@ class Running<Op extends Operation = Operation> {
     this.#ticket = ticket;
   }
 
-  /** The time in the queue and in the search for its namespace, which the work must subtract from its timeout. */
+  /**
+   * The time in the queue and in the search for its namespace, which the work must subtract from its timeout. It is
+   * whole: the first timeout with a fraction would make V8 recompile the path of a request, just as an overload begins.
+   */
   get waitedMs(): number {
-    return (this.#ticket?.waitedMs ?? 0) + this.#lookupMs;
+    return ((this.#ticket?.waitedMs ?? 0) + this.#lookupMs) | 0;
   }
 
   noteLookup(tookMs: number): void {

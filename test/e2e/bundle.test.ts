@@ -83,6 +83,11 @@ describe("a bug in a bundle", () => {
     expect([status, stderr]).toEqual([0, ""]);
   });
 
+  test("detaches a buffer before V8 has compiled code that assumes that none ever is", () => {
+    const { stdout } = run("node", "--trace-protector-invalidation", entryOf("node"), "--version");
+    expect(stdout).toContain("ArrayBufferDetaching");
+  });
+
   test("has its source file and line in the form for the Node executable too", async () => {
     const file = join(folder, "gyre.cjs");
     writeEmbeddedScript(folder, file);
