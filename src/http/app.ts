@@ -51,7 +51,7 @@ import { quarantineRoute } from "./routes/quarantine-route.ts";
 import { RebalanceRoutes } from "./routes/rebalance-routes.ts";
 import type { HttpParts, KeyParts, KeyRoute, OpenRoute, Route } from "./routes/route.ts";
 import { TokenRoutes } from "./routes/token-routes.ts";
-import { usageRoutes } from "./routes/usage-routes.ts";
+import { namespaceUsageRoute, usageRoutes } from "./routes/usage-routes.ts";
 import { watchRoute } from "./routes/watch-route.ts";
 
 export interface HttpApp {
@@ -80,6 +80,7 @@ export function createApp(given: HttpDeps): HttpApp {
   const routes = [
     ...kv.routes(),
     ...otherKeyRoutes(parts),
+    namespaceUsageRoute(parts),
     ...nodeRoutes(parts).map((route) => entered(route, deps.service)),
   ];
   const hono = createRouter(routes, auth, parts.deps.config.peerUrl);

@@ -84,13 +84,13 @@ export class NodeUsage implements Worker {
       namespaces?.flatMap((id) => layout.namespaceById(id as NamespaceId) ?? []) ??
       layout.document.namespaces;
     const rows = entries.flatMap((entry) => {
-      const { keys, bytes } = store.sizes.of(
+      const size = store.sizes.of(
         entry.id,
         (partition) => hasSizes && counterOf(layout, entry, partition, excluded) === cluster.self,
       );
       const perSecond = service.get().meter.perSecond(entry.id);
-      const isIdle = keys === 0 && Object.values(perSecond).every((rate) => rate === 0);
-      return isIdle ? [] : [{ namespace: entry.id, keys, bytes, perSecond }];
+      const isIdle = Object.values({ ...size, ...perSecond }).every((figure) => figure === 0);
+      return isIdle ? [] : [{ namespace: entry.id, ...size, perSecond }];
     });
     return { hasSizes, rows };
   }

@@ -1,5 +1,5 @@
 /** The usage of namespaces in `/metrics`. The oldest ones have their own label, so that all nodes choose the same. */
-import { countsOf, type OperationCounts } from "../cluster/usage/usage-messages.ts";
+import { countsOf, type OperationCounts, type UsageRow } from "../cluster/usage/usage-messages.ts";
 import { NAMESPACE_LABELS_MAX } from "../core/base/limits.ts";
 import { counter, gauge, type Metric } from "../core/base/metrics.ts";
 import { OTHER } from "../service/admission/admission-metrics.ts";
@@ -7,7 +7,7 @@ import { OTHER } from "../service/admission/admission-metrics.ts";
 interface NamespaceFigures {
   readonly id: number;
   readonly name: string;
-  readonly size: { readonly keys: number; readonly bytes: number } | undefined;
+  readonly size: Pick<UsageRow, "keys" | "bytes" | "expiredBytes"> | undefined;
   readonly totals: OperationCounts;
   readonly bytesMax: number | null;
 }
@@ -42,6 +42,7 @@ export class UsageMetrics {
     const size = {
       keys: sum((one) => one.size?.keys ?? 0),
       bytes: sum((one) => one.size?.bytes ?? 0),
+      expiredBytes: sum((one) => one.size?.expiredBytes ?? 0),
     };
     return { id: 0, name: OTHER, size, totals, bytesMax: null };
   }
@@ -57,10 +58,12 @@ function metricsOf({ name: namespace, size, totals, bytesMax }: NamespaceFigures
       labelled(counter(name, help, totals[field as keyof OperationCounts]), { [label]: value }),
     );
   const sum = "The sum over all nodes is one copy.";
+  const expired = `Bytes of expired keys and values that are still stored. ${sum}`;
   const quota = gauge("namespace_quota_bytes", "The setting bytesMax.", bytesMax ?? 0);
   return [
     labelled(gauge("namespace_keys", `Live keys that this node counts. ${sum}`, size?.keys ?? 0)),
     labelled(gauge("namespace_bytes", `Bytes of those keys and values. ${sum}`, size?.bytes ?? 0)),
+    labelled(gauge("namespace_expired_bytes", expired, size?.expiredBytes ?? 0)),
     ...(bytesMax === null ? [] : [labelled(quota)]),
     ...counters("namespace_operations", "Operations within the namespace's limits.", "kind", KINDS),
     ...counters("namespace_refused", "Operations refused for one of them.", "reason", REASONS),

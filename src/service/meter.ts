@@ -55,7 +55,7 @@ export class Meter {
         ? null
         : this.#take(account, 1, 1, requestsPerSecondPerNode);
     if (kind === "batch" && refusal === null) return null;
-    this.#sampler.note(entry.name, key, permit.id);
+    this.#sampler.note(entry, key, permit.id, operation.kind === "list" ? operation : null);
     if (refusal !== null) return refusal;
     if (bytesMax !== null && (kind === "put" || kind === "add")) {
       const bytes = this.#deps.usedBytes(entry.id);

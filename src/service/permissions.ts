@@ -62,6 +62,14 @@ function authorizeWatch({ permit, namespace, key, prefix, withValues }: WatchOpe
   }
 }
 
+/** The usage sums up all keys, so a prefix is not enough. @throws Refusal */
+export function authorizeUsage(permit: Permit, namespace: string): void {
+  const rights = ["read", "list"] as const;
+  if (rights.every((right) => mayUseKey(permit, right, namespace, ""))) return;
+  const where = `for all keys of the namespace "${namespace.slice(0, 63)}"`;
+  throw forbidden(permit, "metrics`, or both `read` and `list", where);
+}
+
 function forWhole(what: "range" | "prefix", namespace: string): string {
   return `for the whole ${what} in the namespace "${namespace.slice(0, 63)}" (use the token's prefix)`;
 }

@@ -5,6 +5,7 @@
 
 import type { Permit } from "../core/access/permit.ts";
 import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
+import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { bytesOfValue, largeValueOf } from "../core/records/large-value.ts";
 import type { Sibling } from "../core/records/version.ts";
 import { WakefulClock } from "../env/wakeful-clock.ts";
@@ -25,6 +26,7 @@ import type {
   DeleteInput,
   KeyInput,
   ListInput,
+  NamespaceInput,
   PutInput,
   WatchInput,
 } from "./inputs.ts";
@@ -52,6 +54,7 @@ import {
 } from "./outcomes.ts";
 import { pacedReader } from "./paced-reader.ts";
 import type { ServiceParts } from "./parts.ts";
+import { authorizeUsage } from "./permissions.ts";
 import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
@@ -292,6 +295,24 @@ export class Service {
     try {
       const operation = listOperation(permit, input);
       return await parts.entry.run(operation, null, (running) => listPage(parts, running, input));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /** Runs `work`, which reads the usage of a namespace, as a short list of all its keys. */
+  async usage<Result>(
+    permit: Permit,
+    input: NamespaceInput,
+    work: (entry: NamespaceEntry) => Promise<Result>,
+  ): Promise<Result | Refusal> {
+    const parts = this.#parts;
+    try {
+      authorizeUsage(permit, input.namespace);
+      const operation = listOperation(permit, { ...input, limit: 1 });
+      return await parts.entry.run(operation, null, async (running) =>
+        work((await findNamespace(parts, input.namespace, running)).entry),
+      );
     } catch (error) {
       return refused(error);
     }

@@ -1,5 +1,7 @@
 /** Quotas, rate limits and hot spots, through every interface. */
 import { beforeEach, describe, expect, test } from "bun:test";
+import type { KeyRight } from "../../src/core/access/permit.ts";
+import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { CLOUDFLARE_NAMESPACES } from "../../src/http/message/paths.ts";
 import { Frequent } from "../../src/service/metering/frequent.ts";
 import { HotSpotSampler } from "../../src/service/metering/hot-spots.ts";
@@ -145,7 +147,74 @@ describe("a quota", () => {
   });
 });
 
+describe("the usage of a namespace", () => {
+  const tokenFor = (allow: readonly KeyRight[], namespace = "default", prefix = "") =>
+    bearer(addToken(world.access, [{ allow, namespace, prefix }]));
+  const read = (headers: Record<string, string>, name = "default") =>
+    world.call("GET", `/v1/namespaces/${name}/usage`, { headers });
+
+  test("needs both read and list for all its keys, and hides which namespaces exist", async () => {
+    const statuses = [];
+    for (const [headers, name] of [
+      [tokenFor(["read", "list"])],
+      [tokenFor(["read", "list"], "*")],
+      [tokenFor(["read", "write"])],
+      [tokenFor(["list", "write"])],
+      [tokenFor(["read", "list"], "default", "a")],
+      [tokenFor(["read", "list"], "other")],
+      [tokenFor(["read", "list"]), "absent"],
+      [tokenFor(["read", "list"], "absent"), "absent"],
+    ] as const) {
+      statuses.push((await read(headers, name)).status);
+    }
+    expect(statuses).toEqual([200, 200, 403, 403, 403, 403, 403, 404]);
+  });
+
+  test("costs its own token a list and names no member, unlike for an operator", async () => {
+    await set({ requestsPerSecondPerNode: 1 });
+    const tenant = tokenFor(["read", "list"]);
+    const operator = bearer(
+      addToken(world.access, [{ allow: ["metrics"], namespace: null, prefix: "" }]),
+    );
+    expect(await (await read(tenant)).json()).toMatchObject({
+      ...{ keys: 10, missing: [] },
+      requestsPerSecond: { lists: 1 },
+    });
+    expect(await problemOf(await read(tenant))).toMatchObject({
+      status: 429,
+      code: "rate_limited",
+    });
+    expect(await (await read(operator)).json()).toMatchObject({
+      missing: [{ reason: "unreachable" }],
+    });
+  });
+});
+
 describe("hot spots", () => {
+  const SHOP = { id: parseNamespaceId(1), name: "shop" };
+
+  test("add up the keys and lists of a partition key, and leave out what was requested once", async () => {
+    await set({ partitionKey: { delimiter: ":", depth: 1 } }, "shop");
+    for (const key of ["%C3%A4:1", "%C3%A4:2", "b:1", "whole", "whole"])
+      await world.call("GET", `/v1/kv/shop/${key}`);
+    for (const query of ["prefix=%C3%A4:", "start=b:"])
+      await world.call("GET", `/v1/keys/shop?${query}`);
+    for (const key of ["c:1", "c:2"]) await world.call("GET", `/v1/kv/default/${key}`);
+    expect(await (await world.call("GET", "/v1/cluster/top")).json()).toMatchObject({
+      keys: [{ namespace: "shop", key: "whole", perSecond: 2 }],
+      partitionKeys: [{ namespace: "shop", key: "ä:", perSecond: 3 }],
+    });
+  });
+
+  test("leave out a key with one sample, however many operations that stands for", () => {
+    const sampler = new HotSpotSampler();
+    for (let window = 0; window < 3; window++) {
+      sampler.rotate();
+      for (let at = 0; at < 20_000; at++) sampler.note(SHOP, `k${window}-${at}`, null);
+    }
+    expect(sampler.report(10).keys).toEqual([]);
+  });
+
   test.each([20, 1_000, 50_000])(
     "have a key with a twentieth of %d requests a second first",
     (perSecond) => {
@@ -155,7 +224,7 @@ describe("hot spots", () => {
         sampler.rotate();
         // It comes at a fixed distance, which a fixed stride could miss.
         for (let at = 0; at < 5 * perSecond; at++)
-          sampler.note("shop", at % 20 === 0 ? "hot" : `k${below(100_000)}`, null);
+          sampler.note(SHOP, at % 20 === 0 ? "hot" : `k${below(100_000)}`, null);
       }
       const [first] = sampler.report(10).keys;
       expect(first?.name).toBe("shop/hot");

@@ -11,6 +11,7 @@ import {
   noFields,
   nullable,
   number,
+  optional,
   struct,
   text,
   wireStruct,
@@ -40,6 +41,8 @@ export interface UsageRow {
   readonly keys: number;
   readonly bytes: number;
   readonly perSecond: OperationCounts;
+  /** Version 0.3.0 does not count them. */
+  readonly expiredBytes?: number | undefined;
 }
 
 export interface MemberUsage {
@@ -75,6 +78,7 @@ export const USAGE = controlMessage({
           quotaExceeded: rate,
           overloaded: rate,
         }),
+        expiredBytes: optional(count),
       }),
       NAMESPACES_MAX,
     ),
@@ -82,13 +86,17 @@ export const USAGE = controlMessage({
 });
 
 export interface HotSpot {
-  /** `namespace/key`, the name of a namespace, or the id of a token, which is "" for no token. */
+  /** `namespace/key`, also for a partition key, the name of a namespace, or the id of a token ("" for none). */
   readonly name: string;
   readonly perSecond: number;
 }
 
 /** Each list has the busiest first. */
-export type HotSpots = Readonly<Record<"keys" | "namespaces" | "tokens", readonly HotSpot[]>>;
+export interface HotSpots
+  extends Readonly<Record<"keys" | "namespaces" | "tokens", readonly HotSpot[]>> {
+  /** Version 0.3.0 does not sample them. */
+  readonly partitionKeys?: readonly HotSpot[] | undefined;
+}
 
 const spots = list(
   struct<HotSpot>({ name: text(2 * KEY_BYTES_MAX), perSecond: rate }),
@@ -101,7 +109,12 @@ export const HOT_SPOTS = controlMessage({
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
   request: noFields,
-  response: wireStruct<HotSpots>({ keys: spots, namespaces: spots, tokens: spots }),
+  response: wireStruct<HotSpots>({
+    keys: spots,
+    namespaces: spots,
+    tokens: spots,
+    partitionKeys: optional(spots),
+  }),
 });
 
 /** Adds up the rates of each name, and returns the `limit` busiest. */

@@ -11,6 +11,7 @@ import {
   busiest,
   countsOf,
   HOT_SPOTS,
+  type HotSpot,
   type HotSpots,
   type MemberUsage,
   type OperationCounts,
@@ -24,6 +25,7 @@ export interface NamespaceUsage {
   /** Of one copy. */
   readonly keys: number;
   readonly bytes: number;
+  readonly expiredBytes: number;
   /** False if no owner of some shard has counted it. The sizes are then too low. */
   readonly isComplete: boolean;
   readonly perSecond: OperationCounts;
@@ -40,7 +42,7 @@ export interface ClusterUsage {
   readonly missing: readonly MissingMember[];
 }
 
-export interface ClusterHotSpots extends HotSpots {
+export interface ClusterHotSpots extends Readonly<Record<keyof HotSpots, readonly HotSpot[]>> {
   readonly missing: readonly MissingMember[];
 }
 
@@ -115,11 +117,18 @@ export class UsagePoll {
     const responses = await this.#ask(members, HOT_SPOTS, undefined, own);
     const top = (kind: keyof HotSpots) =>
       busiest(
-        [...responses.values()].flatMap((one) => (typeof one === "string" ? [] : one[kind])),
+        [...responses.values()].flatMap((one) =>
+          typeof one === "string" ? [] : (one[kind] ?? []),
+        ),
         HOT_SHOWN_MAX,
       );
-    const missing = missingIn(responses);
-    return { keys: top("keys"), namespaces: top("namespaces"), tokens: top("tokens"), missing };
+    return {
+      keys: top("keys"),
+      partitionKeys: top("partitionKeys"),
+      namespaces: top("namespaces"),
+      tokens: top("tokens"),
+      missing: missingIn(responses),
+    };
   }
 
   async #ask<Request, Response extends object>(
@@ -175,6 +184,7 @@ function sum(
     entry,
     keys: total(({ keys }) => keys),
     bytes: total(({ bytes }) => bytes),
+    expiredBytes: total(({ expiredBytes = 0 }) => expiredBytes),
     isComplete,
     perSecond: countsOf((name) => total(({ perSecond }) => perSecond[name])),
   };

@@ -44,13 +44,18 @@ export function hashOf(hasher: Hasher, namespace: number, bytes: Uint8Array): Ha
 /** The one partition that has all keys of the range, if they share a partition key. Otherwise null. */
 export function partitionOfRange(
   hasher: Hasher,
-  { namespace, start, end }: KeyRange,
+  range: KeyRange,
   partitions: number,
 ): PartitionId | null {
+  const partitionKey = partitionKeyOfRange(range);
+  return partitionKey && partitionOf(hashOf(hasher, range.namespace, partitionKey), partitions);
+}
+
+/** The partition key that all keys of the range share, or null. */
+export function partitionKeyOfRange({ namespace, start, end }: KeyRange): Uint8Array | null {
   const partitionKey = start.subarray(0, partitionKeyLength(namespace, start));
   const bound = successorOfPrefix(partitionKey);
-  if (bound === null || end === null || compareBytes(end, bound) > 0) return null;
-  return partitionOf(hashOf(hasher, namespace, partitionKey), partitions);
+  return bound === null || end === null || compareBytes(end, bound) > 0 ? null : partitionKey;
 }
 
 function wholeHashOf(hasher: Hasher, namespace: number, bytes: Uint8Array): Hash64 {

@@ -140,10 +140,11 @@ export function namespacePaths(): Json {
         id: "getNamespaceUsage",
         tag,
         summary: "Size and request rates of a namespace",
-        description: "Over the whole cluster. Needs the right `metrics`.",
+        description:
+          "Over the whole cluster. Needs the right `metrics`, or `read` and `list` for all its keys. With those it counts as a list.",
         parameters: ["ns"],
         responses: { 200: response("As the members report it now.", json("NamespaceUsage")) },
-        problems: [400, 403, 404, 500, 503],
+        problems: [400, 403, 404, 429, 500, 503],
       }),
     },
   };

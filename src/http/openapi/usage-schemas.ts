@@ -8,13 +8,18 @@ export function usageSchemas({ text, int, number, flag } = primitives()) {
     reason: z
       .enum(["unreachable", "too-old", "counting"])
       .describe("With `counting`, its requests are in the sum."),
-  }).describe("Members that are missing from the sum. Other owners count their keys, if any can.");
+  }).describe(
+    "Members that are missing from the sum. Other owners count their keys, if any can. Always empty without the right `metrics`.",
+  );
   const usage = {
     name: text,
     keys: int.describe("Keys with a live value. Deleted and expired ones do not count."),
     bytes: int.describe("Of one copy: those keys, their values and their metadata."),
+    expiredBytes: int.describe(
+      "The same for expired keys whose values are still stored. They cause no refusal.",
+    ),
     complete: flag.describe(
-      "False if no owner has counted some shard. Both sizes are then too low.",
+      "False if no owner has counted some shard. The sizes are then too low.",
     ),
     requestsPerSecond: z
       .object({ reads: number, writes: number, lists: number })
@@ -26,7 +31,12 @@ export function usageSchemas({ text, int, number, flag } = primitives()) {
     NamespaceUsage: z.object({ ...usage, missing }),
     Usage: z.object({ namespaces: list(usage), missing }),
     Top: z.object({
-      keys: list({ namespace: text, key: text, perSecond }),
+      keys: list({ namespace: text, key: text, perSecond }).describe(
+        "Without those that were sampled only once.",
+      ),
+      partitionKeys: list({ namespace: text, key: text, perSecond }).describe(
+        "The same for partition keys: the requests for all their keys, and the lists within them.",
+      ),
       namespaces: list({ name: text, perSecond }),
       tokens: list({ id: text.nullable().describe("Null for no token."), name: text, perSecond }),
       missing,

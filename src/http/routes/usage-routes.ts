@@ -1,28 +1,29 @@
 /** The usage of namespaces, and the busiest keys, namespaces and tokens, over the whole cluster. */
 import { countsOf, type HotSpot } from "../../cluster/usage/usage-messages.ts";
 import type { NamespaceUsage } from "../../cluster/usage/usage-poll.ts";
+import { hasRight } from "../../core/access/permit.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
-import { notFormed } from "../../service/refusal.ts";
+import type { NamespaceEntry } from "../../core/layout/layout.ts";
+import { notFormed, Refusal } from "../../service/refusal.ts";
 import type { HttpDeps } from "../message/deps.ts";
-import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
+import {
+  type HttpRequest,
+  isGone,
+  jsonResponse,
+  problemResponse,
+} from "../message/http-request.ts";
 import { NAMESPACES_PREFIX } from "../message/paths.ts";
 import type { Api } from "../openapi/api.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseQuery } from "../request/target.ts";
-import type { AdminSteps } from "./administer.ts";
-import type { HttpParts, Route } from "./route.ts";
+import { administer } from "./administer.ts";
+import type { HttpParts, KeyRoute, Route } from "./route.ts";
 
 const USAGE = "/usage";
 
 export function usageRoutes({ deps }: HttpParts): readonly Route[] {
   const method = "GET";
   return [
-    {
-      method,
-      path: `/v1/namespaces/{ns}${USAGE}`,
-      access: "metrics",
-      handler: (req, _permit, steps) => readOne(deps, req, steps),
-    },
     {
       method,
       path: `/v1/cluster${USAGE}`,
@@ -34,12 +35,37 @@ export function usageRoutes({ deps }: HttpParts): readonly Route[] {
   ];
 }
 
-async function readOne(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
-  const name = pathTail({ ...req, path: req.path.slice(0, -USAGE.length) }, NAMESPACES_PREFIX);
-  const { entry } = await steps.findNamespace(name);
-  const { namespaces, missing } = await deps.usage.usage(layoutFor(deps, req), [entry]);
-  const usage = usageJson(namespaces[0] as NamespaceUsage);
-  return jsonResponse(req, 200, { ...usage, missing } satisfies Api<"NamespaceUsage">);
+/** With the right `metrics` it is administration, which no limit holds up. A namespace's own token pays for a list. */
+export function namespaceUsageRoute({ deps }: HttpParts): KeyRoute {
+  const path = `/v1/namespaces/{ns}${USAGE}`;
+  const handler: KeyRoute["handler"] = async (req, permit) => {
+    const namespace = pathTail(
+      { ...req, path: req.path.slice(0, -USAGE.length) },
+      NAMESPACES_PREFIX,
+    );
+    const seesCluster = hasRight(permit, "metrics");
+    const read = async (entry: NamespaceEntry): Promise<Response> => {
+      const { namespaces, missing } = await deps.usage.usage(layoutFor(deps, req), [entry]);
+      const body = {
+        ...usageJson(namespaces[0] as NamespaceUsage),
+        missing: seesCluster ? missing : [],
+      };
+      return jsonResponse(req, 200, body satisfies Api<"NamespaceUsage">);
+    };
+    if (seesCluster) {
+      const named = { route: `GET ${path}`, namespace, audit: null };
+      return await administer(deps.service, req, permit, named, async (steps) =>
+        read((await steps.findNamespace(namespace)).entry),
+      );
+    }
+    const outcome = await deps.service.usage(
+      permit,
+      { namespace, isGone: () => isGone(req) },
+      read,
+    );
+    return outcome instanceof Refusal ? problemResponse(req, outcome) : outcome;
+  };
+  return { method: "GET", path, access: "any-token", handler };
 }
 
 async function readAll(deps: HttpDeps, req: HttpRequest): Promise<Response> {
@@ -50,14 +76,18 @@ async function readAll(deps: HttpDeps, req: HttpRequest): Promise<Response> {
 }
 
 async function readTop(deps: HttpDeps, req: HttpRequest): Promise<Response> {
-  const { keys, namespaces, tokens, missing } = await deps.usage.hotSpots(layoutFor(deps, req));
+  const { keys, partitionKeys, namespaces, tokens, missing } = await deps.usage.hotSpots(
+    layoutFor(deps, req),
+  );
   const shown = <Fields>(spots: readonly HotSpot[], fieldsOf: (name: string) => Fields) =>
     spots.map(({ name, perSecond }) => ({ ...fieldsOf(name), perSecond: rounded(perSecond) }));
+  const keyOf = (name: string) => {
+    const at = name.indexOf("/");
+    return { namespace: name.slice(0, at), key: name.slice(at + 1) };
+  };
   return jsonResponse(req, 200, {
-    keys: shown(keys, (name) => {
-      const at = name.indexOf("/");
-      return { namespace: name.slice(0, at), key: name.slice(at + 1) };
-    }),
+    keys: shown(keys, keyOf),
+    partitionKeys: shown(partitionKeys, keyOf),
     namespaces: shown(namespaces, (name) => ({ name })),
     tokens: shown(tokens, (id) => ({ id: id || null, name: deps.access.find(id)?.name ?? "" })),
     missing,
@@ -72,10 +102,10 @@ function layoutFor({ membership }: HttpDeps, req: HttpRequest): ActiveLayout {
 }
 
 function usageJson(usage: NamespaceUsage): Api<"Usage">["namespaces"][number] {
-  const { entry, keys, bytes, isComplete } = usage;
+  const { entry, keys, bytes, expiredBytes, isComplete } = usage;
   const { reads, writes, lists, ...refusals } = countsOf((name) => rounded(usage.perSecond[name]));
   return {
-    ...{ name: entry.name, keys, bytes, complete: isComplete },
+    ...{ name: entry.name, keys, bytes, expiredBytes, complete: isComplete },
     requestsPerSecond: { reads, writes, lists },
     refusalsPerSecond: refusals,
   };

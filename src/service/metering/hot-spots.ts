@@ -1,10 +1,19 @@
-/** Samples the operations of this node, to find its busiest keys, namespaces and tokens. */
+/** Samples the operations of this node, to find its busiest keys, partition keys, namespaces and tokens. */
 import { busiest, type HotSpots } from "../../cluster/usage/usage-messages.ts";
+import { keyAfter, utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
+import { partitionKeyOfRange } from "../../core/base/key.ts";
+import type { KeyRange } from "../../core/base/key-range.ts";
 import { HOT_REPORTED_MAX, HOT_TRACKED_MAX } from "../../core/base/limits.ts";
+import { RULED_IDS_FROM } from "../../core/base/partition-key.ts";
+import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import { Frequent } from "./frequent.ts";
 
 /** About as many are taken in each window, however busy the node is. A key with 5 % of the traffic gets 50. */
 const SAMPLES_PER_WINDOW = 1024;
+/** One sample may be a key's only request, however many operations it stands for. */
+const KEY_SAMPLES_MIN = 2;
+
+type Bounds = Pick<KeyRange, "start" | "end">;
 
 interface Window extends Readonly<Record<keyof HotSpots, Frequent>> {
   /** A sample stands for this many operations. */
@@ -18,7 +27,13 @@ export class HotSpotSampler {
   #untilSample = 1;
   #random = 1;
 
-  note(namespace: string, key: string | null, tokenId: string | null): void {
+  /** `listed`: the range of a list, which counts for a partition key that it stays within. */
+  note(
+    { id, name: namespace }: Pick<NamespaceEntry, "id" | "name">,
+    key: string | null,
+    tokenId: string | null,
+    listed: Bounds | null = null,
+  ): void {
     if (--this.#untilSample > 0) return;
     const window = this.#current;
     // A fixed distance could always hit the same step of a client's loop. The generator is Park and Miller's.
@@ -28,6 +43,11 @@ export class HotSpotSampler {
     window.namespaces.add(namespace);
     window.tokens.add(tokenId ?? "");
     if (key !== null) window.keys.add(`${namespace}/${key}`);
+    if (id < RULED_IDS_FROM) return;
+    const bounds = key === null ? listed : boundsOf(key);
+    const shared =
+      bounds && partitionKeyOfRange({ namespace: id, start: bounds.start, end: bounds.end });
+    if (shared !== null) window.partitionKeys.add(`${namespace}/${utf8Decode(shared)}`);
   }
 
   /** Begins a window, and forgets the one before the last. */
@@ -41,21 +61,42 @@ export class HotSpotSampler {
 
   /** `seconds`: since the previous window began. */
   report(seconds: number): HotSpots {
-    const top = (kind: keyof HotSpots) =>
-      busiest(
-        [this.#previous, this.#current].flatMap((window) =>
-          Array.from(window[kind].counts, ([name, count]) => ({
-            name,
-            perSecond: (count * window.stride) / seconds,
-          })),
-        ),
+    const windows = [this.#previous, this.#current];
+    const top = (kind: keyof HotSpots, samplesMin: number) => {
+      const samplesOf = (name: string): number =>
+        windows.reduce((sum, window) => sum + (window[kind].counts.get(name) ?? 0), 0);
+      const spots = windows.flatMap((window) =>
+        Array.from(window[kind].counts, ([name, count]) => ({
+          name,
+          perSecond: (count * window.stride) / seconds,
+        })),
+      );
+      return busiest(
+        spots.filter(({ name }) => samplesOf(name) >= samplesMin),
         HOT_REPORTED_MAX,
       );
-    return { keys: top("keys"), namespaces: top("namespaces"), tokens: top("tokens") };
+    };
+    return {
+      keys: top("keys", KEY_SAMPLES_MIN),
+      partitionKeys: top("partitionKeys", KEY_SAMPLES_MIN),
+      namespaces: top("namespaces", 1),
+      tokens: top("tokens", 1),
+    };
   }
+}
+
+function boundsOf(key: string): Bounds {
+  const start = utf8Encode(key);
+  return { start, end: keyAfter(start) };
 }
 
 function newWindow(stride: number): Window {
   const sketch = () => new Frequent(HOT_TRACKED_MAX);
-  return { stride, keys: sketch(), namespaces: sketch(), tokens: sketch() };
+  return {
+    stride,
+    keys: sketch(),
+    partitionKeys: sketch(),
+    namespaces: sketch(),
+    tokens: sketch(),
+  };
 }

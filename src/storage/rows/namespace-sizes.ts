@@ -1,4 +1,4 @@
-/** Counts the live keys and bytes of each namespace, in memory (docs/decisions/0085-usage-and-limits.md). */
+/** Counts each namespace's live keys and bytes, and its expired bytes (docs/decisions/0085-usage-and-limits.md). */
 import { compareBytes, keyAfter, utf8Length } from "../../core/base/bytes.ts";
 import { type Key, positionOf, RING_POSITIONS } from "../../core/base/key.ts";
 import { dataOf } from "../../core/records/atomic-columns.ts";
@@ -16,18 +16,25 @@ const EXPIRY_STEP_MIN_MS = 1024;
 /** A clock that has gone back further has expired keys that are live again. */
 const CLOCK_BACK_MS = 10_000;
 const NEVER = Number.POSITIVE_INFINITY;
+/** The `endMs` of the count that has all expired keys. */
+const EXPIRED = 0;
 const NO_BYTES = new Uint8Array(0);
 
-export interface Size {
+interface Size {
   keys: number;
   bytes: number;
+}
+
+export interface NamespaceSize extends Readonly<Size> {
+  /** Of the keys whose values have all expired, and are still stored. */
+  readonly expiredBytes: number;
 }
 
 /** What one row adds. */
 interface Share {
   readonly namespace: number;
   readonly partition: number;
-  /** When it stops counting, in ms since 1970. */
+  /** When it stops counting as live, in ms since 1970. */
   readonly endMs: number;
   readonly bytes: number;
 }
@@ -62,24 +69,30 @@ export class NamespaceSizes {
   }
 
   /** The sum over the chosen partitions. REQUIRES `isCounted`. */
-  of(namespace: number, isChosen: (partition: number) => boolean): Size {
-    const sum = { keys: 0, bytes: 0 };
-    for (const byPartition of this.#counts.get(namespace)?.values() ?? []) {
+  of(namespace: number, isChosen: (partition: number) => boolean): NamespaceSize {
+    const sum = { keys: 0, bytes: 0, expiredBytes: 0 };
+    for (const [endMs, byPartition] of this.#counts.get(namespace) ?? []) {
       for (const [partition, { keys, bytes }] of byPartition) {
         if (!isChosen(partition)) continue;
-        sum.keys += keys;
-        sum.bytes += bytes;
+        if (endMs !== EXPIRED) sum.keys += keys;
+        sum[endMs === EXPIRED ? "expiredBytes" : "bytes"] += bytes;
       }
     }
     return sum;
   }
 
-  /** Forgets the keys that have expired by now. */
+  /** Moves the keys that have expired by now to the count of expired ones. */
   expire(nowMs: number): void {
     if (nowMs < this.#expiredMs - CLOCK_BACK_MS) this.#startAgain();
     this.#expiredMs = Math.max(this.#expiredMs, nowMs);
     for (const [namespace, byEnd] of this.#counts) {
-      for (const endMs of byEnd.keys()) if (endMs <= nowMs) byEnd.delete(endMs);
+      for (const [endMs, byPartition] of byEnd) {
+        if (endMs === EXPIRED || endMs > nowMs) continue;
+        byEnd.delete(endMs);
+        for (const [partition, { keys, bytes }] of byPartition) {
+          this.#add({ namespace, partition, endMs, bytes }, 1, keys);
+        }
+      }
       if (byEnd.size === 0) this.#counts.delete(namespace);
     }
   }
@@ -171,16 +184,17 @@ export class NamespaceSizes {
     return { namespace, partition, endMs, bytes };
   }
 
-  #add({ namespace, partition, endMs, bytes }: Share, sign: number): void {
-    if (endMs <= this.#expiredMs) return;
+  /** `keys`: how many rows the share stands for. */
+  #add({ namespace, partition, endMs: dueMs, bytes }: Share, sign: number, keys = 1): void {
+    const endMs = dueMs <= this.#expiredMs ? EXPIRED : dueMs;
     const byEnd = mapIn(this.#counts, namespace);
     const byPartition = mapIn(byEnd, endMs);
     const size = byPartition.get(partition);
     if (size === undefined) {
-      byPartition.set(partition, { keys: sign, bytes: sign * bytes });
+      byPartition.set(partition, { keys: sign * keys, bytes: sign * bytes });
       return;
     }
-    size.keys += sign;
+    size.keys += sign * keys;
     size.bytes += sign * bytes;
     if (size.keys !== 0) return;
     byPartition.delete(partition);

@@ -36,7 +36,6 @@ test("top prints the busiest keys as text that a terminal cannot execute, and na
   expect(platform.outText().split("\n")).toEqual([
     "REQUESTS/S  NAMESPACE  KEY",
     "2           default    a\\u001b[2J",
-    "1           default    b",
     "",
     "REQUESTS/S  NAMESPACE",
     "3           default",

@@ -82,6 +82,10 @@ test("a quota takes effect on every node within 10 s, and lifts as fast after de
   expect(await statuses()).toEqual([409, 409, 409]);
   await nodes.pass(20_000);
   expect(await statuses()).toEqual([204, 204, 204]);
+  expect(await usageOf("default")).toMatchObject({ keys: 9, expiredBytes: 57 });
+  expect(await nodes.total(String.raw`gyre_namespace_expired_bytes\{namespace="default"\}`)).toBe(
+    57,
+  );
 });
 
 test("above its quota, an atomic namespace renews and releases locks, and takes, but adds nothing", async () => {

@@ -51,23 +51,23 @@ test("a key counts once, with its name and the values and metadata of all its si
   write(bench, 1, "kä", [{ bytes: 10, metadata: '"ä"' }, { bytes: 5 }, null]);
   write(bench, 1, "deleted", [null]);
   write(bench, 2, "other", [{ bytes: 1 }]);
-  expect(sizeOf(bench)).toEqual({ keys: 1, bytes: 3 + 10 + 4 + 5 });
+  expect(sizeOf(bench)).toEqual({ keys: 1, bytes: 3 + 10 + 4 + 5, expiredBytes: 0 });
   const partition = partitionOf(bench.key("kä").hash, PARTITIONS);
   expect(bench.store.sizes.of(1, (each) => each === partition).keys).toBe(1);
   expect(bench.store.sizes.of(1, (each) => each !== partition).keys).toBe(0);
 });
 
 test.each([500, 60_000, 86_400_000])(
-  "a TTL of %d ms ends the count, late by at most a 32nd or a second",
+  "a TTL of %d ms turns live bytes into expired ones, late by at most a 32nd or a second",
   (ttlMs) => {
     const bench = counted(open(new SimDisk()));
     write(bench, 1, "k", [{ bytes: 9, ttlMs }]);
     bench.store.sizes.expire(NOW_MS + ttlMs - 1);
-    expect(sizeOf(bench)).toEqual({ keys: 1, bytes: 10 });
+    expect(sizeOf(bench)).toEqual({ keys: 1, bytes: 10, expiredBytes: 0 });
     bench.store.sizes.expire(NOW_MS + ttlMs + Math.max(1024, ttlMs / 32));
-    expect(sizeOf(bench)).toEqual({ keys: 0, bytes: 0 });
+    expect(sizeOf(bench)).toEqual({ keys: 0, bytes: 0, expiredBytes: 10 });
     write(bench, 1, "k", [{ bytes: 1 }]);
-    expect(sizeOf(bench)).toEqual({ keys: 1, bytes: 2 });
+    expect(sizeOf(bench)).toEqual({ keys: 1, bytes: 2, expiredBytes: 0 });
   },
 );
 
@@ -76,7 +76,25 @@ test("keys that a wrong clock has expired count again when it is right", () => {
   write(bench, 1, "k", [{ bytes: 9, ttlMs: 60_000 }]);
   bench.store.sizes.expire(NOW_MS + 3_600_000);
   bench.store.sizes.expire(NOW_MS);
-  expect(sizeOf(counted(bench))).toEqual({ keys: 1, bytes: 10 });
+  expect(sizeOf(counted(bench))).toEqual({ keys: 1, bytes: 10, expiredBytes: 0 });
+});
+
+test("expired bytes leave the count key by key, and are found again after a restart", () => {
+  const disk = new SimDisk();
+  let bench = counted(open(disk));
+  // More keys than partitions, so that some share a count.
+  const keys = Array.from({ length: 40 }, (_, at) => `k${10 + at}`);
+  for (const [at, key] of keys.entries())
+    write(bench, 1, key, [{ bytes: 7, ttlMs: 1 + (at % 2) * 5_000 }]);
+  bench.store.sizes.expire(NOW_MS + 60_000);
+  for (const key of keys.slice(10)) write(bench, 1, key, [null]);
+  write(bench, 1, "late", [{ bytes: 1, ttlMs: 1 }]);
+  const expected = { keys: 0, bytes: 0, expiredBytes: 105 };
+  expect(sizeOf(bench)).toEqual(expected);
+  bench.store.close();
+  bench = counted(open(disk));
+  bench.store.sizes.expire(NOW_MS + 60_000);
+  expect(sizeOf(bench)).toEqual(expected);
 });
 
 test("the sizes equal a model after writes, removals, rollbacks and restarts during the scan", () => {
@@ -129,7 +147,7 @@ test("the sizes equal a model after writes, removals, rollbacks and restarts dur
         (sum, [id, value]) => sum + id.length - `${namespace}/`.length + value,
         0,
       );
-      expect(sizeOf(bench, namespace)).toEqual({ keys: own.length, bytes });
+      expect(sizeOf(bench, namespace)).toEqual({ keys: own.length, bytes, expiredBytes: 0 });
     }
   });
   fc.assert(property, { numRuns: 25 });
