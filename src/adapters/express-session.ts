@@ -1,7 +1,7 @@
 /** The entry point of gyre/express-session. */
-import { checkType, wrongType } from "../client/checks.ts";
+import { checkType, isObject, wrongType } from "../client/checks.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
-import { isTooLarge } from "./keyspace/failures.ts";
+import { isAboveQuota, isTooLarge } from "./keyspace/failures.ts";
 import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";
 import { Logouts, type SessionRequest } from "./keyspace/logouts.ts";
 import type { Stored } from "./keyspace/values.ts";
@@ -81,15 +81,19 @@ export function createSessionStore<Base extends BaseStore>(
       typeof given === "function" ? given : (error) => error && report(store, error);
     act().then((result) => callback(null, result), callback);
   };
+  const loaded = <Data>(id: string, data: Data): Data => {
+    if (isObject(data)) logouts.noteLoaded(id, data);
+    return data;
+  };
   const methods: SessionStore = {
     get: <Data>(id: string, callback: Callback<Data | null>) =>
-      run(async () => parseSession<Data>(await keys.get(id), followsCookie), callback),
+      run(async () => loaded(id, parseSession<Data>(await keys.get(id), followsCookie)), callback),
     set: (id, session, callback) =>
       run(async () => {
         const entry = { key: id, value: JSON.stringify(session), ttlMs: ttlMsOf(session) };
         await logouts.save(session, entry).catch(async (error) => {
           // The response has usually been sent, and no later save could bring the stored session up to date either.
-          if (isTooLarge(error)) await keys.discard(id);
+          if (isTooLarge(error) || isAboveQuota(error)) await keys.discard(id);
           throw error;
         });
       }, callback),
@@ -99,7 +103,8 @@ export function createSessionStore<Base extends BaseStore>(
     all: (callback) =>
       run(async () => {
         const sessions = [];
-        for await (const [id, text] of keys.entries()) sessions.push([id, JSON.parse(text)]);
+        for await (const [id, text] of keys.entries())
+          sessions.push([id, loaded(id, JSON.parse(text))]);
         return Object.fromEntries(sessions);
       }, callback),
     length: (callback) =>

@@ -2,12 +2,11 @@
 
 import { WrittenKeys } from "./caching.ts";
 import { checkTimeout, wrongType } from "./checks.ts";
-import type { ClientWorld } from "./http.ts";
 import { withInherited } from "./inherited.ts";
 import { createIssueClock } from "./issue-clock.ts";
 import { Client } from "./methods.ts";
 import { createRequester } from "./request.ts";
-import { onAbort } from "./signals.ts";
+import { systemWorld } from "./system-world.ts";
 import type { ClientOptions, GyreClient } from "./types.ts";
 import { WriteIds } from "./write-ids.ts";
 import { DEFAULT_TIMEOUT_MS } from "./writes.ts";
@@ -21,8 +20,6 @@ export type * from "./types.ts";
 export type * from "./watch/types.ts";
 
 const DEFAULT_RETRIES = 3;
-/** The longest timer that runtimes support. A longer one would fire at once. */
-const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
 /** @throws TypeError if an endpoint is not a URL, or an option has the wrong type. */
 export function createClient(options: ClientOptions): GyreClient {
@@ -60,21 +57,4 @@ export function createClient(options: ClientOptions): GyreClient {
     pacer: requester,
     written: new WrittenKeys(),
   });
-}
-
-function systemWorld(): ClientWorld {
-  return {
-    fetch: (url, init) => fetch(url, init),
-    nowMs: () => performance.now(),
-    sleep: (delayMs, signal) =>
-      new Promise((resolve) => {
-        const timer = setTimeout(() => {
-          stopSignal();
-          resolve();
-        }, delayMs);
-        const stopSignal = onAbort(signal, () => clearTimeout(timer));
-      }),
-    timeout: (delayMs) => AbortSignal.timeout(Math.min(delayMs, TIMEOUT_MS_MAX)),
-    chance: Math.random,
-  };
 }

@@ -6,6 +6,7 @@ import type { Defaults } from "./defaults.ts";
 import type { HttpResponse } from "./http.ts";
 import { limitsOf, pick, withInherited } from "./inherited.ts";
 import { inNamespace, makeNamespace } from "./namespaces.ts";
+import type { Time } from "./pace.ts";
 import { listRequest, pagesOf } from "./pages.ts";
 import type { Requester } from "./request.ts";
 import {
@@ -91,6 +92,11 @@ export class Client implements GyreClient {
     this.timeoutMs = defaults.timeoutMs;
     this.#requester = requester;
     this.#defaults = defaults;
+  }
+
+  /** For the adapters, which pace their batches by the client's clock. */
+  get time(): Time {
+    return this.#defaults.world;
   }
 
   send(request: Outgoing): Promise<HttpResponse> {

@@ -196,6 +196,8 @@ export interface Namespace {
   readonly valueBytesMax: number;
   readonly maxAgeSeconds: number | null;
   readonly strict: boolean;
+  /** Its rate limit, or null for none. Nodes up to version 0.2.0 leave it out. */
+  readonly requestsPerSecondPerNode?: number | null;
 }
 
 export interface ReadOptions extends CallOptions {

@@ -96,7 +96,8 @@ describe("a bulk call", () => {
     const names = Array.from({ length: 100 }, (_, i) => `${i}`);
     await keys.getTexts(["0"]);
     let offered = 0;
-    client.intercept = async (_request, deliver) => {
+    client.intercept = async ({ method }, deliver) => {
+      if (method === "GET") return await deliver();
       const { results } = await (await deliver()).json();
       offered += results.length;
       return Response.json({

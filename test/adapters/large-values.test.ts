@@ -110,8 +110,45 @@ describe("a large value", () => {
     expect(await minutesLeft()).toEqual([1, 1, 1, 1, 10, 11, 11]);
     expect(["a", "b", "c"].map(large)).toContain((await keys.getText("k")) ?? "");
     await keys.set(entry("small", 600_000));
-    expect(await minutesLeft()).toEqual([1, 1, 1, 1, 1, 1, 10]);
+    expect(await minutesLeft()).toEqual([10]);
   });
+
+  claim("keeps the chunks of only three earlier writes, whoever made them", async (cluster) => {
+    const { client, keys, listed, minutesLeft } = open(cluster, "often:");
+    const save = async (letters: string) => {
+      for (const letter of letters)
+        await open(cluster, "often:").keys.set(entry(large(letter), 600_000));
+    };
+    await save("ab");
+    interject(client, /batch/, () => save("cde"));
+    expect(await keys.getText("k")).toBe(large("b"));
+    interject(client, /batch/, () => save("fghi"));
+    expect(await keys.getText("k")).toBe(large("i"));
+    expect(await minutesLeft()).toEqual([1, 1, 1, 1, 1, 1, 10, 11, 11]);
+    const write = { id: expect.any(String), bytes: 68_001 };
+    expect((await listed())[0]?.metadata).toEqual({
+      "gyre-chunks-v1": write,
+      "gyre-chunks-replaced": [write, write, write],
+    });
+    await keys.delete("k");
+    expect(await listed()).toEqual([]);
+  });
+
+  claim(
+    "retires its own chunks if it is replaced by a writer that did not look",
+    async (cluster) => {
+      const { client, keys, minutesLeft } = open(cluster, "crowd:");
+      const other = cluster.client();
+      client.intercept = async ({ method }, deliver) => {
+        if (method === "PUT") await other.put("crowd:k", "before");
+        const response = await deliver();
+        if (method === "PUT") await other.put("crowd:k", "after", { ttl: 600 });
+        return response;
+      };
+      await keys.set(entry(large("a"), 600_000));
+      expect(await minutesLeft()).toEqual([1, 1, 10]);
+    },
+  );
 
   claim("goes to one taker, even if it is overwritten meanwhile", async (cluster) => {
     const [taker, other] = [open(cluster, "take:"), open(cluster, "take:")];

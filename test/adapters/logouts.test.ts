@@ -1,5 +1,6 @@
 import { expect } from "bun:test";
 import { EventEmitter } from "node:events";
+import type { SessionData } from "../../src/adapters/express-session.ts";
 import { reasonOf } from "../support/client-world.ts";
 import { withCluster } from "./cluster.ts";
 import { sessionsOf } from "./hosts.ts";
@@ -104,3 +105,26 @@ claim("a program can store its own data under a destroyed id", async (cluster) =
   await set("id", data);
   expect(await get("id")).toEqual(data);
 });
+
+claim(
+  "data from store.get or store.all does not bring a session back, nor a copy",
+  async (cluster) => {
+    const { get, set, all, destroy } = sessionsOf({ client: cluster.client(), prefix: "direct:" });
+    const loads = [
+      () => get("id"),
+      async () => ({ ...(await get("id")) }),
+      async () => (await all())?.["id"],
+    ];
+    for (const load of loads) {
+      await set("id", { cookie: {} });
+      const data = Object.assign((await load()) as SessionData, { note: "seen" });
+      await set("id", data);
+      expect(await get("id")).toMatchObject({ note: "seen" });
+      await destroy("id");
+      await set("id", data);
+      expect(await get("id")).toBeNull();
+      await set("other", data);
+      expect(await get("other")).toEqual(data);
+    }
+  },
+);

@@ -1,7 +1,7 @@
 /** The three reads of a KV binding: one key, several keys and a page of names. */
 import type { Result } from "../../client/content.ts";
 import { liveValues } from "../../client/responses.ts";
-import type { GyreValue, ListedKey } from "../../client/types.ts";
+import type { BatchResult, GyreValue, ListedKey } from "../../client/types.ts";
 import type { Connection } from "../keyspace/connection.ts";
 import { textOf } from "../keyspace/keyspace.ts";
 import { checkBulkBytes, parseKey, parseKeys, parseList, parseRead, Refusal } from "./arguments.ts";
@@ -64,13 +64,16 @@ export async function readMany(
 }
 
 async function getAll(
-  { client, namespace }: Connection,
+  { client, namespace, rateLimit }: Connection,
   keys: readonly string[],
 ): Promise<(Pick<GyreValue, "bytes" | "metadata"> | undefined)[]> {
-  const results = await client.batch(
-    keys.map((key) => ({ op: "get", key })),
-    { namespace },
-  );
+  await rateLimit.refresh(keys.length);
+  const pace = rateLimit.pace(1);
+  const results: BatchResult[] = [];
+  for (const gets of pace.cut(keys.map((key) => ({ op: "get", key }) as const))) {
+    await pace.turn(gets.length);
+    results.push(...(await client.batch(gets, { namespace })));
+  }
   return await Promise.all(
     results.map(async (result, index) => {
       if (result.error?.["code"] === "not_found") return undefined;

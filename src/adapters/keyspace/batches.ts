@@ -1,4 +1,5 @@
 /** Runs any number of operations as batches. */
+import type { Pace } from "../../client/pace.ts";
 import type { BatchOperation, BatchResult } from "../../client/types.ts";
 import type { Connection } from "./connection.ts";
 
@@ -9,17 +10,21 @@ const VALUE_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * Returns the results by key, without those of missing keys. Of several operations on a key only the last runs. Rejects
- * with the first failure; other operations may have taken effect.
+ * with the first failure; other operations may have taken effect. By default they may use the whole rate limit, because
+ * the application waits for them.
  */
 export async function runBatches(
-  { client, namespace }: Connection,
+  { client, namespace, rateLimit }: Connection,
   operations: readonly BatchOperation[],
+  pace: Pace = rateLimit.pace(1),
 ): Promise<Map<string, BatchResult>> {
   const pending = new Map(operations.map((operation) => [operation.key, operation]));
   const done = new Map<string, BatchResult>();
   let sizeMax = OPERATIONS_MAX;
   while (pending.size > 0) {
-    const batch = nextBatch(pending.values(), sizeMax);
+    await rateLimit.refresh(pending.size);
+    const batch = nextBatch(pending.values(), pace.size(sizeMax));
+    await pace.turn(batch.length);
     const results = await client.batch(batch, { namespace, conflict: "latest" });
     const served = results.filter((result) => !wasLeftOut(result)).length;
     const madeProgress = served > 0;

@@ -2,12 +2,14 @@
  * The format of a value that is too large for one atomic key (decision 68). It is cut into immutable chunks, and its
  * own key holds a manifest as metadata, and at most a placeholder as content:
  *
- *   manifest       = {"gyre-chunks-v1": {"id": id, "bytes": length}}
+ *   manifest       = {"gyre-chunks-v1": write, "gyre-chunks-replaced": [write, ...]}
+ *   write          = {"id": id, "bytes": length}
  *   id             = hex12(ms since 1970) hex44(random)
  *   chunk name     = head "#sha256:" id hex8(index)
  *   chunk metadata = {"gyre-chunk-of": what follows head in the value's name}
  *   chunk value    = LF, and up to 65,535 bytes
  *
+ * "gyre-chunks-replaced" is optional. It names the latest earlier writes, newest first, whose chunks may still exist.
  * To a released adapter a chunk is a hashed name without a key, which its listings skip.
  */
 import type { BatchOperation, ListedKey } from "../../client/types.ts";
@@ -22,6 +24,7 @@ export const ATOMIC_BYTES_MAX = 64 * 1024;
 export const CHUNKED_BYTES_MAX = 8 * 1024 * 1024;
 const CHUNK_BYTES = ATOMIC_BYTES_MAX - 1;
 const MANIFEST = "gyre-chunks-v1";
+const REPLACED = "gyre-chunks-replaced";
 const OWNER = "gyre-chunk-of";
 const [TIME_DIGITS, RANDOM_BYTES, INDEX_DIGITS] = [12, 22, 8];
 const ID_DIGITS = TIME_DIGITS + 2 * RANDOM_BYTES;
@@ -40,13 +43,23 @@ export function newManifest(bytes: number): Manifest {
   return { id: Date.now().toString(16).padStart(TIME_DIGITS, "0") + random, bytes };
 }
 
-export function metadataOf(manifest: Manifest): object {
-  return { [MANIFEST]: manifest };
+export function metadataOf(manifest: Manifest, replaced: readonly Manifest[]): object {
+  return { [MANIFEST]: manifest, ...(replaced.length > 0 && { [REPLACED]: replaced }) };
 }
 
 /** Undefined for the metadata of an ordinary value. */
 export function manifestIn(metadata: unknown): Manifest | undefined {
-  const { id, bytes } = Object(Object(metadata)[MANIFEST]);
+  return parseManifest(Object(metadata)[MANIFEST]);
+}
+
+/** The current write and the replaced ones, newest first. */
+export function writesIn(metadata: unknown): Manifest[] {
+  const { [MANIFEST]: current, [REPLACED]: replaced } = Object(metadata);
+  return [current, replaced].flat().flatMap((each) => parseManifest(each) ?? []);
+}
+
+function parseManifest(given: unknown): Manifest | undefined {
+  const { id, bytes } = Object(given);
   const isValid = typeof id === "string" && Number.isInteger(bytes) && bytes > 0;
   return isValid && bytes <= CHUNKED_BYTES_MAX ? { id, bytes } : undefined;
 }

@@ -1,6 +1,9 @@
 /** How every adapter is told where its keys are. */
 import { checkType, wrongType } from "../../client/checks.ts";
 import { type ClientOptions, createClient, type GyreClient } from "../../client/client.ts";
+import type { Time } from "../../client/pace.ts";
+import { RateLimitCache } from "../../client/rate-limit-cache.ts";
+import { systemWorld } from "../../client/system-world.ts";
 import { warnOnce } from "./warnings.ts";
 
 /** The options of a new client, or a client to share. */
@@ -17,6 +20,7 @@ export interface Connection {
   readonly client: GyreClient;
   /** Pass it with each call: a shared client may have another. */
   readonly namespace: string;
+  readonly rateLimit: RateLimitCache;
 }
 
 const WANT = "{ endpoints: url } or { client }";
@@ -33,7 +37,7 @@ export function connect(
   entryPoint: string,
   adapterOptions: readonly string[] = [],
 ): Connection {
-  const connection = connectionOf(options);
+  const { client, namespace } = connectionOf(options);
   const read = ["client", "namespace", ...adapterOptions];
   for (const name of namesIn(options)) {
     if (read.includes(name) || Reflect.get(options, name) === undefined) continue;
@@ -42,7 +46,9 @@ export function connect(
     else if (options.client !== undefined)
       warnOnce(entryPoint, `the option ${name} has no effect with client: pass it to createClient`);
   }
-  return connection;
+  // A program's own wrapper around a client has no `time`.
+  const { time = systemWorld() } = client as GyreClient & { readonly time?: Time };
+  return { client, namespace, rateLimit: new RateLimitCache(client, namespace, time) };
 }
 
 /** Inherited properties and the getters of a class count, and its methods do not. */
@@ -54,7 +60,7 @@ function namesIn(options: object | null): string[] {
   return [...own, ...namesIn(Object.getPrototypeOf(options))];
 }
 
-function connectionOf(options: ConnectionOptions): Connection {
+function connectionOf(options: ConnectionOptions): Omit<Connection, "rateLimit"> {
   if (typeof options !== "object" || options === null) throw wrongType("options", options, WANT);
   checkType("namespace", options.namespace, "string");
   if (options.client === undefined) {

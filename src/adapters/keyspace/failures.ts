@@ -23,6 +23,10 @@ export function isTooLarge(error: unknown): boolean {
   return error instanceof RangeError || statusOf(error) === 413;
 }
 
+export function isAboveQuota(error: unknown): boolean {
+  return (Object(error) as Partial<GyreError>).code === "quota_exceeded";
+}
+
 /** For `catch` on a cleanup whose failure must not fail the call, because expiry or a sweep will finish it. */
 export function ignore(): void {
   // Nothing to do.

@@ -1,4 +1,5 @@
 /** The keys of one adapter: those with its prefix, in a plain or an atomic namespace. */
+import { BULK_SHARE, type Pace } from "../../client/pace.ts";
 import { pagesOf } from "../../client/pages.ts";
 import type { BatchOperation, ListedKey, PutValue } from "../../client/types.ts";
 import { type Bytes, fromBase64, toBytes } from "../../client/wire.ts";
@@ -96,9 +97,9 @@ export class Keyspace {
     return stored && textOf(stored.bytes);
   }
 
-  async getTexts(keys: readonly string[]): Promise<(string | undefined)[]> {
+  async getTexts(keys: readonly string[], pace?: Pace): Promise<(string | undefined)[]> {
     const names = await this.#names(keys);
-    const found = await this.#each("get", names);
+    const found = await this.#each("get", names, pace);
     const texts: (string | undefined)[] = [];
     for (const name of names) {
       const { value, metadata } = found.get(name) ?? {};
@@ -163,8 +164,9 @@ export class Keyspace {
   }
 
   async *entries(start = ""): AsyncGenerator<[key: string, text: string], void, void> {
+    const pace = this.connection.rateLimit.pace(BULK_SHARE);
     for await (const keys of this.keys(start)) {
-      const texts = await this.getTexts(keys);
+      const texts = await this.getTexts(keys, pace);
       for (const [index, key] of keys.entries()) {
         const text = texts[index];
         if (text !== undefined) yield [key, text];
@@ -176,11 +178,13 @@ export class Keyspace {
   async clear(start = ""): Promise<void> {
     const isWithin = ({ name }: ListedKey): boolean =>
       (isHashed(name) ? headOfName(name) : name).startsWith(this.prefix + start);
+    const pace = this.connection.rateLimit.pace(BULK_SHARE);
     for await (const page of this.#list(start)) {
       // By name where possible, because chunks, and counters with a hashed name, do not hold their key.
       await this.#each(
         "delete",
         page.filter(isWithin).map(({ name }) => name),
+        pace,
       );
       const undecided = page.filter((listed) => !isWithin(listed));
       for (const key of await this.#keysIn(undecided, start)) await this.delete(key);
@@ -215,9 +219,9 @@ export class Keyspace {
     return Promise.all(keys.map((key) => nameOf(this.prefix, key)));
   }
 
-  async #each(op: "get" | "delete", names: readonly string[]) {
+  async #each(op: "get" | "delete", names: readonly string[], pace?: Pace) {
     const operations = names.map((key): BatchOperation => ({ op, key }));
-    return await runBatches(await this.open(), operations);
+    return await runBatches(await this.open(), operations, pace);
   }
 
   async #overwrite(operations: readonly BatchOperation[]): Promise<void> {

@@ -5,8 +5,9 @@
  * mark under the side name "logout". The logout writes the mark and then deletes the session, and the first save writes
  * the session and then reads the mark, so one of the two sees the other.
  */
+import { isObject } from "../../client/checks.ts";
 import type { AtomicKeyspace } from "./atomic-keyspace.ts";
-import { ignore, isUncertain } from "./failures.ts";
+import { ignore, isAboveQuota, isUncertain } from "./failures.ts";
 import type { Entry } from "./keyspace.ts";
 import { sideName } from "./names.ts";
 
@@ -28,6 +29,8 @@ export class Logouts {
   readonly #keys: AtomicKeyspace;
   /** Sessions that are or were in the store. `failure` is the error of a first save that may have taken effect. */
   readonly #stored = new WeakMap<object, { readonly id: string; readonly failure?: unknown }>();
+  /** The ids of those sessions, by their cookie objects. A copy such as `{ ...session }` still has the same one. */
+  readonly #cookies = new WeakMap<object, string>();
   /** By id, the first saves that are under way. They never reject. */
   readonly #creating = new Map<string, Promise<void>>();
   /** By id, the sessions that running requests have generated. `cookieId` is the id that the store did not have. */
@@ -42,6 +45,8 @@ export class Logouts {
 
   noteLoaded(id: string, session: object): void {
     this.#stored.set(session, { id });
+    const { cookie } = session as { readonly cookie: object };
+    if (isObject(cookie)) this.#cookies.set(cookie, id);
   }
 
   /** Calls `generate`, which gives the request a new session. */
@@ -65,8 +70,12 @@ export class Logouts {
       return;
     }
     // Data that a program passes to the store by itself belongs to no request.
-    const { req } = session as { readonly req?: SessionRequest };
-    if (req === undefined) return await this.#keys.set(entry);
+    const { req, cookie } = session as { readonly req?: SessionRequest; readonly cookie: object };
+    if (req === undefined) {
+      if (this.#cookies.get(cookie) === id) await this.#keys.replace(entry);
+      else await this.#keys.set(entry);
+      return;
+    }
     const created = this.#create(session, req, entry);
     const settled = created.catch(ignore).then(() => void this.#creating.delete(id));
     this.#creating.set(id, settled);
@@ -98,7 +107,12 @@ export class Logouts {
 
   async #mark(id: string): Promise<void> {
     const { client, namespace } = this.#keys.connection;
-    await client.put(await this.#markName(id), "", { namespace, ttl: MARK_TTL_SECONDS });
+    const name = await this.#markName(id);
+    await client.put(name, "", { namespace, ttl: MARK_TTL_SECONDS }).catch(async (error) => {
+      // Above the quota there can be no mark, but a session that was saved meanwhile can still be ended.
+      if (isAboveQuota(error)) await this.#keys.discard(id);
+      throw error;
+    });
     await this.#keys.delete(id);
   }
 

@@ -13,6 +13,7 @@ import {
   manifestIn,
   metadataOf,
   newManifest,
+  writesIn,
 } from "./chunks.ts";
 import type { Connection } from "./connection.ts";
 import { allowUnmet, ignore, isUncertain, statusOf } from "./failures.ts";
@@ -41,6 +42,8 @@ export interface Write {
 interface Seen {
   readonly etag: string;
   readonly manifest: Manifest | undefined;
+  /** The manifest and those that it has replaced, newest first. */
+  readonly writes: readonly Manifest[];
 }
 
 /** What is stored under the name itself. */
@@ -48,6 +51,11 @@ type Head = Seen & { readonly value: GyreValue };
 
 /** How long chunks outlive their manifest: they are written before it, and a reader may still be fetching them. */
 const MARGIN_SECONDS = 60;
+/**
+ * How many replaced writes of a value keep their chunks for that margin. More would let frequent saves fill a quota. A
+ * reader has to start again only if one more than this complete while it fetches the chunks.
+ */
+const REPLACED_MAX = 3;
 /** Beyond this the oldest is forgotten, which costs a touch two more requests, or leaves chunks to expire. */
 const SEEN_MAX = 1_000;
 /** Rounds that one call may lose to concurrent writers. Then a read or a touch fails, and a write stops checking. */
@@ -72,7 +80,7 @@ export class Values {
     const { client, namespace } = this.#connection;
     const got = await client.get(name, { namespace, conflict: "latest", fresh: true });
     if (got.status !== "found") return undefined;
-    const seen = { etag: got.etag, manifest: manifestIn(got.value.metadata) };
+    const seen = seenOf(got.etag, got.value.metadata);
     if (got.revision !== undefined) this.#remember(name, seen);
     return { ...seen, value: got.value };
   }
@@ -111,6 +119,12 @@ export class Values {
     const { name, key, content, options, onlyIfPresent } = write;
     const value = wrap(name, key, content);
     if (await this.needsChunks(value)) return await this.#writeChunked(write);
+    const seen = this.#seen.get(name);
+    // The condition proves that no take has the manifest. A reader that misses a chunk finds the small value.
+    if (seen?.manifest && (await this.#put(name, value, { ...options, ifMatch: seen.etag }))) {
+      await this.#deleteChunks(name, seen.writes);
+      return true;
+    }
     const condition = onlyIfPresent ? { ifMatch: "*" } : {};
     return await this.replacing([name], () => this.#put(name, value, { ...options, ...condition }));
   }
@@ -147,22 +161,39 @@ export class Values {
   async #switch(write: Write, manifest: Manifest, ttl: number): Promise<boolean> {
     const { name, key, onlyIfPresent, placeholder = "" } = write;
     const value = wrap(name, key, toBytes(placeholder));
-    const options = { ...write.options, ttl, metadata: metadataOf(manifest) };
-    const put = (condition: PutOptions) =>
-      this.replacing([name], () => this.#put(name, value, { ...options, ...condition }));
+    const put = (condition: PutOptions, replaced: readonly Manifest[]) => {
+      const options = {
+        ...write.options,
+        ...condition,
+        ttl,
+        metadata: metadataOf(manifest, replaced),
+      };
+      return this.replacing([name], () => this.#put(name, value, options));
+    };
     for (let round = 0; round < ROUNDS_MAX; round++) {
       const head = await this.head(name);
       if (head === undefined && onlyIfPresent) return false;
-      if (await put(head ? { ifMatch: head.etag } : { ifNoneMatch: "*" })) return true;
+      const writes = head?.writes ?? [];
+      const condition = head ? { ifMatch: head.etag } : { ifNoneMatch: "*" };
+      if (!(await put(condition, writes.slice(0, REPLACED_MAX)))) continue;
+      await this.#deleteChunks(name, writes.slice(REPLACED_MAX));
+      return true;
     }
-    return await put(onlyIfPresent ? { ifMatch: "*" } : {});
+    if (!(await put(onlyIfPresent ? { ifMatch: "*" } : {}, []))) return false;
+    // Other writers have stopped checking too, and one may have replaced this write without knowing of it.
+    const isCurrent = await this.head(name).then(
+      (head) => head?.manifest?.id === manifest.id,
+      ignore,
+    );
+    if (isCurrent === false) await this.#retire(name, manifest);
+    return true;
   }
 
   async #put(name: string, value: Bytes, options: PutOptions): Promise<boolean> {
     const { client, namespace } = this.#connection;
     const written = await client.put(name, value, { ...options, namespace }).catch(allowUnmet);
     if (written?.etag && written.revision !== undefined)
-      this.#remember(name, { etag: written.etag, manifest: manifestIn(options.metadata) });
+      this.#remember(name, seenOf(written.etag, options.metadata));
     return written !== undefined;
   }
 
@@ -183,6 +214,11 @@ export class Values {
 
   async #retire(name: string, manifest: Manifest): Promise<void> {
     await this.#chunks(name, manifest).touch({ ttl: MARGIN_SECONDS }).catch(ignore);
+  }
+
+  /** REQUIRES: no other take can have got one of these manifests. Unlike a reader, it could not start again. */
+  async #deleteChunks(name: string, writes: readonly Manifest[]): Promise<void> {
+    await Promise.all(writes.map((each) => this.#chunks(name, each).delete().catch(ignore)));
   }
 
   /** Returns whether the key existed, or undefined if that is not known. */
@@ -211,8 +247,7 @@ export class Values {
     this.#seen.delete(name);
     if (taken === undefined) return undefined;
     const result = await use(taken);
-    const manifest = manifestIn(taken.metadata);
-    if (manifest) await this.#chunks(name, manifest).delete().catch(ignore);
+    await this.#deleteChunks(name, writesIn(taken.metadata));
     return result;
   }
 
@@ -267,4 +302,8 @@ export class Values {
     const [oldest = name] = this.#seen.keys();
     if (this.#seen.size > SEEN_MAX) this.#seen.delete(oldest);
   }
+}
+
+function seenOf(etag: string, metadata: unknown): Seen {
+  return { etag, manifest: manifestIn(metadata), writes: writesIn(metadata) };
 }

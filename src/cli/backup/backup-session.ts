@@ -2,6 +2,7 @@
 
 import type { GyreClient, HttpRequest, HttpResponse } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
+import { BULK_SHARE, Pace } from "../../client/pace.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
@@ -9,7 +10,7 @@ import { isRetryable } from "../bulk/bulk-target.ts";
 import { withRetries } from "../bulk/resume.ts";
 import { guardCluster, type TargetGuard } from "../bulk/target-guard.ts";
 import { type Backoff, createBackoff } from "../kit/backoff.ts";
-import { connect, getJson, givenToken, jsonOf, urlsOf } from "../kit/connection.ts";
+import { connect, getJson, givenToken, jsonOf, timeOf, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { Throttle } from "../kit/throttle.ts";
@@ -57,6 +58,8 @@ export interface Session {
   /** The first one binds the session to its cluster. It is not retried, so that a wrong address fails at once. */
   catalog(): Promise<Catalog>;
   backoff(): Backoff;
+  /** For requests on the keys of a namespace, by its rate limit in the latest catalog. */
+  pace(namespace: string): Pace;
   /** REQUIRES: a catalog was read. @throws TargetChangedError if the server now belongs to another cluster. */
   retry<T>(request: () => Promise<T>): Promise<T>;
   /** Like `retry`, for a GET or a repeatable POST of `json`. A token needs no right to ask for the cluster's id. */
@@ -91,10 +94,10 @@ export async function inSession<T>(
   let client = await connect(platform, flags());
   const stop = watchForStop(platform);
   const throttle = new Throttle(platform.clock, REQUESTS_AT_ONCE);
-  let cluster: string | undefined;
+  let latest: Catalog | undefined;
   const guard = (named?: string | null): TargetGuard => {
-    assert(cluster !== undefined, "a session must read the catalog first");
-    return guardCluster(client, cluster, ifReplaced, named);
+    assert(latest !== undefined, "a session must read the catalog first");
+    return guardCluster(client, latest.clusterId, ifReplaced, named);
   };
   const session: Session = {
     platform,
@@ -115,12 +118,12 @@ export async function inSession<T>(
       );
     },
     catalog: async () => {
-      if (cluster !== undefined)
-        return await session.read(async () => client, BACKUP_PATH, jsonOf<Catalog>);
-      const catalog = await readCatalog(client);
-      cluster = catalog.clusterId;
-      return catalog;
+      latest = await (latest === undefined
+        ? readCatalog(client)
+        : session.read(async () => client, BACKUP_PATH, jsonOf<Catalog>));
+      return latest;
     },
+    pace: pacesOf(platform, () => latest),
     backoff: () => createBackoff(platform, budgetMs, throttle),
     retry: (request) =>
       withRetries(session.backoff(), session, () => throttle.run(() => guard().run(request))),
@@ -140,6 +143,20 @@ export async function inSession<T>(
   } finally {
     stop.forget();
   }
+}
+
+function pacesOf({ clock }: Platform, latest: () => Catalog | undefined): Session["pace"] {
+  const paces = new Map<string, Pace>();
+  return (namespace) => {
+    const rateLimit = (): number | null => {
+      const found = latest()?.namespaces.find(({ name }) => name === namespace);
+      const limit = found?.["requestsPerSecondPerNode"];
+      return typeof limit === "number" ? limit : null;
+    };
+    const pace = paces.get(namespace) ?? new Pace(timeOf(clock), BULK_SHARE, rateLimit);
+    paces.set(namespace, pace);
+    return pace;
+  };
 }
 
 /** The response itself names its cluster. */

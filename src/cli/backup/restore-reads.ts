@@ -1,6 +1,7 @@
 /** Reads what the target of a restore holds under the keys of a backup. */
 import type { BatchResult } from "../../client/types.ts";
 import { fromBase64 } from "../../client/wire.ts";
+import { CliError } from "../kit/errors.ts";
 import { isOverload } from "../kit/throttle.ts";
 import type { Session } from "./backup-session.ts";
 
@@ -14,10 +15,26 @@ export async function readValues(
   keys: readonly string[],
 ): Promise<ReadonlyMap<string, readonly Uint8Array[]>> {
   const found = new Map<string, readonly Uint8Array[]>();
+  for (const batch of session.pace(namespace).cut(keys)) {
+    // Under a rate limit, the rest could take minutes.
+    if (found.size > 0 && session.isStopped())
+      throw new CliError("Stopped while reading keys; run the same command to resume");
+    await readBatch(session, namespace, batch, found);
+  }
+  return found;
+}
+
+async function readBatch(
+  session: Session,
+  namespace: string,
+  keys: readonly string[],
+  found: Map<string, readonly Uint8Array[]>,
+): Promise<void> {
   const backoff = session.backoff();
   for (let open = keys; open.length > 0; open = open.filter((key) => !found.has(key))) {
     const before = found.size;
     const gets = open.map((key) => ({ op: "get", key }) as const);
+    await session.pace(namespace).turn(gets.length);
     const results = await session.retry(() =>
       session.client.batch(gets, { namespace, ...ALL_VALUES }),
     );
@@ -31,7 +48,6 @@ export async function readValues(
     const key = open[0] as string;
     found.set(key, await readOne(session, namespace, key));
   }
-  return found;
 }
 
 /** Null if the key was not read. */

@@ -21,13 +21,28 @@ export interface BulkTarget {
   readonly namespaceId: number;
 }
 
+export interface FoundTarget {
+  readonly target: BulkTarget;
+  /** The namespace's `requestsPerSecondPerNode`. It may change, and so is no part of the target's identity. */
+  readonly rateLimit: number | null;
+}
+
 /** @throws GyreError (no such namespace), GyreConnectionError or CliError. */
 export async function findTarget(client: GyreClient, namespace: string): Promise<BulkTarget> {
+  return (await findTargetAndLimit(client, namespace)).target;
+}
+
+/** @throws like findTarget. */
+export async function findTargetAndLimit(
+  client: GyreClient,
+  namespace: string,
+): Promise<FoundTarget> {
   const response = await get(client, `/v1/namespaces/${encodeURIComponent(namespace)}`);
-  const { id } = jsonOf<Record<string, unknown>>(response);
+  const { id, requestsPerSecondPerNode: rateLimit = null } =
+    jsonOf<Partial<NamespaceView>>(response);
   if (typeof id !== "number") throw new CliError("The server did not report the namespace's id");
   const cluster = response.headers.get("gyre-cluster") ?? (await findCluster(client));
-  return { cluster, namespace, namespaceId: id };
+  return { target: { cluster, namespace, namespaceId: id }, rateLimit };
 }
 
 /** @throws GyreError; GyreConnectionError, also while the node belongs to no cluster. */

@@ -17,10 +17,9 @@ import { Throttle } from "../kit/throttle.ts";
 import { getInParts } from "../kit/value-parts.ts";
 import type { ExportedValue } from "./bulk-write.ts";
 import { withRetries } from "./resume.ts";
-import type { TargetGuard } from "./target-guard.ts";
+import type { PacedGuard } from "./target-guard.ts";
 
-const PAGE_KEYS = 1000;
-/** With BATCHES_AHEAD, a whole page is in flight at once. */
+/** Fewer under a rate limit. */
 const BATCH_KEYS = 250;
 /** Value bytes per batch. The server limits a response to 64 MiB, and base64 adds a third. */
 const BATCH_VALUE_BYTES = 8 * 1024 * 1024;
@@ -50,7 +49,7 @@ export interface ExportOptions {
   readonly client: GyreClient;
   readonly namespace: string;
   /** Covers every read: another cluster or namespace would answer that the keys do not exist. */
-  readonly guard: TargetGuard;
+  readonly guard: PacedGuard;
   readonly prefix: string | undefined;
   readonly format: ItemFormat;
   readonly conflict: ConflictName;
@@ -84,22 +83,24 @@ export async function runExport(
     prefix: options.prefix,
     // `start` is inclusive. The successor of the key cannot be used: it may exceed the maximum key length.
     start: from.lastKey,
-    limit: PAGE_KEYS,
     conflict: options.conflict,
   };
   const throttle = new Throttle(world.clock, BATCHES_AHEAD + 1);
+  const batchKeys = () => options.guard.pace.size(BATCH_KEYS);
   let isFirst = true;
   const pages = pagesOf(wanted, async (page) => {
     // Do not retry the first page: a wrong address should fail at once, and nothing has been written yet.
     const backoff = createBackoff(world, isFirst ? 0 : options.retryBudgetMs);
     isFirst = false;
-    return await read(backoff, options, () => options.client.listPage(page));
+    // A whole page is in flight at once. The export can stop only between pages.
+    const limit = (BATCHES_AHEAD + 1) * batchKeys();
+    return await read(backoff, options, () => options.client.listPage({ ...page, limit }));
   });
   if (options.isStopped()) return { lastKey, items, leftOut, complete: false };
   for await (const page of pages) {
     const keys = page.keys.filter(({ name }) => name !== from.lastKey);
     const fetching: (() => Promise<Fetched>)[] = [];
-    const batches = cut(keys);
+    const batches = cut(keys, batchKeys());
     for (let next = 0; next < batches.length || fetching.length > 0; ) {
       while (next < batches.length && fetching.length <= BATCHES_AHEAD) {
         fetching.push(fetch(world, throttle, options, batches[next++] ?? []));
@@ -177,12 +178,12 @@ async function fetchLong(world: World, options: ExportOptions, key: ListedKey): 
   });
 }
 
-function cut(keys: readonly ListedKey[]): ListedKey[][] {
+function cut(keys: readonly ListedKey[], keysMax: number): ListedKey[][] {
   const batches: ListedKey[][] = [];
   let batch: ListedKey[] = [];
   let bytes = 0;
   for (const key of keys) {
-    const isFull = batch.length >= BATCH_KEYS || bytes + key.size > BATCH_VALUE_BYTES;
+    const isFull = batch.length >= keysMax || bytes + key.size > BATCH_VALUE_BYTES;
     // A large value gets a batch of its own.
     const isAlone = key.size > LONG_VALUE_BYTES || bytes > LONG_VALUE_BYTES;
     if (batch.length > 0 && (isFull || isAlone)) {
@@ -212,7 +213,9 @@ async function fetchBatch(
     const { conflict, consistency } = options;
     const batchOptions = { conflict, consistency, timeoutMs: BATCH_TIMEOUT_MS };
     const responses = await withRetries(backoff, options, () =>
-      throttle.run(() => options.guard.run(() => options.client.batch(gets, batchOptions))),
+      throttle.run(() =>
+        options.guard.run(() => options.client.batch(gets, batchOptions), gets.length),
+      ),
     );
     const again: ListedKey[] = [];
     for (const [index, key] of open.entries()) {

@@ -8,12 +8,12 @@ import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "./bulk-command.ts";
 import type { BulkFormat } from "./bulk-item.ts";
-import { findTarget } from "./bulk-target.ts";
+import { findTargetAndLimit } from "./bulk-target.ts";
 import { closing, formatItem, opening } from "./bulk-write.ts";
 import { openOutput, openStdout } from "./export-output.ts";
 import { type ItemFormat, runExport } from "./export-run.ts";
 import { WranglerFormat } from "./export-wrangler.ts";
-import { guardTarget } from "./target-guard.ts";
+import { guardAndPace } from "./target-guard.ts";
 
 export function exportCommand(platform: Platform): Command {
   return makeCommand({
@@ -73,7 +73,8 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
   const identity = { prefix: prefix ?? "", format, conflict, consistency: flags.consistency ?? "" };
   if (!isStdout) await checkPath(platform, "FILE", file);
   // Not retried: a wrong address should fail at once.
-  const target = await findTarget(client, namespaceOf(platform, flags));
+  const found = await findTargetAndLimit(client, namespaceOf(platform, flags));
+  const { target } = found;
   const output = isStdout
     ? openStdout(platform)
     : await openOutput(platform, file, identity, target, flags.resume === true);
@@ -91,7 +92,7 @@ async function exportKeys(platform: Platform, flags: ExportFlags): Promise<ExitC
     end = await runExport(platform, output.start, {
       client,
       namespace: target.namespace,
-      guard: guardTarget(client, target, "The export is incomplete"),
+      guard: guardAndPace(platform, client, found, "The export is incomplete"),
       prefix,
       format: itemFormat,
       conflict,

@@ -1,8 +1,17 @@
 /** Binds a long command to the cluster and the namespace that it began with. An address alone identifies neither. */
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
+import { BULK_SHARE, Pace } from "../../client/pace.ts";
+import { timeOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
-import { type BulkTarget, findCluster, findTarget, isOtherCluster } from "./bulk-target.ts";
+import type { Platform } from "../kit/platform.ts";
+import {
+  type BulkTarget,
+  type FoundTarget,
+  findCluster,
+  findTargetAndLimit,
+  isOtherCluster,
+} from "./bulk-target.ts";
 
 /** Never retried. Whatever the command has done so far may be gone, so it must not report success. */
 class TargetChangedError extends CliError {}
@@ -15,14 +24,46 @@ export interface TargetGuard {
   run<T>(request: () => Promise<T>): Promise<T>;
 }
 
+/** Also leaves the application half of the namespace's rate limit, which each confirmation reads anew. */
+export interface PacedGuard extends TargetGuard {
+  readonly pace: Pace;
+  /** First waits for the turn of a request with this many operations. Default: 1. */
+  run<T>(request: () => Promise<T>, operations?: number): Promise<T>;
+}
+
+export function guardAndPace(
+  { clock }: Pick<Platform, "clock">,
+  client: GyreClient,
+  found: FoundTarget,
+  advice: string,
+): PacedGuard {
+  let { rateLimit } = found;
+  const pace = new Pace(timeOf(clock), BULK_SHARE, () => rateLimit);
+  const guard = guardTarget(client, found.target, advice, (now) => {
+    rateLimit = now.rateLimit;
+  });
+  return {
+    pace,
+    confirm: guard.confirm,
+    run: (request, operations = 1) => pace.turn(operations).then(() => guard.run(request)),
+  };
+}
+
 /** `advice` ends the error message: what the change means for this command, and what to do. */
-export function guardTarget(client: GyreClient, began: BulkTarget, advice: string): TargetGuard {
+export function guardTarget(
+  client: GyreClient,
+  began: BulkTarget,
+  advice: string,
+  onFound?: (now: FoundTarget) => void,
+): TargetGuard {
   const { namespace } = began;
   return guardOf(advice, async () => {
-    const now = await findTarget(client, namespace).catch((error: unknown) => {
+    const found = await findTargetAndLimit(client, namespace).catch((error: unknown) => {
       if (error instanceof GyreError && error.code === "namespace_not_found") return null;
       throw error;
     });
+    if (found !== null) onFound?.(found);
+    const now = found?.target ?? null;
     const replaced = replacement(began.cluster, now?.cluster ?? (await findCluster(client)));
     if (replaced !== null || now?.namespaceId === began.namespaceId) return replaced;
     const again = now === null ? "" : " and created again";

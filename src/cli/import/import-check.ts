@@ -7,7 +7,7 @@ import { GyreError } from "../../client/errors.ts";
 import type { BatchOptions } from "../../client/types.ts";
 import type { BulkItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
-import type { TargetGuard } from "../bulk/target-guard.ts";
+import type { PacedGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { Outcome } from "./import-put.ts";
@@ -44,6 +44,11 @@ export class KeySample {
     while (this.#isOverfull()) this.#halve();
   }
 
+  /** REQUIRES: `keysMax` is at least 1. */
+  shrinkTo(keysMax: number): void {
+    while (this.#entries.size > keysMax) this.#halve();
+  }
+
   liveKeys(nowMs: number): string[] {
     return [...this.#entries]
       .filter(([, { expiresMs }]) => expiresMs > nowMs + EXPIRY_MARGIN_MS)
@@ -67,7 +72,7 @@ export class KeySample {
 
 export interface CheckOptions {
   readonly client: GyreClient;
-  readonly guard: TargetGuard;
+  readonly guard: PacedGuard;
   readonly batchOptions: BatchOptions;
   readonly retryBudgetMs: number;
   readonly isStopped: () => boolean;
@@ -87,6 +92,7 @@ export async function checkImported(
   options: CheckOptions,
 ): Promise<Checked> {
   const { guard, retryBudgetMs, isStopped } = options;
+  sample.shrinkTo(guard.pace.size(SAMPLE_KEYS_MAX));
   const failures = createBackoff(world, retryBudgetMs);
   const lag = createBackoff(world, REPLICA_LAG_MS);
   const found = new Set<string>();
@@ -94,7 +100,7 @@ export async function checkImported(
     const keys = sample.liveKeys(world.clock.wallMs()).filter((key) => !found.has(key));
     let results: readonly Outcome[];
     try {
-      results = await guard.run(() => readKeys(keys, options));
+      results = await guard.run(() => readKeys(keys, options), keys.length);
     } catch (error) {
       if (isRetryable(error) && !isStopped() && (await failures.pause(error))) continue;
       throw error;

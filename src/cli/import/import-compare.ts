@@ -4,7 +4,7 @@ import type { BatchOptions, BatchResult } from "../../client/types.ts";
 import type { BulkItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import { DEFAULT_CONTENT_TYPE } from "../bulk/bulk-write.ts";
-import type { TargetGuard } from "../bulk/target-guard.ts";
+import type { PacedGuard } from "../bulk/target-guard.ts";
 
 /**
  * Returns the items that the store already holds exactly as a put would leave them. Uncertain items are excluded,
@@ -13,7 +13,7 @@ import type { TargetGuard } from "../bulk/target-guard.ts";
  */
 export async function findStored(
   client: GyreClient,
-  guard: TargetGuard,
+  guard: PacedGuard,
   items: readonly BulkItem[],
   options: BatchOptions,
 ): Promise<ReadonlySet<BulkItem>> {
@@ -22,7 +22,10 @@ export async function findStored(
   try {
     const gets = items.map(({ key }) => ({ op: "get", key }) as const);
     // Among concurrent values, the latest is the one that a put would leave on top.
-    results = await guard.run(() => client.batch(gets, { ...options, conflict: "latest" }));
+    results = await guard.run(
+      () => client.batch(gets, { ...options, conflict: "latest" }),
+      gets.length,
+    );
   } catch (error) {
     if (!isRetryable(error)) throw error;
     return new Set();

@@ -3,7 +3,7 @@ import type { GyreClient } from "../../client/client.ts";
 import type { BatchOptions } from "../../client/types.ts";
 import type { BulkItem, ItemFault, ParsedItem, RawItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
-import type { TargetGuard } from "../bulk/target-guard.ts";
+import type { PacedGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -21,7 +21,7 @@ const BATCH_TIMEOUT_MS = 60_000;
 
 export interface ImportOptions {
   readonly client: GyreClient;
-  readonly guard: TargetGuard;
+  readonly guard: PacedGuard;
   readonly journal: ImportJournal;
   /** Receives the acknowledged items. */
   readonly sample: KeySample;
@@ -157,7 +157,7 @@ class ImportRun {
       await Promise.all(this.#inFlight);
     }
     const isFull =
-      this.#batch.length >= this.#options.batchItems ||
+      this.#batch.length >= this.#options.guard.pace.size(this.#options.batchItems) ||
       this.#batchChars + item.value.length > BATCH_CHARS_MAX;
     if (isFull || isLong(item)) await this.#flush();
     this.#batch.push(item);
@@ -175,6 +175,8 @@ class ImportRun {
     if (this.#batch.length === 0) return;
     const chars = this.#batchChars;
     while (this.#isFlightFull(chars)) await Promise.race(this.#inFlight);
+    // Batches that queued for a rate limit would all have to be sent before the import could stop.
+    await this.#options.guard.pace.turn(0);
     const batch = this.#batch;
     this.#batch = [];
     this.#batchChars = 0;
@@ -233,7 +235,9 @@ class ImportRun {
     const options = { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions };
     let results: readonly Outcome[];
     try {
-      results = await this.#throttle.run(() => guard.run(() => putItems(client, items, options)));
+      results = await this.#throttle.run(() =>
+        guard.run(() => putItems(client, items, options), items.length),
+      );
     } catch (error) {
       if (!isRetryable(error)) throw error;
       return { again: items, reason: error.message, failure: error };

@@ -2,8 +2,13 @@ import type { GyreClient } from "../../client/client.ts";
 import type { BatchOptions } from "../../client/types.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
-import { type BulkTarget, findTarget, isRetryable, refuseCounters } from "../bulk/bulk-target.ts";
-import { guardTarget, type TargetGuard } from "../bulk/target-guard.ts";
+import {
+  type FoundTarget,
+  findTargetAndLimit,
+  isRetryable,
+  refuseCounters,
+} from "../bulk/bulk-target.ts";
+import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
 import { createBackoff } from "../kit/backoff.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
@@ -105,13 +110,14 @@ async function runCommand(platform: Platform, flags: ImportFlags): Promise<ExitC
       stop = watchForStop(platform);
       counts = await checkOnly(input, reporting);
     } else {
-      const target = await waitForTarget(platform, flags, settings);
+      const found = await waitForTarget(platform, flags, settings);
+      const { target } = found;
       if (journalPath !== null) {
         journal = await input.openJournal(journalPath, target, flags.resume !== undefined);
         await announceResume(platform, journal, journalPath);
       }
       await refuseCounters(settings.client, target.namespace);
-      const guard = guardTarget(settings.client, target, adviceOf(journalPath));
+      const guard = guardAndPace(platform, settings.client, found, adviceOf(journalPath));
       stop = watchForStop(platform);
       counts = await store(platform, { ...settings, journal, guard }, input, reporting);
     }
@@ -146,11 +152,11 @@ async function waitForTarget(
   platform: Platform,
   flags: ImportFlags,
   settings: Settings,
-): Promise<BulkTarget> {
+): Promise<FoundTarget> {
   const backoff = createBackoff(platform, settings.retryBudgetMs);
   for (let hasWarned = false; ; hasWarned = true) {
     try {
-      return await findTarget(settings.client, namespaceOf(platform, flags));
+      return await findTargetAndLimit(settings.client, namespaceOf(platform, flags));
     } catch (error) {
       if (!isRetryable(error)) throw error;
       if (!hasWarned && settings.retryBudgetMs > 0) {
@@ -187,7 +193,7 @@ async function announceResume(
 
 async function store(
   platform: Platform,
-  settings: Settings & { readonly journal: ImportJournal; readonly guard: TargetGuard },
+  settings: Settings & { readonly journal: ImportJournal; readonly guard: PacedGuard },
   input: Input,
   { faults, progress, isStopped }: Reporting,
 ): Promise<ImportCounts> {

@@ -1,7 +1,8 @@
 import type { GyreClient } from "../../client/client.ts";
+import { pagesOf } from "../../client/pages.ts";
 import type { BatchResult, ConsistencyName } from "../../client/types.ts";
-import { findTarget, isRetryable } from "../bulk/bulk-target.ts";
-import { guardTarget, type TargetGuard } from "../bulk/target-guard.ts";
+import { findTargetAndLimit, isRetryable } from "../bulk/bulk-target.ts";
+import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
 import { createBackoff } from "../kit/backoff.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, namespaceOf } from "../kit/connection.ts";
@@ -16,6 +17,8 @@ const DELETES_PER_BATCH = 1000;
 const BATCH_TIMEOUT_MS = 60_000;
 /** How long an overloaded cluster may refuse every delete. The default of `--retry-seconds` in other commands. */
 const OVERLOAD_RETRY_MS = 60_000;
+/** A rate limit that makes the deletes take this long is mentioned. */
+const NOTED_SECONDS_MIN = 5;
 /** Flags that apply only to a single key. */
 const ONE_KEY_FLAGS = ["w", "context", "if-match", "if-none-match", "idempotency-key"] as const;
 
@@ -40,11 +43,11 @@ export function deleteCommand(platform: Platform): Command {
       const prefix = prefixOf(args);
       if (prefix !== undefined) {
         refuseOneKeyFlags(args);
-        const target = await findTarget(client, namespaceOf(platform, args));
+        const found = await findTargetAndLimit(client, namespaceOf(platform, args));
         const wanted = {
           prefix,
-          namespace: target.namespace,
-          guard: guardTarget(client, target, "No further keys were deleted"),
+          namespace: found.target.namespace,
+          guard: guardAndPace(platform, client, found, "No further keys were deleted"),
           consistency: args.consistency,
           isConfirmed: args.yes === true,
         };
@@ -98,7 +101,7 @@ interface PrefixDelete {
   readonly prefix: string;
   readonly namespace: string;
   /** The user has confirmed the keys of one namespace, not those of a successor with the same name. */
-  readonly guard: TargetGuard;
+  readonly guard: PacedGuard;
   readonly consistency: ConsistencyName | undefined;
   readonly isConfirmed: boolean;
 }
@@ -110,7 +113,11 @@ async function deletePrefix(
 ): Promise<{ readonly deleted: number; readonly failed: number }> {
   const { prefix, namespace, guard, isConfirmed } = wanted;
   const keys: string[] = [];
-  for await (const { name } of client.list({ prefix, limit: 1000 })) keys.push(name);
+  const { pace } = guard;
+  const pages = pagesOf({ prefix, limit: 1000 }, (page) =>
+    pace.turn(1).then(() => client.listPage(page)),
+  );
+  for await (const page of pages) keys.push(...page.keys.map(({ name }) => name));
   await guard.confirm();
   const which = prefix === "" ? "" : ` that begin with ${JSON.stringify(prefix)}`;
   const what = `${prefix === "" ? "all " : ""}${counted(keys.length, "key")} of the namespace ${namespace}${which}`;
@@ -118,11 +125,15 @@ async function deletePrefix(
     if (!platform.stdin.isTerminal) throw usageError(`Would delete ${what}: confirm with --yes`);
     if (!(await platform.confirm(`Delete ${what}?`))) throw new CliError("Nothing was deleted");
   }
-  let failed = 0;
-  for (let at = 0; at < keys.length; at += DELETES_PER_BATCH) {
-    const batch = keys.slice(at, at + DELETES_PER_BATCH);
-    failed += await deleteBatch(platform, client, batch, wanted);
+  const seconds = Math.round(keys.length / pace.perSecond);
+  if (seconds >= NOTED_SECONDS_MIN) {
+    await platform.stderr.write(
+      `using half of the namespace's rate limit: this takes at least ${seconds} s\n`,
+    );
   }
+  let failed = 0;
+  for (const batch of pace.cut(keys, DELETES_PER_BATCH))
+    failed += await deleteBatch(platform, client, batch, wanted);
   return { deleted: keys.length - failed, failed };
 }
 
@@ -145,7 +156,7 @@ async function deleteBatch(
     const send = () => client.batch(operations, { consistency, timeoutMs: BATCH_TIMEOUT_MS });
     let results: readonly BatchResult[];
     try {
-      results = await throttle.run(() => guard.run(send));
+      results = await throttle.run(() => guard.run(send, operations.length));
     } catch (error) {
       if (!isRetryable(error) || (hasFailed && !isOverload(error))) throw error;
       hasFailed ||= !isOverload(error);

@@ -1,8 +1,8 @@
 import type { GyreClient } from "../../client/client.ts";
 import { pagesOf } from "../../client/pages.ts";
 import type { ListedKey, ListOptions } from "../../client/types.ts";
-import { findTarget } from "../bulk/bulk-target.ts";
-import { guardTarget } from "../bulk/target-guard.ts";
+import { findTargetAndLimit } from "../bulk/bulk-target.ts";
+import { guardAndPace } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONFLICT_ARG,
@@ -62,7 +62,7 @@ export function listCommand(platform: Platform): Command {
       let count = 0;
       // Buffer a page of lines: a system call per key would cost more than the listing.
       let lines = "";
-      for await (const key of listKeys(client, options, limit)) {
+      for await (const key of listKeys(platform, client, options, limit)) {
         lines += `${args.json === true ? JSON.stringify(key) : nameOf(key)}\n`;
         count += 1;
         if (count % PAGE_KEYS === 0 || count >= limit) {
@@ -85,6 +85,7 @@ export function listCommand(platform: Platform): Command {
  * refuses the cursor like an expired one, and the listing would go on there from the last key.
  */
 async function* listKeys(
+  platform: Platform,
   client: GyreClient,
   options: ListOptions & { readonly namespace: string },
   limit: number,
@@ -93,9 +94,10 @@ async function* listKeys(
   const first = await client.listPage(wanted);
   if (first.complete || first.keys.length >= limit) return yield* first.keys;
   // The first page is read again, because nothing tells which target it came from.
-  const target = await findTarget(client, options.namespace);
-  const guard = guardTarget(client, target, "The list is incomplete");
-  for await (const page of pagesOf(wanted, (next) => client.listPage(next))) {
+  const found = await findTargetAndLimit(client, options.namespace);
+  const guard = guardAndPace(platform, client, found, "The list is incomplete");
+  const pages = pagesOf(wanted, (next) => guard.pace.turn(1).then(() => client.listPage(next)));
+  for await (const page of pages) {
     await guard.confirm();
     yield* page.keys;
   }

@@ -1,6 +1,7 @@
 /** The flags and the client shared by all commands that talk to a cluster. */
 
 import { createClient, type GyreClient } from "../../client/client.ts";
+import type { Time } from "../../client/pace.ts";
 import { onAbort } from "../../client/signals.ts";
 import type { ConflictName, ConsistencyName } from "../../client/types.ts";
 import { explainSlip, findSlip } from "../../config/config-slips.ts";
@@ -139,8 +140,7 @@ export async function connect(
       ...(token === undefined ? {} : { token }),
       world: {
         fetch,
-        nowMs: () => platform.clock.monotonicMs(),
-        sleep: (delayMs, signal) => sleep(platform.clock, delayMs, signal),
+        ...timeOf(platform.clock),
         chance: () => platform.random.below(2 ** 32) / 2 ** 32,
       },
     });
@@ -149,6 +149,13 @@ export async function connect(
     const slip = findSlip(endpoints.join(","));
     throw usageError(error.message + (slip === null ? "" : `: ${explainSlip(slip)}`));
   }
+}
+
+export function timeOf(clock: Clock): Time {
+  return {
+    nowMs: () => clock.monotonicMs(),
+    sleep: (delayMs, signal) => sleep(clock, delayMs, signal),
+  };
 }
 
 /** An abort cancels the timer: a watch starts one for every chunk that it reads. */

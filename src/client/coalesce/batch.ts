@@ -7,9 +7,8 @@ import { randomId } from "../wire.ts";
 import { WRITE_ID } from "../write-ids.ts";
 import type { Operation } from "./operation.ts";
 import { itemsOf, responseOf, sharesFailure, wasLeftOut } from "./results.ts";
+import type { BatchSizes } from "./sizes.ts";
 
-/** A node of version 0.2.0 runs 32 operations at a time within one timeout, which a larger batch could use up. */
-const OPERATIONS_MAX = 256;
 /** A node may delay or refuse a body above 256 KiB for lack of memory. This leaves room for keys beyond ASCII. */
 const BODY_CHARACTERS_MAX = 192 * 1024;
 
@@ -28,13 +27,13 @@ export interface Member {
 }
 
 /** Splits members into as few batches as their endpoints, options and sizes allow. */
-export function batchesOf(members: Iterable<Member>): readonly Batch[] {
+export function batchesOf(members: Iterable<Member>, sizes: BatchSizes): readonly Batch[] {
   const all: Batch[] = [];
   const open = new Map<string, Batch>();
   for (const member of members) {
     const url = member.attempt.endpoint + member.operation.target;
     if (open.get(url)?.add(member)) continue;
-    const batch = new Batch(member);
+    const batch = new Batch(member, sizes);
     open.set(url, batch);
     all.push(batch);
   }
@@ -47,6 +46,7 @@ export class Batch {
   /** Resolves when the request is over. */
   ended: Promise<void> | undefined;
   readonly #first: Member;
+  readonly #sizes: BatchSizes;
   /** The operations, by key. Gets of one key share an operation. */
   readonly #operations = new Map<string, { readonly json: string; readonly index: number }>();
   /** The members that still wait, and the index of each one's result. */
@@ -54,8 +54,9 @@ export class Batch {
   #characters = 0;
   #controller: AbortController | undefined;
 
-  constructor(first: Member) {
+  constructor(first: Member, sizes: BatchSizes) {
     this.#first = first;
+    this.#sizes = sizes;
     this.add(first);
   }
 
@@ -66,7 +67,8 @@ export class Batch {
     let operation = this.#operations.get(key);
     if (operation === undefined) {
       const isFull =
-        size === OPERATIONS_MAX || this.#characters + json.length > BODY_CHARACTERS_MAX;
+        size >= this.#sizes.sizeMax(member.request.subject?.namespace) ||
+        this.#characters + json.length > BODY_CHARACTERS_MAX;
       if (isFull && size > 0) return false;
       operation = { json, index: size };
       this.#operations.set(key, operation);
@@ -101,6 +103,7 @@ export class Batch {
       }
       return;
     }
+    this.#sizes.learn(this.#first.request.subject?.namespace, response);
     const items = itemsOf(response, this.#operations.size);
     for (const [{ request, hasRetries, resolve, reject }, index] of this.#waiting) {
       const item = items?.[index];

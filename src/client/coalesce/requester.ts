@@ -13,6 +13,7 @@ import { type Outgoing, Upload } from "../upload.ts";
 import { type Batch, batchesOf, type Member } from "./batch.ts";
 import { KeyOrder } from "./key-order.ts";
 import { altersRequests, type Operation, operationOf } from "./operation.ts";
+import { BatchSizes } from "./sizes.ts";
 import type { TickEnd } from "./tick.ts";
 
 /** All that calls share. Nothing here outlives the tick, so a Worker's request never waits for another's I/O. */
@@ -40,6 +41,7 @@ export class CoalescingRequester implements Requester, Pacer {
   readonly #tickEnd: TickEnd;
   readonly #retrying: Requester;
   readonly #canBatch: boolean;
+  readonly #sizes: BatchSizes;
   /** Named in the error of a call that times out before its turn. */
   readonly #firstEndpoint: string;
   #tick: Tick | undefined;
@@ -52,6 +54,7 @@ export class CoalescingRequester implements Requester, Pacer {
     this.#options = options;
     this.#tickEnd = tickEnd;
     this.#retrying = retrying;
+    this.#sizes = new BatchSizes(retrying.countdown);
     this.#canBatch = !Object.keys(options.headers).some(altersRequests);
     this.#firstEndpoint = createEndpoints(options.endpoints, () => 0).order(true)[0] as string;
   }
@@ -165,7 +168,7 @@ export class CoalescingRequester implements Requester, Pacer {
     const tick: Tick = { order, members: new Set(), timeouts: new Map(), ended, activity: 0 };
     const end = (): void => {
       this.#tick = undefined;
-      for (const batch of batchesOf(tick.members)) batch.send(this.#options.world);
+      for (const batch of batchesOf(tick.members, this.#sizes)) batch.send(this.#options.world);
       resolve();
     };
     this.#tickEnd(end, () => tick.activity);

@@ -106,6 +106,11 @@ function batchBody(schema: string): Json {
   return { ...body, "application/msgpack": body["application/json"] };
 }
 
+function batchResults(): Json {
+  const headers = ["Gyre-Rate-Limit", "Gyre-Session"];
+  return response("A result for each operation, in order.", batchBody("BatchAnswer"), headers);
+}
+
 function keyPaths(): Json {
   return {
     ...inBothKeyForms("/v1/kv/{ns}", {
@@ -178,11 +183,7 @@ function keyPaths(): Json {
           "In MessagePack, values are bytes instead of base64.",
         parameters: ["ns", "consistency", "r", "w", "sloppy", "conflict", "session", "writeId"],
         body: batchBody("BatchRequest"),
-        responses: {
-          200: response("A result for each operation, in order.", batchBody("BatchAnswer"), [
-            "Gyre-Session",
-          ]),
-        },
+        responses: { 200: batchResults() },
         problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],
       }),
     },

@@ -169,6 +169,7 @@ export const HEADERS: Json = {
   "Gyre-Context": text("The causal context. Send it with the next write of this key."),
   "Gyre-Revision": text("Atomic keys: a number that rises with every change, also across deletes."),
   "Gyre-Cluster": text("The id of the cluster."),
+  "Gyre-Rate-Limit": text("The namespace's requestsPerSecondPerNode, if it has one."),
   "Gyre-Tokens": text("Ids of access tokens that would also cover a new namespace of this name."),
   "Gyre-Session": text("Only if the request had one. Send it with the session's next request."),
   "Gyre-Siblings": text("Number of live siblings."),

@@ -41,9 +41,10 @@ export function batchRoute(parts: KeyParts): KeyRoute {
 async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise<Response> {
   const { service } = parts.deps;
   const formOf = () => batchFormOf(req.headers.get("content-type"));
+  const namespace = pathTail(req, BATCH_PREFIX);
   const done = await service.batch(permit, {
     ...senderOf(req),
-    namespace: pathTail(req, BATCH_PREFIX),
+    namespace,
     session: req.headers.get(SESSION_HEADER),
     open: () => {
       const query = parseQuery(req.query, BATCH_OPTIONS);
@@ -65,9 +66,16 @@ async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise
   });
   if (done.kind === "refused") return problemResponse(req, done);
   const form = formOf();
-  const headers = plainHeaders(req, form.contentType);
+  const plain = plainHeaders(req, form.contentType);
+  const limit = rateLimitOf(parts, namespace);
+  const headers = limit === null ? plain : { ...plain, "gyre-rate-limit": `${limit}` };
   const body = form.encode({ results: done.results });
   return await segmentsResponse(withSession(req, service, done.session), 200, headers, body);
+}
+
+function rateLimitOf({ deps }: KeyParts, namespace: string): number | null {
+  const entry = deps.membership.layout()?.namespaceByName(namespace);
+  return entry === undefined ? null : deps.settings.get(entry.id).requestsPerSecondPerNode;
 }
 
 async function readOperations(req: HttpRequest, form: BatchForm) {

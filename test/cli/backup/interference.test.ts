@@ -78,6 +78,18 @@ const backup = cli(null);
 await backup.run("backup", "--cluster", "b");
 
 describe("a restore", () => {
+  test("reads its keys back with half of the target's rate limit", async () => {
+    await call("PUT", "namespaces/limited", '{"requestsPerSecondPerNode":5}');
+    const sizes: number[] = [];
+    const run = cli(backup, (request) => {
+      if (isRead(request))
+        sizes.push(JSON.parse(new TextDecoder().decode(request.body)).ops.length);
+      return cluster.server(request);
+    });
+    expect(await restore(run, "default", "limited")).toMatchObject({ code: 0 });
+    expect(sizes).toEqual([2, 1]);
+  });
+
   test("fails if its cluster is replaced", async () => {
     const run = cli(backup, replacedAt(isLoad));
     expect(await run.run("restore", "b", "-n", "default", "--into", "moved")).toBe(1);
