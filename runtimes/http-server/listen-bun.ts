@@ -11,6 +11,7 @@ import { createResponder } from "./respond-bun.ts";
 /** The parts of Bun used here, declared so that this file compiles without Bun's types. */
 interface BunServer {
   readonly port: number;
+  requestIP(request: Request): { readonly address: string } | null;
   stop(closeActiveConnections?: boolean): Promise<void>;
 }
 interface BunApi {
@@ -31,7 +32,8 @@ const IDLE_SECONDS = 120;
 
 /** Bun hides the raw request target, and sends `100 Continue` before we see the request. */
 export function listenClient(options: ClientListenOptions): Promise<Listener> {
-  const info = { respond: createResponder(), respondLive, isBodyOurs: true } as const;
+  const addressOf = (request: Request): string | undefined => server.requestIP(request)?.address;
+  const info = { respond: createResponder(), respondLive, addressOf, isBodyOurs: true } as const;
   const drain = new Drain();
   const finish = (response: Response): Promise<Response> | Response =>
     drain.isDraining ? drain.hold(toNative(response)) : toNative(response);

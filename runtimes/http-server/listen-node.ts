@@ -69,6 +69,7 @@ export async function listenClient(
       // The adapter would write a stream's error to stderr.
       breakOff: () => incoming.socket.destroy(),
       isGone: () => !incoming.socket.writable,
+      addressOf: () => incoming.socket.remoteAddress,
       // Readable.toWeb copies each chunk.
       isBodyOurs: true,
     });

@@ -35,6 +35,7 @@ export interface PeerListenOptions {
  * `respondLive`: sends a long-lived body with status 200, and enforces LIVE_BODY_END_MS.
  * `breakOff`: closes the connection in mid-response, where a failing stream would have side effects.
  * `isGone`: whether the client has closed its connection. Without it, the request's signal tells.
+ * `addressOf`: the IP address at the other end of the request's connection, while that is open.
  * `isBodyOurs`: the handler owns the chunks of a streamed body.
  * `isHost`: the request comes from the embedding application, not from a client.
  * `isDirect`: the embedding application has passed the request on, so it has not waited in a socket of the node.
@@ -56,6 +57,7 @@ export type ClientFetch = (
     readonly statusLine?: { statusMessage: string } | undefined;
     readonly breakOff?: () => void;
     readonly isGone?: () => boolean;
+    readonly addressOf?: (request: Request) => string | undefined;
     readonly isBodyOurs?: true;
     readonly isHost?: true;
     readonly isDirect?: true;

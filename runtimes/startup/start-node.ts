@@ -2,7 +2,7 @@
 import process from "node:process";
 import type { ServeConfig } from "../../src/config/config.ts";
 import type { Logger } from "../../src/env/logger.ts";
-import { createFormattedLogger } from "../system/log-format.ts";
+import { createStderrLogger } from "../system/stderr-logger.ts";
 import { createSystemEnv } from "../system/system-env.ts";
 import { runNode, type StartedNode } from "./run-node.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
@@ -14,7 +14,7 @@ export async function startNode(
   isStopping: () => boolean,
 ): Promise<Pick<StartedNode, "removed" | "stop">> {
   const format = config.logFormat ?? (process.stderr.isTTY === true ? "text" : "json");
-  const logger = createFormattedLogger(config.logLevel, format);
+  const logger = createStderrLogger(config.logLevel, format);
   endOnUnhandled(logger);
   // Register early, so that SIGHUP cannot kill a node that is still loading its data.
   process.on("SIGHUP", () => logger.info("hangup-ignored"));

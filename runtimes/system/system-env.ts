@@ -27,6 +27,7 @@ export async function createSystemEnv(logger: Logger): Promise<Omit<Env, "transp
  */
 function failStop(logger: Logger, reason: string, cause: unknown): never {
   logger.error("fail-stop", { reason, cause: describe(cause) });
+  logger.flush?.();
   try {
     process.kill(process.pid, "SIGKILL");
   } catch {

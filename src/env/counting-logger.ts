@@ -33,12 +33,17 @@ export class CountingLogger implements Logger {
   };
 
   collect(): Metric[] {
-    return Object.entries(this.#counts).flatMap(([level, counts]) =>
+    const events = Object.entries(this.#counts).flatMap(([level, counts]) =>
       [...counts].map(([event, count]) => ({
         ...counter("log_events", "Warnings and errors that this process has logged.", count),
         labels: { level, event },
       })),
     );
+    const lost = Object.entries(this.#logger.lostLines?.() ?? {}).map(([kind, count]) => ({
+      ...counter("log_lines_lost", "Log lines dropped because their reader was too slow.", count),
+      labels: { kind },
+    }));
+    return [...events, ...lost];
   }
 
   #log(level: Level, event: string, fields: LogFields | undefined): void {

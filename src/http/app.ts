@@ -6,10 +6,12 @@
 
 import { Hono } from "hono";
 import { TrieRouter } from "hono/router/trie-router";
+import { isTokenId } from "../core/access/access-token.ts";
 import { bytesToHex } from "../core/base/bytes.ts";
 import { UPLOADS_BYTES_MAX } from "../core/base/limits.ts";
 import type { Logger } from "../env/logger.ts";
 import type { Worker } from "../env/worker.ts";
+import type { Attempt } from "../service/audit.ts";
 import type { OperationLabel } from "../service/metrics.ts";
 import type { Service } from "../service/service.ts";
 import { Auth } from "./auth/auth.ts";
@@ -38,7 +40,7 @@ import { HttpProblem } from "./message/problem.ts";
 import { UploadBudget } from "./message/upload-budget.ts";
 import { targetOf } from "./request/target.ts";
 import { Representations } from "./response/representation.ts";
-import { administer } from "./routes/administer.ts";
+import { administer, attemptOf } from "./routes/administer.ts";
 import { backupRoute } from "./routes/backup-routes.ts";
 import { batchRoute } from "./routes/batch-routes.ts";
 import { acceptGapsRoute, clusterBackupRoutes } from "./routes/cluster-backup-routes.ts";
@@ -124,20 +126,27 @@ function nodeRoutes(parts: HttpParts): readonly Route[] {
 }
 
 /** A route whose handler reaches the service's entry by itself, or has no need to. */
-type ServedRoute = OpenRoute | KeyRoute;
+type ServedRoute = OpenRoute | (KeyRoute & { readonly attempt?: (req: HttpRequest) => Attempt });
 
 /** Makes each request of an administrative route one operation of the service. */
 function entered(route: Route, service: Service): ServedRoute {
   if (route.access === "none") return route;
   const named = { route: `${route.method} ${route.path}`, audit: route.audit };
-  const namespaceAt = route.path.indexOf("{ns}");
+  const segment = (req: HttpRequest, placeholder: string): string | null => {
+    const at = route.path.indexOf(placeholder);
+    return at === -1 ? null : (req.path.slice(at).split("/")[0] ?? "");
+  };
   const handler: KeyRoute["handler"] = (req, permit) => {
-    const namespace = namespaceAt === -1 ? null : (req.path.slice(namespaceAt).split("/")[0] ?? "");
+    const namespace = segment(req, "{ns}");
     return administer(service, req, permit, { ...named, namespace }, (steps) =>
       route.handler(req, permit, steps),
     );
   };
-  return { ...route, handler };
+  const attempt = (req: HttpRequest): Attempt => {
+    const id = segment(req, "{id}") ?? "";
+    return attemptOf(named, isTokenId(id) ? id : segment(req, "{ns}"));
+  };
+  return { ...route, handler, attempt };
 }
 
 /** Requests that match no route count too, under the operation that they were meant for. */
@@ -153,8 +162,9 @@ function guarded(
   auth: Auth,
 ): (req: HttpRequest) => Response | Promise<Response> {
   if (route.access === "none") return route.handler;
-  const { access, handler } = route;
+  const { access, handler, attempt } = route;
   return (req) => {
+    if (attempt !== undefined) req.attempt = attempt(req);
     const permit = auth.enter(req, access);
     if (!(permit instanceof Promise)) return handler(req, permit);
     return permit.then((late) => handler(req, late));
@@ -255,6 +265,7 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
       audit: deps.service.audit,
       breakOff: info?.breakOff ?? null,
       isGone: info?.isGone,
+      addressOf: info?.addressOf,
       isBodyOurs: info?.isBodyOurs === true,
       wireBody: info?.wireBody ?? null,
       statusLine: info?.statusLine,

@@ -14,17 +14,37 @@ export interface AuditEvent extends Readonly<Record<string, unknown>> {
   readonly outcome: AuditOutcome;
 }
 
-interface Refusals {
+/** Where a request came from. */
+export interface Remote {
+  /** Null for a call within the process. */
+  readonly address: string | null;
+  /** The header X-Forwarded-For, unchecked. */
+  readonly forwardedFor?: string | undefined;
+}
+
+/** What an administrative request asks for. */
+export interface Attempt {
+  /** Its action, or its route if it has none. */
+  readonly attempted: string;
+  readonly target: string | null;
+}
+
+interface RefusedRequest extends Remote, Partial<Attempt> {
   readonly tokenId: string | null;
   readonly code: string;
-  count: number;
-  /** Of the last one. */
-  requestId: string;
+  readonly requestId: string;
+}
+
+/** The request id and the address are those of the last one. */
+interface Refusals extends RefusedRequest {
+  readonly count: number;
 }
 
 const SUMMARY_INTERVAL_MS = 60_000;
 /** With the line for all others and the first refusal of the next minute, that makes ten lines. */
 const SUMMARY_LINES_MAX = 8;
+/** With more entries in a summary, further targets are not told apart. */
+const SUMMARY_TARGETS_MAX = 256;
 /** A request of a series is logged again after this long without one. */
 const SERIES_PAUSE_MS = 60_000;
 const SERIES_MAX = 256;
@@ -33,7 +53,7 @@ export class AuditLog {
   readonly #deps: Pick<ServiceDeps, "env" | "tokenName">;
   /** When each series was last continued, by the monotonic clock. */
   readonly #series = new BoundedMap<string, number>(SERIES_MAX);
-  /** By code and token. Only tokens that exist have entries of their own, which bounds it. */
+  /** By code, token and attempt. Only tokens that exist have entries of their own, which bounds it. */
   readonly #refusals = new Map<string, Refusals>();
   /** Null while no refusals are being collected. */
   #summaryDueMs: number | null = null;
@@ -61,19 +81,22 @@ export class AuditLog {
   }
 
   /** A request got 401 or 403. The first is logged at once, and those of the following minute as a summary. */
-  refusedToken(givenId: string | undefined, code: string, requestId: string): void {
+  refusedToken(request: RefusedRequest): void {
     const { env, tokenName } = this.#deps;
-    const tokenId = givenId !== undefined && tokenName(givenId) !== undefined ? givenId : null;
+    const isKnown = request.tokenId !== null && tokenName(request.tokenId) !== undefined;
+    const tokenId = isKnown ? request.tokenId : null;
     if (this.#summaryDueMs === null) {
       this.#summaryDueMs = env.clock.monotonicMs() + SUMMARY_INTERVAL_MS;
-      this.#recordRefusals({ tokenId, code, count: 1, requestId });
+      this.#recordRefusals({ ...request, tokenId, count: 1 });
       return;
     }
-    const id = `${code} ${tokenId}`;
-    const refusals = this.#refusals.get(id) ?? { tokenId, code, count: 0, requestId };
-    this.#refusals.set(id, refusals);
-    refusals.count++;
-    refusals.requestId = requestId;
+    const idOf = (target: string | null): string =>
+      `${request.code} ${tokenId} ${request.attempted} ${target ?? ""}`;
+    const asked = request.target ?? null;
+    const fits = this.#refusals.size < SUMMARY_TARGETS_MAX || this.#refusals.has(idOf(asked));
+    const target = fits ? asked : null;
+    const count = (this.#refusals.get(idOf(target))?.count ?? 0) + 1;
+    this.#refusals.set(idOf(target), { ...request, tokenId, target, count });
   }
 
   /** Call every few seconds. */
@@ -84,19 +107,33 @@ export class AuditLog {
 
   /** Logs the summary now. */
   flush(): void {
-    const all = [...this.#refusals.values()].sort((a, b) => b.count - a.count);
+    const all = [...this.#refusals.values()].sort(
+      (a, b) => weight(b) - weight(a) || b.count - a.count,
+    );
     this.#refusals.clear();
     this.#summaryDueMs = null;
     for (const refusals of all.splice(0, SUMMARY_LINES_MAX)) this.#recordRefusals(refusals);
     const [next] = all;
     if (next === undefined) return;
     const count = all.reduce((sum, refusals) => sum + refusals.count, 0);
-    this.#recordRefusals({ tokenId: null, code: "others", count, requestId: next.requestId });
+    this.#recordRefusals({
+      tokenId: null,
+      code: "others",
+      count,
+      requestId: next.requestId,
+      address: null,
+    });
   }
 
   #recordRefusals(refusals: Refusals): void {
     this.record({ action: "token.refuse", target: null, outcome: "refused", ...refusals });
   }
+}
+
+/** A flood of other refusals must not hide an attempt to change something, least of all one by a known token. */
+function weight({ tokenId, attempted }: Refusals): number {
+  if (attempted === undefined || attempted.startsWith("GET ")) return 0;
+  return tokenId === null ? 1 : 2;
 }
 
 function shown(value: unknown): unknown {

@@ -17,7 +17,7 @@ import type {
   ValueFields,
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
-import type { KeyOperation, Sender } from "./operation.ts";
+import type { Caller, KeyOperation, Sender } from "./operation.ts";
 import {
   type Changed,
   changeOutcome,
@@ -88,7 +88,7 @@ interface Batch<Result> {
   /** Monotonic. No operation starts after it, because the client has given up by then. */
   readonly deadlineMs: number;
   /** Of each item. */
-  readonly client: Required<Patience>;
+  readonly client: Required<Patience & Caller>;
 }
 
 /**
@@ -120,6 +120,7 @@ export async function runBatch<Result>(
   const startByMs = deadlineMs - (1 - START_SHARE) * timeoutMs;
   const client = {
     isGone: () => input.isGone?.() === true,
+    remote: () => input.remote?.() ?? { address: null },
     waitMaxMs: () => startByMs - env.clock.monotonicMs(),
   };
   const batch = { parent, permit, source, view, reads, writes, session, deadlineMs, client };

@@ -2,9 +2,15 @@
 import type { KeyRight, Permit } from "../core/access/permit.ts";
 import type { Patience } from "./admission/admission.ts";
 import type { Client } from "./admission/tenant.ts";
+import type { Remote } from "./audit.ts";
+
+export interface Caller extends Client {
+  /** For audit events. Absent if it is not known. */
+  remote?(): Remote;
+}
 
 /** A client that sends a body. */
-export interface Sender extends Client {
+export interface Sender extends Caller {
   /** The length of the value or the batch, if it is known in advance. Must not throw. */
   readonly announcedBytes?: number | undefined;
 }
@@ -17,7 +23,7 @@ interface Described<Kind, Key> {
   readonly namespace: string;
   readonly key: Key;
   /** Asked only if the operation has to wait. */
-  readonly client: Patience;
+  readonly client: Patience & Caller;
 }
 
 /** `change` is a request that does not say whether it is an add, a touch or a take. It ends in a refusal. */

@@ -138,11 +138,12 @@ function auditWrite(
   { entry, operation }: KeyTarget,
   done: PutOutcome | ChangeOutcome,
 ): void {
-  const { kind, key, permit } = operation;
+  const { kind, key, permit, client } = operation;
   const isUnknown = done.status === "quorum-not-reached" && done.indeterminate;
   const failure = isUnknown ? "unknown" : "refused";
   const outcome = DONE.has(done.status) ? "ok" : failure;
-  audit.record({ action: `key.${kind}`, target: entry.name, tokenId: permit.id, outcome, key });
+  const event = { action: `key.${kind}`, target: entry.name, tokenId: permit.id, key };
+  audit.record({ ...event, outcome, address: null, ...client.remote?.() });
 }
 
 function failedWrite(

@@ -135,7 +135,7 @@ describe("a shared cluster", () => {
     const logged = await until("the event", () =>
       auditsOf(cluster.node(0).output).find((event) => "key" in event),
     );
-    expect(logged).toMatchObject({ action: "key.put", key });
+    expect(logged).toMatchObject({ action: "key.put", key, address: "127.0.0.1" });
   });
 });
 

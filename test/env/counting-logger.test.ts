@@ -23,3 +23,14 @@ test("warnings and errors are counted by event, and every line is passed on", ()
     "error,database-damaged 0",
   ]);
 });
+
+test("the lines that a logger has lost are a metric", () => {
+  const ignore = (): void => undefined;
+  const logger = new CountingLogger({
+    ...{ debug: ignore, info: ignore, warn: ignore, error: ignore },
+    lostLines: () => ({ admin: 0, error: 0, write: 7, other: 0 }),
+  });
+  expect(logger.collect().filter(({ value }) => value > 0)).toMatchObject([
+    { name: "gyre_log_lines_lost_total", labels: { kind: "write" }, value: 7 },
+  ]);
+});

@@ -3,7 +3,7 @@ import process from "node:process";
 import { createSystemEnv } from "../../runtimes/system/system-env.ts";
 import { createSystemLogger } from "../../runtimes/system/system-logger.ts";
 
-const env = await createSystemEnv(createSystemLogger("silent"));
+const env = await createSystemEnv(createSystemLogger("silent", () => undefined));
 process.on("exit", () => process.stdout.write("after\n"));
 process.stdout.write("before\n", () => {
   try {

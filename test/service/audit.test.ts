@@ -35,6 +35,7 @@ test("a change names who made it, in which request, and the fields before and af
   expect(world.audits[1]).toEqual({
     ...{ action: "namespace.update", target: "shop", tokenId, tokenName: "ops" },
     ...{ requestId: response.headers.get("x-request-id"), outcome: "ok", status: 200 },
+    address: "192.0.2.7",
     ...{ changes: '{"bytesMax":9,"protected":true}', before: '{"bytesMax":5,"protected":false}' },
   });
 });
@@ -75,8 +76,8 @@ test("auditWrites logs each write of a request or a batch, and no read", async (
   await call("POST", "/v1/batch/default", { ops: [{ op: "delete", key: "a" }] });
   const write = { target: "default", key: "a", tokenId, tokenName: "ops", outcome: "ok" };
   expect(world.audits.slice(1)).toEqual([
-    { action: "key.put", ...write },
-    { action: "key.delete", ...write },
+    { action: "key.put", ...write, address: "192.0.2.7" },
+    { action: "key.delete", ...write, address: "192.0.2.7" },
   ]);
 });
 
@@ -120,6 +121,37 @@ test("a token without the right is named", async () => {
   expect(world.audits).toMatchObject([
     { action: "token.refuse", code: "forbidden", tokenName: "web", count: 1 },
   ]);
+});
+
+test("a denied administrative request names its action and target, before any flood", async () => {
+  const web = addToken(world.access, [{ allow: ["read"], namespace: "default", prefix: "" }]);
+  for (let index = 0; index < 40; index++)
+    await call("DELETE", `/v1/namespaces/n${index % 10}`, undefined, "gyre_bad");
+  await call("DELETE", "/v1/namespaces/shop", undefined, web);
+  await call("DELETE", `/v1/tokens/${tokenId}`, undefined, web);
+  await call("DELETE", "/client/v4/accounts/a/storage/kv/namespaces/blog", undefined, web);
+  world.service.audit.flush();
+  const refusal = { action: "token.refuse", count: 1, address: "192.0.2.7" };
+  expect(world.audits.slice(0, 4)).toMatchObject([
+    { ...refusal, attempted: "namespace.delete", target: "n0", tokenId: null },
+    { ...refusal, attempted: "namespace.delete", target: "shop", code: "forbidden" },
+    { ...refusal, attempted: "token.revoke", target: tokenId },
+    { ...refusal, attempted: "namespace.delete", target: "blog" },
+  ]);
+});
+
+test("a summary tells only so many targets apart, and counts the rest together", async () => {
+  for (let index = 0; index < 300; index++)
+    await call("DELETE", `/v1/namespaces/n${index}`, undefined, "gyre_bad");
+  world.service.audit.flush();
+  expect(world.audits[1]).toMatchObject({ attempted: "namespace.delete", target: null, count: 43 });
+});
+
+test("an event has the end of X-Forwarded-For beside the address of the connection", async () => {
+  const headers = { ...bearer(token), "x-forwarded-for": `${"x".repeat(200)}, 198.51.100.1` };
+  await world.call("DELETE", "/v1/namespaces/none", { headers });
+  const forwardedFor = `${"x".repeat(114)}, 198.51.100.1`;
+  expect(world.audits).toMatchObject([{ address: "192.0.2.7", forwardedFor }]);
 });
 
 test("a logger without a method for audit events gets them as info", () => {

@@ -94,6 +94,8 @@ export class PlainConnection {
 
   readonly #isGone = (): boolean => !this.#socket.writable;
 
+  readonly #addressOf = (): string | undefined => this.#socket.remoteAddress;
+
   #read(received: Buffer): void {
     const last = this.#lastRequest;
     const request = (last && readRepeatedRequest(received, last)) ?? readPlainRequest(received);
@@ -131,6 +133,7 @@ export class PlainConnection {
         respondLive: this.#respondLive,
         breakOff: this.#breakOff,
         isGone: this.#isGone,
+        addressOf: this.#addressOf,
       });
     } catch {
       response = problemResponse(FAILED);

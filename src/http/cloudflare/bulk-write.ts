@@ -14,7 +14,7 @@ import type { Steps } from "../../service/service.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import { TimeSlice } from "../../service/time-slice.ts";
 import { feedBody } from "../body/feed-body.ts";
-import { isGone, mayPredatePause, senderOf } from "../message/http-request.ts";
+import { isGone, mayPredatePause, remoteOf, senderOf } from "../message/http-request.ts";
 import { inItem, KeysParser, PairsParser } from "./bulk-bodies.ts";
 import type { Call } from "./call.ts";
 import { CallOptions } from "./keys.ts";
@@ -116,6 +116,7 @@ async function writeSome(
   const done = await steps.batch(call.permit, {
     namespace: call.namespace,
     isGone: () => isGone(call.req),
+    remote: () => remoteOf(call.req),
     open: () => ({
       writes: new CallOptions(call),
       mayEndLate: true,

@@ -10,7 +10,7 @@ import { type HttpRequest, problemOfThrown } from "../message/http-request.ts";
 import { BINDING_HEADER, CLOUDFLARE_NAMESPACES, CLOUDFLARE_PREFIX } from "../message/paths.ts";
 import { HttpProblem } from "../message/problem.ts";
 import { parseQuery } from "../request/target.ts";
-import { administer } from "../routes/administer.ts";
+import { administer, attemptOf } from "../routes/administer.ts";
 import type { HttpParts, Route } from "../routes/route.ts";
 import { bindingError, bindingResource } from "./binding.ts";
 import type { Call, Endpoint, Methods } from "./call.ts";
@@ -49,6 +49,9 @@ export async function serveCloudflare(
     const resource = bound === null ? restResource(req) : bindingResource(req, bound);
     const endpoint = endpointOf(resource.methods, req.method);
     operation = endpoint.operation;
+    const route = `${req.method === "HEAD" ? "GET" : req.method} ${resource.path}`;
+    const what = { route, namespace: resource.namespace ?? null, audit: endpoint.audit };
+    if (operation === "other") req.attempt = attemptOf(what, what.namespace);
     const call: Call = {
       deps,
       req,
@@ -58,8 +61,6 @@ export async function serveCloudflare(
       key: resource.rawKey === undefined ? "" : keyOfPath(resource.rawKey),
     };
     if (endpoint.operation === "other") {
-      const route = `${req.method === "HEAD" ? "GET" : req.method} ${resource.path}`;
-      const what = { route, namespace: resource.namespace ?? null, audit: endpoint.audit };
       response = await administer(deps.service, req, call.permit, what, (steps) =>
         endpoint.run({ ...call, deps, steps }),
       );

@@ -21,6 +21,7 @@ import {
   isGone,
   mayPredatePause,
   plainHeaders,
+  remoteOf,
   segmentsResponse,
 } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";
@@ -61,6 +62,7 @@ export function keyInput(call: Call, staleSeconds: number | null = null): KeyInp
     key,
     options,
     isGone: () => isGone(req),
+    remote: () => remoteOf(req),
     mayPredatePause: () => mayPredatePause(req),
   };
 }

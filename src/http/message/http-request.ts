@@ -4,7 +4,7 @@ import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import type { Env } from "../../env/env.ts";
 import type { LiveBody } from "../../env/live-body.ts";
 import { ValueLostError } from "../../replication/replica/requests.ts";
-import type { AuditLog } from "../../service/audit.ts";
+import type { Attempt, AuditLog, Remote } from "../../service/audit.ts";
 import type { Sender } from "../../service/operation.ts";
 import { type Refusal, refusalOf } from "../../service/refusal.ts";
 import type { HeaderReader, WireHeaders } from "./header-reader.ts";
@@ -39,6 +39,8 @@ export interface RequestInfo {
   readonly breakOff?: () => void;
   /** Whether the client has closed its connection, where that is cheaper than the request's signal (Node, Deno). */
   readonly isGone?: () => boolean;
+  /** The IP address at the other end of the request's connection. It may be unknown once that has closed. */
+  readonly addressOf?: (request: Request) => string | undefined;
   /** Takes the reason phrase, which no runtime copies from a Response (Node, Deno). */
   readonly statusLine?: { statusMessage: string } | undefined;
   /** Each chunk of a streamed body has its own unshared buffer, which may be freed after reading. */
@@ -86,17 +88,20 @@ export interface HttpRequest {
   /** Null for a direct call. */
   readonly backlog: PauseBacklog | null;
   readonly respond: Respond;
-  /** These six are described in RequestInfo. */
+  /** These seven are described in RequestInfo. */
   readonly respondLive?: RequestInfo["respondLive"];
   readonly statusLine?: RequestInfo["statusLine"];
   readonly breakOff: (() => void) | null;
   readonly isGone?: RequestInfo["isGone"];
+  readonly addressOf?: RequestInfo["addressOf"];
   readonly isBodyOurs: boolean;
   readonly wireBody: Uint8Array | null;
   /** A body that is refused halfway stays open for `drainBody`. */
   readonly keepsUnreadBody?: boolean;
   readonly env: Env;
   readonly audit: Pick<AuditLog, "refusedToken">;
+  /** Set for an administrative request, before its token is checked. */
+  attempt?: Attempt;
   readonly bodies: Bodies;
   /** This request's share of `bodies.heldBytes`, and its lease on `bodies.uploads`. `releaseBody` returns both. */
   heldBytes: number;
@@ -115,9 +120,22 @@ export function isGone(req: HttpRequest): boolean {
   return req.isGone?.() ?? req.raw.signal.aborted;
 }
 
+/** Enough for a few proxies. */
+const FORWARDED_CHARACTERS_MAX = 128;
+
+export function remoteOf(req: HttpRequest): Remote {
+  // Proxies append, so the end of the header is the part that a client cannot choose.
+  const forwarded = req.headers.get("x-forwarded-for");
+  return {
+    address: req.addressOf?.(req.raw)?.replace(/^::ffff:(?=\d+\.)/, "") ?? null,
+    forwardedFor:
+      forwarded === null ? undefined : hideTokens(forwarded).slice(-FORWARDED_CHARACTERS_MAX),
+  };
+}
+
 /** The request as admission control sees it. A malformed length is refused when the body is read. */
 export function senderOf(req: HttpRequest): Required<Sender> {
-  return { isGone: () => isGone(req), announcedBytes: lengthOf(req) };
+  return { isGone: () => isGone(req), remote: () => remoteOf(req), announcedBytes: lengthOf(req) };
 }
 
 export function lengthOf({ headers }: HttpRequest): number | undefined {
@@ -268,7 +286,14 @@ export function problemResponse(
 /** Every response that refuses a token, or a request without one, passes through here. */
 export function auditRefusal(req: HttpRequest, { code, headers }: HttpProblem): void {
   if (headers["www-authenticate"] === undefined) return;
-  req.audit.refusedToken(tokenIdIn(req.headers.get("authorization") ?? ""), code, req.requestId);
+  const tokenId = tokenIdIn(req.headers.get("authorization") ?? "") ?? null;
+  req.audit.refusedToken({
+    tokenId,
+    code,
+    ...req.attempt,
+    requestId: req.requestId,
+    ...remoteOf(req),
+  });
 }
 
 export function problemDocument(req: HttpRequest, problem: HttpProblem): object {

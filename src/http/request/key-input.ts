@@ -3,6 +3,7 @@
 import { decodeMetadata } from "../../core/base/key-rules.ts";
 import { METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
+import type { Remote } from "../../service/audit.ts";
 import type { ChangeInput, Expiry, KeyInput, Options, PutInput } from "../../service/inputs.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";
 import type { WriteId } from "../../service/resent-adds.ts";
@@ -10,7 +11,13 @@ import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import { metadataTooLong } from "../../service/writes.ts";
 import { announcedBytes, BodyStream } from "../body/body-stream.ts";
 import { readValue } from "../body/value-body.ts";
-import { type HttpRequest, isGone, lengthOf, mayPredatePause } from "../message/http-request.ts";
+import {
+  type HttpRequest,
+  isGone,
+  lengthOf,
+  mayPredatePause,
+  remoteOf,
+} from "../message/http-request.ts";
 import { parseIfMatch, parseIfNoneMatch } from "./entity-tags.ts";
 import { isEncodedLonger, type KeyPath } from "./key-path.ts";
 import { parseExpiry, parseInteger, QueryOptions } from "./options.ts";
@@ -35,6 +42,10 @@ export class HttpKeyInput implements KeyInput {
 
   get options(): Options | null {
     return this.query.size === 0 ? null : new QueryOptions(this.query, "r");
+  }
+
+  remote(): Remote {
+    return remoteOf(this.req);
   }
 
   isGone(): boolean {

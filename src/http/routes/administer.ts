@@ -1,10 +1,10 @@
 /** Runs an administrative request of any protocol as one operation of the service, and writes its audit event. */
 import type { Permit } from "../../core/access/permit.ts";
-import type { AuditOutcome } from "../../service/audit.ts";
+import type { Attempt, AuditOutcome } from "../../service/audit.ts";
 import { adminOperation } from "../../service/operation.ts";
 import { refusalOf } from "../../service/refusal.ts";
 import type { Service, Steps } from "../../service/service.ts";
-import type { HttpRequest } from "../message/http-request.ts";
+import { type HttpRequest, remoteOf } from "../message/http-request.ts";
 import { HttpProblem, problemOf, unavailable } from "../message/problem.ts";
 
 /** What a handler adds to the audit event of its request, as soon as it knows it. */
@@ -34,6 +34,14 @@ export interface Administration {
 /** Longer than any valid name. */
 const TARGET_CHARACTERS_MAX = 128;
 
+/** For the audit event of a refused token. `target` is what the path names. */
+export function attemptOf(
+  { route, audit }: Omit<Administration, "namespace">,
+  target: string | null,
+): Attempt {
+  return { attempted: audit ?? route, target: target?.slice(0, TARGET_CHARACTERS_MAX) ?? null };
+}
+
 /** @throws what `work` throws. */
 export async function administer(
   service: Service,
@@ -46,6 +54,8 @@ export async function administer(
     action: audit ?? "",
     target: namespace?.slice(0, TARGET_CHARACTERS_MAX) ?? null,
   };
+  // Now, because the client may have left by the end.
+  const remote = audit === null ? null : remoteOf(req);
   const record = (status: number, code?: string, isRefusal = status < 500): void => {
     const { action, target, changes, before, series } = note;
     const outcome = outcomeOf(status, isRefusal);
@@ -56,7 +66,7 @@ export async function administer(
     }
     service.audit.record({
       ...{ action, target, tokenId: permit.id, requestId: req.requestId, outcome, status, code },
-      ...{ changes, before },
+      ...{ ...remote, changes, before },
     });
   };
   try {
