@@ -420,6 +420,106 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: '{namespace="shop"}', value: 1 }
+  - name: GyreQuotaExceeded
+    interval: 1m
+    input_series:
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="shop"}',
+          values: 501x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="shop"}',
+          values: 1000x40,
+        }
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="shop"}',
+          values: 501x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="shop"}',
+          values: 1000x40,
+        }
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="calm"}',
+          values: 500x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="calm"}',
+          values: 1000x40,
+        }
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="calm"}',
+          values: 500x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="calm"}',
+          values: 1000x40,
+        }
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS{alertname="GyreQuotaExceeded",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{namespace="shop"}', value: 1 }
+  - name: GyreQuotaNear
+    interval: 1m
+    input_series:
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="shop"}',
+          values: 400x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="shop"}',
+          values: 1000x40,
+        }
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="shop"}',
+          values: 400x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="shop"}',
+          values: 1000x40,
+        }
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="calm"}',
+          values: 399x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="calm"}',
+          values: 1000x40,
+        }
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="calm"}',
+          values: 399x40,
+        }
+      - {
+          series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="calm"}',
+          values: 1000x40,
+        }
+      - {
+          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="free"}',
+          values: 9000x40,
+        }
+    promql_expr_test:
+      - expr: count by (namespace) (ALERTS{alertname="GyreQuotaNear",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{namespace="shop"}', value: 1 }
+  - name: GyreLogLinesLost
+    interval: 1m
+    input_series:
+      - {
+          series: 'gyre_log_lines_lost_total{job="gyre",instance="a",kind="write"}',
+          values: 0x5 9x35,
+        }
+      - {
+          series: 'gyre_log_lines_lost_total{job="gyre",instance="b",kind="write"}',
+          values: 9x40,
+        }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreLogLinesLost",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
   - name: GyreBackupStale
     interval: 1m
     input_series:

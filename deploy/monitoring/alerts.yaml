@@ -11,6 +11,10 @@ groups:
           or (gyre_log_events_total > 0 unless last_over_time(gyre_log_events_total[1h] offset 15m))
           or (gyre_log_events_total > 0 and on (job, instance) time() - process_start_time_seconds < 900)
 
+      # While a shard changes hands, two nodes or none may count it for a moment.
+      - record: gyre:namespace_quota:share
+        expr: sum by (job, namespace) (gyre_namespace_bytes) / max by (job, namespace) (gyre_namespace_quota_bytes)
+
       # Act immediately.
       # Half of the scraped nodes must agree, because a node that is cut off sees all others down.
       - alert: GyreMemberDown
@@ -189,6 +193,27 @@ groups:
         annotations:
           summary: "Requests of the namespace {{ $labels.namespace }} are refused as {{ $labels.reason }}"
           runbook_url: docs/operations/alerts.md#gyrenamespacelimited
+      - alert: GyreQuotaExceeded
+        expr: gyre:namespace_quota:share > 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The namespace {{ $labels.namespace }} is above its quota, so writes that add data are refused"
+          runbook_url: docs/operations/alerts.md#gyrequotaexceeded
+      # It goes on firing above the quota, so that it does not look resolved.
+      - alert: GyreQuotaNear
+        expr: gyre:namespace_quota:share >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The namespace {{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its quota"
+          runbook_url: docs/operations/alerts.md#gyrequotanear
+      - alert: GyreLogLinesLost
+        expr: increase(gyre_log_lines_lost_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} dropped log lines of the kind {{ $labels.kind }}, because nothing read them in time"
+          runbook_url: docs/operations/alerts.md#gyreloglineslost
       - alert: GyreBackupStale
         expr: time() - (max by (job) (gyre_backup_last_success_timestamp_seconds) > 0) > 93600
         for: 5m

@@ -64,7 +64,7 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
   explain: async () => (await import("./keys/explain.ts")).explainCommand,
   cluster: { description: "Grow, shrink and rebalance a running cluster", commands: CLUSTER },
   "namespace|ns": {
-    description: "List, create, change and delete namespaces",
+    description: "Create, change and delete namespaces; show their usage and set quotas",
     commands: NAMESPACE,
   },
   "token|tokens": { description: "Create, list and revoke access tokens", commands: TOKEN },
@@ -96,6 +96,7 @@ const OTHER_WORDS: Readonly<Record<string, string>> = {
   diagnose: "doctor",
   hotkeys: "top",
   usage: "namespace list",
+  quota: "namespace list",
   benchmark: "bench",
   cat: "get",
   read: "get",

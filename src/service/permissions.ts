@@ -1,6 +1,13 @@
 /** Authorization. It comes before the namespace lookup, so a refusal does not reveal which namespaces exist. */
 
-import { type KeyRight, mayEnter, mayList, mayUseKey, type Permit } from "../core/access/permit.ts";
+import {
+  type KeyRight,
+  mayEnter,
+  mayList,
+  mayReadUsage,
+  mayUseKey,
+  type Permit,
+} from "../core/access/permit.ts";
 import { utf8Encode } from "../core/base/bytes.ts";
 import { successorOfPrefix } from "../core/base/key-range.ts";
 import { checkKeyText, isKeyTooLong } from "../core/base/key-rules.ts";
@@ -64,8 +71,7 @@ function authorizeWatch({ permit, namespace, key, prefix, withValues }: WatchOpe
 
 /** The usage sums up all keys, so a prefix is not enough. @throws Refusal */
 export function authorizeUsage(permit: Permit, namespace: string): void {
-  const rights = ["read", "list"] as const;
-  if (rights.every((right) => mayUseKey(permit, right, namespace, ""))) return;
+  if (mayReadUsage(permit, namespace)) return;
   const where = `for all keys of the namespace "${namespace.slice(0, 63)}"`;
   throw forbidden(permit, "metrics`, or both `read` and `list", where);
 }

@@ -141,6 +141,7 @@ try {
   writeFileSync(at("admin-token"), admin);
   writeFileSync(at("metrics-token"), `${await create("metrics")}\n`);
   await gyre("backup", "--cluster", "points", "--incremental", "--token-file", "admin-token");
+  await gyre("namespace", "set", "default", "--bytes-max", "1GiB", "--token-file", "admin-token");
   stopLoad = startLoad(admin);
 
   copyFileSync(join(FILES, "alerts.yaml"), at("alerts.yaml"));

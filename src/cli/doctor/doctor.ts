@@ -11,6 +11,7 @@ import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
 import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
 import { nodeFindings } from "./node-checks.ts";
 import { placementFindings } from "./placement-checks.ts";
+import { quotaFindings, readQuotaUsage, uncheckedQuotas } from "./quota-checks.ts";
 import { readState } from "./read-state.ts";
 
 /** A daily backup may start late and take a while. */
@@ -38,18 +39,21 @@ export function doctorCommand(platform: Platform): Command {
     run: async (args) => {
       const ignored = parseChecks(args.ignore);
       const backupAgeMaxMs = parseDuration("--backup-within", args["backup-within"]);
+      const client = await connect(platform, args);
+      const state = await readState(client);
       const examined: Examined = {
-        ...(await readState(await connect(platform, args))),
+        ...state,
+        quotas: ignored.includes("quotas") ? [] : await readQuotaUsage(client, state),
         hasToken: (await givenToken(platform, args)) !== undefined,
         nowMs: platform.clock.wallMs(),
         backupAgeMaxMs: backupAgeMaxMs ?? BACKUP_AGE_MAX_MS,
         commandLine: commandLineFor(platform, args),
       };
-      const findings = [clusterFindings, nodeFindings, placementFindings]
+      const findings = [clusterFindings, nodeFindings, placementFindings, quotaFindings]
         .flatMap((find) => find(examined))
         .filter(({ check }) => !ignored.includes(check))
         .sort((a, b) => urgency(a) - urgency(b));
-      const unchecked = uncheckedNotes(examined);
+      const unchecked = [...uncheckedNotes(examined), ...uncheckedQuotas(examined)];
       if (args.json === true) await printJson(platform, { findings, unchecked });
       else await platform.stdout.write(render(findings, unchecked, examined.members.length));
       return findings.some(({ severity }) => severity === "serious") ? EXIT.failed : EXIT.done;

@@ -1,6 +1,6 @@
 /** What `gyre doctor` examines, and what it reports. */
 import type { Api } from "../../http/openapi/api.ts";
-import type { ChangeView, ClusterView, NamespaceView, NodeView } from "../kit/views.ts";
+import type { ChangeView, ClusterView, NamespaceView, NodeView, UsageView } from "../kit/views.ts";
 
 /** In the order in which findings of one severity are shown. `--ignore` and `--json` use these names. */
 export const CHECKS = [
@@ -10,6 +10,7 @@ export const CHECKS = [
   "links",
   "restore",
   "disk-space",
+  "quotas",
   "clocks",
   "access",
   "certificates",
@@ -49,6 +50,8 @@ export interface ClusterState {
 }
 
 export interface Examined extends ClusterState {
+  /** The usage of each namespace that has a quota. */
+  readonly quotas: readonly (UsageView & { readonly bytesMax: number })[];
   readonly hasToken: boolean;
   readonly nowMs: number;
   readonly backupAgeMaxMs: number;

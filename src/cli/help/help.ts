@@ -46,6 +46,7 @@ export function commandHelp(command: Command): string {
   ];
   return sections([
     [command.description],
+    wrapped(command.details, LINE_WIDTH),
     [["USAGE ", "gyre", command.name, ...usage, "[options]"].join(" ")],
     rows(operands.map(([name, arg]) => [name.toUpperCase(), arg.description ?? ""])),
     examples(command.examples),

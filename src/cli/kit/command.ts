@@ -6,6 +6,8 @@ export interface Command {
   /** As typed after `gyre`: one word, or two as in `namespace list`. */
   readonly name: string;
   readonly description: string;
+  /** A paragraph for the command's own help. */
+  readonly details: string;
   readonly args: ArgsDef;
   /** Accepted, but not shown in the help. */
   readonly hiddenFlags: readonly string[];
@@ -24,6 +26,7 @@ export interface Group {
 export interface CommandDefinition<Args extends ArgsDef> {
   readonly name: string;
   readonly description: string;
+  readonly details?: string;
   readonly args: Args;
   readonly hiddenFlags?: readonly string[];
   readonly examples?: readonly string[];
@@ -33,10 +36,11 @@ export interface CommandDefinition<Args extends ArgsDef> {
 export function makeCommand<const Args extends ArgsDef>(
   definition: CommandDefinition<Args>,
 ): Command {
-  const { name, description, args, hiddenFlags = [], examples = [] } = definition;
+  const { name, description, details = "", args, hiddenFlags = [], examples = [] } = definition;
   return {
     name,
     description,
+    details,
     args,
     hiddenFlags,
     examples,

@@ -5,6 +5,9 @@ export async function printJson(platform: Platform, value: unknown): Promise<voi
   await platform.stdout.write(`${JSON.stringify(value, null, 2)}\n`);
 }
 
+/** What a table that can be made narrower should fit. */
+export const WIDTH_MAX = 120;
+
 /** Aligns the cells in columns. The last column is not padded. Each row takes one line, whatever it holds. */
 export function table(head: readonly string[], given: readonly (readonly string[])[]): string {
   const rows = given.map((row) => row.map(terminalName));

@@ -22,6 +22,13 @@ export function versionOf({ self, isOpen }: ClusterView, node: NodeView): string
 
 export type NamespaceView = Optional<Api<"Namespace">, "kind" | keyof NamespaceLimits>;
 
+/** Nodes of version 0.3.0 send neither `expiredBytes` nor `partitionKeys`. */
+export type UsageView = Optional<Api<"Usage">["namespaces"][number], "expiredBytes">;
+export type ClusterUsageView = Omit<Api<"Usage">, "namespaces"> & {
+  readonly namespaces: readonly UsageView[];
+};
+export type TopView = Optional<Api<"Top">, "partitionKeys">;
+
 /** Nodes up to version 0.2.0 send none of these four. */
 export type ChangeView = Optional<
   Api<"Change">,

@@ -1,14 +1,12 @@
-/** Namespace settings as flags, as a PUT body and as a table. Flags are the API's names with dashes. */
+/** Namespace settings as flags, as a PUT body and as text. Flags are the API's names with dashes. */
 
 import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { KIND_NAMES, type KindName } from "../../core/layout/namespace-kind.ts";
-import { isDelimiter, ruleText } from "../../core/layout/namespace-partition-key.ts";
+import { isDelimiter } from "../../core/layout/namespace-partition-key.ts";
 import { CONFLICT_ARG, CONSISTENCY_ARG } from "../kit/connection.ts";
 import { usageError } from "../kit/errors.ts";
-import { humanBytes, table } from "../kit/output.ts";
 import { parsePlacement, placementText } from "../kit/placement.ts";
 import type { NamespaceView } from "../kit/views.ts";
-import { USAGE_COLUMNS, type Usage, usageCells } from "./usage.ts";
 
 export const POLICY_ARG = {
   policy: {
@@ -70,8 +68,9 @@ export const SETTING_ARGS = {
   },
   "value-bytes-max": {
     type: "string",
-    valueHint: "BYTES",
-    description: "Largest value, up to 26214400 (25 MiB)",
+    valueHint: "SIZE",
+    description:
+      "Largest single value, such as 100KiB; at most 25MiB. For the whole namespace, see --bytes-max",
   },
   "max-age-seconds": {
     type: "string",
@@ -85,7 +84,8 @@ export const SETTING_ARGS = {
   "bytes-max": {
     type: "string",
     valueHint: "SIZE",
-    description: "Quota, such as 10GiB: above it, puts and adds are refused; none for no quota",
+    description:
+      "Quota for all keys and values together, such as 10GiB: above it, writes that add data are refused; none for no quota",
   },
   "requests-per-second-per-node": {
     type: "string",
@@ -117,7 +117,7 @@ export function bodyOf(flags: SettingFlags): Readonly<Record<string, unknown>> {
     conflict: flags.conflict,
     consistency: flags.consistency,
     defaultTtlSeconds: parseNumber("default-ttl-seconds", flags["default-ttl-seconds"]),
-    valueBytesMax: parseNumber("value-bytes-max", flags["value-bytes-max"]),
+    valueBytesMax: parseSize("value-bytes-max", flags["value-bytes-max"]),
     maxAgeSeconds: orNone("max-age-seconds"),
     strict: isTrue(flags.strict),
     bytesMax: orNone("bytes-max", parseSize),
@@ -171,56 +171,6 @@ function parseSize(flag: string, given: string | undefined, or = ""): number | u
   if (amount !== undefined && power >= 0) return Math.round(Number(amount) * 1024 ** power);
   throw usageError(
     `Cannot use --${flag} ${JSON.stringify(given)}, want bytes, a size in ${BYTE_UNITS.slice(1).join(", ")}${or}`,
-  );
-}
-
-/** `10.0 GiB, 500/s per node, protected`, or "" without limits. */
-function limitsText(view: NamespaceView): string {
-  const { bytesMax = null, requestsPerSecondPerNode: perSecond = null } = view;
-  const limits = [
-    ...(bytesMax === null ? [] : [humanBytes(bytesMax)]),
-    ...(perSecond === null ? [] : [`${perSecond}/s per node`]),
-    ...(view.protected === true ? ["protected"] : []),
-    ...(view.auditWrites === true ? ["writes audited"] : []),
-  ];
-  return limits.join(", ");
-}
-
-export function settingsTable(
-  namespaces: readonly (NamespaceView & { readonly usage?: Usage })[],
-): string {
-  const hasUsage = namespaces.some(({ usage }) => usage !== undefined);
-  const hasLimits = namespaces.some((each) => limitsText(each) !== "");
-  const hasRules = namespaces.some(({ partitionKey }) => partitionKey !== undefined);
-  return table(
-    [
-      "NAME",
-      "POLICY",
-      "CONFLICT",
-      "CONSISTENCY",
-      "STRICT",
-      "TTL",
-      "LARGEST VALUE",
-      "MAX AGE",
-      "KIND",
-      ...(hasRules ? ["PARTITION KEY"] : []),
-      ...(hasUsage ? USAGE_COLUMNS : []),
-      ...(hasLimits ? ["LIMITS"] : []),
-    ],
-    namespaces.map((each) => [
-      each.name,
-      policyText(each),
-      each.conflict,
-      each.consistency,
-      String(each.strict),
-      each.defaultTtlSeconds === 0 ? "none" : `${each.defaultTtlSeconds} s`,
-      humanBytes(each.valueBytesMax),
-      each.maxAgeSeconds === null ? "none" : `${each.maxAgeSeconds} s`,
-      kindColumn(each),
-      ...(hasRules ? [ruleText(each.partitionKey ?? null)] : []),
-      ...(hasUsage ? usageCells(each.usage) : []),
-      ...(hasLimits ? [limitsText(each) || "none"] : []),
-    ]),
   );
 }
 

@@ -3,6 +3,13 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import { LIMIT_NAMES, limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
+import {
+  EVERYTHING,
+  hasRight,
+  mayReadUsage,
+  type Permit,
+  permitOf,
+} from "../../core/access/permit.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
@@ -13,17 +20,11 @@ import { type Command, makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
-import { counted, printJson } from "../kit/output.ts";
+import { counted, printJson, WIDTH_MAX } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { NamespaceView } from "../kit/views.ts";
-import {
-  bodyOf,
-  FIXED_ARGS,
-  kindColumn,
-  parseRule,
-  SETTING_ARGS,
-  settingsTable,
-} from "./namespace-settings.ts";
+import type { ClusterUsageView, NamespaceView } from "../kit/views.ts";
+import { bodyOf, FIXED_ARGS, kindColumn, parseRule, SETTING_ARGS } from "./namespace-settings.ts";
+import { namespaceFacts, namespaceTable } from "./namespace-table.ts";
 import { missingNote, readUsage } from "./usage.ts";
 
 const NAME_ARG = {
@@ -38,32 +39,48 @@ interface Listing extends Omit<Api<"Namespaces">, "namespaces"> {
 export function namespaceListCommand(platform: Platform): Command {
   return makeCommand({
     name: "namespace list",
-    description: "Show all namespaces with their settings and usage",
-    args: { ...SERVER_ARGS, ...JSON_ARG },
+    description: "Show all namespaces with their usage, quotas and settings",
+    details:
+      "Usage needs a token with the right metrics. SIZE is one copy of the live keys and values, and EXPIRED what expired ones still take. QUOTA says NEAR from 80%, and ABOVE while writes are refused.",
+    args: {
+      wide: {
+        type: "boolean",
+        description: `Show all columns, not only those that fit ${WIDTH_MAX} characters`,
+      },
+      ...SERVER_ARGS,
+      ...JSON_ARG,
+    },
     examples: ["gyre namespace list"],
     run: async (args) => {
       const client = await connect(platform, args);
       const view = await getJson<Listing>(client, "/v1/namespaces");
-      const usage = mayReadUsage(view) ? await readUsage(client) : null;
+      const usage = hasRight(permitIn(view), "metrics") ? await readUsage(client) : null;
       const namespaces = withUsage(view.namespaces, usage);
       if (args.json === true)
         await printJson(platform, { ...view, namespaces, missing: usage?.missing });
-      else await platform.stdout.write(settingsTable(namespaces));
+      else {
+        const { text, isCut } = namespaceTable(namespaces, args.wide === true);
+        await platform.stdout.write(text);
+        if (isCut) await platform.stderr.write("--wide shows the other settings\n");
+      }
       await platform.stderr.write(missingNote(usage?.missing ?? []));
       return EXIT.done;
     },
   });
 }
 
-/** Asking in vain would put a refusal in the audit log. */
-function mayReadUsage({ grants }: Listing): boolean {
-  return grants?.some(({ allow }) => allow.includes("metrics")) ?? true;
+/** Asking for usage in vain would put a refusal in the audit log. */
+function permitIn({ grants }: Listing): Permit {
+  const complete = grants?.map((grant) => ({ namespace: null, prefix: "", ...grant }));
+  return complete === undefined ? EVERYTHING : permitOf("", complete);
 }
 
 export function namespaceShowCommand(platform: Platform): Command {
   return makeCommand({
     name: "namespace show",
-    description: "Show the settings and usage of one namespace",
+    description: "Show the usage, quota and settings of one namespace",
+    details:
+      "Usage needs a token with the right metrics, or with read and list for the whole namespace.",
     args: { ...NAME_ARG, ...SERVER_ARGS, ...JSON_ARG },
     examples: ["gyre namespace show default"],
     run: async (args) => {
@@ -72,11 +89,12 @@ export function namespaceShowCommand(platform: Platform): Command {
       const view = await find(client, name);
       if (view === undefined) throw missing(name);
       const mayAsk =
-        view.protected !== undefined && mayReadUsage(await getJson(client, "/v1/namespaces"));
+        view.protected !== undefined &&
+        mayReadUsage(permitIn(await getJson(client, "/v1/namespaces")), name);
       const usage = mayAsk ? await readUsage(client, name) : null;
-      const shown = withUsage([view], usage);
-      if (args.json === true) await printJson(platform, { ...shown[0], missing: usage?.missing });
-      else await platform.stdout.write(settingsTable(shown));
+      const [shown = view] = withUsage([view], usage);
+      if (args.json === true) await printJson(platform, { ...shown, missing: usage?.missing });
+      else await platform.stdout.write(namespaceFacts(shown));
       await platform.stderr.write(missingNote(usage?.missing ?? []));
       return EXIT.done;
     },
@@ -153,7 +171,7 @@ export function namespaceSetCommand(platform: Platform): Command {
       if ((await find(client, name)) === undefined) throw missing(name);
       const view = await put(client, name, body);
       if (args.json === true) await printJson(platform, view);
-      else await platform.stdout.write(settingsTable([view]));
+      else await platform.stdout.write(namespaceFacts(view));
       return EXIT.done;
     },
   });
@@ -226,7 +244,7 @@ function refuseOtherRule(present: NamespaceView, asked: PartitionKeyRule | undef
   );
 }
 
-function withUsage(views: readonly NamespaceView[], usage: Api<"Usage"> | null) {
+function withUsage(views: readonly NamespaceView[], usage: ClusterUsageView | null) {
   const byName = new Map(usage?.namespaces.map((each) => [each.name, each]));
   return views.map((view) => {
     const found = byName.get(view.name);

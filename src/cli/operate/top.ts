@@ -1,24 +1,26 @@
-/** `gyre top`: the busiest keys, namespaces and tokens of the cluster. */
+/** `gyre top`: the busiest keys, partition keys, namespaces and tokens of the cluster. */
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
-import type { Api } from "../../http/openapi/api.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
-import { printJson, table, terminalName } from "../kit/output.ts";
+import { printJson, table, terminalName, WIDTH_MAX } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { missingNote, rateText } from "./usage.ts";
+import type { TopView, UsageView } from "../kit/views.ts";
+import { missingNote, rateText, readUsage, totalOf } from "./usage.ts";
 
 const REFRESH_MS = 2_000;
-/** Together they fit a terminal of 30 lines. `--json` has more. */
-const KEYS_SHOWN = 10;
-const OTHERS_SHOWN = 5;
+/** Together they fit a terminal of 35 lines. `--json` has more. */
+const KEYS_SHOWN = 8;
+const OTHERS_SHOWN = 4;
 
 export function topCommand(platform: Platform): Command {
   return makeCommand({
     name: "top",
-    description: "Show the busiest keys, namespaces and tokens, live",
+    description: "Show the busiest keys, partition keys, namespaces and tokens, live",
+    details:
+      "It needs an admin token, because keys can be secrets. The rates cover the last 5 to 15 seconds. Those of keys and tokens are estimated from samples, and include refused requests. --json has more rows, and long keys in full.",
     args: {
       once: { type: "boolean", description: "Print once and exit, as without a terminal" },
       ...SERVER_ARGS,
@@ -27,11 +29,10 @@ export function topCommand(platform: Platform): Command {
     examples: ["gyre top --once"],
     run: async (args) => {
       const client = await connect(platform, args);
-      const top = await readTop(client);
-      if (args.json === true) await printJson(platform, top);
+      if (args.json === true) await printJson(platform, await readTop(client));
       else if (args.once === true || !platform.stdout.isTerminal)
-        await platform.stdout.write(describe(top));
-      else await follow(platform, client, describe(top));
+        await platform.stdout.write(await readScreen(client));
+      else await follow(platform, client, await readScreen(client));
       return EXIT.done;
     },
   });
@@ -43,7 +44,7 @@ async function follow(platform: Platform, client: GyreClient, first: string): Pr
   const forget = platform.onStopSignal(() => stopped.resolve(null));
   const next = async (): Promise<string> => {
     try {
-      return describe(await readTop(client));
+      return await readScreen(client);
     } catch (error) {
       if (!isRetryable(error)) throw error;
       return `${terminalName(error.message)}. Trying again\n`;
@@ -63,7 +64,7 @@ async function follow(platform: Platform, client: GyreClient, first: string): Pr
   }
 }
 
-async function readTop(client: GyreClient): Promise<Api<"Top">> {
+async function readTop(client: GyreClient): Promise<TopView> {
   try {
     return await getJson(client, "/v1/cluster/top");
   } catch (error) {
@@ -76,22 +77,62 @@ async function readTop(client: GyreClient): Promise<Api<"Top">> {
   }
 }
 
-function describe({ keys, namespaces, tokens, missing }: Api<"Top">): string {
+async function readScreen(client: GyreClient): Promise<string> {
+  const { keys, partitionKeys = [], namespaces, tokens, missing } = await readTop(client);
   if (namespaces.length === 0) return `No requests in the last seconds\n${missingNote(missing)}`;
-  const rate = "REQUESTS/S";
-  const keyRows = keys
-    .slice(0, KEYS_SHOWN)
-    .map(({ perSecond, namespace, key }) => [rateText(perSecond), namespace, key]);
-  const namespaceRows = namespaces
-    .slice(0, OTHERS_SHOWN)
-    .map(({ perSecond, name }) => [rateText(perSecond), name]);
+  const usage = await readUsage(client);
   const tokenRows = tokens
     .slice(0, OTHERS_SHOWN)
     .map(({ perSecond, id, name }) => [rateText(perSecond), id ?? "(none)", name]);
-  const tables = [
-    keyRows.length === 0 ? "No key stands out\n" : table([rate, "NAMESPACE", "KEY"], keyRows),
-    table([rate, "NAMESPACE"], namespaceRows),
-    table([rate, "TOKEN", "NAME"], tokenRows),
+  const title = (what: string): string => `Busiest ${what}, with refused requests\n`;
+  const sections = [
+    `Busiest namespaces\n${namespaceRates(usage?.namespaces ?? [])}`,
+    title("tokens") + table(["REQUESTS/S", "TOKEN", "NAME"], tokenRows),
+    ...(partitionKeys.length === 0
+      ? []
+      : [
+          title("partition keys") + keyRates("PARTITION KEY", partitionKeys.slice(0, OTHERS_SHOWN)),
+        ]),
+    keys.length === 0
+      ? "No key stands out\n"
+      : title("keys") + keyRates("KEY", keys.slice(0, KEYS_SHOWN)),
   ];
-  return tables.join("\n") + missingNote(missing);
+  return sections.join("\n") + missingNote(missing);
+}
+
+/** From the counts that `gyre namespace list` shows, so that the two agree. */
+function namespaceRates(namespaces: readonly UsageView[]): string {
+  const load = (usage: UsageView): number =>
+    totalOf(usage.requestsPerSecond) + totalOf(usage.refusalsPerSecond);
+  const rows = namespaces
+    .filter((usage) => load(usage) > 0)
+    .sort((a, b) => load(b) - load(a))
+    .slice(0, OTHERS_SHOWN)
+    .map(({ name, requestsPerSecond: { reads, writes, lists }, refusalsPerSecond }) => [
+      ...[reads, writes, lists, totalOf(refusalsPerSecond)].map(rateText),
+      name,
+    ]);
+  return table(["READS/S", "WRITES/S", "LISTS/S", "REFUSED/S", "NAMESPACE"], rows);
+}
+
+function keyRates(title: string, spots: TopView["keys"]): string {
+  const head = ["REQUESTS/S", "NAMESPACE", title];
+  const keyAt = table(
+    head,
+    spots.map(({ namespace }) => ["", namespace]),
+  ).indexOf(title);
+  const rows = spots.map(({ perSecond, namespace, key }) => [
+    rateText(perSecond),
+    namespace,
+    shortened(terminalName(key), WIDTH_MAX - keyAt),
+  ]);
+  return table(head, rows);
+}
+
+/** Keeps both ends, because keys often differ only in their last part. */
+function shortened(text: string, width: number): string {
+  const characters = [...text];
+  if (characters.length <= width) return text;
+  const half = Math.floor((width - 3) / 2);
+  return [...characters.slice(0, half), "...", ...characters.slice(-half)].join("");
 }

@@ -3,11 +3,7 @@ import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { getJson } from "../kit/connection.ts";
-import { humanBytes } from "../kit/output.ts";
-
-export type Usage = Api<"Usage">["namespaces"][number];
-
-export const USAGE_COLUMNS = ["KEYS", "SIZE", "REQUESTS/S", "REFUSED/S"] as const;
+import type { ClusterUsageView } from "../kit/views.ts";
 
 const REASONS = {
   unreachable: "does not respond",
@@ -16,7 +12,10 @@ const REASONS = {
 } as const;
 
 /** Of all namespaces, or of one. Null if the token may not read it, or the node is too old. */
-export async function readUsage(client: GyreClient, name?: string): Promise<Api<"Usage"> | null> {
+export async function readUsage(
+  client: GyreClient,
+  name?: string,
+): Promise<ClusterUsageView | null> {
   try {
     if (name === undefined) return await getJson(client, "/v1/cluster/usage");
     const target = `/v1/namespaces/${encodeURIComponent(name)}/usage`;
@@ -28,17 +27,8 @@ export async function readUsage(client: GyreClient, name?: string): Promise<Api<
   }
 }
 
-export function usageCells(usage: Usage | undefined): string[] {
-  if (usage === undefined) return USAGE_COLUMNS.map(() => "-");
-  const atLeast = usage.complete ? "" : ">= ";
-  const total = (rates: Readonly<Record<string, number>>) =>
-    rateText(Object.values(rates).reduce((sum, rate) => sum + rate, 0));
-  return [
-    atLeast + usage.keys,
-    atLeast + humanBytes(usage.bytes),
-    total(usage.requestsPerSecond),
-    total(usage.refusalsPerSecond),
-  ];
+export function totalOf(rates: Readonly<Record<string, number>>): number {
+  return Object.values(rates).reduce((sum, rate) => sum + rate, 0);
 }
 
 export function rateText(perSecond: number): string {

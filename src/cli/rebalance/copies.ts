@@ -11,7 +11,7 @@ const POLICY_ARG = {
     type: "string",
     valueHint: "POLICY",
     description:
-      "The placement policy to change, as named in `gyre namespace list` (default: default)",
+      "The placement policy to change, as named in `gyre namespace list --wide` (default: default)",
   },
 } as const;
 

@@ -90,6 +90,12 @@ export function mayList(
   );
 }
 
+/** With the right `metrics`, or with `read` and `list` for all keys of the namespace. */
+export function mayReadUsage(permit: Permit, namespace: string): boolean {
+  const hasForAll = (right: KeyRight): boolean => mayUseKey(permit, right, namespace, "");
+  return hasRight(permit, "metrics") || (hasForAll("read") && hasForAll("list"));
+}
+
 function isIn(grant: Grant, namespace: string): boolean {
   return grant.namespace === ALL_NAMESPACES || grant.namespace === namespace;
 }

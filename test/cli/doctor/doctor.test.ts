@@ -81,6 +81,25 @@ test.each([
   },
 );
 
+test("a namespace near its quota is a warning, and one above it is serious", async () => {
+  const { succeed, examine } = await start();
+  for (const [name, quota] of [
+    ["near", "11KiB"],
+    ["over", "5KiB"],
+    ["roomy", "1MiB"],
+  ] as const) {
+    await succeed("namespace", "create", name, "--bytes-max", quota);
+    await succeed("put", "k", "v".repeat(10_000), "-n", name);
+  }
+  expect(await examine()).toEqual(
+    like(
+      /^serious quotas: The namespace over uses 19\d% of its quota of 5.0 KiB, so writes/,
+      /^warning quotas: The namespace near uses \d\d% of its quota of 11.0 KiB$/,
+    ),
+  );
+  expect(await examine("--ignore", "quotas")).toEqual([]);
+});
+
 test("a member that is down comes before a warning, each with its command", async () => {
   const { cluster, run, idOf } = await start();
   cluster.silent.add(2);

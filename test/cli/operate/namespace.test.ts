@@ -68,7 +68,7 @@ describe("gyre namespace", () => {
       conflict: "siblings",
       consistency: "each-quorum",
       "default-ttl-seconds": "60.5",
-      "value-bytes-max": "1000",
+      "value-bytes-max": "1.5KiB",
       "max-age-seconds": "5",
       strict: "true",
       "bytes-max": "2KiB",
@@ -90,7 +90,7 @@ describe("gyre namespace", () => {
       conflict: "siblings",
       consistency: "each-quorum",
       defaultTtlSeconds: 60.5,
-      valueBytesMax: 1000,
+      valueBytesMax: 1536,
       maxAgeSeconds: 5,
       strict: true,
       bytesMax: 2048,
@@ -155,18 +155,12 @@ describe("gyre namespace", () => {
     expect(platform.errText()).toContain("partition_key_fixed");
   });
 
-  test("list and show have a column for partition keys", async () => {
+  test("list --wide and show have the rule for partition keys", async () => {
     await platform.run("namespace", "create", "users", ...rule(":", "2"));
-    expect(await platform.run("namespace", "list")).toBe(0);
+    expect(await platform.run("namespace", "list", "--wide")).toBe(0);
     expect(await platform.run("namespace", "show", "users")).toBe(0);
-    const [head, users] = ["KIND   PARTITION KEY", 'plain  delimiter ":", depth 2'];
-    expect(platform.outText().match(/(KIND|plain) .*?(?= +(KEYS|10 ))/g)).toEqual([
-      head,
-      "plain  none",
-      users,
-      head,
-      users,
-    ]);
+    expect(platform.outText()).toMatch(/^users .* delimiter ":", depth 2 +majority/m);
+    expect(platform.outText()).toMatch(/^PARTITION KEY +delimiter ":", depth 2$/m);
     expect(await platform.run("namespace", "show", "absent")).toBe(1);
   });
 
@@ -192,13 +186,13 @@ describe("gyre namespace", () => {
 
   test("list prints a table, or the API's response and the usage with --json", async () => {
     await platform.run("namespace", "create", "shop", "--default-ttl-seconds", "60");
-    expect(await platform.run("ns", "ls")).toBe(0);
+    expect(await platform.run("ns", "ls", "--wide")).toBe(0);
     const [head, first, second] = platform.outText().split("\n");
     expect(head).toMatch(
-      /^NAME +POLICY +CONFLICT +CONSISTENCY +STRICT +TTL +LARGEST VALUE +MAX AGE +KIND +KEYS +SIZE +REQUESTS\/S +REFUSED\/S$/,
+      /^NAME +KEYS +SIZE +REQUESTS\/S +REFUSED\/S +KIND +POLICY +CONFLICT +CONSISTENCY +STRICT +TTL +LARGEST VALUE +MAX AGE$/,
     );
     expect(first).toMatch(
-      /^default +default \(n=3\) +majority +quorum +false +none +25\.0 MiB +none +plain +10 +0 B +0 +0$/,
+      /^default +10 +0 B +0 +0 +plain +default \(n=3\) +majority +quorum +false +none +25\.0 MiB +none$/,
     );
     expect(second).toMatch(/^shop .* 60 s /);
     const machine = createFakePlatform();

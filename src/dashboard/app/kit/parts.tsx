@@ -53,7 +53,7 @@ export function Facts({ rows }: { readonly rows: Readonly<Record<string, Compone
 
 export function Table(props: {
   readonly id: string;
-  readonly columns: readonly string[];
+  readonly columns: readonly ComponentChildren[];
   readonly children: ComponentChildren;
 }) {
   return (
@@ -61,8 +61,8 @@ export function Table(props: {
       <table id={props.id}>
         <thead>
           <tr>
-            {props.columns.map((name) => (
-              <th key={name}>{name}</th>
+            {props.columns.map((head, index) => (
+              <th key={index}>{head}</th>
             ))}
           </tr>
         </thead>

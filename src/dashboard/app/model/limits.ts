@@ -38,3 +38,5 @@ export const BULK_RETRIES_MAX = 30;
 export const CHART_SPAN_MS = 300_000;
 /** Of a value that has changed under the editor, this much is shown there. */
 export const PREVIEW_BYTES_MAX = 2048;
+/** Namespaces whose usage a token without the right `metrics` is shown. Each poll of one costs it a list. */
+export const OWN_USAGES_MAX = 10;

@@ -1,4 +1,4 @@
-/** The busiest keys, namespaces and tokens, live. */
+/** The busiest keys, partition keys, namespaces and tokens, live. */
 import type { ComponentChildren } from "preact";
 import type { Api } from "../../../http/openapi/api.ts";
 import { getJson } from "../kit/api.ts";
@@ -22,22 +22,39 @@ export function Busiest() {
     POLL_MS,
   );
   if (value === undefined) return <Failure error={error} />;
+  // Nodes of version 0.3.0 omit them.
+  const { partitionKeys = [] } = value;
   return (
     <section class="stack">
       <h2>
-        Busiest <span class="soft">{missingText(value.missing) || "in the last seconds"}</span>
+        Busiest{" "}
+        <span class="soft">
+          {missingText(value.missing) || "in the last seconds, refused requests included"}
+        </span>
       </h2>
       <div id="busiest">
         <Ranking title="Key" spots={value.keys}>
           {({ namespace, key }) => (
             <>
               <span class="soft">{namespace}</span>{" "}
-              <a class="mono" href={hashOf({ view: "data", namespace, key })}>
+              <a class="mono" title={key} href={hashOf({ view: "data", namespace, key })}>
                 <Name text={key} />
               </a>
             </>
           )}
         </Ranking>
+        {partitionKeys.length > 0 && (
+          <Ranking title="Partition key" spots={partitionKeys}>
+            {({ namespace, key }) => (
+              <>
+                <span class="soft">{namespace}</span>{" "}
+                <a class="mono" title={key} href={hashOf({ view: "data", namespace, prefix: key })}>
+                  <Name text={key} />
+                </a>
+              </>
+            )}
+          </Ranking>
+        )}
         <Ranking title="Namespace" spots={value.namespaces}>
           {({ name }) => <span class="mono">{name}</span>}
         </Ranking>
@@ -61,7 +78,10 @@ function Ranking<Spot extends { readonly perSecond: number }>(props: {
   const { title, spots, children } = props;
   return (
     <div class="card">
-      <Table id={`busiest-${title.toLowerCase()}s`} columns={[title, "Requests/s"]}>
+      <Table
+        id={`busiest-${title.toLowerCase().replace(" ", "-")}s`}
+        columns={[title, "Requests/s"]}
+      >
         {spots.slice(0, SHOWN_MAX).map((spot, index) => (
           <tr key={index}>
             <td>{children(spot)}</td>

@@ -7,13 +7,23 @@ interface Props {
   readonly onChanged: () => void;
 }
 
-const MIB = 2 ** 20;
+const UNITS = { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 } as const;
+
+/** The bytes of the largest unit in which the quota is a short, exact number. */
+function unitOf(bytesMax: number | null): number {
+  if (bytesMax === null) return UNITS.MiB;
+  return (
+    Object.values(UNITS).findLast((unit) => bytesMax >= unit && bytesMax % (unit / 4) === 0) ?? 1
+  );
+}
 
 export function LimitsDialog({ namespace, onChanged }: Props) {
   const { name, bytesMax, requestsPerSecondPerNode: perSecond } = namespace;
+  const unit = unitOf(bytesMax);
   const submit = async (field: Fields): Promise<void> => {
     const given = {
-      bytesMax: field("quota") === "" ? null : Math.round(Number(field("quota")) * MIB),
+      bytesMax:
+        field("quota") === "" ? null : Math.round(Number(field("quota")) * Number(field("unit"))),
       requestsPerSecondPerNode: field("rate") === "" ? null : Number(field("rate")),
       protected: field("protected") !== "",
       auditWrites: field("audit") !== "",
@@ -30,17 +40,29 @@ export function LimitsDialog({ namespace, onChanged }: Props) {
   return (
     <Dialog title={`Limits of ${name}`} action="Save" guardsDraft onSubmit={submit}>
       <div class="columns">
-        <label>
-          Quota in MiB
-          <input
-            name="quota"
-            type="number"
-            min="0"
-            step="any"
-            placeholder="none"
-            defaultValue={bytesMax === null ? "" : String(bytesMax / MIB)}
-          />
-        </label>
+        <div class="amount">
+          <label>
+            Quota
+            <input
+              name="quota"
+              type="number"
+              min="0"
+              step="any"
+              placeholder="none"
+              defaultValue={bytesMax === null ? "" : String(bytesMax / unit)}
+            />
+          </label>
+          <label>
+            Unit
+            <select name="unit">
+              {Object.entries(UNITS).map(([text, bytes]) => (
+                <option key={text} value={bytes} selected={bytes === unit}>
+                  {text}
+                </option>
+              ))}
+            </select>
+          </label>
+        </div>
         <label>
           Requests per second and node
           <input

@@ -1,49 +1,98 @@
 /** The size, load and limits of each namespace. */
-import { hasRight } from "../../../core/access/permit.ts";
+import { useState } from "preact/hooks";
+import { hasRight, mayReadUsage } from "../../../core/access/permit.ts";
+import { quotaUse } from "../../../core/base/quota-use.ts";
 import type { Api } from "../../../http/openapi/api.ts";
-import { getJson, statusOf } from "../kit/api.ts";
+import { codeOf, getJson, statusOf } from "../kit/api.ts";
 import type { Catalog, Namespace } from "../kit/catalog.ts";
 import { openDialog } from "../kit/dialog.tsx";
 import { Failure, Table } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
 import { bytes, number, rounded } from "../model/format.ts";
-import { POLL_MS } from "../model/limits.ts";
+import { OWN_USAGES_MAX, POLL_MS, SLOW_POLL_MS } from "../model/limits.ts";
+import {
+  SORT_COLUMNS,
+  type SortColumn,
+  sortedRows,
+  totalOf,
+  type Usage,
+  type UsageRow,
+} from "../model/usage-order.ts";
 import { Login } from "../tokens/login.tsx";
 import { Busiest, missingText } from "./busiest.tsx";
 import { LimitsDialog } from "./limits-dialog.tsx";
-
-type Usage = Api<"Usage">["namespaces"][number];
 
 interface Props {
   readonly catalog: Catalog;
   readonly reloadCatalog: () => void;
 }
 
-const COLUMNS = ["Namespace", "Keys", "Size", "Requests/s", "Refused/s", "Limits", ""];
+interface Report {
+  readonly namespaces: readonly Usage[];
+  /** What the figures cover. */
+  readonly scope: string;
+}
+
+/** Without the right `metrics`, it asks for each of the token's own namespaces. */
+async function loadUsage({ permit, namespaces }: Catalog, signal: AbortSignal): Promise<Report> {
+  const own = namespaces.filter(({ name }) => mayReadUsage(permit, name));
+  if (hasRight(permit, "metrics") || own.length === 0) {
+    const all = await getJson<Api<"Usage">>("/v1/cluster/usage", signal);
+    return { namespaces: all.namespaces, scope: missingText(all.missing) || "one copy of each" };
+  }
+  const asked = own
+    .slice(0, OWN_USAGES_MAX)
+    .map(({ name }) => getJson<Usage>(`/v1/namespaces/${name}/usage`, signal));
+  const which = own.length > OWN_USAGES_MAX ? `the first ${OWN_USAGES_MAX}` : "those";
+  return {
+    namespaces: await Promise.all(asked),
+    scope: `${which} of this token, one copy of each`,
+  };
+}
 
 export function UsageView({ catalog, reloadCatalog }: Props) {
   const { value, error } = useResource(
-    (signal) => getJson<Api<"Usage">>("/v1/cluster/usage", signal),
-    POLL_MS,
+    (signal) => loadUsage(catalog, signal),
+    hasRight(catalog.permit, "metrics") ? POLL_MS : SLOW_POLL_MS,
   );
+  const [order, setOrder] = useState<SortColumn | null>(null);
   if (statusOf(error) === 403) {
-    return <Login error={error}>Usage needs a token with the right metrics or admin.</Login>;
+    return (
+      <Login error={error}>
+        Usage needs a token with the right metrics, or with read and list for a whole namespace.
+      </Login>
+    );
   }
-  if (statusOf(error) === 404)
+  if (statusOf(error) === 404 && codeOf(error) !== "namespace_not_found")
     return <p class="card empty">This node is too old to report usage.</p>;
   if (value === undefined) return <Failure error={error} />;
   const isAdmin = hasRight(catalog.permit, "admin");
   const settings = new Map(catalog.namespaces.map((each) => [each.name, each]));
+  const rows = value.namespaces.map((usage) => ({
+    ...usage,
+    bytesMax: settings.get(usage.name)?.bytesMax ?? null,
+  }));
+  const heads = SORT_COLUMNS.map((column) => (
+    <button
+      key={column}
+      type="button"
+      title="Sort by this column"
+      aria-pressed={column === order}
+      onClick={() => setOrder(column === order ? null : column)}
+    >
+      {column}
+    </button>
+  ));
   return (
     <div class="stack sections">
       <section class="stack">
         <h2>
-          Namespaces <span class="soft">{missingText(value.missing) || "one copy of each"}</span>
+          Namespaces <span class="soft">{value.scope}</span>
         </h2>
         <Failure error={error} />
         <div class="card">
-          <Table id="usage" columns={COLUMNS}>
-            {value.namespaces.map((usage) => (
+          <Table id="usage" columns={[...heads, "Limits", ""]}>
+            {sortedRows(rows, order).map((usage) => (
               <Row
                 key={usage.name}
                 usage={usage}
@@ -64,19 +113,15 @@ export function UsageView({ catalog, reloadCatalog }: Props) {
 }
 
 interface RowProps {
-  readonly usage: Usage;
+  readonly usage: UsageRow;
   /** Undefined until the catalog has it. */
   readonly namespace: Namespace | undefined;
   /** Null if the token may not change limits. */
   readonly onChanged: (() => void) | null;
 }
 
-const total = (rates: Readonly<Record<string, number>>): number =>
-  Object.values(rates).reduce((sum, rate) => sum + rate, 0);
-
 function Row({ usage, namespace, onChanged }: RowProps) {
-  const { name, requestsPerSecond: requests, refusalsPerSecond: refusals } = usage;
-  const bytesMax = namespace?.bytesMax ?? null;
+  const { name, expiredBytes, requestsPerSecond: requests, refusalsPerSecond: refusals } = usage;
   const perSecond = namespace?.requestsPerSecondPerNode ?? null;
   const atLeast = usage.complete ? "" : "≥ ";
   const badges = [
@@ -84,23 +129,22 @@ function Row({ usage, namespace, onChanged }: RowProps) {
     namespace?.protected && "protected",
     namespace?.auditWrites && "writes audited",
   ].filter((text) => typeof text === "string");
+  const reasons = {
+    "rate limit": refusals.rateLimited,
+    quota: refusals.quotaExceeded,
+    overload: refusals.overloaded,
+  };
   return (
     <tr>
       <td class="mono">{name}</td>
       <td>{atLeast + number(usage.keys)}</td>
-      <td class={bytesMax !== null && usage.bytes > bytesMax ? "trouble" : ""}>
-        {atLeast + bytes(usage.bytes)}
-        {bytesMax !== null && ` of ${bytes(bytesMax)}`}
+      <td>{atLeast + bytes(usage.bytes)}</td>
+      <td title="Expired values that are still on the disks. They are not part of the size.">
+        {expiredBytes === undefined ? "unknown" : atLeast + bytes(expiredBytes)}
       </td>
-      <td title={`${requests.reads} reads, ${requests.writes} writes, ${requests.lists} lists`}>
-        {rounded(total(requests))}
-      </td>
-      <td
-        class={total(refusals) > 0 ? "trouble" : ""}
-        title={`${refusals.rateLimited} for the rate limit, ${refusals.quotaExceeded} for the quota, ${refusals.overloaded} for overload`}
-      >
-        {rounded(total(refusals))}
-      </td>
+      <td>{usage.bytesMax !== null && <Quota used={usage.bytes} bytesMax={usage.bytesMax} />}</td>
+      <Rates rates={requests} />
+      <Rates rates={reasons} isTrouble={totalOf(refusals) > 0} />
       <td>
         <div class="row">
           {badges.map((text) => (
@@ -122,5 +166,36 @@ function Row({ usage, namespace, onChanged }: RowProps) {
         )}
       </td>
     </tr>
+  );
+}
+
+function Quota({ used, bytesMax }: { readonly used: number; readonly bytesMax: number }) {
+  const { state, percent } = quotaUse(used, bytesMax);
+  return (
+    <div class={`quota ${state}`}>
+      {percent} of {bytes(bytesMax)}{" "}
+      {state !== "within" && (
+        <span class={state === "near" ? "badge suspect" : "badge down"}>{state}</span>
+      )}
+      <progress value={used} max={bytesMax} aria-label="Share of the quota" />
+    </div>
+  );
+}
+
+/** A sum, and below it the parts that are not 0. */
+function Rates(props: {
+  readonly rates: Readonly<Record<string, number>>;
+  readonly isTrouble?: boolean;
+}) {
+  const parts = Object.entries(props.rates).filter(([, rate]) => rate > 0);
+  return (
+    <td class={props.isTrouble ? "trouble" : ""}>
+      {rounded(totalOf(props.rates))}
+      {parts.map(([name, rate]) => (
+        <div key={name} class="soft small">
+          {name} {rounded(rate)}
+        </div>
+      ))}
+    </td>
   );
 }
