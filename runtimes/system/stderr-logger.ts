@@ -12,6 +12,9 @@ const STDERR = 2;
 /** How long a process that ends waits for the reader of its log. */
 const FLUSH_MS = 3_000;
 const FLUSH_PAUSE_MS = 2;
+const IS_DENO = "Deno" in globalThis;
+/** A pipe or a local socket takes a write of this size whole, or not at all. */
+const ATOMIC_BYTES = process.platform === "linux" ? 4_096 : 512;
 
 /** `text` is for a person at a terminal: `12:00:00.000 info  node-ready url=http://127.0.0.1:7070`. */
 export function createStderrLogger(level: SystemLogLevel, format: "json" | "text"): Logger {
@@ -33,12 +36,18 @@ export function createStderrLogger(level: SystemLogLevel, format: "json" | "text
 function openStderr(): (bytes: Uint8Array) => number {
   const target = nonBlockingStderr();
   return (bytes) => {
+    let written = 0;
     try {
-      return writeSync(target.fd, bytes);
+      // After a partial write Deno throws, and does not say how much it has written.
+      while (written < bytes.length)
+        written += writeSync(
+          target.fd,
+          bytes.subarray(written, IS_DENO ? written + ATOMIC_BYTES : undefined),
+        );
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "EAGAIN") return 0;
-      throw error;
+      if (written === 0 && (error as NodeJS.ErrnoException).code !== "EAGAIN") throw error;
     }
+    return written;
   };
 }
 
@@ -47,7 +56,8 @@ function nonBlockingStderr(): { readonly fd: number; readonly socket?: Socket } 
   // Node and Bun make a pipe or a socket non-blocking when `process.stderr` is first used.
   const isTerminal = process.stderr.isTTY === true;
   const information = fstatSync(STDERR);
-  if (isTerminal || information.isFIFO()) {
+  // A terminal may take a part of any write, so on Deno it stays blocking.
+  if ((isTerminal && !IS_DENO) || information.isFIFO()) {
     try {
       // Flags of its own: any process that shares stderr can make that blocking again.
       const flags = constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
@@ -56,7 +66,7 @@ function nonBlockingStderr(): { readonly fd: number; readonly socket?: Socket } 
       // Only Linux has this path, and the pipe may belong to another user.
     }
   }
-  if ("Deno" in globalThis && (information.isFIFO() || information.isSocket())) {
+  if (IS_DENO && (information.isFIFO() || information.isSocket())) {
     try {
       return { fd: STDERR, socket: new Socket({ fd: STDERR, readable: false }).unref() };
     } catch {

@@ -10,7 +10,8 @@ describe.skipIf(lacksBrowser)("the usage view in Chromium", () => {
   test("shows sizes and hot keys as text, and sets the limits that were changed", async () => {
     const { world } = site;
     world.usedBytes = 3 * 2 ** 20;
-    await world.call("GET", `/v1/kv/default/${encodeURIComponent("<b>hot</b>")}`);
+    for (const _ of [1, 2])
+      await world.call("GET", `/v1/kv/default/${encodeURIComponent("<b>hot</b>")}`);
     await site.open("/#/usage");
     await user.see("#usage", "3.0 MiB");
     await user.see("#busiest-keys a", "<b>hot</b>");
