@@ -1,5 +1,7 @@
 /** Runs independent operations in one namespace, each under the rules of the single operation. */
+
 import { hideTokens } from "../core/access/access-token.ts";
+import type { Caller } from "../core/access/fair-shares.ts";
 import type { Permit } from "../core/access/permit.ts";
 import { concatBytes } from "../core/base/bytes.ts";
 import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
@@ -17,7 +19,7 @@ import type {
   ValueFields,
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
-import type { Caller, KeyOperation, Sender } from "./operation.ts";
+import type { AuditedClient, KeyOperation, Sender } from "./operation.ts";
 import {
   type Changed,
   changeOutcome,
@@ -27,6 +29,7 @@ import {
   writeOutcome,
 } from "./outcomes.ts";
 import type { ServiceParts } from "./parts.ts";
+import { checkQuota, type GrowthCheck } from "./quota.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
   findNamespace,
@@ -55,7 +58,9 @@ export interface BatchSource<Result> extends Arrival {
   /** Each operation that starts in time gets a whole timeout, for a caller that waits longer than one batch. */
   readonly mayEndLate?: true;
   /** Receives all operations, and reports the size of the request. The interface limits both. */
-  receive(): Promise<{ readonly operations: readonly BatchItemInput[]; readonly bytes: number }>;
+  receive(
+    caller: Caller,
+  ): Promise<{ readonly operations: readonly BatchItemInput[]; readonly bytes: number }>;
   /** How many bytes of the response a value of this length takes. */
   valueCost(bytes: number): number;
   /** Called as each operation ends, so that values can be opened in time and records are not kept in memory. */
@@ -79,6 +84,7 @@ const RESULT_OVERHEAD_BYTES = 512;
 interface Batch<Result> {
   readonly parent: Running;
   readonly permit: Permit;
+  readonly caller: Caller;
   readonly source: BatchSource<Result>;
   readonly view: NamespaceView;
   readonly reads: Terms;
@@ -88,7 +94,7 @@ interface Batch<Result> {
   /** Monotonic. No operation starts after it, because the client has given up by then. */
   readonly deadlineMs: number;
   /** Of each item. */
-  readonly client: Required<Patience & Caller>;
+  readonly client: Required<Patience & AuditedClient>;
 }
 
 /**
@@ -110,7 +116,8 @@ export async function runBatch<Result>(
   const reads = termsOf(source.reads, view, "r");
   const writes = termsOf(source.writes, view, "w");
   parent.receiving();
-  const { operations, bytes } = await source.receive();
+  const caller = { namespace: view.entry.name, tokenId: permit.id };
+  const { operations, bytes } = await source.receive(caller);
   parent.received();
   parent.chargeItems(operations.length);
   const { requestTimeoutMs, env } = parts;
@@ -123,7 +130,18 @@ export async function runBatch<Result>(
     remote: () => input.remote?.() ?? { address: null },
     waitMaxMs: () => startByMs - env.clock.monotonicMs(),
   };
-  const batch = { parent, permit, source, view, reads, writes, session, deadlineMs, client };
+  const batch = {
+    parent,
+    permit,
+    caller,
+    source,
+    view,
+    reads,
+    writes,
+    session,
+    deadlineMs,
+    client,
+  };
   const run = new BatchRun(parts, batch);
   if (view.entry.kind === undefined) refuseDuplicates(operations);
   return await run.run(operations);
@@ -178,13 +196,15 @@ class BatchRun<Result> {
     const start = this.#batch.view.entry.kind === undefined ? startNow : startInOrder;
     this.#isBulk = operations.length > BATCH_UNSLICED_OPS_MAX;
     if (this.#isBulk) {
-      const { client } = this.#batch;
+      const { client, caller } = this.#batch;
       await this.#parts.store.inSlices({
+        caller,
         count: operations.length,
         timeoutMs: Math.max(0, client.waitMaxMs()),
         bytesOf: (index) => this.#bytesOf(operations[index] as BatchItemInput),
         start,
         skip: (index) => {
+          this.#parts.entry.noteOverloaded(caller.namespace);
           results[index] = this.#skipped();
         },
       });
@@ -244,8 +264,27 @@ class BatchRun<Result> {
     if (kind === "delete") return this.#write(target, item, null);
     const needsDigest = (item.idempotencyKey ?? null) !== null || hasWriteId(view, item);
     const intake = running.hold(
-      new ValueIntake(this.#parts, target.key, valueBytesMaxOf(view), needsDigest),
+      new ValueIntake(this.#parts, target, valueBytesMaxOf(view), needsDigest),
     );
+    const growth = checkQuota(this.#parts, view);
+    if (growth !== null) return this.#putAboveQuota(target, item, intake, growth);
+    return this.#put(target, item, intake);
+  }
+
+  async #putAboveQuota(
+    target: KeyTarget,
+    item: BatchItemInput,
+    intake: ValueIntake,
+    growth: GrowthCheck,
+  ): Promise<Result> {
+    const head = keyRequest(target, this.#batch.writes, this.#timeLeftMs(), this.#isBulk);
+    const context = contextOf(this.#parts, target, item);
+    const { metadata } = new PutDraft(this.#parts, target, context, item);
+    intake.restrict(await growth.allowPut(head, context, metadata), 0);
+    return await this.#put(target, item, intake);
+  }
+
+  #put(target: KeyTarget, item: BatchItemInput, intake: ValueIntake): Promise<Result> {
     const { value = [] } = item;
     const received =
       value instanceof Uint8Array ? intake.whole(value) : this.#receive(intake, value);
@@ -311,7 +350,12 @@ class BatchRun<Result> {
     const { permit, source, writes } = this.#batch;
     demandChanges(target);
     const head = keyRequest(target, writes, this.#timeLeftMs(), this.#isBulk);
-    const request = changeRequest(parts, permit, target, head, fields);
+    let request = changeRequest(parts, permit, target, head, fields);
+    const growth = fields.kind === "add" ? checkQuota(parts, target) : null;
+    if (growth !== null) {
+      await growth.allowAdd(head);
+      request = { ...request, timeoutMs: this.#timeLeftMs() };
+    }
     // A value that was taken must be delivered, even beyond the limit. So a take is refused before it starts, or never.
     if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
     refuseIfLate(request, source);
@@ -330,7 +374,9 @@ class BatchRun<Result> {
     }
   }
 
+  /** @throws Refusal, so that the entry counts the item as refused. */
   #finish(outcome: ItemOutcome): Result {
+    if (outcome.kind === "refused") throw outcome;
     const result = this.#batch.source.render(outcome);
     if ("session" in outcome) this.#session = outcome.session;
     return result;

@@ -6,12 +6,15 @@ import { assert } from "../core/base/assert.ts";
 import type { Admission, Demand } from "./admission/admission.ts";
 import type { Ticket } from "./admission/window.ts";
 import { demandOf } from "./demand.ts";
-import type { Meter } from "./meter.ts";
+import type { Meter, Usage } from "./meter.ts";
 import type { Operation } from "./operation.ts";
 import { authorize } from "./permissions.ts";
-import { NOT_ADMITTED, type Refusal, refused } from "./refusal.ts";
+import { NOT_ADMITTED, Refusal, refusalOf, refused } from "./refusal.ts";
 
-type EntryMeter = Pick<Meter, "enter" | "chargeBatch" | "noteOverloaded">;
+interface Parts {
+  readonly admission: Pick<Admission, "enter" | "noteRefused">;
+  readonly meter: Pick<Meter, "enter" | "chargeBatch" | "noteOverloaded">;
+}
 
 interface Resource {
   /** Must not throw. */
@@ -26,18 +29,20 @@ class Running<Op extends Operation = Operation> {
   #resource: Resource | null = null;
   #hasEnded = false;
   #lookupMs = 0;
-  /** Null unless this is a batch that has yet to pay for its items. */
-  #meter: EntryMeter | null;
+  readonly #parts: Parts;
+  /** Null for an operation that is not counted. */
+  #usage: Usage | null;
 
-  constructor(operation: Op, ticket: Ticket | null, meter: EntryMeter) {
+  constructor(parts: Parts, operation: Op, ticket: Ticket | null, usage: Usage | null) {
+    this.#parts = parts;
     this.operation = operation;
-    this.#meter = operation.kind === "batch" ? meter : null;
     this.#ticket = ticket;
+    this.#usage = usage;
   }
 
   /**
-   * The time in the queue and in the search for its namespace, which the work must subtract from its timeout. It is
-   * whole: the first timeout with a fraction would make V8 recompile the path of a request, just as an overload begins.
+   * The time in the queue and in lookups, such as of its namespace, which the work must subtract from its timeout.
+   * It is whole: the first timeout with a fraction would make V8 recompile all requests as an overload begins.
    */
   get waitedMs(): number {
     return ((this.#ticket?.waitedMs ?? 0) + this.#lookupMs) | 0;
@@ -66,8 +71,11 @@ class Running<Op extends Operation = Operation> {
    * Only the first call counts. @throws Refusal
    */
   chargeItems(count: number): void {
-    const refusal = this.#meter?.chargeBatch(this.operation.namespace ?? "", count) ?? null;
-    this.#meter = null;
+    const operation: Operation = this.operation;
+    if (operation.kind !== "batch" || this.#usage === null) return;
+    // From here on the items are counted, and not the batch.
+    this.#usage = null;
+    const refusal = this.#parts.meter.chargeBatch(operation, count);
     if (refusal !== null) throw refusal;
   }
 
@@ -82,8 +90,14 @@ class Running<Op extends Operation = Operation> {
     return resource;
   }
 
-  end(): void {
+  /** `result` is what the work has returned or thrown. */
+  end(result: unknown): void {
     this.#hasEnded = true;
+    if (this.#usage !== null) {
+      const code = result instanceof Error ? refusalOf(result)?.code : undefined;
+      this.#usage.count(this.operation.kind, code);
+      if (code === "overloaded") this.#parts.admission.noteRefused(this.operation.namespace ?? "");
+    }
     this.#ticket?.release();
     this.#resource?.close();
   }
@@ -92,12 +106,10 @@ class Running<Op extends Operation = Operation> {
 export type { Running };
 
 export class Entry {
-  readonly #admission: Pick<Admission, "enter">;
-  readonly #meter: EntryMeter;
+  readonly #parts: Parts;
 
-  constructor(admission: Pick<Admission, "enter">, meter: EntryMeter) {
-    this.#admission = admission;
-    this.#meter = meter;
+  constructor(admission: Parts["admission"], meter: Parts["meter"]) {
+    this.#parts = { admission, meter };
   }
 
   /**
@@ -119,22 +131,29 @@ export class Entry {
     } catch (error) {
       return refused(error);
     }
-    const meter = this.#meter;
+    const parts = this.#parts;
     const given: Operation = operation;
     // Administration never waits: an operator must be able to act on an overloaded node.
     if (given.kind === "admin" || parent?.operation.kind === "admin") {
-      return begin(new Running(operation, null, meter), work);
+      return begin(new Running(parts, operation, null, null), work);
     }
-    const refusal = meter.enter(given, parent !== null);
-    if (refusal !== null) return refusal;
-    const ticket = this.#admission.enter(demandOf(given, parent !== null));
-    if (!(ticket instanceof Promise)) return begin(new Running(operation, ticket, meter), work);
+    const usage = parts.meter.enter(given, parent !== null);
+    if (usage instanceof Refusal) return usage;
+    const ticket = parts.admission.enter(demandOf(given, parent !== null));
+    if (!(ticket instanceof Promise))
+      return begin(new Running(parts, operation, ticket, usage), work);
     const later = ticket.then((late) => {
-      if (late !== null) return begin(new Running(operation, late, meter), work);
-      meter.noteOverloaded(given.namespace);
+      if (late !== null) return begin(new Running(parts, operation, late, usage), work);
+      usage?.count(given.kind, "overloaded");
       return NOT_ADMITTED;
     });
     return later as Promise<Awaited<Result> | Refusal>;
+  }
+
+  /** Counts a refusal for overload that came before an item of a batch began, or after the checks of a watch. */
+  noteOverloaded(namespace: string): void {
+    this.#parts.meter.noteOverloaded(namespace);
+    this.#parts.admission.noteRefused(namespace);
   }
 
   /**
@@ -147,7 +166,7 @@ export class Entry {
     step: (ticket: Ticket | null) => Promise<Result>,
   ): Promise<Result> {
     const client = { isGone, waitMaxMs: () => Number.POSITIVE_INFINITY };
-    const entered = this.#admission.enter({ ...demand, isPart: true, client });
+    const entered = this.#parts.admission.enter({ ...demand, isPart: true, client });
     const ticket = entered instanceof Promise ? await entered : entered;
     try {
       return await step(ticket);
@@ -165,13 +184,13 @@ function begin<Op extends Operation, Result>(
   try {
     result = work(running);
   } catch (error) {
-    running.end();
+    running.end(error);
     return refused(error);
   }
   if (result instanceof Promise) {
     // The caller gets the promise of the work itself, because a derived one would settle a microtask later.
-    const end = (): void => running.end();
+    const end = (outcome: unknown): void => running.end(outcome);
     result.then(end, end);
-  } else running.end();
+  } else running.end(result);
   return result;
 }

@@ -9,7 +9,7 @@ import type { ConsistencyLevel } from "../core/layout/consistency.ts";
 import type { ConflictPolicy } from "../core/records/conflict.ts";
 import type { EntityTags } from "../replication/replica/requests.ts";
 import type { Client } from "./admission/tenant.ts";
-import type { Caller, Sender } from "./operation.ts";
+import type { AuditedClient, Sender } from "./operation.ts";
 import type { WriteId } from "./resent-adds.ts";
 import type { ReceivedValue, ValueIntake } from "./value-intake.ts";
 
@@ -22,7 +22,7 @@ export interface Options {
   readonly staleSeconds?: number | null;
 }
 
-export interface NamespaceInput extends Caller {
+export interface NamespaceInput extends AuditedClient {
   readonly namespace: string;
   /** A sealed session, or "new" to begin one. */
   readonly session?: string | null;

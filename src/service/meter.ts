@@ -1,15 +1,15 @@
-/** Counts the operations of each namespace, and applies its rate limit and its quota. */
+/** Counts the operations of each namespace, and applies its rate limit. */
 import { countsOf, type HotSpots, type OperationCounts } from "../cluster/usage/usage-messages.ts";
 import type { NamespaceId } from "../core/base/ids.ts";
 import { RATE_WINDOW_MS } from "../core/base/limits.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { ServiceDeps } from "./deps.ts";
 import { HotSpotSampler } from "./metering/hot-spots.ts";
-import { TokenBucket } from "./metering/token-bucket.ts";
-import type { ClientOperation } from "./operation.ts";
-import { quotaExceeded, type Refusal, rateLimited } from "./refusal.ts";
+import { RateLimit } from "./metering/rate-limit.ts";
+import { type ClientOperation, callerOf, type Operation } from "./operation.ts";
+import { type Refusal, rateLimited } from "./refusal.ts";
 
-type Deps = Pick<ServiceDeps, "env" | "membership" | "settings" | "usedBytes">;
+type Deps = Pick<ServiceDeps, "env" | "membership" | "settings">;
 
 const ZEROS = countsOf(() => 0);
 
@@ -20,14 +20,27 @@ class Account {
   /** The totals at the start of the previous and of the current window. */
   previous = ZEROS;
   current = ZEROS;
-  readonly bucket = new TokenBucket();
+  readonly rateLimit = new RateLimit();
   /** The last refusal for the rate limit. It is reused, because making an error costs more than serving a get. */
   limited: { readonly perSecond: number; readonly refusal: Refusal } | null = null;
 
   constructor(entry: NamespaceEntry) {
     this.entry = entry;
   }
+
+  /** Counts an operation at its end, once: as served, or by the limit that refused it. */
+  count(kind: Operation["kind"], code: Refusal["code"] | undefined): void {
+    const { totals } = this;
+    if (code === "overloaded") totals.overloaded++;
+    else if (code === "quota_exceeded") totals.quotaExceeded++;
+    else if (kind === "get" || kind === "explain") totals.reads++;
+    else if (kind === "list" || kind === "watch") totals.lists++;
+    // The items of a batch count by themselves.
+    else if (kind !== "batch") totals.writes++;
+  }
 }
+
+export type Usage = Pick<Account, "count">;
 
 export class Meter {
   readonly #deps: Deps;
@@ -43,45 +56,35 @@ export class Meter {
     this.#previousMs = this.#currentMs;
   }
 
-  /** Null lets the operation in. A batch pays for one item here, and for the others with `chargeBatch`. */
-  enter(operation: ClientOperation, isItem: boolean): Refusal | null {
+  /**
+   * Refuses the operation, or returns where to count it; null for an unknown namespace. A batch pays for one item
+   * here, and for the others with `chargeBatch`.
+   */
+  enter(operation: ClientOperation, isItem: boolean): Usage | Refusal | null {
     const { kind, namespace, key, permit } = operation;
     const account = this.#accountOf(namespace);
     if (account === null) return null;
-    const { entry, totals } = account;
-    const { bytesMax, requestsPerSecondPerNode } = this.#deps.settings.get(entry.id);
+    const { entry } = account;
+    const { requestsPerSecondPerNode: perSecond } = this.#deps.settings.get(entry.id);
     const refusal =
-      requestsPerSecondPerNode === null || isItem
-        ? null
-        : this.#take(account, 1, 1, requestsPerSecondPerNode);
-    if (kind === "batch" && refusal === null) return null;
+      perSecond === null || isItem ? null : this.#take(account, operation, 1, 1, perSecond);
+    if (kind === "batch" && refusal === null) return account;
     this.#sampler.note(entry, key, permit.id, operation.kind === "list" ? operation : null);
-    if (refusal !== null) return refusal;
-    if (bytesMax !== null && (kind === "put" || kind === "add")) {
-      const bytes = this.#deps.usedBytes(entry.id);
-      if (bytes > bytesMax) {
-        totals.quotaExceeded++;
-        return quotaExceeded(entry.name, bytes, bytesMax);
-      }
-    }
-    if (kind === "get" || kind === "explain") totals.reads++;
-    else if (kind === "list" || kind === "watch") totals.lists++;
-    else totals.writes++;
-    return null;
+    return refusal ?? account;
   }
 
-  /** Null lets all items in. Only the debt of another batch refuses them: single requests could starve it otherwise. */
-  chargeBatch(namespace: string, items: number): Refusal | null {
-    const account = this.#accountOf(namespace);
+  /** Null lets all items in. Only a debt refuses them: single requests could starve the batch otherwise. */
+  chargeBatch(operation: ClientOperation, items: number): Refusal | null {
+    const account = this.#accountOf(operation.namespace);
     if (account === null) return null;
     const { requestsPerSecondPerNode: perSecond } = this.#deps.settings.get(account.entry.id);
-    return perSecond === null ? null : this.#take(account, Math.max(0, items - 1), 0, perSecond);
+    if (perSecond === null) return null;
+    return this.#take(account, operation, Math.max(0, items - 1), 0, perSecond);
   }
 
-  /** Admission control has refused an operation that was let in here. */
+  /** Counts a refusal for overload that has no operation of its own. */
   noteOverloaded(namespace: string): void {
-    const account = this.#accountOf(namespace);
-    if (account !== null) account.totals.overloaded++;
+    this.#accountOf(namespace)?.count("batch", "overloaded");
   }
 
   /** Call every few seconds. */
@@ -119,13 +122,15 @@ export class Meter {
     return Math.max(1, (this.#deps.env.clock.monotonicMs() - this.#previousMs) / 1000);
   }
 
-  #take(account: Account, count: number, needed: number, perSecond: number): Refusal | null {
-    const waitMs = account.bucket.take(
-      count,
-      needed,
-      perSecond,
-      this.#deps.env.clock.monotonicMs(),
-    );
+  #take(
+    account: Account,
+    operation: ClientOperation,
+    count: number,
+    needed: number,
+    perSecond: number,
+  ): Refusal | null {
+    const nowMs = this.#deps.env.clock.monotonicMs();
+    const waitMs = account.rateLimit.take(callerOf(operation), count, needed, perSecond, nowMs);
     if (waitMs === 0) return null;
     account.totals.rateLimited++;
     const seconds = Math.ceil(waitMs / 1000);

@@ -1,16 +1,17 @@
 /** What the service's entry knows of an operation before it runs. */
+import type { Caller } from "../core/access/fair-shares.ts";
 import type { KeyRight, Permit } from "../core/access/permit.ts";
 import type { Patience } from "./admission/admission.ts";
 import type { Client } from "./admission/tenant.ts";
 import type { Remote } from "./audit.ts";
 
-export interface Caller extends Client {
+export interface AuditedClient extends Client {
   /** For audit events. Absent if it is not known. */
   remote?(): Remote;
 }
 
 /** A client that sends a body. */
-export interface Sender extends Caller {
+export interface Sender extends AuditedClient {
   /** The length of the value or the batch, if it is known in advance. Must not throw. */
   readonly announcedBytes?: number | undefined;
 }
@@ -23,7 +24,7 @@ interface Described<Kind, Key> {
   readonly namespace: string;
   readonly key: Key;
   /** Asked only if the operation has to wait. */
-  readonly client: Patience & Caller;
+  readonly client: Patience & AuditedClient;
 }
 
 /** `change` is a request that does not say whether it is an add, a touch or a take. It ends in a refusal. */
@@ -74,6 +75,13 @@ export type Operation =
   | AdminOperation;
 
 export type ClientOperation = Exclude<Operation, AdminOperation>;
+
+export function callerOf({
+  namespace,
+  permit,
+}: Pick<KeyOperation, "namespace" | "permit">): Caller {
+  return { namespace, tokenId: permit.id };
+}
 
 export function batchOperation(
   permit: Permit,

@@ -111,7 +111,7 @@ export function rateLimited(namespace: string, perSecond: number, seconds: numbe
 export function quotaExceeded(namespace: string, bytes: number, bytesMax: number): Refusal {
   return new Refusal(
     "quota_exceeded",
-    `The namespace "${namespace}" holds ${bytes} bytes, above its quota of ${bytesMax}. Nothing was stored. Delete keys, or raise bytesMax`,
+    `The namespace "${namespace}" holds ${bytes} bytes, above its quota of ${bytesMax}. Nothing was stored: only a write that does not enlarge its key passes. Delete keys, or raise bytesMax`,
     { indeterminate: false },
   );
 }

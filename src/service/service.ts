@@ -55,7 +55,8 @@ import {
 import { pacedReader } from "./paced-reader.ts";
 import type { ServiceParts } from "./parts.ts";
 import { authorizeUsage } from "./permissions.ts";
-import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
+import { checkQuota } from "./quota.ts";
+import { NOT_ADMITTED, neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
 import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
@@ -235,7 +236,17 @@ export class Service {
         const isLarge = (put.announcedBytes ?? 0) > LARGE_VALUE_BYTES;
         if (isLarge && parts.membership.refusesWrites()) throw notFormed();
         const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
-        const intake = new ValueIntake(parts, target.key, valueBytesMaxOf(target), needsDigest);
+        const intake = new ValueIntake(parts, target, valueBytesMaxOf(target), needsDigest);
+        const growth = checkQuota(parts, target);
+        if (growth !== null) {
+          const read = growth.allowPut(
+            keyRequest(target, terms, timeoutMs),
+            context,
+            draft.metadata,
+          );
+          intake.restrict(await this.#charged(running, read), put.announcedBytes ?? 0);
+          timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+        }
         running.receiving();
         const received = put.receive(running.hold(intake));
         content = draft.complete(received instanceof Promise ? await received : received);
@@ -253,6 +264,16 @@ export class Service {
     } catch (error) {
       return refused(error);
     }
+  }
+
+  /** Counts the time of a read before a write against the write's timeout. @throws Refusal if none is left. */
+  async #charged<Result>(running: Running, read: Promise<Result>): Promise<Result> {
+    const { env, requestTimeoutMs } = this.#parts;
+    const startMs = env.clock.monotonicMs();
+    const result = await read;
+    running.noteLookup(env.clock.monotonicMs() - startMs);
+    if (running.waitedMs >= requestTimeoutMs) throw NOT_ADMITTED;
+    return result;
   }
 
   /** An add, a touch or a take. Add and take need the right to read as well. */
@@ -274,7 +295,12 @@ export class Service {
       demandChanges(target);
       const timeoutMs = parts.requestTimeoutMs - running.waitedMs;
       const head = keyRequest(target, termsOf(input.options, target, "w"), timeoutMs);
-      const request = changeRequest(parts, permit, target, head, input);
+      let request = changeRequest(parts, permit, target, head, input);
+      const growth = request.change.op === "add" ? checkQuota(parts, target) : null;
+      if (growth !== null) {
+        await this.#charged(running, growth.allowAdd(head));
+        request = { ...request, timeoutMs: parts.requestTimeoutMs - running.waitedMs };
+      }
       const finished = input.finish?.();
       if (finished !== undefined) await finished;
       refuseIfLate(request, input);

@@ -1,5 +1,6 @@
 /** Receives the value of a put: a small one into memory, a large one piece by piece into its own file. */
 
+import type { Caller } from "../core/access/fair-shares.ts";
 import { byteString } from "../core/base/bytes.ts";
 import type { Key } from "../core/base/key.ts";
 import {
@@ -12,11 +13,23 @@ import {
 import type { Env } from "../env/env.ts";
 import { within } from "../env/worker.ts";
 import type { PutContent, ReplicatedStore } from "../replication/replica/requests.ts";
+import { callerOf, type KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
 import { overloaded, Refusal } from "./refusal.ts";
 
 export type ReceivedValue = Pick<PutContent, "value" | "bodyDigest">;
 type ValueWriter = ReturnType<ReplicatedStore["beginValue"]>;
+
+interface Target {
+  readonly key: Key;
+  readonly operation: KeyOperation;
+}
+
+/** The longest value that a put may store above its namespace's quota. */
+export interface ValueAllowance {
+  readonly bytesMax: number;
+  readonly refuse: () => Refusal;
+}
 
 /** Holds the start of a value until it turns out to be large. */
 interface ValueBuffer {
@@ -28,7 +41,8 @@ interface ValueBuffer {
 export class ValueIntake {
   readonly bytesMax: number;
   readonly #parts: ServiceParts;
-  readonly #key: Key;
+  readonly #target: Target;
+  #allowance: ValueAllowance | null = null;
   /** A retried write is recognised by its value's digest. */
   readonly #needsDigest: boolean;
   #buffer: ValueBuffer | null = null;
@@ -38,11 +52,21 @@ export class ValueIntake {
   #release: (() => void) | null = null;
   #sha256: ReturnType<Env["crypto"]["sha256InParts"]> | null = null;
 
-  constructor(parts: ServiceParts, key: Key, valueBytesMax: number, needsDigest: boolean) {
+  constructor(parts: ServiceParts, target: Target, valueBytesMax: number, needsDigest: boolean) {
     this.bytesMax = Math.min(valueBytesMax, VALUE_BYTES_MAX);
     this.#parts = parts;
-    this.#key = key;
+    this.#target = target;
     this.#needsDigest = needsDigest;
+  }
+
+  get caller(): Caller {
+    return callerOf(this.#target.operation);
+  }
+
+  /** Lowers the limit, for a namespace above its quota. @throws Refusal if the announced length is above it. */
+  restrict(allowance: ValueAllowance, announcedBytes: number): void {
+    this.#allowance = allowance;
+    if (announcedBytes > allowance.bytesMax) throw allowance.refuse();
   }
 
   /** REQUIRES: at most LARGE_VALUE_BYTES. @throws Refusal */
@@ -66,7 +90,7 @@ export class ValueIntake {
       this.#buffer?.add(bytes);
       if (this.#buffer !== null && this.#bytes <= LARGE_VALUE_BYTES) return;
       await this.#onLarge?.();
-      this.#writer = this.#parts.store.beginValue(this.#key);
+      this.#writer = this.#parts.store.beginValue(this.#target.key);
       if (this.#needsDigest) this.#sha256 = this.#parts.env.crypto.sha256InParts();
       next = this.#buffer?.take() ?? bytes;
     }
@@ -113,6 +137,8 @@ export class ValueIntake {
 
   #checkSize(bytes: number): void {
     const { bytesMax } = this;
+    if (this.#allowance !== null && bytes > this.#allowance.bytesMax)
+      throw this.#allowance.refuse();
     if (bytes <= bytesMax) return;
     throw new Refusal("payload_too_large", `The value is larger than ${bytesMax} bytes`, {
       bytesMax,

@@ -95,7 +95,7 @@ function pacerOf(
 }
 
 function open(
-  { watches }: ServiceParts,
+  { watches, entry }: ServiceParts,
   request: WatchRequest,
   onEnd: (why: Refusal | null) => void,
 ): WatchHandle {
@@ -105,6 +105,7 @@ function open(
   );
   if (typeof opened !== "string") return opened;
   if (opened !== "full") throw refusalOfEnd(opened, name);
+  entry.noteOverloaded(name);
   throw overloaded(
     "This node has reached its limit of watchers, or of watched namespaces: use another node",
   );

@@ -47,7 +47,7 @@ export class PutDraft {
   readonly #parts: ServiceParts;
   readonly #seen: Stamp;
   readonly #contentType: string;
-  readonly #metadata: string;
+  readonly metadata: string;
   readonly #expiry: Expiry | null;
   readonly #defaultTtlSeconds: number;
   /** A digest; "" for none. */
@@ -63,7 +63,7 @@ export class PutDraft {
     this.#seen = Math.max(session?.newestStamp ?? 0, context?.newestStamp ?? 0);
     this.idempotencyKey = idempotencyDigest(parts.env, fields);
     this.#contentType = checkedContentType(fields.contentType ?? "");
-    this.#metadata = checkedMetadata(fields.metadata ?? null);
+    this.metadata = checkedMetadata(fields.metadata ?? null);
     this.#expiry = fields.expiry ?? null;
     this.#defaultTtlSeconds = settings.defaultTtlSeconds;
   }
@@ -79,7 +79,7 @@ export class PutDraft {
       deleted: false,
       value,
       contentType: this.#contentType,
-      metadata: this.#metadata,
+      metadata: this.metadata,
       expiresAtMs: this.#expiresAtMs(),
       idempotencyKey: this.idempotencyKey,
       bodyDigest,

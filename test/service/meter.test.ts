@@ -1,11 +1,12 @@
 /** Quotas, rate limits and hot spots, through every interface. */
+
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { KeyRight } from "../../src/core/access/permit.ts";
 import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { CLOUDFLARE_NAMESPACES } from "../../src/http/message/paths.ts";
 import { Frequent } from "../../src/service/metering/frequent.ts";
 import { HotSpotSampler } from "../../src/service/metering/hot-spots.ts";
-import { TokenBucket } from "../../src/service/metering/token-bucket.ts";
+import { RateLimit } from "../../src/service/metering/rate-limit.ts";
 import { addToken, bearer } from "../support/access-tokens.ts";
 import { seededRandom } from "../support/cluster-world.ts";
 import { createHttpWorld, type HttpWorld, problemOf } from "../support/http-world.ts";
@@ -24,6 +25,7 @@ const set = (settings: object, name = "default") => send("PUT", `/v1/namespaces/
 const keys = (count: number): string[] => Array.from({ length: count }, (_, at) => `k${at}`);
 const gets = (count: number) =>
   send("POST", "/v1/batch/default", { ops: keys(count).map((key) => ({ op: "get", key })) });
+const tokenOf = (tokenId: string) => ({ namespace: "default", tokenId });
 const pairs = (count: number) => keys(count).map((key) => ({ key, value: "v" }));
 
 describe("a rate limit", () => {
@@ -102,9 +104,44 @@ describe("a rate limit", () => {
   });
 
   test("saves up no more than one second", () => {
-    const bucket = new TokenBucket();
-    const waits = keys(4).map(() => bucket.take(1, 1, 2, 60_000));
+    const limit = new RateLimit();
+    const waits = keys(4).map(() => limit.take(tokenOf("a"), 1, 1, 2, 60_000));
     expect(waits).toEqual([0, 0, 500, 500]);
+  });
+
+  /** Each token asks for `count` operations every `gapMs`, for a minute. Returns what each got in a second. */
+  function admitted(perSecond: number, tokens: readonly { gapMs: number; count?: number }[]) {
+    const limit = new RateLimit();
+    const totals = tokens.map(() => 0);
+    for (let nowMs = 0; nowMs < 60_000; nowMs += 2) {
+      for (const [at, { gapMs, count = 1 }] of tokens.entries()) {
+        if (nowMs % gapMs > 0 || limit.take(tokenOf(`t${at}`), count, 1, perSecond, nowMs) > 0)
+          continue;
+        totals[at] = (totals[at] ?? 0) + count;
+      }
+    }
+    return totals.map((total) => Math.round(total / 60));
+  }
+
+  test.each([
+    ["all that a quiet token asks for", 50, [{ gapMs: 2 }, { gapMs: 500 }], [49, 2]],
+    ["equal shares to two that want more", 50, [{ gapMs: 2 }, { gapMs: 20 }], [25, 25]],
+    [
+      "a quiet token its turn beside large batches",
+      50,
+      [{ gapMs: 2, count: 960 }, { gapMs: 500 }],
+      [64, 2],
+    ],
+    ["each token a turn at a limit of 2", 2, [{ gapMs: 2 }, { gapMs: 1_002 }], [1, 1]],
+  ])("gives %s", (_name, perSecond, tokens, expected) => {
+    expect(admitted(perSecond, tokens)).toEqual(expected);
+  });
+
+  test("lets no more than twice the allowance in at once, however many tokens come", () => {
+    const limit = new RateLimit();
+    const waits = keys(1_000).map((id) => limit.take(tokenOf(id), 1, 1, 10, 0));
+    expect(waits.filter((waitMs) => waitMs === 0).length).toBeLessThanOrEqual(20);
+    expect(limit.take(tokenOf("late"), 1, 1, 10, Math.max(...waits) + 1)).toBe(0);
   });
 });
 
@@ -176,17 +213,35 @@ describe("the usage of a namespace", () => {
     const operator = bearer(
       addToken(world.access, [{ allow: ["metrics"], namespace: null, prefix: "" }]),
     );
-    expect(await (await read(tenant)).json()).toMatchObject({
-      ...{ keys: 10, missing: [] },
-      requestsPerSecond: { lists: 1 },
-    });
+    expect(await (await read(tenant)).json()).toMatchObject({ keys: 10, missing: [] });
     expect(await problemOf(await read(tenant))).toMatchObject({
       status: 429,
       code: "rate_limited",
     });
     expect(await (await read(operator)).json()).toMatchObject({
       missing: [{ reason: "unreachable" }],
+      requestsPerSecond: { lists: 1 },
     });
+  });
+});
+
+describe("a refusal for overload", () => {
+  async function counts() {
+    const { writes, overloaded } = world.service.meter.totals(parseNamespaceId(1));
+    const metric = world.service.admission
+      .collect()
+      .find(({ name, labels }) => name.includes("refused") && labels?.["namespace"] === "default");
+    return { writes, overloaded, metric: metric?.value };
+  }
+
+  test("counts once, and not as a write, if it comes after the admission", async () => {
+    world.store.failures.push({ status: "overloaded" });
+    expect((await world.call("PUT", "/v1/kv/default/k", { body: "v" })).status).toBe(503);
+    expect(await counts()).toEqual({ writes: 0, overloaded: 1, metric: 1 });
+    world.store.failures.push({ status: "overloaded" });
+    const ops = keys(3).map((key) => ({ op: "put", key, value: "" }));
+    await send("POST", "/v1/batch/default", { ops });
+    expect(await counts()).toEqual({ writes: 2, overloaded: 2, metric: 2 });
   });
 });
 

@@ -10,8 +10,8 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     name: "overload: a refused operation runs all the same",
     seed: 9,
     file: "src/service/entry.ts",
-    find: "meter.noteOverloaded(given.namespace);",
-    replace: "begin(new Running(operation, null, meter), work);",
+    find: 'usage?.count(given.kind, "overloaded");',
+    replace: "begin(new Running(parts, operation, null, usage), work);",
   },
   {
     name: "overload: a client that has gone is served",
@@ -45,16 +45,16 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     name: "overload: administration queues",
     schedule: "flood",
     file: "src/service/entry.ts",
-    find: "return begin(new Running(operation, null, meter), work);",
-    replace: `const queued = this.#admission.enter({ lane: "write", cost: 1, namespace: given.namespace ?? "", tokenId: null, isPart: false, client: {} });
-      const go = (late) => (late === null ? NOT_ADMITTED : begin(new Running(operation, late, meter), work));
+    find: "return begin(new Running(parts, operation, null, null), work);",
+    replace: `const queued = parts.admission.enter({ lane: "write", cost: 1, namespace: given.namespace ?? "", tokenId: null, isPart: false, client: {} });
+      const go = (late) => (late === null ? NOT_ADMITTED : begin(new Running(parts, operation, late, null), work));
       return queued instanceof Promise ? queued.then(go) : go(queued);`,
   },
   {
     name: "overload: the time in the queue does not count against the timeout",
     schedule: "stuck-window",
     file: "src/service/entry.ts",
-    find: "return (this.#ticket?.waitedMs ?? 0) + this.#lookupMs;",
+    find: "return ((this.#ticket?.waitedMs ?? 0) + this.#lookupMs) | 0;",
     replace: "return 0;",
   },
   {

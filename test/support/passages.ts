@@ -26,9 +26,9 @@ export async function passagesDuring(
     return run.bind(this)(operation, parent, (running) => {
       const end = running.end.bind(running);
       passage.ends = 0;
-      running.end = () => {
+      running.end = (result) => {
         passage.ends++;
-        end();
+        end(result);
       };
       return work(running);
     });

@@ -79,7 +79,10 @@ export const READER_SILENCE_MAX_MS = 120_000;
 export const CLIENT_BODIES_BYTES_MAX = 256 * MIB;
 /** The part of it for bodies above BODY_BYTES_UNTIMED, so that slow uploads cannot starve small puts. More: 503. */
 export const CLIENT_LONG_BODIES_BYTES_MAX = 192 * MIB;
-/** Memory budget for large uploads and batches. Others queue until their request times out. Then: 503 overloaded. */
+/**
+ * Memory budget for large uploads and batches. Callers within their fair share of it may use as much again. Others
+ * queue until their request times out. Then: 503 overloaded.
+ */
 export const UPLOADS_BYTES_MAX = 96 * MIB;
 /** The cost of one large upload in that budget: the pieces between socket and disk. Bun reads 1 or 2 MiB ahead. */
 export const UPLOAD_BYTES = 2 * MIB;

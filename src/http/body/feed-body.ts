@@ -1,4 +1,5 @@
 /** Feeds a body to a parser that keeps most of it in memory. */
+import type { Caller } from "../../core/access/fair-shares.ts";
 import { BATCH_BYTES_MAX, LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
 import { TimeSlice } from "../../service/time-slice.ts";
 import type { HttpRequest } from "../message/http-request.ts";
@@ -18,6 +19,7 @@ interface Parser {
  */
 export async function feedBody(
   req: HttpRequest,
+  caller: Caller,
   parser: Parser,
   bytesMax: number,
 ): Promise<number> {
@@ -29,13 +31,13 @@ export async function feedBody(
   }
   // A chunked body may grow to the maximum.
   const reservedBytes = Math.min(announced ?? bytesMax, BATCH_BYTES_MAX);
-  if (announced !== null) await reserveUpload(req, reservedBytes);
+  if (announced !== null) await reserveUpload(req, caller, reservedBytes);
   const stream = new BodyStream(req, announced, bytesMax);
   const timeSlice = new TimeSlice(req.env.clock);
   try {
     for (let part = await stream.next(); part !== null; part = await stream.next()) {
       const isLong = stream.bytes > LARGE_VALUE_BYTES;
-      if (req.lease === null && isLong) await reserveUpload(req, reservedBytes);
+      if (req.lease === null && isLong) await reserveUpload(req, caller, reservedBytes);
       if (req.lease === null || stream.bytes > reservedBytes) holdBytes(req, part.length);
       await pushInPieces(parser, part, timeSlice);
     }

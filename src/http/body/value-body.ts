@@ -1,4 +1,5 @@
 /** Reads the body of a PUT into the service's intake. */
+import type { Caller } from "../../core/access/fair-shares.ts";
 import {
   LARGE_VALUE_BYTES,
   PIECE_BYTES,
@@ -33,7 +34,7 @@ async function streamValue(
   intake: ValueIntake,
   announced: number | null,
 ): Promise<ReceivedValue> {
-  const reserve = () => reserveUpload(req, UPLOAD_BYTES);
+  const reserve = () => reserveUpload(req, intake.caller, UPLOAD_BYTES);
   // A chunked body reserves memory only once it turns out to be large.
   if (announced === null) intake.begin(new GatheredBody(req, LARGE_VALUE_BYTES), reserve);
   else {
@@ -88,7 +89,11 @@ class ClientSpeed {
 }
 
 /** Waits for memory, which `releaseBody` returns. At most once per request. @throws Refusal 503 */
-export async function reserveUpload(req: HttpRequest, bytes: number): Promise<void> {
+export async function reserveUpload(
+  req: HttpRequest,
+  caller: Caller,
+  bytes: number,
+): Promise<void> {
   const { uploads, timeoutMs } = req.bodies;
-  req.lease = await uploads.enter(bytes, timeoutMs, req.raw);
+  req.lease = await uploads.enter(caller, bytes, timeoutMs, req.raw);
 }

@@ -7,7 +7,7 @@ import {
 } from "../../core/base/limits.ts";
 import type { BatchItemInput } from "../../service/inputs.ts";
 import { checkWrite, valueBytesMaxOf } from "../../service/kinds.ts";
-import { batchOperation } from "../../service/operation.ts";
+import { batchOperation, callerOf } from "../../service/operation.ts";
 import { allowKey } from "../../service/permissions.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";
 import type { Steps } from "../../service/service.ts";
@@ -46,7 +46,7 @@ async function receiveAndWrite(
   const view = await steps.findNamespace(namespace);
   checkWrite(view, kind, {});
   const parser = kind === "put" ? new PairsParser(deps.env.clock.wallMs()) : new KeysParser();
-  await feedBody(req, parser, CLOUDFLARE_BULK_BYTES_MAX);
+  await feedBody(req, callerOf(call), parser, CLOUDFLARE_BULK_BYTES_MAX);
   const items = parser
     .end()
     .map((item): Write => (typeof item === "string" ? { kind, key: item } : { kind, ...item }));

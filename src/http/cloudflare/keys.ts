@@ -11,6 +11,7 @@ import type { ConflictPolicy } from "../../core/records/conflict.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import type { Expiry, KeyInput, Options, PutInput } from "../../service/inputs.ts";
 import type { Page } from "../../service/list.ts";
+import { callerOf } from "../../service/operation.ts";
 import type { Read } from "../../service/outcomes.ts";
 import type { ReceivedValue, ValueIntake } from "../../service/value-intake.ts";
 import { announcedBytes } from "../body/body-stream.ts";
@@ -119,7 +120,7 @@ export async function putForm(call: Call, boundary: string): Promise<void> {
     expiry: expiryAsked(call),
     buffer: async (bytesMax) => {
       const parser = new MultipartParser(boundary);
-      await feedBody(call.req, parser, bytesMax + CLOUDFLARE_FORM_EXTRA_BYTES);
+      await feedBody(call.req, callerOf(call), parser, bytesMax + CLOUDFLARE_FORM_EXTRA_BYTES);
       form = parser.end();
       checkSize("Value", form.valueBytes, bytesMax);
     },

@@ -1,3 +1,4 @@
+import { type Caller, FairShares, QueueingTenant } from "../../core/access/fair-shares.ts";
 import type { Clock } from "../../env/clock.ts";
 import { overloaded } from "../../service/refusal.ts";
 
@@ -18,11 +19,16 @@ export interface UploadLease {
   release(): void;
 }
 
-/** Memory budget for large uploads. Uploads that do not fit wait in a FIFO queue. */
+type Tenant = QueueingTenant<Waiter>;
+
+/**
+ * Memory budget for large uploads. Uploads that do not fit wait for their turn. A slow upload keeps its memory for
+ * minutes, so tenants within their share do not wait for it, and may use as much memory again.
+ */
 export class UploadBudget {
   readonly #clock: Clock;
   readonly #bytesMax: number;
-  readonly #queue = new Set<Waiter>();
+  readonly #shares = new FairShares(QueueingTenant<Waiter>);
   #takenBytes = 0;
 
   constructor(clock: Clock, bytesMax: number) {
@@ -34,15 +40,23 @@ export class UploadBudget {
    * Resolves when the memory is available. REQUIRES: `bytes` is at most the whole budget.
    * @throws Refusal 503 on timeout, or when the client disconnects.
    */
-  async enter(bytes: number, timeoutMs: number, client: Client): Promise<UploadLease> {
-    if (this.#queue.size === 0 && this.#fits(bytes)) this.#takenBytes += bytes;
-    else await this.#wait(bytes, timeoutMs, client.signal);
+  async enter(
+    caller: Caller,
+    bytes: number,
+    timeoutMs: number,
+    client: Client,
+  ): Promise<UploadLease> {
+    const tenant = this.#shares.tenantOf(caller);
+    const isFree = this.#shares.next() === null && this.#fits(bytes);
+    if (isFree || (tenant.queue.size === 0 && this.#isLight(tenant, bytes))) {
+      this.#take(tenant, bytes);
+    } else await this.#wait(tenant, bytes, timeoutMs, client.signal);
     let heldBytes = bytes;
     let isHeld = true;
     const hold = (wantedBytes: number): void => {
       if (!isHeld) return;
       const isLess = wantedBytes < heldBytes;
-      this.#takenBytes += wantedBytes - heldBytes;
+      this.#take(tenant, wantedBytes - heldBytes);
       heldBytes = wantedBytes;
       if (isLess) this.#admitWaiters();
     };
@@ -53,26 +67,43 @@ export class UploadBudget {
     return { hold, release };
   }
 
+  #take(tenant: Tenant, bytes: number): void {
+    this.#takenBytes += bytes;
+    tenant.hold(bytes);
+    this.#shares.forgetIfIdle(tenant);
+  }
+
   #fits(bytes: number): boolean {
     return this.#takenBytes + bytes <= this.#bytesMax;
   }
 
-  #wait(bytes: number, timeoutMs: number, signal: AbortSignal): Promise<void> {
+  /** A first upload is within the share whatever its size. */
+  #isLight(tenant: Tenant, bytes: number): boolean {
+    const { ofNamespace, ofTenant } = this.#shares.amongAll(tenant, this.#bytesMax);
+    const isWithinShare = tenant.held === 0 || tenant.held + bytes <= ofTenant;
+    // The many tokens of one namespace must leave some memory to the others.
+    const isNamespaceLight = tenant.namespace.held < 1.5 * ofNamespace;
+    return isWithinShare && isNamespaceLight && this.#takenBytes + bytes <= 2 * this.#bytesMax;
+  }
+
+  #wait(tenant: Tenant, bytes: number, timeoutMs: number, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      const settle = (): void => {
+      const settle = (wasServed: boolean): void => {
         timer.cancel();
         signal.removeEventListener("abort", giveUp);
-        this.#queue.delete(waiter);
+        tenant.queue.delete(waiter);
+        this.#shares.requeue(tenant, tenant.queue.size > 0, wasServed);
+        this.#shares.forgetIfIdle(tenant);
       };
       const waiter: Waiter = {
         bytes,
         admit: () => {
-          settle();
+          settle(true);
           resolve();
         },
       };
       const giveUp = (): void => {
-        settle();
+        settle(false);
         reject(
           overloaded(
             "The node has no memory left for large uploads, and none ended in time. Nothing was done; retry after the time in Retry-After, or use another node",
@@ -82,16 +113,19 @@ export class UploadBudget {
         this.#admitWaiters();
       };
       const timer = this.#clock.after(timeoutMs, giveUp);
-      this.#queue.add(waiter);
+      tenant.queue.add(waiter);
+      this.#shares.wait(tenant);
       signal.addEventListener("abort", giveUp);
       if (signal.aborted) giveUp();
+      else this.#admitWaiters();
     });
   }
 
   #admitWaiters(): void {
-    for (const first of this.#queue) {
-      if (!this.#fits(first.bytes)) return;
-      this.#takenBytes += first.bytes;
+    for (let tenant = this.#shares.next(); tenant !== null; tenant = this.#shares.next()) {
+      const first = tenant.queue.values().next().value as Waiter;
+      if (!this.#fits(first.bytes) && !this.#isLight(tenant, first.bytes)) return;
+      this.#take(tenant, first.bytes);
       first.admit();
     }
   }

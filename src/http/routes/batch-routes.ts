@@ -1,5 +1,6 @@
 /** `POST /v1/batch/{ns}`: up to 1,000 independent operations, each with its own status. */
 
+import type { Caller } from "../../core/access/fair-shares.ts";
 import type { Permit } from "../../core/access/permit.ts";
 import { BATCH_BYTES_MAX } from "../../core/base/limits.ts";
 import type { ItemOutcome } from "../../service/batch.ts";
@@ -52,7 +53,7 @@ async function batch(parts: KeyParts, req: HttpRequest, permit: Permit): Promise
       return {
         reads: new QueryOptions(query, "r"),
         writes: new QueryOptions(query, "w"),
-        receive: () => readOperations(req, form),
+        receive: (caller) => readOperations(req, caller, form),
         mayPredatePause: () => mayPredatePause(req),
         valueCost: form.valueCost,
         render: (outcome) => {
@@ -78,12 +79,12 @@ function rateLimitOf({ deps }: KeyParts, namespace: string): number | null {
   return entry === undefined ? null : deps.settings.get(entry.id).requestsPerSecondPerNode;
 }
 
-async function readOperations(req: HttpRequest, form: BatchForm) {
+async function readOperations(req: HttpRequest, caller: Caller, form: BatchForm) {
   const operations: BatchItemInput[] = [];
   const header = req.headers.get(WRITE_ID_HEADER);
   const ids = header === null ? null : { header, counts: new Map<string | null, number>() };
   const cutter = form.cutter((cut) => void operations.push(new HttpBatchOperation(form, cut, ids)));
-  const bytes = await feedBody(req, cutter, BATCH_BYTES_MAX);
+  const bytes = await feedBody(req, caller, cutter, BATCH_BYTES_MAX);
   cutter.end();
   return { operations, bytes };
 }

@@ -2,6 +2,7 @@
 
 import type { StoredToken } from "../../cluster/access/client-access.ts";
 import { limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
+import { ADMINISTRATION } from "../../core/access/fair-shares.ts";
 import { base64Decode, base64Encode, utf8Encode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import {
@@ -197,7 +198,7 @@ async function loadRecords(deps: HttpDeps, req: HttpRequest, note: AuditNote): P
   note.target = restoreId;
   note.series = { name: restoreId, isFirst: false };
   const announced = announcedBytes(req, BACKUP_LOAD_BODY_BYTES_MAX);
-  await reserveUpload(req, UPLOAD_BYTES + BACKUP_LOAD_BYTES_AT_ONCE);
+  await reserveUpload(req, ADMINISTRATION, UPLOAD_BYTES + BACKUP_LOAD_BYTES_AT_ONCE);
   const body = new BodyStream(req, announced, BACKUP_LOAD_BODY_BYTES_MAX);
   try {
     const outcome = await deps.clusterBackup.load(restoreId, new ByteStream(() => body.next()));

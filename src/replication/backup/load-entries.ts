@@ -1,5 +1,6 @@
 /** Loads a stream of backup entries, many at a time, in bounded memory. */
 
+import { ADMINISTRATION } from "../../core/access/fair-shares.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
@@ -68,6 +69,7 @@ async function loadGroup(
 ): Promise<Failure | null> {
   let failure: Failure | null = null;
   await slices.run({
+    caller: ADMINISTRATION,
     count: group.length,
     timeoutMs: BACKUP_LOAD_TIMEOUT_MS,
     bytesOf: (index) => valueBytesOfEntry((group[index] as EntryToLoad).entry),

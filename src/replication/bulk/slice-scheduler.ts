@@ -2,6 +2,7 @@
  * Starts the operations of all large batches of a node, one slice in a turn of the event loop. The operations of a
  * slice start together, so they share one commit on each node and one request to each peer.
  */
+import { FairShares, QueueingTenant } from "../../core/access/fair-shares.ts";
 import {
   SLICE_BYTES,
   SLICE_OPERATION_BYTES,
@@ -37,6 +38,8 @@ const NEAR_MS = 2;
 
 interface Job {
   readonly work: BulkWork;
+  /** It holds the bytes of its operations in flight. */
+  readonly tenant: QueueingTenant<Job>;
   readonly done: PromiseWithResolvers<void>;
   next: number;
   /** Operations that have not ended. */
@@ -60,8 +63,8 @@ interface Slice {
 export class SliceScheduler {
   readonly #clock: Clock;
   readonly #signals: SliceSignals;
-  /** Served round robin. */
-  readonly #queue: Job[] = [];
+  /** The jobs of one tenant are served round robin. */
+  readonly #shares = new FairShares(QueueingTenant<Job>);
   #windowBytes = 0;
   #heldBytes = 0;
   #isScheduled = false;
@@ -74,9 +77,11 @@ export class SliceScheduler {
   /** See ReplicatedStore.inSlices. */
   async run(work: BulkWork): Promise<void> {
     if (work.count === 0) return;
-    const job: Job = { work, done: Promise.withResolvers(), next: 0, open: work.count };
+    const tenant = this.#shares.tenantOf(work.caller);
+    const job: Job = { work, tenant, done: Promise.withResolvers(), next: 0, open: work.count };
     const timer = this.#clock.after(work.timeoutMs, () => this.#expire(job));
-    this.#queue.push(job);
+    tenant.queue.add(job);
+    this.#shares.wait(tenant);
     this.#schedule();
     try {
       await job.done.promise;
@@ -87,8 +92,9 @@ export class SliceScheduler {
   }
 
   #dequeue(job: Job): void {
-    const at = this.#queue.indexOf(job);
-    if (at !== -1) this.#queue.splice(at, 1);
+    const { tenant } = job;
+    if (tenant.queue.delete(job)) this.#shares.requeue(tenant, tenant.queue.size > 0, false);
+    this.#shares.forgetIfIdle(tenant);
   }
 
   #expire(job: Job): void {
@@ -100,7 +106,7 @@ export class SliceScheduler {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#queue.length === 0) return;
+    if (this.#isScheduled || this.#shares.next() === null) return;
     this.#isScheduled = true;
     this.#clock.endOfTurn(this.#step);
   }
@@ -110,7 +116,7 @@ export class SliceScheduler {
     const gear = this.#signals.mustYield() ? YIELDING : FULL_SPEED;
     const distanceMs = Math.max(0, this.#signals.distanceMs() - NEAR_MS);
     const freeBytes = (gear.slices - 1) * gear.sliceBytes + distanceMs * BYTES_PER_MS;
-    if (this.#queue.length === 0 || this.#windowBytes > freeBytes) return;
+    if (this.#shares.next() === null || this.#windowBytes > freeBytes) return;
     if (this.#heldBytes + gear.sliceBytes > SLICE_WINDOW_BYTES_MAX) return;
     this.#armTimer(this.#startSlice(gear), distanceMs);
     this.#schedule();
@@ -120,17 +126,23 @@ export class SliceScheduler {
   #startSlice({ sliceBytes, startMs }: Gear): Slice {
     const slice: Slice = { operations: 0, ended: 0, windowBytes: 0, heldBytes: 0, timer: null };
     const untilMs = this.#clock.monotonicMs() + startMs;
-    for (let job = this.#queue.shift(); job !== undefined; job = this.#queue.shift()) {
+    for (let tenant = this.#shares.next(); tenant !== null; tenant = this.#shares.next()) {
+      const job = tenant.queue.values().next().value as Job;
+      const before = job.next;
       while (job.next < job.work.count) {
         const bytes = SLICE_OPERATION_BYTES + job.work.bytesOf(job.next);
         const isFull =
           slice.windowBytes + bytes > sliceBytes || this.#clock.monotonicMs() > untilMs;
-        if (isFull && slice.operations > 0) {
-          this.#queue.push(job);
-          return slice;
-        }
+        if (isFull && slice.operations > 0) break;
         this.#start(job, slice, bytes);
       }
+      // A job that got nothing of this slice keeps its place.
+      if (job.next === before) break;
+      const isDone = job.next === job.work.count;
+      tenant.queue.delete(job);
+      if (!isDone) tenant.queue.add(job);
+      this.#shares.requeue(tenant, tenant.queue.size > 0, true);
+      if (!isDone) break;
     }
     return slice;
   }
@@ -141,7 +153,9 @@ export class SliceScheduler {
     slice.heldBytes += bytes;
     this.#windowBytes += bytes;
     this.#heldBytes += bytes;
+    job.tenant.hold(bytes);
     const ended = (): void => {
+      job.tenant.hold(-bytes);
       this.#release(slice, Math.min(bytes, slice.heldBytes));
       if (2 * ++slice.ended > slice.operations) this.#leaveWindow(slice);
       if (slice.ended === slice.operations) slice.timer?.cancel();

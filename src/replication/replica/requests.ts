@@ -1,5 +1,6 @@
 /** The typed requests that the service layer passes to replication, and their outcomes. */
 
+import type { Caller } from "../../core/access/fair-shares.ts";
 import type { AtomicView } from "../../core/atomic/describe.ts";
 import type { AtomicRefusal, Change, ChangeResult, RetryId } from "../../core/atomic/operations.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -229,6 +230,7 @@ export class ValueLostError extends Error {
 
 /** Many independent operations, numbered from 0. */
 export interface BulkWork {
+  readonly caller: Caller;
   readonly count: number;
   /** Operations that have not started by then are skipped. */
   readonly timeoutMs: number;

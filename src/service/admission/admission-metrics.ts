@@ -52,7 +52,7 @@ export class AdmissionMetrics {
       })),
       ...each(({ expired }) => ({
         name: "gyre_admission_refused_total",
-        help: "Operations refused as overloaded, because they could not start in time.",
+        help: "Operations refused as overloaded: they could not start in time, or memory was short.",
         type: "counter",
         value: expired,
       })),

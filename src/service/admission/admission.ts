@@ -1,4 +1,5 @@
 /** Admission control: decides when the work of clients starts (docs/decisions/0081-admission-control.md). */
+import type { Caller } from "../../core/access/fair-shares.ts";
 import {
   ADMISSION_FINISH_PERCENT,
   ADMISSION_WAIT_MIN_PERCENT,
@@ -8,7 +9,7 @@ import type { Metric } from "../../core/base/metrics.ts";
 import type { DeadlineClock } from "../../env/clock.ts";
 import { AdmissionMetrics, OTHER } from "./admission-metrics.ts";
 import { LANES, type Lane } from "./lanes.ts";
-import { type Client, NamespaceLoad, Tenant } from "./tenant.ts";
+import type { Client, Tenant } from "./tenant.ts";
 import { type Ticket, Window } from "./window.ts";
 
 /** A shorter wait is the work of the peers or of the disk, which the smallest window covers. */
@@ -36,13 +37,10 @@ export interface AdmissionOptions extends AdmissionSignals {
   readonly windowUnits?: (() => number) | undefined;
 }
 
-export interface Demand {
+/** The namespace is as the caller named it. */
+export interface Demand extends Caller {
   readonly lane: Lane;
   readonly cost: number;
-  /** As the caller named it. */
-  readonly namespace: string;
-  /** Null without a token. */
-  readonly tokenId: string | null;
   /** It continues work that has started. */
   readonly isPart: boolean;
   readonly client: Patience;
@@ -53,14 +51,10 @@ export interface Patience extends Client {
   waitMaxMs?(): number;
 }
 
-/** All that admission knows of one namespace. */
-type Account = Readonly<Record<Lane, NamespaceLoad<Ticket>>>;
-
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #metrics = new AdmissionMetrics();
   readonly #windows: Readonly<Record<Lane, Window>>;
-  readonly #accounts = new Map<string, Account>();
   #newTenants = 0;
 
   constructor(options: AdmissionOptions) {
@@ -72,11 +66,16 @@ export class Admission {
   enter(demand: Demand): Ticket | Promise<Ticket | null> {
     const { lane, cost, client, isPart } = demand;
     const window = this.#windows[lane];
-    const tenant = this.#tenantOf(demand);
+    const tenant = window.shares.find(demand) ?? this.#addTenant(window, demand);
     const ticket = window.tryStart(tenant, cost);
     if (ticket !== null) return ticket;
     const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(lane);
     return window.wait(tenant, cost, { client, isPart, waitMaxMs });
+  }
+
+  /** Counts an operation that was refused as overloaded after its admission. REQUIRES: the namespace exists. */
+  noteRefused(namespace: string): void {
+    this.#metrics.note(namespace, "expired", 0);
   }
 
   /** Refuses all that wait, so that none starts on a node that has stopped. */
@@ -137,31 +136,17 @@ export class Admission {
     return Math.max(timeoutMs - finishMs, (timeoutMs * ADMISSION_WAIT_MIN_PERCENT) / 100);
   }
 
-  #tenantOf({ namespace, lane, tokenId }: Demand): Tenant<Ticket> {
-    const known = this.#accounts.get(namespace)?.[lane].tenants.get(tokenId);
-    if (known !== undefined) return known;
-    if (this.#newTenants >= TENANTS_PER_SWEEP) this.#forgetIdle();
+  #addTenant({ shares }: Window, { namespace, tokenId }: Caller): Tenant<Ticket> {
+    if (++this.#newTenants > TENANTS_PER_SWEEP) this.#forgetIdle();
     // Otherwise a client could get any number of shares by making up names.
     const name = this.#options.hasNamespace(namespace) ? namespace : OTHER;
-    const account = this.#accounts.get(name) ?? byLane(() => new NamespaceLoad<Ticket>(name));
-    this.#accounts.set(name, account);
-    const { tenants } = account[lane];
-    const tenant = tenants.get(tokenId) ?? new Tenant(account[lane]);
-    if (!tenants.has(tokenId)) this.#newTenants++;
-    tenants.set(tokenId, tenant);
-    return tenant;
+    return shares.tenantOf({ namespace: name, tokenId });
   }
 
   #forgetIdle(): void {
     this.#newTenants = 0;
-    for (const [name, account] of this.#accounts) {
-      const loads = Object.values(account);
-      for (const { tenants } of loads) {
-        for (const [id, { held, queue }] of tenants) {
-          if (held === 0 && queue.length === 0) tenants.delete(id);
-        }
-      }
-      if (loads.every(({ tenants }) => tenants.size === 0)) this.#accounts.delete(name);
+    for (const { shares } of Object.values(this.#windows)) {
+      for (const tenant of shares.all()) shares.forgetIfIdle(tenant);
     }
   }
 }

@@ -2,10 +2,11 @@
  * Bounds the work of one kind that is in flight, and that starts in one turn of the event loop. The first bound
  * protects the peers and the disk. The second keeps turns short, which lets peers and quiet tenants through.
  */
+import { FairShares } from "../../core/access/fair-shares.ts";
 import { ADMISSION_WAITING_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type Linked, LinkedList } from "./linked-list.ts";
-import { type Client, lightest, type NamespaceLoad, type Tenant, type Waiter } from "./tenant.ts";
+import { type Client, Tenant, type Waiter } from "./tenant.ts";
 import type { WaitOutcome } from "./wait-queue.ts";
 
 /** Tenants below their fair share may fill the window, and a turn, this many times over. */
@@ -46,8 +47,10 @@ export interface Wait {
 export class Ticket implements Linked<Ticket> {
   readonly tenant: Tenant<Ticket>;
   readonly units: number;
-  /** How long the operation has queued. */
+  /** How long the operation has queued, in whole ms. */
   readonly waitedMs: number;
+  /** It has passed the queue or the window's size, because its tenant was within its share. */
+  readonly isExtra: boolean;
   isReceiving = false;
   /** Monotonic; null while the ticket is outside the window. */
   heldSinceMs: number | null = null;
@@ -55,7 +58,14 @@ export class Ticket implements Linked<Ticket> {
   newer: Ticket | null = null;
   readonly #window: Window;
 
-  constructor(window: Window, tenant: Tenant<Ticket>, units: number, waitedMs: number) {
+  constructor(
+    window: Window,
+    tenant: Tenant<Ticket>,
+    units: number,
+    waitedMs: number,
+    isExtra: boolean,
+  ) {
+    this.isExtra = isExtra;
     this.#window = window;
     this.tenant = tenant;
     this.units = units;
@@ -83,8 +93,9 @@ export class Ticket implements Linked<Ticket> {
 export class Window {
   readonly #terms: WindowTerms;
   readonly #tickets = new LinkedList<Ticket>();
-  /** The namespaces that have a queue, least recently served first. */
-  readonly #waiting = new Set<NamespaceLoad<Ticket>>();
+  readonly shares = new FairShares(Tenant<Ticket>);
+  /** The part of `held` that tickets with `isExtra` have. */
+  #heldExtra = 0;
   #extraUnits = 0;
   #turn = 0;
   #startedUnits = 0;
@@ -107,8 +118,8 @@ export class Window {
   tryStart(tenant: Tenant<Ticket>, cost: number): Ticket | null {
     if (tenant.queue.length > 0 || this.#terms.isHeldBack()) return null;
     const units = tenant.priceOf(cost);
-    const mayStart = (this.waiters === 0 && this.#hasSpace(1)) || this.#isLight(tenant, units);
-    return mayStart ? this.#start(tenant, units, 0) : null;
+    if (this.waiters === 0 && this.#hasSpace(1)) return this.#start(tenant, units, 0, false);
+    return this.#isLight(tenant, units) ? this.#start(tenant, units, 0, true) : null;
   }
 
   /** Resolves with null if the time is up or the client has gone. Never rejects. */
@@ -130,8 +141,7 @@ export class Window {
         older: null,
         newer: null,
       });
-      tenant.namespace.waiting.add(tenant);
-      this.#waiting.add(tenant.namespace);
+      this.shares.wait(tenant);
       this.#queuedInTurn++;
       this.waiters++;
       this.#schedule();
@@ -141,7 +151,7 @@ export class Window {
   /** Refuses all that wait. */
   clear(): void {
     const nowMs = this.#terms.clock.monotonicMs();
-    for (const tenant of this.#waitingTenants()) {
+    for (const tenant of this.shares.allWaiting()) {
       for (let next = tenant.queue.next(nowMs); next !== null; next = tenant.queue.next(nowMs)) {
         this.#settle(tenant, next, "expired", nowMs);
       }
@@ -152,7 +162,7 @@ export class Window {
   hold(ticket: Ticket): void {
     ticket.heldSinceMs = this.#terms.clock.monotonicMs();
     this.#tickets.add(ticket);
-    this.#count(ticket.tenant, ticket.units);
+    this.#count(ticket, ticket.units);
   }
 
   /** For Ticket. */
@@ -173,35 +183,35 @@ export class Window {
   #drop(ticket: Ticket): void {
     ticket.heldSinceMs = null;
     this.#tickets.remove(ticket);
-    this.#count(ticket.tenant, -ticket.units);
+    this.#count(ticket, -ticket.units);
   }
 
-  #count(tenant: Tenant<Ticket>, units: number): void {
+  #count({ tenant, isExtra }: Ticket, units: number): void {
     this.held += units;
-    tenant.held += units;
-    tenant.namespace.held += units;
+    if (isExtra) this.#heldExtra += units;
+    tenant.hold(units);
   }
 
   /** An operation that is larger than the free space still starts, or a large one would wait for ever. */
-  #hasSpace(factor: number): boolean {
+  #hasSpace(factor: number, ignoredUnits = 0): boolean {
     const units = factor * this.#terms.units();
-    return this.held < units + this.#extraUnits && this.#startedUnits < units;
+    return this.held - ignoredUnits < units + this.#extraUnits && this.#startedUnits < units;
   }
 
-  /** The window is divided among the namespaces that want it, and a namespace's share among its tokens. */
+  /** The tenant is within its share, and there is space beyond the window. */
   #isLight(tenant: Tenant<Ticket>, units: number): boolean {
-    const { namespace } = tenant;
-    const share = this.#terms.units() / (this.#waiting.size + (namespace.waiting.size > 0 ? 0 : 1));
-    const tenantShare = share / (namespace.waiting.size + (tenant.queue.length > 0 ? 0 : 1));
+    const windowUnits = this.#terms.units();
+    const { ofNamespace, ofTenant } = this.shares.amongWaiting(tenant, windowUnits);
     return (
-      tenant.unitsIn(this.#turn) + units <= tenantShare &&
-      namespace.unitsIn(this.#turn) + units <= LIGHT_FACTOR * share &&
+      tenant.unitsIn(this.#turn) + units <= ofTenant &&
+      tenant.namespace.unitsIn(this.#turn) + units <= LIGHT_FACTOR * ofNamespace &&
+      this.#heldExtra + units <= (LIGHT_FACTOR - 1) * windowUnits &&
       this.#hasSpace(LIGHT_FACTOR)
     );
   }
 
-  #start(tenant: Tenant<Ticket>, units: number, waitedMs: number): Ticket {
-    const ticket = new Ticket(this, tenant, units, waitedMs);
+  #start(tenant: Tenant<Ticket>, units: number, waitedMs: number, isExtra: boolean): Ticket {
+    const ticket = new Ticket(this, tenant, units, waitedMs, isExtra);
     this.hold(ticket);
     tenant.noteStart(this.#turn, units);
     tenant.namespace.noteStart(this.#turn, units);
@@ -260,7 +270,7 @@ export class Window {
     // Dropping the requests of impatient clients must keep up with their arrival, however long a turn is.
     const extra = 2 * this.#queuedInTurn;
     this.#queuedInTurn = 0;
-    const tenants = this.#waitingTenants();
+    const tenants = this.shares.allWaiting();
     const lengthMax = ADMISSION_WAITING_MAX / tenants.length;
     for (const tenant of tenants) {
       const { queue } = tenant;
@@ -281,13 +291,14 @@ export class Window {
   #startWaiting(nowMs: number): void {
     let left = REFUSALS_PER_TURN;
     for (;;) {
-      const namespace = lightest(this.#waiting, this.#turn);
-      const tenant = namespace === null ? null : lightest(namespace.waiting, this.#turn);
+      const tenant = this.shares.next(this.#turn);
       const waiter = tenant?.queue.next(nowMs) ?? null;
       if (tenant === null || waiter === null) return;
-      if (!this.#hasSpace(1) && !this.#isLight(tenant, tenant.priceOf(waiter.cost))) return;
+      // An operation that is larger than any share is never light. Those that are must not pass it for ever.
+      const fits = this.#hasSpace(1, tenant.held === 0 ? this.#heldExtra : 0);
+      if (!fits && !this.#isLight(tenant, tenant.priceOf(waiter.cost))) return;
       const why = whyUseless(tenant, waiter, nowMs);
-      this.#settle(tenant, waiter, why ?? "started", nowMs);
+      this.#settle(tenant, waiter, why ?? "started", nowMs, !fits);
       if (why !== null && --left === 0) break;
     }
     this.#schedule();
@@ -298,28 +309,17 @@ export class Window {
     waiter: Waiter<Ticket>,
     outcome: WaitOutcome,
     nowMs: number,
+    isExtra = false,
   ): void {
     const { queue, namespace } = tenant;
     queue.remove(waiter, outcome, nowMs);
     this.waiters--;
-    requeue(namespace.waiting, tenant, queue.length > 0, outcome === "started");
-    requeue(this.#waiting, namespace, namespace.waiting.size > 0, outcome === "started");
+    this.shares.requeue(tenant, queue.length > 0, outcome === "started");
     const waitedMs = nowMs - waiter.arrivedMs;
     this.#terms.onWaited(namespace.name, outcome, waitedMs);
     if (outcome !== "started") waiter.settle(null);
-    else waiter.settle(this.#start(tenant, tenant.priceOf(waiter.cost), waitedMs));
+    else waiter.settle(this.#start(tenant, tenant.priceOf(waiter.cost), waitedMs | 0, isExtra));
   }
-
-  #waitingTenants(): Tenant<Ticket>[] {
-    return [...this.#waiting].flatMap(({ waiting }) => [...waiting]);
-  }
-}
-
-/** One that was served goes to the end, which breaks ties round robin. */
-function requeue<Item>(items: Set<Item>, item: Item, hasMore: boolean, wasServed: boolean): void {
-  if (hasMore && (!wasServed || items.size === 1)) return;
-  items.delete(item);
-  if (hasMore) items.add(item);
 }
 
 function whyUseless(

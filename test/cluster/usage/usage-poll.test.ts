@@ -65,8 +65,10 @@ test("a quota takes effect on every node within 10 s, and lifts as fast after de
   nodes = await DistantCluster.start(["eu", "us", "ap"], 100);
   const statuses = async (): Promise<number[]> => {
     const all = [];
-    for (const at of [0, 1, 2])
+    for (const at of [0, 1, 2]) {
       all.push((await send("PUT", "/v1/kv/default/probe", "", at)).status);
+      await send("DELETE", "/v1/kv/default/probe", undefined, at);
+    }
     return all;
   };
   await send("PUT", "/v1/namespaces/default", { bytesMax: 95 });
@@ -82,7 +84,7 @@ test("a quota takes effect on every node within 10 s, and lifts as fast after de
   expect(await statuses()).toEqual([409, 409, 409]);
   await nodes.pass(20_000);
   expect(await statuses()).toEqual([204, 204, 204]);
-  expect(await usageOf("default")).toMatchObject({ keys: 9, expiredBytes: 57 });
+  expect(await usageOf("default")).toMatchObject({ keys: 8, expiredBytes: 57 });
   expect(await nodes.total(String.raw`gyre_namespace_expired_bytes\{namespace="default"\}`)).toBe(
     57,
   );

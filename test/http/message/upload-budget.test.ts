@@ -1,4 +1,5 @@
 import { beforeEach, expect, test } from "bun:test";
+import type { Caller } from "../../../src/core/access/fair-shares.ts";
 import { UploadBudget, type UploadLease } from "../../../src/http/message/upload-budget.ts";
 import { createHttpWorld, type HttpWorld } from "../../support/http-world.ts";
 
@@ -17,9 +18,14 @@ interface Guest {
   readonly abort: AbortController;
 }
 
-function enter(name: string, bytes: number, timeoutMs = 1_000): Guest {
+function enter(name: string, bytes: number, timeoutMs = 1_000, who: Partial<Caller> = {}): Guest {
   const abort = new AbortController();
-  const entered = admission.enter(bytes, timeoutMs, abort);
+  const entered = admission.enter(
+    { namespace: "loud", tokenId: null, ...who },
+    bytes,
+    timeoutMs,
+    abort,
+  );
   entered.then(
     () => log.push(name),
     () => log.push(`no ${name}`),
@@ -78,6 +84,26 @@ test("shrinking a lease admits waiters, and growing it again does not block", as
   expect(log).toEqual(["a", "b"]);
   lease.release();
   lease.hold(9);
+  await turn();
+  expect(log).toEqual(["a", "b", "c"]);
+});
+
+test.each([{ namespace: "quiet" }, { tokenId: "quiet" }])(
+  "a caller gets its share at once beside uploads that fill the budget: %j",
+  async (who) => {
+    for (let n = 0; n < 8; n++) enter("loud", 2);
+    for (let n = 0; n < 8; n++) enter("quiet", 1, 1_000, who);
+    await turn();
+    expect(log).toEqual([...Array(5).fill("loud"), ...Array(5).fill("quiet")]);
+  },
+);
+
+test("a first upload may be larger than its share, but all together take at most twice the budget", async () => {
+  const first = enter("a", 7, 1_000, { namespace: "a" });
+  for (const namespace of "bc") enter(namespace, 7, 1_000, { namespace });
+  await turn();
+  expect(log).toEqual(["a", "b"]);
+  (await first.entered).release();
   await turn();
   expect(log).toEqual(["a", "b", "c"]);
 });

@@ -22,6 +22,7 @@ function setUp(distanceMs = 0) {
   const skipped: number[] = [];
   const run = (name: string, count: number, bytes = QUARTER_BYTES, timeoutMs = 60_000) =>
     scheduler.run({
+      caller: { namespace: name === "quiet" ? name : "default", tokenId: null },
       count,
       timeoutMs,
       bytesOf: () => bytes,
@@ -67,6 +68,17 @@ describe("the slice scheduler", () => {
     void run("b", 6);
     await clock.run(1);
     expect(started.map(({ name }) => name).join("")).toBe("aaaabbbbaaaabbaaaa");
+  });
+
+  test("gives a namespace with one batch as many slices as one with many", async () => {
+    const { clock, started, run } = setUp();
+    for (let n = 0; n < 20; n++) void run("loud", 100);
+    void run("quiet", 100);
+    for (let at = 0; at < 80; at++) {
+      await clock.run(at + 1);
+      started[at]?.end();
+    }
+    expect(started.slice(0, 80).filter(({ name }) => name === "quiet")).toHaveLength(40);
   });
 
   test("skips what has not started by the timeout, and waits for the rest", async () => {

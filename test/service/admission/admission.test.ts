@@ -253,6 +253,21 @@ describe("tenants", () => {
     expect(order).toBe("abcabc");
   });
 
+  test("with work above any share are not passed for ever by small work", async () => {
+    const scene = new Scene();
+    const small = (n: number) => scene.add({ lane: "scan", namespace: `app-${n}`, cost: 15 });
+    const jobs = Array.from({ length: 24 }, (_, n) => small(n));
+    await scene.turn();
+    const page = scene.add({ lane: "scan", namespace: "catalog", cost: 143 });
+    // Each ends once, and sends its next request at once.
+    for (const [n, job] of jobs.entries()) {
+      scene.end(job);
+      small(n);
+      await scene.turn();
+    }
+    expect(page.ticket).not.toBeNull();
+  });
+
   test("get one share for all namespaces that do not exist", () => {
     const scene = new Scene({ hasNamespace: () => false });
     for (let n = 0; n < 3 * WINDOW; n++) scene.add({ namespace: `made-up-${n}` });

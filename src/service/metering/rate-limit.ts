@@ -1,0 +1,51 @@
+/**
+ * A namespace's rate limit: a leaky bucket that holds one second's allowance. Each token holds the operations that it
+ * has not paid for yet, and all that hold some pay at the same rate. A token within its share of the bucket gets in
+ * even if others have filled it. A batch may overfill it, so that one of any size gets its turn. Either debt delays
+ * the next operations, which keeps the average at the limit.
+ */
+import { type Caller, FairShares, TenantLoad } from "../../core/access/fair-shares.ts";
+
+class Debtor extends TenantLoad<Debtor> {}
+
+export class RateLimit {
+  readonly #shares = new FairShares(Debtor);
+  #paidMs = 0;
+  /** Operations that time has paid for, and that are not credited to the tokens yet. */
+  #earned = 0;
+  #debtors = 0;
+
+  /** Takes `count` operations and returns 0 if `needed` fit. Otherwise returns the ms until one will. */
+  take(caller: Caller, count: number, needed: number, perSecond: number, nowMs: number): number {
+    this.#pay(perSecond, nowMs);
+    const debtor = this.#shares.tenantOf(caller);
+    const { namespace } = debtor;
+    const share = Math.max(1, this.#shares.amongAll(debtor, perSecond).ofTenant);
+    this.#debtors = namespace.tenants.size;
+    const held = Math.max(0, debtor.held - this.#earned / this.#debtors);
+    // Otherwise any number of tokens could get in at once, each with its first operation.
+    const hasShare = debtor.held > 0 || this.#debtors - 1 <= perSecond;
+    const debt = namespace.held - this.#earned;
+    const fits = debt + needed <= perSecond || (hasShare && held + needed <= share);
+    if (fits) debtor.hold(count);
+    else this.#shares.forgetIfIdle(debtor);
+    if (fits) return 0;
+    const untilShare = hasShare ? (held + 1 - share) * this.#debtors : Number.POSITIVE_INFINITY;
+    return (Math.min(debt + 1 - perSecond, untilShare) * 1000) / perSecond;
+  }
+
+  #pay(perSecond: number, nowMs: number): void {
+    this.#earned += ((nowMs - this.#paidMs) * perSecond) / 1000;
+    this.#paidMs = nowMs;
+    // Crediting visits every token, so it waits until a sixteenth of an operation is due to each.
+    if (16 * this.#earned < this.#debtors) return;
+    const debtors = this.#shares.all().sort((a, b) => a.held - b.held);
+    for (const [index, debtor] of debtors.entries()) {
+      const paid = Math.min(debtor.held, this.#earned / (debtors.length - index));
+      debtor.hold(-paid);
+      this.#earned -= paid;
+      this.#shares.forgetIfIdle(debtor);
+    }
+    this.#earned = 0;
+  }
+}
