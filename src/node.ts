@@ -159,6 +159,7 @@ export function createNode(options: NodeOptions): GyreNode {
       client,
       cluster,
       isStopping: () => stopping,
+      isOverQuota: (namespace): boolean => usage.isOverQuota(namespace),
     }),
   );
   const { replication } = plane;

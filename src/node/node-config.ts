@@ -35,6 +35,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly graceMs?: number;
   /** The message lifetime D, equal on all nodes: MESSAGE_LIFE_MS unless given. Only the simulator shortens it. */
   readonly messageLifeMs?: number;
+  /** Replaces EXPIRED_KEPT_MS, and frees values in all namespaces. Only the simulator sets it. */
+  readonly freesAfterMs?: number;
   /** Larger contexts are compacted: CONTEXT_ENTRIES_COMPACT unless given. Only the simulator lowers it. */
   readonly contextEntriesMax?: number;
   /** For the ledgers of atomic keys: RECEIPT_LIMITS unless given. Only the simulator lowers them. */

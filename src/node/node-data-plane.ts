@@ -2,18 +2,22 @@
 import type { Keyring } from "../cluster/peers/keyring.ts";
 import type { MessageHandlers } from "../cluster/peers/peer-channel.ts";
 import type { RebalanceWorker } from "../cluster/rebalance/work.ts";
+import type { NamespaceId } from "../core/base/ids.ts";
+import { EXPIRED_KEPT_MS } from "../core/base/limits.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Worker } from "../env/worker.ts";
 import { AntiEntropy } from "../replication/anti-entropy/anti-entropy.ts";
 import { scrubWorker } from "../replication/anti-entropy/scrub.ts";
 import { treeWorker } from "../replication/anti-entropy/tree-worker.ts";
 import { treeWorld } from "../replication/anti-entropy/tree-world.ts";
+import { GET } from "../replication/atomic/pass-message.ts";
 import { incrementHandlers } from "../replication/backup/read-changes.ts";
 import { windowHandlers } from "../replication/backup/read-window.ts";
 import { Coordinator } from "../replication/coordinator.ts";
 import { DataGuard } from "../replication/data-guard.ts";
 import { handoffWorker } from "../replication/handoff/handoff.ts";
 import { PeerService } from "../replication/peer-service.ts";
+import { ExpiredValues } from "../replication/reaping/expired-values.ts";
 import type { Horizons } from "../replication/reaping/horizons.ts";
 import { createReaping, type ReapingParts } from "../replication/reaping/reaping.ts";
 import { createShardTransfer } from "../replication/rebalance/shard-transfer.ts";
@@ -54,6 +58,8 @@ interface DataPlaneParts extends Omit<ReplicationParts, "mayBeCopy" | "reapHoriz
   /** Stands still while the machine sleeps, unlike `env.clock`. It measures what has lasted at least so long. */
   readonly awakeClock: Clock;
   readonly isStopping: () => boolean;
+  /** The namespace's live and expired bytes together are above its quota. */
+  readonly isOverQuota: (namespace: NamespaceId) => boolean;
 }
 
 /** REQUIRES: no row was written since the store was opened, so that the Merkle trees and the reaper miss no change. */
@@ -76,6 +82,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
   const guard = new DataGuard(r, () => cluster.encodedLayout());
   const service = new PeerService(r, coordinator, guard);
   const { atomic } = coordinator;
+  const expired = createExpiredValues(parts, r, coordinator);
   const watchSources = new WatchService(r, atomic, guard, awakeClock, config.changesRingKeys);
   const { key, keyId } = parts.keyring.active("row-digest");
   const trees = createTrees(r, key);
@@ -95,6 +102,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...service.handlers(),
     ...watchSources.handlers(),
     ...reaping.handlers(guard),
+    ...expired.handlers(guard),
     ...gapCheck.handlers(),
     ...new ActorsSeen(store, awakeClock).handlers(),
     ...antiEntropy.handlers(guard),
@@ -108,6 +116,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     recoveryWorker(r, isStopping, syncHorizons, (peer) => antiEntropy.pullAll(peer)),
     handoffWorker(r, isStopping),
     ...reaping.workers,
+    expired,
     copyCheck,
     spaceWorker(awakeClock, store),
     ...store.workers,
@@ -130,6 +139,22 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     handlers,
     workers,
   };
+}
+
+function createExpiredValues(
+  { config, isOverQuota }: DataPlaneParts,
+  r: Replication,
+  { atomic }: Coordinator,
+): ExpiredValues {
+  return new ExpiredValues({
+    r,
+    keptMs: config.freesAfterMs ?? EXPIRED_KEPT_MS,
+    isOverQuota: config.freesAfterMs === undefined ? isOverQuota : () => true,
+    getAtomic: async (key, timeoutMs) => {
+      const outcome = await atomic.run({ key, operation: GET, timeoutMs, isBulk: true, hops: 0 });
+      return outcome.status === "decided";
+    },
+  });
 }
 
 function createHub(parts: DataPlaneParts, r: Replication, sources: WatchService): Hub {

@@ -2,7 +2,7 @@
 import type { Cluster } from "../cluster/cluster.ts";
 import type { PeerChannel } from "../cluster/peers/peer-channel.ts";
 import type { MemberUsage, UsageRequest } from "../cluster/usage/usage-messages.ts";
-import { counterOf, UsagePoll } from "../cluster/usage/usage-poll.ts";
+import { counterOf, type NamespaceUsage, UsagePoll } from "../cluster/usage/usage-poll.ts";
 import type { NamespaceId } from "../core/base/ids.ts";
 import { QUOTA_POLL_MS } from "../core/base/limits.ts";
 import type { Metric } from "../core/base/metrics.ts";
@@ -27,7 +27,7 @@ export class NodeUsage implements Worker {
   readonly #parts: Parts;
   readonly #metrics = new UsageMetrics();
   /** Of the namespaces with a quota, as of the last poll. */
-  #usedBytes = new Map<NamespaceId, number>();
+  #polled = new Map<NamespaceId, NamespaceUsage>();
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -41,7 +41,14 @@ export class NodeUsage implements Worker {
 
   /** At least this much, in the whole cluster. 0 while it is unknown. */
   usedBytes(namespace: NamespaceId): number {
-    return this.#usedBytes.get(namespace) ?? 0;
+    return this.#polled.get(namespace)?.bytes ?? 0;
+  }
+
+  /** Whether its live and expired bytes together are above its quota. */
+  isOverQuota(namespace: NamespaceId): boolean {
+    const { bytes = 0, expiredBytes = 0 } = this.#polled.get(namespace) ?? {};
+    const { bytesMax } = this.#parts.cluster.settings.get(namespace);
+    return bytesMax !== null && expiredBytes > 0 && bytes + expiredBytes > bytesMax;
   }
 
   async step(): Promise<number> {
@@ -54,7 +61,7 @@ export class NodeUsage implements Worker {
       ({ id }) => cluster.settings.get(id).bytesMax !== null,
     );
     const usage = layout && limited.length > 0 ? await this.poll.usage(layout, limited) : null;
-    this.#usedBytes = new Map(usage?.namespaces.map(({ entry, bytes }) => [entry.id, bytes]));
+    this.#polled = new Map(usage?.namespaces.map((one) => [one.entry.id, one]));
     return QUOTA_POLL_MS;
   }
 

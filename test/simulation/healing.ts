@@ -40,7 +40,12 @@ export async function heal(world: World, workload: Workload, faults: Faults): Pr
     await membershipIsAtRest(world);
     await converge(world);
   }
-  const { reaping } = world.options;
+  const { reaping, freeing, skewMs } = world.options;
+  if (freeing !== undefined && world.violations.length === 0) {
+    // The values that were written during healing are freed too.
+    await world.clock.run(world.nowMs + freeing.ttlMaxMs + 2 * (freeing.keptMs + skewMs));
+    await converge(world);
+  }
   if (reaping === null || world.violations.length > 0) return;
   // Rows that are due now must be reaped everywhere or nowhere, and must not come back.
   await world.clock.run(world.nowMs + reaping.graceMs + REAP_LIVES * reaping.messageLifeMs);

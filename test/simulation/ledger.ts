@@ -11,7 +11,7 @@ import { holds } from "../../src/core/records/record.ts";
 import { decodeRecord } from "../../src/core/records/record-codec.ts";
 import type { CausalRecord, Context, Sibling } from "../../src/core/records/version.ts";
 import type { DiskRow, SideRow } from "../../src/env/disk.ts";
-import type { Mint } from "./checkers/dot-reuse.ts";
+import { isFreed, type Mint, writtenDotOf } from "./checkers/dot-reuse.ts";
 import type { Report } from "./checkers/report.ts";
 import { Excused } from "./excuses.ts";
 import { idOfValue, type Op } from "./history.ts";
@@ -69,6 +69,8 @@ export class Ledger {
   ) => void)[] = [];
   /** Called for each new dot, before its past is recorded. */
   onMinted: (op: Op, key: KeyState, minted: Minted) => void = () => undefined;
+  /** Called for each tombstone of a freed value that a node writes. */
+  onFreed: (key: KeyState, record: CausalRecord, tombstone: Sibling) => void = () => undefined;
   /** Called for each durable record of a key that is not plain. `minted` is the node's own last dot. */
   onKindCommitted: (
     node: number,
@@ -198,12 +200,20 @@ export class Ledger {
 
   /** The id of the write behind a sibling, or -1 if there is none. */
   opOf(sibling: Sibling): number {
+    if (isFreed(sibling)) return this.#ofFreed(sibling);
     if (sibling.deleted) return this.#byDigest.get(sibling.idempotencyKey) ?? -1;
     if (largeValueOf(sibling) !== null) {
       const { hi, lo } = sibling.valueHash;
       return this.#byValue.get(`${hi}.${lo}`) ?? -1;
     }
     return sibling.value === null ? -1 : idOfValue(utf8Decode(bytesOfValue(sibling)));
+  }
+
+  /** Epochs are not shared between keys, so a dot names one write among all. */
+  #ofFreed(tombstone: Sibling): number {
+    const dot = writtenDotOf(tombstone);
+    const mints = Array.from(this.keys.values(), ({ dots }) => dots.of(dot));
+    return mints.find((mint) => mint?.sibling.stamp === tombstone.stamp)?.op ?? -1;
   }
 
   /** All writes that a context covers. */
@@ -296,6 +306,10 @@ export class Ledger {
     }
     if (record.siblings.length > 1) this.#count("siblings");
     for (const sibling of record.siblings) {
+      if (isFreed(sibling)) {
+        this.onFreed(key, record, sibling);
+        continue;
+      }
       const id = this.opOf(sibling);
       if (id < 0) {
         this.#report("phantom", `node ${node} stores a sibling of ${key.name} that nobody wrote`);
@@ -398,7 +412,7 @@ export class Ledger {
       for (const sibling of [...before.siblings, ...hinted]) {
         // A retry whose first attempt was replaced has seen nothing, and becomes a sibling of what it finds.
         if (op.repeats > 0 && holds(record, sibling)) continue;
-        const earlier = key.dots.of(sibling.dot);
+        const earlier = key.dots.of(writtenDotOf(sibling));
         for (const id of earlier === undefined ? [] : [earlier.op, ...earlier.past]) past.add(id);
       }
       return past;
@@ -409,7 +423,8 @@ export class Ledger {
     for (const covered of key.dots.covered(record.context)) {
       for (const id of [covered.op, ...covered.past]) past.add(id);
     }
-    for (const sibling of record.siblings) past.delete(this.opOf(sibling));
+    // The tombstone of a freed value stays beside a write that has seen only the value.
+    for (const sibling of record.siblings) if (!isFreed(sibling)) past.delete(this.opOf(sibling));
     past.delete(mint.op);
     return past;
   }

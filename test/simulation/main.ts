@@ -24,7 +24,12 @@ import { runSchedulesInChildren, runSeeds, serveSeeds } from "./seed-jobs.ts";
 import { addToTotals, digestOfCode, freshSeeds, nameOfTotal, readTotals } from "./totals.ts";
 
 /** A smoke run fills up the regression seeds of a profile to this many, with worlds that have partition keys. */
-const SMOKE_SEEDS: Partial<Record<Profile, number>> = { full: 40, atomic: 30, watch: 30 };
+const SMOKE_SEEDS: Partial<Record<Profile, number>> = {
+  full: 40,
+  atomic: 30,
+  watch: 30,
+  expiry: 8,
+};
 const FRESH_SEEDS_MIN = 2;
 /** Results are saved in portions of this size, so an interrupted run with --table loses fewer seeds than this. */
 const PORTION_SEEDS = 200;

@@ -2,9 +2,10 @@
 import type { Mutation } from "./mutation.ts";
 
 const KEY = "src/core/base/key.ts";
-const NARROW = `  if (bound === null || end === null || compareBytes(end, bound) > 0) return null;`;
+const NARROW = "  const partitionKey = partitionKeyOfRange(range);";
 /** Completes a prefix that lacks only its last delimiter. */
-const ALMOST_NARROW = `  for (const delimiter of bound === null && end !== null ? utf8Encode(":/!~") : []) {
+const ALMOST_NARROW = `  const { namespace, start, end } = range;
+  for (const delimiter of partitionKeyLength(namespace, start) === 0 && end !== null ? utf8Encode(":/!~") : []) {
     const whole = Uint8Array.of(...start, delimiter);
     if (partitionKeyLength(namespace, whole) > 0) return partitionOf(hashOf(hasher, namespace, whole), partitions);
   }
@@ -52,8 +53,8 @@ const BUGS: readonly Mutation[] = [
     name: "partition keys: a range is narrow wherever it ends",
     seed: 42,
     file: KEY,
-    find: NARROW,
-    replace: "  if (bound === null) return null;",
+    find: " || end === null || compareBytes(end, bound) > 0 ?",
+    replace: " ?",
   },
   {
     name: "partition keys: a narrow list needs a quorum of every shard",
@@ -61,7 +62,7 @@ const BUGS: readonly Mutation[] = [
     seed: 28,
     file: KEY,
     find: NARROW,
-    replace: "  return null;",
+    replace: "  const partitionKey = null;",
   },
 ];
 

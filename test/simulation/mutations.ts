@@ -2,6 +2,7 @@ import type { Mutation } from "./mutation.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
+import { FREEING_MUTATIONS } from "./mutations-freeing.ts";
 import { GRAY_MUTATIONS } from "./mutations-gray.ts";
 import { LIST_MUTATIONS } from "./mutations-lists.ts";
 import { OVERLOAD_MUTATIONS } from "./mutations-overload.ts";
@@ -208,6 +209,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BACKUP_MUTATIONS,
   ...ATOMIC_MUTATIONS,
   ...TIME_MUTATIONS,
+  ...FREEING_MUTATIONS,
   ...GRAY_MUTATIONS,
   ...COUNTER_MUTATIONS,
   ...WATCH_MUTATIONS,

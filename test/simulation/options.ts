@@ -232,6 +232,8 @@ export interface SimOptions {
   readonly overload?: { readonly windowUnits: number; readonly leaving: number };
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
+  /** Values are freed `keptMs` after their expiry, as above a quota. The TTLs of plain keys are at most `ttlMaxMs`. */
+  readonly freeing?: { readonly keptMs: number; readonly ttlMaxMs: number };
   /** Null: no rebalancing. */
   readonly ring: RingOptions | null;
   /** Overrides the probability of the availability check after healing (availability.ts). */

@@ -3,8 +3,10 @@
  * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds,
  * and `chain` adds restore points to `full` worlds and the small ones.
  * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
+ * `expiry` frees the expired values of worlds of all those.
  */
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
+import { drawExpiry } from "./draw-expiry.ts";
 import { drawKinds } from "./draw-kinds.ts";
 import { drawOptions } from "./draw-options.ts";
 import { withListQuota, withPartitionKeys } from "./draw-partition-keys.ts";
@@ -23,7 +25,8 @@ export type Profile =
   | "backup"
   | "chain"
   | "atomic"
-  | "watch";
+  | "watch"
+  | "expiry";
 
 export const PROFILES = [
   "full",
@@ -34,6 +37,7 @@ export const PROFILES = [
   "chain",
   "atomic",
   "watch",
+  "expiry",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -66,6 +70,7 @@ function drawProfile(seed: number, profile: Profile): SimOptions {
   }
   if (profile === "atomic") return drawKinds(seed);
   if (profile === "watch") return drawWatch(seed);
+  if (profile === "expiry") return drawExpiry(seed);
   if (profile === "ring") return drawRing(seed);
   if (profile === "ring-smoke") return drawRingSmoke(seed);
   return profile === "full" ? drawOptions(seed) : drawSmoke(seed);

@@ -52,6 +52,7 @@ const SALTS = {
   "scene of the latency check": 0xefbe4787,
   "requests of the latency check": 0x0fc19dc7,
   "peer streams": 0x240ca1cd,
+  "options of expiry": 0x2de92c6f,
 };
 
 /** An independent stream for this purpose. Drawing from it changes nothing else in the seed's world. */

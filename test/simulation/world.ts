@@ -16,6 +16,7 @@ import { persistLog } from "../../src/storage/sqlite/log-file.ts";
 import { VirtualClock } from "../support/virtual-clock.ts";
 import { judgeReplaced } from "./checkers/conditions.ts";
 import { judgeNamed } from "./checkers/durable-values.ts";
+import { judgeFreed } from "./checkers/freeing.ts";
 import { Losses } from "./checkers/losses.ts";
 import { ReapBook, reapingLifeMs } from "./checkers/reaping.ts";
 import type { Violation } from "./checkers/report.ts";
@@ -98,6 +99,7 @@ export class World {
       this.clocks.stamped(minted.record);
       judgeReplaced(this.ledger, report, op, key, minted);
     };
+    this.ledger.onFreed = (key, record, tombstone) => judgeFreed(this, key, record, tombstone);
     this.ledger.onWrote = (index, row) => {
       this.node(index).rowsWritten++;
       judgeNamed(report, this.node(index), row, options.durability === "process");
@@ -401,6 +403,7 @@ export class World {
       antiEntropyIntervalMs: options.antiEntropyIntervalMs,
       ...(options.scrubIntervalMs > 0 ? { scrubIntervalMs: options.scrubIntervalMs } : {}),
       ...options.reaping,
+      ...(options.freeing && { freesAfterMs: options.freeing.keptMs }),
       ...(options.kinds === undefined ? {} : { receipts: options.kinds.receipts }),
       ...(options.watch && {
         watch: options.watch.limits,

@@ -38,6 +38,7 @@ import { READ, SCAN, WRITE } from "../../src/replication/messages/data-messages.
 import { FORWARD } from "../../src/replication/messages/forward-message.ts";
 import { HINT, HINTS } from "../../src/replication/messages/hint-messages.ts";
 import { WRITE_SLICE } from "../../src/replication/put/write-slice-message.ts";
+import { FREE_ASK, FREE_DO } from "../../src/replication/reaping/free-messages.ts";
 import { HORIZONS, REAP_ASK, REAP_DO } from "../../src/replication/reaping/reap-messages.ts";
 import { RESTORED } from "../../src/replication/reaping/restored-messages.ts";
 import { ACTOR_SEEN } from "../../src/replication/recovery/actors-seen.ts";
@@ -82,6 +83,8 @@ export const MESSAGES = kindsOnly({
   heldRows: HELD_ROWS,
   reapAsk: REAP_ASK,
   reapDo: REAP_DO,
+  freeAsk: FREE_ASK,
+  freeDo: FREE_DO,
   horizons: HORIZONS,
   restored: RESTORED,
   actorSeen: ACTOR_SEEN,

@@ -11,14 +11,11 @@ import {
   VALUE_COLUMN,
 } from "../records/atomic-columns.ts";
 import { entryOf } from "../records/context.ts";
+import { NO_CONTENT } from "../records/freed.ts";
 import type { CausalRecord, Dot, Sibling } from "../records/version.ts";
 
 /** A ballot is term x TERM_STEPS + step. A term is near the time in ms, so a ballot is near the time as a stamp. */
 export const TERM_STEPS = 1_000;
-
-const NO_BYTES = new Uint8Array(0);
-/** xxHash64 of no bytes. */
-const NO_BYTES_HASH = { hi: 0xef46db37, lo: 0x51d8e999 };
 
 /** The term of a ballot, or of a stamp such as a reap horizon. */
 export function termOf(ballot: number): number {
@@ -68,15 +65,7 @@ export type Content = Pick<
   "deleted" | "value" | "valueBytes" | "valueHash" | "contentType" | "metadata" | "expiresAtMs"
 >;
 
-export const TOMBSTONE: Content = {
-  deleted: true,
-  value: NO_BYTES,
-  valueBytes: 0,
-  valueHash: NO_BYTES_HASH,
-  contentType: "",
-  metadata: "",
-  expiresAtMs: 0,
-};
+export const TOMBSTONE: Content = { ...NO_CONTENT, expiresAtMs: 0 };
 
 export function valueSibling(ballot: number, revision: number, content: Content): Sibling {
   return siblingAt(dotIn(VALUE_COLUMN, ballot), revision, content);

@@ -419,6 +419,8 @@ export const ADMISSION_WAITING_MAX = 65_536;
 export const NAMESPACE_LABELS_MAX = 100;
 /** How often a node adds up the sizes of the namespaces that have a quota. */
 export const QUOTA_POLL_MS = 2_000;
+/** Above its quota, a namespace loses the values that have been expired for this long. It covers wrong clocks. */
+export const EXPIRED_KEPT_MS = 600_000;
 /** Rates and hot spots cover the current window and the one before. */
 export const RATE_WINDOW_MS = 5_000;
 /** Keys, namespaces or tokens that a node counts at once. Rarer ones drop out. */

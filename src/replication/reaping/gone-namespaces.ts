@@ -82,6 +82,6 @@ export class GoneNamespaces implements Worker {
 }
 
 /** A damaged page hides the rows behind it. The reaper's walk reaches them through another index. */
-function isDamage(error: unknown): boolean {
+export function isDamage(error: unknown): boolean {
   return error instanceof SqliteError && error.kind !== "other";
 }

@@ -47,6 +47,7 @@ export const COUNTED = {
   rowsRecovered: ["rows_recovered", "Single rows rebuilt from the other owners."],
   actorsSuperseded: ["acks_superseded", "Acks not counted because their database is gone."],
   tombstonesReaped: ["rows_reaped", "Tombstones and expired values removed here."],
+  expiredFreed: ["expired_values_freed", "Expired keys that this node has had freed for a quota."],
   reapsPostponed: ["reaps_postponed", "Reap rounds postponed because a member is unreachable."],
   contextsCompacted: ["contexts_compacted", "Records whose causal contexts were compacted here."],
   restoredMerged: ["restored_rows_merged", "Rows of a restored backup that no other owner had."],

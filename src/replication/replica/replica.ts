@@ -10,6 +10,7 @@ import { RECORD_BYTES_MAX, SIBLINGS_MAX } from "../../core/base/limits.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
 import { type Add, nextShare } from "../../core/records/counter.ts";
 import { addTimeMs, counterTimeMs } from "../../core/records/counter-time.ts";
+import { isDelete } from "../../core/records/freed.ts";
 import { decideDot, type MintedDot, mintedAfterReplication } from "../../core/records/mint.ts";
 import {
   EMPTY_RECORD,
@@ -248,7 +249,7 @@ export class Replica {
   ): CoordinatedOutcome {
     // A delete and a put of an empty value have the same digest.
     const { bodyDigest, deleted } = put.content;
-    const isSame = first.bodyDigest === bodyDigest && first.deleted === deleted;
+    const isSame = first.bodyDigest === bodyDigest && isDelete(first) === deleted;
     if (!isSame) return { status: "idempotency-mismatch" };
     const kept =
       fallbackFor === null

@@ -14,6 +14,7 @@ import {
   withEmptyValues,
 } from "../../core/records/counter.ts";
 import { counterTimeMs } from "../../core/records/counter-time.ts";
+import { isDelete } from "../../core/records/freed.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";
 import { equalRecords, isLive, withoutValues } from "../../core/records/record.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
@@ -178,7 +179,7 @@ export class ConfirmedReader {
         : presentEtag(env.hasher, { record, chosen, liveSiblings: live });
     const newest = newestOf(etag === null ? record.siblings : chosen);
     const expiries = expiriesOf(record).filter((atMs) => atMs > nowMs);
-    const hasExpired = newest !== undefined && !newest.deleted && !isLive(newest, nowMs);
+    const hasExpired = newest !== undefined && !isDelete(newest) && !isLive(newest, nowMs);
     return {
       shown: etag === null || newest === undefined ? null : shownOf(newest, etag, live, request),
       isExpired: etag === null && hasExpired && !(isCounter && record.siblings.some(isReversal)),

@@ -4,6 +4,7 @@
  * may have sent it before the commit.
  */
 import { covers } from "../../../src/core/records/context.ts";
+import { freedDot } from "../../../src/core/records/freed.ts";
 import type { Context, Dot, Sibling } from "../../../src/core/records/version.ts";
 import type { DiskRow } from "../../../src/env/disk.ts";
 import type { Report } from "./report.ts";
@@ -20,12 +21,25 @@ export interface Mint {
   readonly context: Context;
   /** All fields of the sibling but its dot and its value's bytes. */
   readonly identity: string;
+  readonly sibling: Sibling;
+  /** Some node has replaced its expired value with a tombstone. */
+  isFreed: boolean;
   /** Committed at some node. */
   durable: boolean;
   /** Nodes that have written it and not committed it yet. */
   readonly writtenAt: Set<number>;
   /** The ids of the writes that this dot replaces. A retry at another node may replace different ones. */
   past: ReadonlySet<number>;
+}
+
+/** True for the tombstone of a freed value. */
+export function isFreed({ deleted, expiresAtMs }: Sibling): boolean {
+  return deleted && expiresAtMs !== 0;
+}
+
+/** The dot of the client's write behind a sibling. */
+export function writtenDotOf(sibling: Sibling): Dot {
+  return isFreed(sibling) ? freedDot(sibling.dot) : sibling.dot;
 }
 
 function dotTextOf(dot: Dot): string {
@@ -130,6 +144,8 @@ export class DotBook {
   checkDurable(context: Context, who: string): void {
     for (const entry of context) {
       if ((this.#minted.get(columnOf(entry)) ?? 0) >= entry.counter) continue;
+      // Every node makes the same tombstone for a freed value, so its dot cannot be reused.
+      if (this.of(freedDot(entry))?.isFreed === true) continue;
       this.#report(
         "durable-before-seen",
         `${who} shows ${this.#key} ${dotTextOf(entry)}, which is not committed`,
@@ -152,6 +168,8 @@ export class DotBook {
       start,
       context,
       identity: identityOf(sibling),
+      sibling,
+      isFreed: false,
       durable: false,
       writtenAt: new Set(),
       past: new Set(),

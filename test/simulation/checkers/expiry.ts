@@ -19,7 +19,7 @@ export function judgeExpiry(
   const live = new Set<number>();
   for (const mint of world.ledger.maximal(key, response.context)) {
     const put = world.ledger.op(mint.op);
-    const isLive = put.kind === "put" && isSurelyLive(world, put, op, isFresh);
+    const isLive = put.kind === "put" && isSurelyLive(world, put, op, isFresh && !mint.isFreed);
     if (isLive && !isDoubled(key, put.id)) live.add(put.id);
   }
   if (live.size <= response.live) return;

@@ -2,10 +2,14 @@
  * Checks that no acknowledged write is lost, resurrected or duplicated. Riak's kv679_eqc derives its expected siblings
  * in the same way. REQUIRES: a converged world.
  */
+
+import { covers } from "../../../src/core/records/context.ts";
 import { decodeRecord } from "../../../src/core/records/record-codec.ts";
+import type { Sibling } from "../../../src/core/records/version.ts";
 import { isDoubled, type KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { World } from "../world.ts";
+import { isFreed } from "./dot-reuse.ts";
 
 /** The writes that are in the final record, tombstones and expired ones among them. */
 function finalWrites(world: World, key: KeyState): Set<number> | null {
@@ -13,7 +17,16 @@ function finalWrites(world: World, key: KeyState): Set<number> | null {
   const row = owner === undefined ? undefined : world.node(owner).rowOf(key);
   if (row === undefined) return new Set();
   const record = decodeRecord(row.head, row.body);
-  const ids = record.siblings.map((sibling) => world.ledger.opOf(sibling));
+  const { ledger } = world;
+  // The tombstone of a freed value stays beside a write that has seen only the value, but can never win over it.
+  const isReplaced = (sibling: Sibling): boolean =>
+    isFreed(sibling) &&
+    ledger.ops.some(({ id, past }) => past?.has(ledger.opOf(sibling)) && isCovered(id));
+  const isCovered = (id: number): boolean =>
+    key.mintsOf
+      .get(id)
+      ?.some((mint) => covers(record.context, mint.dot) || key.forgotten.has(mint)) === true;
+  const ids = record.siblings.filter((one) => !isReplaced(one)).map((one) => ledger.opOf(one));
   const doubles = ids.filter((id, at) => ids.indexOf(id) !== at && !isDoubled(key, id));
   if (doubles.length > 0) {
     world.violate("duplicates", `${key.name} ends with one write twice: ${ids.join(" ")}`);

@@ -2,7 +2,13 @@
  * Read your writes and monotonic reads (Terry et al. 1994). A response in a session must reflect the session's own
  * acknowledged writes, and every write that an earlier response showed.
  */
-import { covers, equalContexts, mergeContexts } from "../../../src/core/records/context.ts";
+import {
+  covers,
+  equalContexts,
+  mergeContexts,
+  withDot,
+} from "../../../src/core/records/context.ts";
+import { freedDot } from "../../../src/core/records/freed.ts";
 import type { Context } from "../../../src/core/records/version.ts";
 import type { Op } from "../history.ts";
 import type { KeyState } from "../key-state.ts";
@@ -72,7 +78,9 @@ export function judgeToken(
 
 /** A replica that has a dot has merged the record it was minted in, and those of all dots that this record covered. */
 function withWhatTheyReplaced(key: KeyState, dots: Context): Context {
-  let context = dots;
+  // The tombstone of a freed value has replaced that value.
+  const freed = dots.map(freedDot).filter((dot) => key.dots.of(dot)?.isFreed);
+  let context = freed.reduce(withDot, dots);
   for (;;) {
     const before = context;
     for (const mint of key.dots.covered(before)) context = mergeContexts(context, mint.context);

@@ -12,6 +12,7 @@ import { BACKUP_SCHEDULES } from "./backups.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
+import { FREEING_SCHEDULES } from "./freeing.ts";
 import { GRAY_SCHEDULES } from "./gray.ts";
 import { INCREMENT_SCHEDULES } from "./increments.ts";
 import { LEAVING_SCHEDULES } from "./leaving.ts";
@@ -49,6 +50,7 @@ export const SCHEDULES = [
   ...OVERLOAD_SCHEDULES,
   ...ATOMIC_SCHEDULES,
   ...TIME_SCHEDULES,
+  ...FREEING_SCHEDULES,
   ...GRAY_SCHEDULES,
   ...WATCH_SOURCE_SCHEDULES,
   ...WATCH_HUB_SCHEDULES,

@@ -45,6 +45,7 @@ export function write(desk: Desk, call: WriteCall): void {
   const { kind, key, node, known, condition = null, repeats = false, stays = false } = call;
   const { world, random } = desk;
   const { expiring } = world.options.workload;
+  const { ttlMaxMs = 3_000 } = world.options.freeing ?? {};
   const op = desk.calls.begin({
     kind,
     key,
@@ -58,7 +59,9 @@ export function write(desk: Desk, call: WriteCall): void {
     token: known?.token ?? null,
     ttlSeconds:
       call.ttlSeconds ??
-      (kind === "put" && !stays && random.chance(expiring) ? random.integer(1, 3_000) / 1_000 : 0),
+      (kind === "put" && !stays && random.chance(expiring)
+        ? random.integer(1, ttlMaxMs) / 1_000
+        : 0),
     condition,
     isRepeatable: repeats,
   };
