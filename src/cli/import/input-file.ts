@@ -2,14 +2,16 @@
 import { type ParsedItem, parseItem } from "../bulk/bulk-item.ts";
 import { readItems } from "../bulk/bulk-read.ts";
 import { BulkSyntaxError } from "../bulk/bulk-source.ts";
+import { usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { CsvOptions } from "../sources/csv.ts";
 import { readJsonMap } from "../sources/json-map.ts";
 import { SourceNotes } from "../sources/source-notes.ts";
 import { openJournal } from "./import-journal.ts";
 import type { FileFormat, Input, ReadCounts } from "./input.ts";
+import { hasTableName, peekContent } from "./input-table.ts";
 
-/** A null `format` is detected from the start of the file. */
+/** A null `format` is detected from the name and the start of the file. @throws CliError */
 export async function openFileInput(
   platform: Platform,
   path: string,
@@ -33,6 +35,7 @@ export async function openFileInput(
       yield value;
     }
   }
+  const found = await detect(path, format, csv, chunks());
   async function* items(): AsyncGenerator<ParsedItem, void, void> {
     try {
       for await (const item of await split()) {
@@ -46,10 +49,13 @@ export async function openFileInput(
     }
   }
   async function split() {
-    if (format === "json-map") return readJsonMap(chunks());
-    if (format === "csv") return (await import("../sources/csv.ts")).readCsv(chunks(), csv, notes);
-    return readItems(chunks(), format, (found) => {
-      read.format = found;
+    if (found.format === "json-map") return readJsonMap(found.chunks);
+    if (found.format === "csv") {
+      read.format = "csv";
+      return (await import("../sources/csv.ts")).readCsv(found.chunks, csv, notes);
+    }
+    return readItems(found.chunks, found.format, (json) => {
+      read.format = json;
     });
   }
   return {
@@ -65,4 +71,23 @@ export async function openFileInput(
     sha256: () => sum.hex(),
     close: () => Promise.resolve(),
   };
+}
+
+/** Leaves the format null for JSON, whose reader tells its kinds apart. @throws CliError */
+async function detect(
+  path: string,
+  format: FileFormat | null,
+  csv: CsvOptions,
+  source: AsyncGenerator<Uint8Array, void, void>,
+): Promise<{ readonly format: FileFormat | null; readonly chunks: AsyncIterable<Uint8Array> }> {
+  if (format !== null || !hasTableName(path)) return { format, chunks: source };
+  const { content, chunks } = await peekContent(source);
+  const hasOptions = Object.values(csv).some((option) => option !== undefined);
+  if (content === "json" && hasOptions) {
+    throw usageError(
+      `Cannot use --key-column, --value-column or --whole-row: ${path} holds JSON, not a table`,
+    );
+  }
+  // An empty file is an empty list of items, whatever its name.
+  return { format: content === "table" || hasOptions ? "csv" : null, chunks };
 }

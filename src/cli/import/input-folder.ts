@@ -40,8 +40,7 @@ export async function openFolder(
   const paths = files.filter(({ kind }) => kind === "file").map(({ path }) => path);
   const part = isNamed ? undefined : await findExport(platform, realPath, paths);
   if (part !== undefined) {
-    const format = /\.[ct]sv\b/i.test(part) ? " --format csv" : "";
-    const example = `gyre import ${shellWord(`${folder.replace(/\/+$/, "")}/${part}`)}${format}`;
+    const example = `gyre import ${shellWord(`${folder.replace(/\/+$/, "")}/${part}`)}`;
     throw new CliError(
       `Cannot read ${folder}: it is a directory of files with many items each, unlike one of unstorage. ` +
         `Import them one by one, as in: ${terminalName(example)}\n${AS_KEYS}`,

@@ -6,6 +6,7 @@ import { badAddress, readClientCertificate, readSecret } from "../sources/source
 import { FILE_FORMATS, type Input, type InputFormat, STORE_FORMATS } from "./input.ts";
 import { openFileInput } from "./input-file.ts";
 import { storeInput } from "./input-store.ts";
+import { hasTableName } from "./input-table.ts";
 
 export const INPUT_ARGS = {
   file: {
@@ -16,7 +17,8 @@ export const INPUT_ARGS = {
   format: {
     type: "enum",
     options: ["auto", ...FILE_FORMATS, ...STORE_FORMATS] as ("auto" | InputFormat)[],
-    description: "auto detects all but json-map and csv (default: auto)",
+    description:
+      "auto detects all but json-map, and csv only in a .csv or .tsv file (default: auto)",
   },
   "key-column": {
     type: "string",
@@ -97,8 +99,9 @@ export async function openInput(
   patience: Omit<LiveOptions, "secret">,
 ): Promise<Input> {
   const format = await formatOf(platform, flags);
+  const expected = format ?? (hasTableName(flags.file) ? "csv" : null);
   for (const [flag, ...formats] of FORMATS_OF_FLAG) {
-    if (flags[flag] !== undefined && (format === null || !formats.includes(format)))
+    if (flags[flag] !== undefined && (expected === null || !formats.includes(expected)))
       throw usageError(`Cannot use --${flag} here: it is for --format ${formats.join(" or ")}`);
   }
   if (format === "redis" || format === "workers-kv") {
@@ -141,7 +144,7 @@ export async function openInput(
   });
 }
 
-/** Null for a text file whose start decides. */
+/** Null for a text file whose name and start decide. */
 async function formatOf(
   platform: Platform,
   { file, format = "auto" }: InputFlags,

@@ -1,6 +1,6 @@
 /** Splits CSV (RFC 4180) into rows, and finds its header and delimiter. */
-import { type CsvError, parse } from "csv-parse";
-import { byteString, concatBytes } from "../../core/base/bytes.ts";
+import { type CsvError, type InfoField, parse } from "csv-parse";
+import { byteString, bytesFromByteString, concatBytes } from "../../core/base/bytes.ts";
 import { ITEM_BYTES_MAX } from "../bulk/bulk-read.ts";
 import { BulkSyntaxError, readUtf8 } from "../bulk/bulk-source.ts";
 
@@ -9,6 +9,7 @@ const DELIMITERS = [",", ";", "\t", "|"];
 const HEAD_BYTES = 64 * 1024;
 const HEAD_LINES = 20;
 const LINE_BREAK = /\r\n|\r|\n/g;
+const PADDED = /^[ \t]|[ \t]$/;
 
 const QUOTING = 'Put such a cell in double quotes, and write each quote in it as ""';
 const REASONS: Readonly<Record<string, string>> = {
@@ -23,6 +24,18 @@ export interface CsvRow {
   readonly line: number;
   /** One character per byte, so that the caller can reject a single row that is not UTF-8. */
   readonly cells: readonly string[];
+  /**
+   * The columns whose cells are unquoted and begin or end with a space. Empty unless the header has spaces around its
+   * names, because only then may they be padding instead of data.
+   */
+  readonly padded: readonly number[];
+}
+
+interface Dialect {
+  /** In order of preference. */
+  readonly delimiters: string[];
+  /** The header has spaces around its names. */
+  readonly hasPadding: boolean;
 }
 
 export interface HeaderSearch {
@@ -44,10 +57,14 @@ export async function* readRows(
     if (done === true) break;
     head = concatBytes(head, value);
   }
-  const header = findHeader(byteString(head.subarray(0, HEAD_BYTES)), search);
+  const text = byteString(head.subarray(0, HEAD_BYTES));
+  const header = findHeader(text, search);
   if (header === null) return;
-  const push = createSplitter(header.delimiter, header.line);
-  yield* push(head.subarray(header.offset));
+  const [row = ""] = /^(?:"[^"]*"|[^"\r\n]+)*/.exec(text.slice(header.offset)) ?? [];
+  const push = createSplitter(dialectOf(row, header.delimiter), header.line);
+  // The parser refuses spaces around a quoted name.
+  const names = row.replaceAll(/(?:(?<! ) +)?("[^"]*") */g, "$1");
+  yield* push(concatBytes(bytesFromByteString(names), head.subarray(header.offset + row.length)));
   // Copy, because the reader may reuse its buffer.
   for await (const chunk of chunks) yield* push(chunk.slice());
   yield* push(null);
@@ -86,19 +103,37 @@ function cellsAt(head: string, offset: number, delimiter: string): string[] {
   }
 }
 
+/** If the header has a space before each name but the first, one space after a delimiter is part of the delimiter. */
+function dialectOf(header: string, delimiter: string): Dialect {
+  const names = header.replaceAll(/"[^"]*"/g, "_").split(delimiter);
+  const later = names.slice(1).filter((name) => name !== "");
+  const isSpaced = later.length > 0 && later.every((name) => name.startsWith(" "));
+  return {
+    delimiters: isSpaced ? [`${delimiter} `, delimiter] : [delimiter],
+    hasPadding: names.some((name) => PADDED.test(name)),
+  };
+}
+
 /** The function yields the rows that a chunk completes. Null ends the input. */
-function createSplitter(delimiter: string, firstLine: number) {
+function createSplitter({ delimiters, hasPadding }: Dialect, firstLine: number) {
   const rows: CsvRow[] = [];
   let line = firstLine;
+  const padded: number[] = [];
+  const notePadding = (cell: string, { index, quoting }: InfoField) => {
+    if (!quoting && PADDED.test(cell)) padded.push(index);
+    return cell;
+  };
   const parser = parse({
-    delimiter,
+    delimiter: delimiters,
+    cast: hasPadding && notePadding,
     encoding: "latin1",
     record_delimiter: ["\r\n", "\n", "\r"],
     relax_column_count: true,
     max_record_size: ITEM_BYTES_MAX,
     // The stream itself would discard the rows before an error.
     on_record: (cells: string[]) => {
-      if (cells.some((cell) => /[^ \t]/.test(cell))) rows.push({ line, cells });
+      const row = { line, cells, padded: padded.splice(0) };
+      if (cells.some((cell) => /[^ \t]/.test(cell))) rows.push(row);
       line += 1 + (cells.join().match(LINE_BREAK)?.length ?? 0);
       return null;
     },

@@ -1,5 +1,5 @@
 /** Turns the rows of a CSV file into items. Its header names the fields. */
-import { bytesFromByteString } from "../../core/base/bytes.ts";
+import { byteString, bytesFromByteString, utf8Encode } from "../../core/base/bytes.ts";
 import { kindOf } from "../bulk/bulk-fields.ts";
 import {
   checkItem,
@@ -16,8 +16,10 @@ import { counted, textOrUndefined } from "../kit/output.ts";
 import { type CsvRow, readRows } from "./csv-rows.ts";
 import { SourceNotes } from "./source-notes.ts";
 
-/** A line break can only be within quotes, where it is no padding. */
-const PADDED = /^[^\S\r\n]|[^\S\r\n]$/;
+/** A line break can only be within quotes, where it is no padding. The lookbehind keeps the time linear. */
+const PADDING = /^[^\S\r\n]+|(?<![^\S\r\n])[^\S\r\n]+$/g;
+const ALIGNED =
+  "the key has spaces around it, like the header's names. Remove the padding, or put the key in double quotes to keep it";
 const TOTAL = /^(?:(?:grand )?totals?|sum):?$/i;
 const VALUE_IN_ROW =
   "each row is stored as a JSON object. To store only its column value, add --value-column value";
@@ -31,8 +33,9 @@ export interface CsvOptions {
   readonly isWholeRow?: boolean | undefined;
 }
 
+/** Part of the journal's checksums: with another field, the journals of 0.3.0 would no longer match. */
 interface Header {
-  /** As written. Empty for a column without a name. */
+  /** Without the spaces around them. Empty for a column without a name. */
   readonly names: readonly string[];
   /** The item field of each column. */
   readonly fields: readonly string[];
@@ -58,27 +61,44 @@ export async function* readCsv(
     );
   }
   const header = readHeader(first, options, notes);
-  const headerText = JSON.stringify(first.cells);
+  const headerTexts = [first.cells, header.names.map((name) => byteString(utf8Encode(name)))].map(
+    (cells) => JSON.stringify(cells),
+  );
+  const keyAt = header.fields.indexOf("key");
   // The journal's checksums must change when the same rows would give other items.
   const meaning = encodeURIComponent(JSON.stringify(header));
   let index = 0;
   let last = "";
-  for await (const { line, cells } of rows) {
+  let hasWarned = false;
+  for await (const { line, cells, padded } of rows) {
     const text = JSON.stringify(cells);
-    const key = decoded(cells[header.fields.indexOf("key")] ?? "") ?? null;
+    const key = decoded(cells[keyAt] ?? "") ?? null;
     // Each part of a concatenated file may have its own byte order mark.
-    if (text.replace("\xef\xbb\xbf", "") === headerText) {
+    if (headerTexts.includes(text.replace("\xef\xbb\xbf", ""))) {
       notes.skip("repeats the header", `line ${line}`);
       continue;
     }
     const raw = { text: bytesFromByteString(meaning + text), line, index: index++, isLine: true };
-    yield checkItem(raw, key, () => fieldsOf(header, cells));
+    // In a table with aligned columns, the keys would be stored under names that nobody asks for.
+    const item: ParsedItem =
+      first.padded.length > 0 && padded.includes(keyAt)
+        ? { status: "fault", fault: { raw, key, reason: ALIGNED } }
+        : checkItem(raw, key, () => fieldsOf(header, cells));
+    if (!hasWarned && item.status === "item" && padded.some((at) => isVerbatim(header, at))) {
+      hasWarned = true;
+      notes.warnings.add(`spaces around cells are stored with them, first in line ${line}`);
+    }
+    yield item;
     last = key?.trim() ?? "";
   }
   if (TOTAL.test(last))
     notes.warnings.add(
       `the last row may be one of totals, but is read as the key ${JSON.stringify(last)}`,
     );
+}
+
+function isVerbatim({ fields, isWholeRow }: Header, column: number): boolean {
+  return isWholeRow || fields[column] === "key" || fields[column] === "value";
 }
 
 function decoded(cell: string): string | undefined {
@@ -96,13 +116,8 @@ function folded(name: string): string {
 function readHeader({ line, cells }: CsvRow, options: CsvOptions, notes: SourceNotes): Header {
   const refusal = (reason: string) =>
     new BulkSyntaxError(`Cannot use the header in line ${line}: ${reason}`);
-  const names = cells.map(decoded).filter((name) => name !== undefined);
+  const names = cells.flatMap((cell) => decoded(cell)?.replaceAll(PADDING, "") ?? []);
   if (names.length < cells.length) throw refusal(NOT_UTF8);
-  if (names.some((name) => PADDED.test(name))) {
-    throw refusal(
-      "it has spaces around its names. Remove the padding from all rows: it would become part of keys and values",
-    );
-  }
   const { keyColumn, valueColumn } = options;
   const fields = names.map((name) => fieldOfColumn(folded(name), options));
   const hasValue =

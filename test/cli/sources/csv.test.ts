@@ -27,6 +27,20 @@ test.each(
     "a quoted header in capitals": CLEAN.replace("key,value", '"Key","VALUE"'),
     "an ISO time": CLEAN.replace("1893456000", "2030-01-01T01:00+01:00"),
     gzip: gzipSync(CLEAN),
+    "spaces around its names": CLEAN.replace(
+      "key,value,expiration",
+      " key ,value\t, expiration\u00a0",
+    ),
+    "spaces in and around quoted names": CLEAN.replace("key,value", ' "key" ," value "  '),
+    "a space after every comma": CLEAN.replaceAll(",", ", "),
+    "a space after every tab": CLEAN.replaceAll(",", "\t "),
+    "spaces after commas, but not at line ends": CLEAN.replaceAll(",", ", ").replaceAll(
+      " \n",
+      "\n",
+    ),
+    "spaces after commas, and empty columns": CLEAN.replaceAll(",", ", ").replaceAll("\n", ",,\n"),
+    "spaces before quoted names": CLEAN.replaceAll(",", "; ").replace("value", '"value"'),
+    "a padded header that is repeated": `${CLEAN.replace("key", "key ")}key ,value,expiration\nkey,value,expiration`,
   }),
 )("a file with %s gives the same items", async (_, file) => {
   expect(await parsed(readCsv, file)).toEqual(ITEMS);
@@ -38,7 +52,9 @@ test.each([
   ["key,text\n", "--value-column"],
   ["key,value,ttl\n", 'unknown column "ttl"'],
   ["key,value,Value\n", "two columns"],
-  ["key, value\na, 1\n", "spaces around"],
+  ["key,value, value\n", 'two columns named "value"'],
+  ['key,value\na, "1"\n', "does not begin with one"],
+  ["key  , value\na    , 1\n", "line 2: the key has spaces around it"],
   ["key,value\na,1,5\n", "line 2: column 3 has no name"],
   ["key,value\na\n", "line 2: the row has 1 cell"],
   ["key,value\na,caf\xe9\n", "line 2: not UTF-8"],
@@ -59,6 +75,35 @@ test("rows before a stray quote are kept, and its line counts the breaks within 
   expect(await parsed(readCsv, `key,value\r\na,"${value}"\r\n\r\nb,5" disk\r\n`, 1000)).toEqual([
     { key: "a", value },
     expect.stringContaining("line 5"),
+  ]);
+});
+
+test.each([
+  ["key, value\na,1", "a", "1", false],
+  ['key, value\na, " 1, 2"', "a", " 1, 2", false],
+  ["key, value\na,  1\na,  1", "a", " 1", true],
+  ["key, value\na , 1", "a ", "1", true],
+  ['key , value\n"a ", 1', "a ", "1", false],
+  ["key, value,metadata\na, 1,", "a", " 1", true],
+  ["key, value, metadata\na, 1,  ", "a", "1", false],
+  ["key,value\n a , 1 ", " a ", " 1 ", false],
+  ['key," value"\na, 1', "a", " 1", false],
+  ["key,value\nkey, value", "key", " value", false],
+])("%j has the key %j and the value %j", async (file, key, value, warns) => {
+  const notes = new SourceNotes();
+  for (const chunkBytes of [1, 1000]) {
+    const [item] = await parsed((stream) => readCsv(stream, {}, notes), file, chunkBytes);
+    expect(item).toEqual({ key, value });
+  }
+  expect([...notes.warnings]).toEqual(warns ? [expect.stringContaining("line 2")] : []);
+});
+
+test("a delimiter and its space may arrive in different chunks", async () => {
+  const value = "x".repeat(70_000);
+  const file = `key, value\na, ${value}\n${'b, "1"\n'.repeat(5)}`;
+  expect(await parsed(readCsv, file, 5)).toEqual([
+    { key: "a", value },
+    ...Array(5).fill({ key: "b", value: "1" }),
   ]);
 });
 
@@ -101,6 +146,7 @@ test.each([
     { "x,\r\n": "a", "y;z": "b", 'the\r\n"sku"': "c" },
   ],
   ["name,Value,sku\n", "sku", { name: "a", Value: "b", sku: "c" }],
+  [' voilà ,"a, b" ,sku \n', "sku", { voilà: "a", "a, b": "b", sku: "c" }],
   ["name,Name,sku\n", "sku", { name: "a", Name: "b", sku: "c" }],
 ])("the rows under %j become objects", async (header, keyColumn, row) => {
   const file = header + ["a", "b", "c"].join(header.includes(";") ? ";" : ",");

@@ -44,6 +44,7 @@ export const csv: Target = {
   samples: [
     Buffer.from(`${PLAIN_HEADER}a b,"1,""2""\r\n3"\né🌀,\n`),
     Buffer.from('\ufeffsep=;\r\nKey;Value;Metadata\r\n;;\r\na;b;"{""n"":1.0}"\r\n'),
+    Buffer.from(' "key" , value \na, "1, 2"\nb,  3\n'),
     Buffer.from("key|value_b64|expiration|expiration_ttl\na|AP8=|2030-01-01T00:00Z|60"),
     Buffer.from("\ufeffkey\tvalue\r\na\té\r\n", "utf16le"),
   ],
