@@ -8,6 +8,7 @@ import { limitsOf, pick, withInherited } from "./inherited.ts";
 import { inNamespace, makeNamespace } from "./namespaces.ts";
 import type { Time } from "./pace.ts";
 import { listRequest, pagesOf } from "./pages.ts";
+import { countKeys, deleteRange } from "./prefix.ts";
 import type { Requester } from "./request.ts";
 import {
   liveValues,
@@ -30,6 +31,8 @@ import type {
   CallOptions,
   Changed,
   ConditionalReadOptions,
+  CountOptions,
+  DeleteAllOptions,
   GetResult,
   GyreClient,
   GyreSession,
@@ -287,6 +290,14 @@ export class Client implements GyreClient {
 
   async *list(options: ListOptions = {}): AsyncGenerator<ListedKey, void, void> {
     for await (const { keys } of pagesOf(options, (wanted) => this.listPage(wanted))) yield* keys;
+  }
+
+  count(options: CountOptions = {}): Promise<number> {
+    return countKeys(this.#defaults, this, options);
+  }
+
+  deleteAll(options: DeleteAllOptions = {}): Promise<number> {
+    return deleteRange(this.#defaults, this, options);
   }
 
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {

@@ -90,6 +90,13 @@ export interface GyreClient {
   /** All keys in the range, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
   listPage(options?: ListOptions): Promise<ListPage>;
+  /** How many keys `list` would yield. It reads every page, and is not a snapshot. */
+  count(options?: CountOptions): Promise<number>;
+  /**
+   * Deletes the keys that it lists, page by page, and returns how many. It is not atomic: a key that is written
+   * meanwhile may stay or go. Rejects with the error of the first key that it cannot delete; call it again to go on.
+   */
+  deleteAll(options: DeleteAllOptions): Promise<number>;
   /**
    * Yields the latest state of each key that changes, until `break` or `signal` ends it. Reconnects and fails over by
    * itself. Throws if it cannot start, or if a node refuses it for good (400, 401, 403, 404).
@@ -382,6 +389,21 @@ export interface ListPage {
   readonly keys: readonly ListedKey[];
   readonly complete: boolean;
   readonly cursor?: string;
+}
+
+/** `timeoutMs` applies to each request, and `signal` to the whole call. */
+export interface CountOptions
+  extends CallOptions,
+    Pick<ListOptions, "prefix" | "start" | "end" | "consistency" | "conflict"> {
+  /** Gets the number of keys so far. If it returns a promise, the call waits for that. If it throws, the call ends. */
+  readonly onProgress?: ((keys: number) => unknown) | undefined;
+}
+
+/** `consistency` applies to the lists and to the deletes. Any other option, such as `limit`, is a TypeError. */
+export interface DeleteAllOptions extends CountOptions {
+  /** Allows an empty or missing `prefix`. It does not widen one that is given. */
+  readonly all?: boolean | undefined;
+  readonly sloppy?: boolean | undefined;
 }
 
 /** As in WriteOptions. */

@@ -262,6 +262,21 @@ describe("data commands", () => {
     expect(platform.outText()).toBe("a1\na2\n");
   });
 
+  test.each([
+    [[], "4"],
+    [["--prefix", "a", "--json"], '{"count":3}'],
+    [["--start", "a2", "--end", "b1", "--reverse"], "2"],
+    [["--limit", "3"], "3"],
+    [["--prefix", "c"], "0"],
+  ])("list --count %p goes over pages and prints %s", async (flags, output) => {
+    for (const key of ["a1", "a2", "a3", "b1"]) await platform.run("put", key, "v");
+    platform.servers.set(ORIGIN, (request) =>
+      serverOf(world)({ ...request, target: request.target.replace(/limit=\d+/, "limit=2") }),
+    );
+    expect(await platform.run("list", "--count", ...flags)).toBe(0);
+    expect(platform.outText()).toBe(`${output}\n`);
+  });
+
   test("delete of one key asks nothing; of a prefix without a terminal it wants --yes", async () => {
     for (const key of ["a1", "a2", "b1"]) await platform.run("put", key, "v");
     expect(await platform.run("delete", "b1")).toBe(0);

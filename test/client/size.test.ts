@@ -27,9 +27,9 @@ function shippedBytes(contents: string): number {
 
 const CLIENT = 'export * from "./client.ts";';
 
-test("a bundler ships about 15 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(15_700);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(38_600);
+test("a bundler ships about 17 KiB of the client, and nothing of a runtime", () => {
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(16_950);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(42_000);
 });
 
 test("coalescing adds less than 4 KiB", () => {

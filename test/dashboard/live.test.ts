@@ -87,7 +87,7 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await put("b/later");
     site.intercept("/v1/batch/", async (pass) => {
       const batch = site.count("/v1/batch/");
-      if (batch === 2) return Response.json({ results: [{ status: 403 }] });
+      if (batch === 2) return Response.json({ results: Array(31).fill({ status: 403 }) });
       const text = await (await pass()).text();
       // A batch that fails only in part is continued without asking.
       return new Response(batch === 3 ? text.replace('"status":204', '"status":503') : text);
@@ -98,6 +98,25 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.seeRows(["b/", "b/later", "b0", "b10"]);
     await user.gone("dialog");
     expect(site.count("/v1/batch/")).toBe(4);
+  });
+
+  test("a bulk delete takes half of the namespace's rate limit", async () => {
+    const limit = (requestsPerSecondPerNode: number | null) =>
+      cluster.fetch("/v1/namespaces/paced", {
+        method: "PUT",
+        body: JSON.stringify({ requestsPerSecondPerNode }),
+      });
+    await limit(null);
+    for (let i = 0; i < 11; i++)
+      await cluster.fetch(`/v1/kv/paced/p/${i}`, { method: "PUT", body: "" });
+    await limit(20);
+    await site.open("/#/data/paced");
+    await user.click('[aria-label="Select all of p/"]');
+    await user.button("Delete selected");
+    await user.button("Delete 11 keys");
+    await user.gone("dialog");
+    expect(site.count("/v1/batch/")).toBe(2);
+    await cluster.fetch("/v1/namespaces/paced", { method: "DELETE" });
   });
 
   // Regression: one failed batch ended the delete, and one without a response hung it.

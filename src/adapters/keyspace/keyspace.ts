@@ -1,4 +1,5 @@
 /** The keys of one adapter: those with its prefix, in a plain or an atomic namespace. */
+import { deleteKeys } from "../../client/deletion.ts";
 import { BULK_SHARE, type Pace } from "../../client/pace.ts";
 import { pagesOf } from "../../client/pages.ts";
 import type { BatchOperation, ListedKey, PutValue } from "../../client/types.ts";
@@ -99,7 +100,8 @@ export class Keyspace {
 
   async getTexts(keys: readonly string[], pace?: Pace): Promise<(string | undefined)[]> {
     const names = await this.#names(keys);
-    const found = await this.#each("get", names, pace);
+    const gets = names.map((key): BatchOperation => ({ op: "get", key }));
+    const found = await runBatches(await this.open(), gets, pace);
     const texts: (string | undefined)[] = [];
     for (const name of names) {
       const { value, metadata } = found.get(name) ?? {};
@@ -178,14 +180,18 @@ export class Keyspace {
   async clear(start = ""): Promise<void> {
     const isWithin = ({ name }: ListedKey): boolean =>
       (isHashed(name) ? headOfName(name) : name).startsWith(this.prefix + start);
-    const pace = this.connection.rateLimit.pace(BULK_SHARE);
+    const { client, namespace, rateLimit } = this.connection;
+    const pace = rateLimit.pace(BULK_SHARE);
     for await (const page of this.#list(start)) {
       // By name where possible, because chunks, and counters with a hashed name, do not hold their key.
-      await this.#each(
-        "delete",
-        page.filter(isWithin).map(({ name }) => name),
+      const names = page.filter(isWithin).map(({ name }) => name);
+      await deleteKeys(names, {
         pace,
-      );
+        refresh: (keysLeft) => rateLimit.refresh(keysLeft),
+        send: (operations) => client.batch(operations, { namespace }),
+        // Reading a failed result throws its GyreError.
+        onFailed: (_, result) => result.text(),
+      });
       const undecided = page.filter((listed) => !isWithin(listed));
       for (const key of await this.#keysIn(undecided, start)) await this.delete(key);
     }
@@ -217,11 +223,6 @@ export class Keyspace {
 
   #names(keys: readonly string[]): Promise<string[]> {
     return Promise.all(keys.map((key) => nameOf(this.prefix, key)));
-  }
-
-  async #each(op: "get" | "delete", names: readonly string[], pace?: Pace) {
-    const operations = names.map((key): BatchOperation => ({ op, key }));
-    return await runBatches(await this.open(), operations, pace);
   }
 
   async #overwrite(operations: readonly BatchOperation[]): Promise<void> {

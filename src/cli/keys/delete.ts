@@ -1,22 +1,19 @@
 import type { GyreClient } from "../../client/client.ts";
+import { deleteKeys, retryOn, withRetry } from "../../client/deletion.ts";
 import { pagesOf } from "../../client/pages.ts";
-import type { BatchResult, ConsistencyName } from "../../client/types.ts";
-import { findTargetAndLimit, isRetryable } from "../bulk/bulk-target.ts";
+import type { ConsistencyName } from "../../client/types.ts";
+import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
-import { createBackoff } from "../kit/backoff.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
-import { connect, namespaceOf } from "../kit/connection.ts";
+import { connect, namespaceOf, timeOf } from "../kit/connection.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { withSession } from "../kit/session.ts";
-import { isOverload, Throttle } from "../kit/throttle.ts";
 import { siblingsNote, WRITE_ARGS, type WriteFlags, write } from "./write.ts";
 
 const DELETES_PER_BATCH = 1000;
 const BATCH_TIMEOUT_MS = 60_000;
-/** How long an overloaded cluster may refuse every delete. The default of `--retry-seconds` in other commands. */
-const OVERLOAD_RETRY_MS = 60_000;
 /** A rate limit that makes the deletes take this long is mentioned. */
 const NOTED_SECONDS_MIN = 5;
 /** Flags that apply only to a single key. */
@@ -111,70 +108,71 @@ async function deletePrefix(
   client: GyreClient,
   wanted: PrefixDelete,
 ): Promise<{ readonly deleted: number; readonly failed: number }> {
-  const { prefix, namespace, guard, isConfirmed } = wanted;
-  const keys: string[] = [];
+  const { prefix, guard, consistency } = wanted;
   const { pace } = guard;
-  const pages = pagesOf({ prefix, limit: 1000 }, (page) =>
-    pace.turn(1).then(() => client.listPage(page)),
-  );
-  for await (const page of pages) keys.push(...page.keys.map(({ name }) => name));
-  await guard.confirm();
+  const retry = retryOn(timeOf(platform.clock));
+  async function* list(): AsyncGenerator<string[], void, void> {
+    const pages = pagesOf({ prefix, limit: 1000 }, (page) =>
+      withRetry(retry, () => pace.turn(1).then(() => client.listPage(page))),
+    );
+    for await (const { keys } of pages) yield keys.map(({ name }) => name);
+    await guard.confirm();
+  }
+  const counts = { deleted: 0, failed: 0 };
+  for await (const keys of await pagesToDelete(platform, wanted, list)) {
+    await deleteKeys(keys, {
+      pace,
+      retry,
+      batchKeys: DELETES_PER_BATCH,
+      send: async (operations) => {
+        await guard.confirm();
+        const results = await client.batch(operations, {
+          consistency,
+          timeoutMs: BATCH_TIMEOUT_MS,
+        });
+        await guard.confirm();
+        return results;
+      },
+      onDeleted: ({ length }) => {
+        counts.deleted += length;
+      },
+      onFailed: (key, { status, error }) => {
+        counts.failed += 1;
+        const reason = String(error?.["detail"] ?? status);
+        return platform.stderr.write(`not deleted: ${JSON.stringify(key)}: ${reason}\n`);
+      },
+    });
+  }
+  return counts;
+}
+
+/**
+ * Asks the user, and says if it will take long. Only an answer to the question keeps all names in memory, because it
+ * covers no key that is written later. With --yes, each page is deleted before the next is listed.
+ */
+async function pagesToDelete(
+  platform: Platform,
+  { prefix, namespace, guard, isConfirmed }: PrefixDelete,
+  list: () => AsyncIterable<string[]>,
+): Promise<AsyncIterable<string[]> | string[][]> {
+  if (isConfirmed && guard.pace.perSecond === Number.POSITIVE_INFINITY) return list();
+  const asked: string[][] = [];
+  let count = 0;
+  for await (const keys of list()) {
+    count += keys.length;
+    if (!isConfirmed && platform.stdin.isTerminal) asked.push(keys);
+  }
   const which = prefix === "" ? "" : ` that begin with ${JSON.stringify(prefix)}`;
-  const what = `${prefix === "" ? "all " : ""}${counted(keys.length, "key")} of the namespace ${namespace}${which}`;
-  if (keys.length > 0 && !isConfirmed) {
+  const what = `${prefix === "" ? "all " : ""}${counted(count, "key")} of the namespace ${namespace}${which}`;
+  if (count > 0 && !isConfirmed) {
     if (!platform.stdin.isTerminal) throw usageError(`Would delete ${what}: confirm with --yes`);
     if (!(await platform.confirm(`Delete ${what}?`))) throw new CliError("Nothing was deleted");
   }
-  const seconds = Math.round(keys.length / pace.perSecond);
+  const seconds = Math.round(count / guard.pace.perSecond);
   if (seconds >= NOTED_SECONDS_MIN) {
     await platform.stderr.write(
       `using half of the namespace's rate limit: this takes at least ${seconds} s\n`,
     );
   }
-  let failed = 0;
-  for (const batch of pace.cut(keys, DELETES_PER_BATCH))
-    failed += await deleteBatch(platform, client, batch, wanted);
-  return { deleted: keys.length - failed, failed };
-}
-
-/**
- * Returns the number of unacknowledged deletes. Deletes are idempotent, so a failed batch is retried once. What an
- * overloaded node refuses is sent again after a pause, for as long as there is progress.
- */
-async function deleteBatch(
-  platform: Platform,
-  client: GyreClient,
-  keys: readonly string[],
-  { guard, consistency }: PrefixDelete,
-): Promise<number> {
-  const throttle = new Throttle(platform.clock, 1);
-  const backoff = createBackoff(platform, OVERLOAD_RETRY_MS, throttle);
-  let hasFailed = false;
-  let failed = 0;
-  for (let open = keys; open.length > 0; ) {
-    const operations = open.map((key) => ({ op: "delete", key }) as const);
-    const send = () => client.batch(operations, { consistency, timeoutMs: BATCH_TIMEOUT_MS });
-    let results: readonly BatchResult[];
-    try {
-      results = await throttle.run(() => guard.run(send, operations.length));
-    } catch (error) {
-      if (!isRetryable(error) || (hasFailed && !isOverload(error))) throw error;
-      hasFailed ||= !isOverload(error);
-      if (await backoff.pause(error)) continue;
-      throw error;
-    }
-    const mayTryAgain = isOverload(results) && (await backoff.pause(results));
-    const rest: string[] = [];
-    for (const [index, { status, error }] of results.entries()) {
-      const key = open[index] as string;
-      if (mayTryAgain && error?.["code"] === "overloaded") rest.push(key);
-      else if (status !== 204) {
-        failed += 1;
-        const reason = String(error?.["detail"] ?? status);
-        await platform.stderr.write(`not deleted: ${JSON.stringify(key)}: ${reason}\n`);
-      }
-    }
-    open = rest;
-  }
-  return failed;
+  return isConfirmed ? list() : asked;
 }

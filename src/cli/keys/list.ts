@@ -32,6 +32,7 @@ export function listCommand(platform: Platform): Command {
         valueHint: "N",
         description: "Maximum number of keys (default: all)",
       },
+      count: { type: "boolean", description: "Print only the number of keys" },
       ...CONNECTION_ARGS,
       consistency: {
         ...CONSISTENCY_ARG.consistency,
@@ -43,7 +44,7 @@ export function listCommand(platform: Platform): Command {
         description: "One JSON object per line: name, size, expiration, metadata",
       },
     },
-    examples: ["gyre list --prefix user/ --limit 10"],
+    examples: ["gyre list --prefix user/ --limit 10", "gyre list --prefix user/ --count"],
     run: async (args) => {
       const client = await connect(platform, args);
       const limit =
@@ -57,6 +58,8 @@ export function listCommand(platform: Platform): Command {
         consistency: args.consistency,
         conflict: args.conflict,
       };
+      if (args.count === true)
+        return await printCount(platform, listKeys(platform, client, options, limit), limit, args);
       const nameOf = ({ name }: ListedKey): string =>
         platform.stdout.isTerminal ? terminalName(name) : name;
       let count = 0;
@@ -78,6 +81,19 @@ export function listCommand(platform: Platform): Command {
       return EXIT.done;
     },
   });
+}
+
+/** Prints nothing unless the list is complete, or has reached `limit`. */
+async function printCount(
+  platform: Platform,
+  keys: AsyncIterable<ListedKey>,
+  limit: number,
+  { json }: { readonly json?: boolean | undefined },
+): Promise<typeof EXIT.done> {
+  let count = 0;
+  for await (const _ of keys) if (++count >= limit) break;
+  await platform.stdout.write(`${json === true ? JSON.stringify({ count }) : count}\n`);
+  return EXIT.done;
 }
 
 /**

@@ -80,4 +80,5 @@ test("a command follows a limit that is lifted while it runs", async () => {
   });
   expect(await platform.run("delete", "--prefix", "k", "--yes")).toBe(0);
   expect(batches).toBe(2);
+  expect(platform.errText()).toContain("this takes at least 10 s");
 });

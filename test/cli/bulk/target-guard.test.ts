@@ -143,6 +143,12 @@ describe("a list", () => {
     expect(platform.errText()).toContain("The list is incomplete");
   });
 
+  test("prints no count if its namespace is replaced between two pages", async () => {
+    paged(current, recreateNamespace);
+    expect(await platform.run("list", "--count", "-n", "shop")).toBe(1);
+    expect(platform.outText()).toBe("");
+  });
+
   test("prints each key once, also with a restricted token on a released node", async () => {
     paged(restricted(released), () => Promise.resolve());
     expect(await platform.run("list", "-n", "shop")).toBe(0);

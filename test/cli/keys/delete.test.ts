@@ -35,3 +35,23 @@ test("delete --prefix gives up on a node that starts nothing, and names the keys
   expect(JSON.parse(platform.outText())).toEqual({ deleted: 0, failed: 5 });
   expect(platform.errText()).toContain('not deleted: "k4"');
 });
+
+test("delete --prefix --yes deletes each page before it lists the next", async () => {
+  const order: string[] = [];
+  platform.servers.set(ORIGIN, (request) => {
+    order.push(/^\/v1\/(keys|batch)\//.exec(request.target)?.[1] ?? "");
+    return serverOf(world)({ ...request, target: request.target.replace("limit=1000", "limit=3") });
+  });
+  expect(await platform.run("delete", "--prefix", "k", "--yes")).toBe(0);
+  expect(order.filter(Boolean)).toEqual(["keys", "batch", "keys", "batch"]);
+  expect(platform.errText()).toBe("deleted 5 of 5 keys\n");
+});
+
+test("delete --prefix spares a key that is written during its question", async () => {
+  platform.servers.set(ORIGIN, serverOf(world));
+  platform.stdinIsTerminal = true;
+  platform.confirm = async () => (await world.call("PUT", "/v1/kv/default/k9", { body: "v" })).ok;
+  expect(await platform.run("delete", "--prefix", "k")).toBe(0);
+  expect(platform.errText()).toBe("deleted 5 of 5 keys\n");
+  expect((await world.call("GET", "/v1/kv/default/k9")).status).toBe(200);
+});

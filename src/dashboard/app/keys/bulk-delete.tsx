@@ -1,14 +1,15 @@
 /** Lists the selected keys first, so that it deletes exactly the keys that the user has confirmed. */
 
 import { useMemo, useState } from "preact/hooks";
+import { BULK_SHARE, Pace } from "../../../client/pace.ts";
 import { LIST_LIMIT_MAX } from "../../../core/base/limits.ts";
 import type { Api } from "../../../http/openapi/api.ts";
-import { isTransient, isTransientStatus, messageOf, sendJson } from "../kit/api.ts";
+import { isTransient, messageOf, sendJson } from "../kit/api.ts";
 import { sleep } from "../kit/browser.ts";
 import { Dialog, type Fields } from "../kit/dialog.tsx";
 import { Failure, Name } from "../kit/parts.tsx";
 import { useResource } from "../kit/resource.ts";
-import { type BatchOutcome, deleteAll } from "../model/bulk-deletion.ts";
+import { deleteAll } from "../model/bulk-deletion.ts";
 import type { Entry, KeyPage } from "../model/folder-scan.ts";
 import { counted, number } from "../model/format.ts";
 import { BULK_KEYS_MAX, BULK_UNTYPED_MAX, POLL_MS } from "../model/limits.ts";
@@ -23,12 +24,19 @@ interface Props {
   readonly onDone: () => void;
 }
 
+function paceOf({ namespace }: Scope): Pace {
+  const time = { nowMs: () => performance.now(), sleep };
+  return new Pace(time, BULK_SHARE, () => namespace.requestsPerSecondPerNode ?? null);
+}
+
 /** Stops once it has more than BULK_KEYS_MAX. */
 async function keysOf({ scope, choices }: Props, signal: AbortSignal): Promise<string[]> {
   const keys = choices.filter(({ isFolder }) => !isFolder).map(({ name }) => name);
+  const pace = paceOf(scope);
   for (const { name: prefix } of choices.filter(({ isFolder }) => isFolder)) {
     let cursor: string | undefined = "";
     while (cursor !== undefined && keys.length <= BULK_KEYS_MAX) {
+      await pace.turn(1);
       const page: KeyPage = await listKeys(
         scope.namespace.name,
         { prefix, cursor, limit: String(LIST_LIMIT_MAX) },
@@ -39,23 +47,6 @@ async function keysOf({ scope, choices }: Props, signal: AbortSignal): Promise<s
     }
   }
   return keys;
-}
-
-async function deleteBatch(namespace: string, keys: readonly string[]): Promise<BatchOutcome> {
-  const ops = keys.map((key) => ({ op: "delete", key }));
-  try {
-    const { results } = await sendJson<Api<"BatchAnswer">>("POST", `/v1/batch/${namespace}`, {
-      ops,
-    });
-    const failed = results.find(({ status }) => status !== 204);
-    return {
-      deleted: keys.filter((_, index) => results[index]?.status === 204),
-      reason: failed?.error?.detail ?? `The node answered ${failed?.status}`,
-      isTransient: results.some(({ status }) => isTransientStatus(status)),
-    };
-  } catch (error) {
-    return { deleted: [], reason: messageOf(error), isTransient: isTransient(error) };
-  }
 }
 
 interface Progress {
@@ -96,7 +87,10 @@ export function BulkDelete(props: Props) {
     setProgress(counts());
     try {
       await deleteAll(left, {
-        send: (batch) => deleteBatch(name, batch),
+        pace: paceOf(props.scope),
+        send: async (ops) =>
+          (await sendJson<Api<"BatchAnswer">>("POST", `/v1/batch/${name}`, { ops })).results,
+        isTransient,
         pause: () => sleep(POLL_MS),
         isStopped: () => closed.aborted,
         onProgress: (isWaiting) => setProgress({ ...counts(), isWaiting }),

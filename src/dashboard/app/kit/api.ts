@@ -38,7 +38,7 @@ export const statusOf = (error: unknown): number | undefined =>
 export const codeOf = (error: unknown): string | undefined =>
   error instanceof ApiError ? error.code : undefined;
 
-export const isTransientStatus = (status: number): boolean =>
+const isTransientStatus = (status: number): boolean =>
   status === 0 || status === 429 || status >= 500;
 
 export const isTransient = (error: unknown): boolean =>

@@ -1,17 +1,13 @@
-/** Deletes many keys in batches, and outlasts a cluster that is slow or briefly unavailable. */
-import { BULK_BATCH_KEYS, BULK_BATCH_KEYS_MIN, BULK_RETRIES_MAX } from "./limits.ts";
-
-export interface BatchOutcome {
-  /** The keys whose delete the node has confirmed. */
-  readonly deleted: readonly string[];
-  /** Why the others failed. */
-  readonly reason: string;
-  /** Whether a retry may delete any of the others. */
-  readonly isTransient: boolean;
-}
+/** The dashboard's rules for deleting many keys: it outlasts a cluster that is slow or briefly unavailable. */
+import { deleteKeys, type Outcome } from "../../../client/deletion.ts";
+import type { Pace } from "../../../client/pace.ts";
+import { BULK_BATCH_KEYS, BULK_RETRIES_MAX } from "./limits.ts";
 
 interface Deletion {
-  readonly send: (keys: readonly string[]) => Promise<BatchOutcome>;
+  readonly pace: Pace;
+  readonly send: (operations: readonly { readonly key: string }[]) => Promise<readonly Outcome[]>;
+  /** Whether a retry may succeed after this error of `send`. */
+  readonly isTransient: (error: unknown) => boolean;
   /** Waits before a retry. */
   readonly pause: () => Promise<void>;
   readonly isStopped: () => boolean;
@@ -22,28 +18,29 @@ interface Deletion {
 /** Removes each key from `left` once it is deleted. @throws if it ends with keys left. */
 export async function deleteAll(
   left: Set<string>,
-  { send, pause, isStopped, onProgress }: Deletion,
+  { pace, send, isTransient, pause, isStopped, onProgress }: Deletion,
 ): Promise<void> {
-  let size = BULK_BATCH_KEYS;
-  let retries = 0;
-  while (left.size > 0) {
-    if (isStopped()) throw new Error("Stopped.");
-    const batch = [...left].slice(0, size);
-    const { deleted, reason, isTransient } = await send(batch);
-    // Failed keys go to the back. At the front, those of an unavailable shard would soon fill every batch.
-    for (const key of batch) {
-      left.delete(key);
-      if (!deleted.includes(key)) left.add(key);
-    }
-    if (deleted.length > 0) {
-      retries = 0;
-      size = Math.min(BULK_BATCH_KEYS, 2 * size);
+  let reason = "";
+  await deleteKeys([...left], {
+    pace,
+    batchKeys: BULK_BATCH_KEYS,
+    send: (operations) => (isStopped() ? Promise.reject(new Error("Stopped.")) : send(operations)),
+    retry: async (failure, retries) => {
+      if (retries >= BULK_RETRIES_MAX || (failure instanceof Error && !isTransient(failure)))
+        return false;
+      onProgress(true);
+      await pause();
+      return true;
+    },
+    onDeleted: (keys) => {
+      for (const key of keys) left.delete(key);
       onProgress(false);
-      continue;
-    }
-    if (!isTransient || ++retries > BULK_RETRIES_MAX) throw new Error(reason);
-    size = Math.max(BULK_BATCH_KEYS_MIN, Math.floor(size / 2));
-    onProgress(true);
-    await pause();
-  }
+    },
+    onFailed: (_, { status, error }) => {
+      reason = String(error?.detail ?? `The node answered ${status}`);
+      // The retries are used up. A refusal concerns only its key.
+      if (status >= 500) throw new Error(reason);
+    },
+  });
+  if (left.size > 0) throw new Error(reason);
 }

@@ -30,8 +30,6 @@ export const BULK_KEYS_MAX = 10_000;
 export const BULK_UNTYPED_MAX = 100;
 /** Deletes in one batch: few enough to finish within a request's timeout. */
 export const BULK_BATCH_KEYS = 200;
-/** After a batch that deleted nothing, the next is half as large, but no smaller than this. */
-export const BULK_BATCH_KEYS_MIN = 10;
 /** Retries in a row that delete nothing. Then the user must confirm again, since the keys may be in use by now. */
 export const BULK_RETRIES_MAX = 30;
 /** Charts drop older samples. */
