@@ -5,6 +5,7 @@ import { checkDelete, checkFunction, checkList, checkWrite, wrongType } from "./
 import type { Defaults } from "./defaults.ts";
 import type { HttpResponse } from "./http.ts";
 import { limitsOf, pick, withInherited } from "./inherited.ts";
+import { valuePage } from "./list-values.ts";
 import { inNamespace, makeNamespace } from "./namespaces.ts";
 import type { Time } from "./pace.ts";
 import { listRequest, pagesOf } from "./pages.ts";
@@ -39,8 +40,10 @@ import type {
   GyreStream,
   GyreValue,
   ListedKey,
+  ListedValue,
   ListOptions,
   ListPage,
+  ListValuesOptions,
   Namespace,
   NamespaceOptions,
   PutOptions,
@@ -278,8 +281,15 @@ export class Client implements GyreClient {
     });
   }
 
+  listPage(options: ListValuesOptions): Promise<ListPage<ListedValue>>;
+  listPage(options?: ListOptions): Promise<ListPage>;
   async listPage(options: ListOptions = {}): Promise<ListPage> {
     checkList(options);
+    const fetchPage = (wanted: ListOptions): Promise<ListPage> => this.#fetchPage(wanted);
+    return await (options.values ? valuePage(this, options, fetchPage) : fetchPage(options));
+  }
+
+  async #fetchPage(options: ListOptions): Promise<ListPage> {
     const namespace = this.#namespace(options);
     const response = await inNamespace(
       this.send(listRequest(namespace, options)),
@@ -288,6 +298,8 @@ export class Client implements GyreClient {
     return readJson(response, this.#defaults.numbers, "keys") as ListPage;
   }
 
+  list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
+  list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
   async *list(options: ListOptions = {}): AsyncGenerator<ListedKey, void, void> {
     for await (const { keys } of pagesOf(options, (wanted) => this.listPage(wanted))) yield* keys;
   }

@@ -1,6 +1,6 @@
 import { GyreError } from "./errors.ts";
 import { limitsOf, pick, withInherited } from "./inherited.ts";
-import type { ListOptions, ListPage } from "./types.ts";
+import type { ListedKey, ListOptions, ListPage } from "./types.ts";
 import type { Outgoing } from "./upload.ts";
 import { namespacePath, withQuery } from "./wire.ts";
 
@@ -16,7 +16,11 @@ export function listRequest(namespace: string, options: ListOptions): Outgoing {
     "conflict",
     "consistency",
   );
-  const target = withQuery(namespacePath("keys", namespace), query);
+  const target = withQuery(namespacePath("keys", namespace), {
+    ...query,
+    // Nodes up to version 0.3.0 refuse the option, even if it is false.
+    values: options.values ? true : undefined,
+  });
   return {
     method: "GET",
     target,
@@ -28,14 +32,14 @@ export function listRequest(namespace: string, options: ListOptions): Outgoing {
 }
 
 /** Yields all pages, each key once. If a cursor expires under a slow consumer, resumes from the last key. */
-export async function* pagesOf(
+export async function* pagesOf<Key extends ListedKey>(
   options: ListOptions,
-  fetchPage: (options: ListOptions) => Promise<ListPage>,
-): AsyncGenerator<ListPage, void, void> {
+  fetchPage: (options: ListOptions) => Promise<ListPage<Key>>,
+): AsyncGenerator<ListPage<Key>, void, void> {
   let wanted = options;
   let last: string | undefined;
   for (;;) {
-    let page: ListPage;
+    let page: ListPage<Key>;
     try {
       page = await fetchPage(wanted);
     } catch (error) {

@@ -41,7 +41,7 @@ export function readGetResponse(
   const found = { status: "found", etag: etagOf(response) ?? "", context } as const;
   if (status === 300) {
     const read = readJson(response, numbers, "siblings") as { readonly siblings: WireSibling[] };
-    const values = read.siblings.sort((a, b) => b.stamp - a.stamp).map(readSibling);
+    const values = readSiblings(read.siblings);
     if (resolve === undefined) return { ...found, status: "siblings", values };
     return { ...found, siblings: values.length, value: resolved(values, resolve) };
   }
@@ -159,13 +159,18 @@ export function resultOf(
   );
 }
 
-interface WireSibling {
+export interface WireSibling {
   readonly value: string;
   readonly contentType: string;
   readonly metadata?: unknown;
   readonly expires?: number | null;
   /** When it was written. */
   readonly stamp: number;
+}
+
+/** Newest first. */
+export function readSiblings(siblings: WireSibling[]): GyreValue[] {
+  return siblings.sort((a, b) => b.stamp - a.stamp).map(readSibling);
 }
 
 function readSibling(sibling: WireSibling): GyreValue {

@@ -33,7 +33,7 @@ export class SessionRequester implements Requester {
     const response = this.#last.then(async () => {
       const headers = { ...request.headers, [HEADER]: this.#token ?? BEGIN };
       const sent = await this.#plain.send({ ...request, headers, fresh: true });
-      // A list does not advance the session, so its response has no token.
+      // A list without values does not advance the session, so its response has no token.
       this.#token = sent.headers.get(HEADER) ?? this.#token;
       return sent;
     });

@@ -87,8 +87,11 @@ export interface GyreClient {
   touch(key: string, options: TouchOptions): Promise<TouchResult | undefined>;
   /** Gets and deletes an atomic key in one step, so only one caller gets the value. Undefined if the key is missing. */
   take(key: string, options?: WriteOptions): Promise<TakenValue | undefined>;
+  /** Each key with its value, which needs the right `read` too. It is not a snapshot. */
+  list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
   /** All keys in the range, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
+  listPage(options: ListValuesOptions): Promise<ListPage<ListedValue>>;
   listPage(options?: ListOptions): Promise<ListPage>;
   /** How many keys `list` would yield. It reads every page, and is not a snapshot. */
   count(options?: CountOptions): Promise<number>;
@@ -374,6 +377,12 @@ export interface ListOptions extends CallOptions {
   /** Defaults to "quorum", whatever the namespace's level is. */
   readonly consistency?: ConsistencyName | undefined;
   readonly conflict?: ConflictName | undefined;
+  /** Returns each key's value too. Pages then end early at 4 MiB, or at the namespace's rate limit. */
+  readonly values?: boolean | undefined;
+}
+
+export interface ListValuesOptions extends ListOptions {
+  readonly values: true;
 }
 
 export interface ListedKey {
@@ -385,8 +394,22 @@ export interface ListedKey {
   readonly size: number;
 }
 
-export interface ListPage {
-  readonly keys: readonly ListedKey[];
+/** A key with its value. With `conflict: "siblings"`, that is the newest of `values`. */
+export interface ListedValue extends Omit<ListedKey, "metadata">, GyreValue {
+  /** Null if `values` has more than one. */
+  readonly etag: string | null;
+  /** For the next write of the key. Null for a counter. */
+  readonly context: string | null;
+  /** Number of live siblings. */
+  readonly siblings: number;
+  /** Only for an atomic key. */
+  readonly revision?: number;
+  /** The values that the conflict policy chose, newest first. */
+  readonly values: readonly GyreValue[];
+}
+
+export interface ListPage<Key = ListedKey> {
+  readonly keys: readonly Key[];
   readonly complete: boolean;
   readonly cursor?: string;
 }

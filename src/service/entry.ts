@@ -7,13 +7,13 @@ import type { Admission, Demand } from "./admission/admission.ts";
 import type { Ticket } from "./admission/window.ts";
 import { demandOf } from "./demand.ts";
 import type { Meter, Usage } from "./meter.ts";
-import type { Operation } from "./operation.ts";
+import type { ListOperation, Operation } from "./operation.ts";
 import { authorize } from "./permissions.ts";
 import { NOT_ADMITTED, Refusal, refusalOf, refused } from "./refusal.ts";
 
 interface Parts {
   readonly admission: Pick<Admission, "enter" | "noteRefused">;
-  readonly meter: Pick<Meter, "enter" | "chargeBatch" | "noteOverloaded">;
+  readonly meter: Pick<Meter, "enter" | "chargeBatch" | "chargeUpTo" | "noteOverloaded">;
 }
 
 interface Resource {
@@ -77,6 +77,11 @@ class Running<Op extends Operation = Operation> {
     this.#usage = null;
     const refusal = this.#parts.meter.chargeBatch(operation, count);
     if (refusal !== null) throw refusal;
+  }
+
+  /** For a list, before the gets of its values: charges as many as the rate limit allows now, and returns how many. */
+  chargeUpTo(this: Running<ListOperation>, count: number): number {
+    return this.#parts.meter.chargeUpTo(this.operation, count);
   }
 
   assertRunning(): void {

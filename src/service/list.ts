@@ -19,6 +19,8 @@ export interface Page {
   readonly keys: readonly ListedKey[];
   /** Sealed; null after the last page. */
   readonly cursor: string | null;
+  /** The cursor of a page that ends early, with this key. */
+  readonly cursorAfter: (key: string) => string;
 }
 
 type Bounds = Pick<CursorRange, "start" | "end">;
@@ -26,10 +28,21 @@ type Bounds = Pick<CursorRange, "start" | "end">;
 const FIRST = new Uint8Array(0);
 
 /** @throws Refusal */
-export function listOperation(permit: Permit, input: ListInput): ListOperation {
+export function listOperation(permit: Permit, input: ListInput, withValues = false): ListOperation {
   const { namespace } = input;
   const limit = likelyLimit(input);
-  return { kind: "list", permit, namespace, key: null, client: input, limit, ...boundsOf(input) };
+  const { start, end } = boundsOf(input);
+  return {
+    kind: "list",
+    permit,
+    namespace,
+    key: null,
+    client: input,
+    limit,
+    withValues,
+    start,
+    end,
+  };
 }
 
 /** A bad limit is refused later, in its place among the checks. */
@@ -48,12 +61,15 @@ export async function listPage(
   running: Running<ListOperation>,
   input: ListInput,
 ): Promise<Page> {
-  const { permit, namespace, start, end } = running.operation;
+  const { permit, namespace, start, end, withValues } = running.operation;
   const session = sessionOf(parts, input);
   const { entry, settings } = await findNamespace(parts, namespace, running);
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
-  const limit = input.limit ?? LIST_LIMIT_MAX;
-  checkCount("limit", limit, LIST_LIMIT_MAX);
+  const asked = input.limit ?? LIST_LIMIT_MAX;
+  checkCount("limit", asked, LIST_LIMIT_MAX);
+  // The rate limit never allows more gets at once.
+  const limit = Math.min(asked, (withValues ? settings.requestsPerSecondPerNode : null) ?? asked);
+  const cursorAfter = (key: string): string => parts.sealer.ofCursor(range, utf8Encode(key));
   const level = input.consistency ?? "quorum";
   if (entry.kind === "atomic") checkAtomicConsistency(level, "r");
   const conflict = input.conflict ?? settings.conflict;
@@ -77,15 +93,15 @@ export async function listPage(
     });
     if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);
     for (const key of outcome.keys) keys.push(visibleKey(permit, entry, key));
-    running.noteFill(outcome.complete ? keys.length / limit : 1);
+    running.noteFill(outcome.complete ? keys.length / asked : limit / asked);
     if (outcome.complete) break;
     lastKey = outcome.lastKey ?? lastKey;
     const next = parts.sealer.ofCursor(range, lastKey);
     if (keys.length >= limit || input.wantsMore?.(keys.length, next) !== true) {
-      return { kind: "page", keys, cursor: next };
+      return { kind: "page", keys, cursor: next, cursorAfter };
     }
   }
-  return { kind: "page", keys, cursor: null };
+  return { kind: "page", keys, cursor: null, cursorAfter };
 }
 
 function boundsOf(input: ListInput): Bounds {

@@ -82,6 +82,16 @@ export class Meter {
     return this.#take(account, operation, Math.max(0, items - 1), 0, perSecond);
   }
 
+  /** Charges as many of the operations as the rate limit allows now, but at least one, so that their list advances. */
+  chargeUpTo(operation: ClientOperation, count: number): number {
+    const { env, settings } = this.#deps;
+    const account = this.#accountOf(operation.namespace);
+    const perSecond = account && settings.get(account.entry.id).requestsPerSecondPerNode;
+    if (account === null || perSecond === null || count === 0) return count;
+    const nowMs = env.clock.monotonicMs();
+    return account.rateLimit.takeUpTo(callerOf(operation), count, perSecond, nowMs);
+  }
+
   /** Counts a refusal for overload that has no operation of its own. */
   noteOverloaded(namespace: string): void {
     this.#accountOf(namespace)?.count("batch", "overloaded");

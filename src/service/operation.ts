@@ -43,6 +43,8 @@ export interface ListOperation extends Described<"list", null> {
   readonly end: Uint8Array | null;
   /** The most keys that it may return. */
   readonly limit: number;
+  /** The gets of the values are its parts. */
+  readonly withValues: boolean;
 }
 
 /** The start of a watch, of `key` or else of `prefix`. The stream that follows is not part of the operation. */

@@ -49,9 +49,11 @@ export function authorize(operation: Operation): void {
   }
 }
 
-function authorizeList({ permit, namespace, start, end }: ListOperation): void {
-  if (mayList(permit, namespace, start, end)) return;
-  throw forbidden(permit, "list", forWhole("range", namespace));
+function authorizeList({ permit, namespace, start, end, withValues }: ListOperation): void {
+  for (const right of withValues ? (["list", "read"] as const) : (["list"] as const)) {
+    if (!mayList(permit, namespace, start, end, right))
+      throw forbidden(permit, right, forWhole("range", namespace));
+  }
 }
 
 function authorizeWatch({ permit, namespace, key, prefix, withValues }: WatchOperation): void {

@@ -32,6 +32,7 @@ import type {
 } from "./inputs.ts";
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
+import { listValues, type ValuePage, type ValueRenderer } from "./list-values.ts";
 import { Meter } from "./meter.ts";
 import { OperationMetrics } from "./metrics.ts";
 import {
@@ -321,6 +322,22 @@ export class Service {
     try {
       const operation = listOperation(permit, input);
       return await parts.entry.run(operation, null, (running) => listPage(parts, running, input));
+    } catch (error) {
+      return refused(error);
+    }
+  }
+
+  /** A page of keys with their values. */
+  async listValues<Item>(
+    permit: Permit,
+    input: ListInput,
+    renderer: ValueRenderer<Item>,
+  ): Promise<ValuePage<Item> | Refusal> {
+    const parts = this.#parts;
+    try {
+      return await parts.entry.run(listOperation(permit, input, true), null, (running) =>
+        listValues(parts, running, input, renderer),
+      );
     } catch (error) {
       return refused(error);
     }

@@ -18,7 +18,12 @@ const PUT: KeyOperation = {
 };
 
 function createEntry(): Entry {
-  const meter = { enter: () => null, chargeBatch: () => null, noteOverloaded: () => undefined };
+  const meter = {
+    enter: () => null,
+    chargeBatch: () => null,
+    chargeUpTo: () => 0,
+    noteOverloaded: () => undefined,
+  };
   return new Entry(createAdmission(new VirtualClock()), meter);
 }
 

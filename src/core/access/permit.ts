@@ -74,17 +74,18 @@ export function mayUseKey(
   return false;
 }
 
-/** Whether all keys in [start, end) may be listed. A null `end` is unbounded. */
+/** Whether all keys in [start, end) may be listed, or read. A null `end` is unbounded. */
 export function mayList(
   { grants }: Permit,
   namespace: string,
   start: Uint8Array,
   end: Uint8Array | null,
+  right: "list" | "read" = "list",
 ): boolean {
   if (grants === null) return true;
   return grants.some(
     (grant) =>
-      grant.allow.includes("list") &&
+      grant.allow.includes(right) &&
       isIn(grant, namespace) &&
       (grant.prefix === "" || isWithin(utf8Encode(grant.prefix), start, end)),
   );

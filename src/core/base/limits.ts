@@ -61,6 +61,8 @@ export const BATCH_OPS_MAX = 1000;
 export const BATCH_BYTES_MAX = 64 * MIB;
 /** Keys in one page of a listing. More: 400. */
 export const LIST_LIMIT_MAX = 1000;
+/** Bytes of the values on one page of a listing. More: the page ends early. A larger value is left out. */
+export const VALUES_PAGE_BYTES = 4 * MIB;
 /** Timeout of a request that sets none; it shrinks at each hop. Then: 503, and a write is indeterminate. */
 export const REQUEST_TIMEOUT_DEFAULT_MS = 5000;
 /**

@@ -1,4 +1,5 @@
 /** The two batch formats: JSON with base64 values, and MessagePack with binary values. */
+
 import { encode } from "@msgpack/msgpack";
 import type { ReadLimits, StrangeValues } from "../../cluster/peers/msgpack-reader.ts";
 import { base64Decode } from "../../core/base/bytes.ts";
@@ -7,6 +8,7 @@ import { BATCH_BYTES_MAX, BATCH_OPS_MAX, METADATA_BYTES_MAX } from "../../core/b
 import { orNull } from "../../core/base/or-null.ts";
 import { HttpProblem } from "../message/problem.ts";
 import type { Segment } from "../message/segments.ts";
+import { quality } from "../request/accept.ts";
 import { type FieldWriter, JSON_FIELDS, metadataJson } from "../response/representation.ts";
 import { FieldValue, holdsValue, jsonSegments } from "../response/value-source.ts";
 import type { BatchCutter, CutLimits, CutOperation } from "./batch-cutter.ts";
@@ -145,6 +147,14 @@ const FORMS = new Map<string, BatchForm>([
   ["application/x-msgpack", MSGPACK_FORM],
   ["application/vnd.msgpack", MSGPACK_FORM],
 ]);
+
+/** The format for the response to a request without a body: JSON, unless MessagePack is preferred. */
+export function acceptedForm(accept: string | null): BatchForm {
+  const types = [...FORMS.keys()];
+  const qualityOf = (type: string): number => quality(accept ?? "", type);
+  const best = types.reduce((one, other) => (qualityOf(other) > qualityOf(one) ? other : one));
+  return batchFormOf(best);
+}
 
 /** The response uses the format of the request. @throws HttpProblem 415. */
 export function batchFormOf(contentType: string | null): BatchForm {

@@ -80,6 +80,11 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
         name: text,
         size: int.describe(SIZE),
         ...optional({ expiration: number, metadata: any }),
+        value: value
+          .describe("With values=true. Get a key by itself if it has neither this nor siblings.")
+          .optional(),
+        ...optional({ metadataText, contentType: text, etag: text, context: text, revision: int }),
+        ...optional({ siblingCount: int, siblings }),
       }),
       complete: flag,
       cursor: text.optional(),

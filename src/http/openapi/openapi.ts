@@ -149,28 +149,7 @@ function keyPaths(): Json {
         problems: [400, 403, 404, 409, 412, 414, 422, 429, 500, 503, 507],
       }),
     }),
-    "/v1/keys/{ns}": {
-      get: operation({
-        id: "listKeys",
-        tag: "Keys",
-        summary: "List keys in byte order",
-        description:
-          "Reads the owners of each partition that the consistency level needs, so a page is never partial.",
-        parameters: [
-          "ns",
-          ...LIST_RANGE,
-          "limit",
-          "cursor",
-          "listConsistency",
-          "conflict",
-          "session",
-        ],
-        responses: {
-          200: response("A page. A short or empty one need not be the last.", json("KeyPage")),
-        },
-        problems: [400, 403, 404, 414, 422, 429, 500, 503],
-      }),
-    },
+    "/v1/keys/{ns}": { get: listKeys() },
     "/v1/batch/{ns}": {
       post: operation({
         id: "batch",
@@ -188,6 +167,34 @@ function keyPaths(): Json {
       }),
     },
   };
+}
+
+function listKeys(): Json {
+  return operation({
+    id: "listKeys",
+    tag: "Keys",
+    summary: "List keys in byte order",
+    description:
+      "Reads the owners of each partition that the consistency level needs, so a page is never partial.",
+    parameters: [
+      "ns",
+      ...LIST_RANGE,
+      "limit",
+      "cursor",
+      "listConsistency",
+      "conflict",
+      "listValues",
+      "session",
+    ],
+    responses: {
+      200: response(
+        "A page. A short or empty one need not be the last. MessagePack needs values=true.",
+        batchBody("KeyPage"),
+        ["Gyre-Session"],
+      ),
+    },
+    problems: [400, 403, 404, 414, 422, 429, 500, 503],
+  });
 }
 
 function clusterPaths(): Json {

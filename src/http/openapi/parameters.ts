@@ -101,6 +101,11 @@ export const PARAMETERS: Json = {
   cursor: query("cursor", "From the previous page, with the same prefix, start, end and reverse."),
   watchKey: query("key", "Only this key. Not with prefix."),
   state: query("state", "Begin with `reset` and every key.", BOOLEAN),
+  listValues: query(
+    "values",
+    "Include each key's value, up to 4 MiB on a page. Needs `read`.",
+    BOOLEAN,
+  ),
   values: query("values", "Include values of up to 256 KiB, in base64.", BOOLEAN),
   beat: query("beat", "Seconds between `sync` events.", {
     ...COUNT,

@@ -9,6 +9,7 @@ import type { Changed, Read } from "../../service/outcomes.ts";
 import type { Refusal } from "../../service/refusal.ts";
 import { type BatchForm, batchFormOf } from "../batch/batch-codec.ts";
 import { HttpBatchOperation } from "../batch/batch-item.ts";
+import { addRead } from "../batch/read-result.ts";
 import { feedBody } from "../body/feed-body.ts";
 import {
   auditRefusal,
@@ -27,7 +28,7 @@ import { QueryOptions } from "../request/options.ts";
 import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { WRITE_ID_HEADER } from "../request/write-id.ts";
-import { servedContentType, siblingJson } from "../response/representation.ts";
+import { servedContentType } from "../response/representation.ts";
 import type { KeyParts, KeyRoute } from "./route.ts";
 
 export const BATCH_OPTIONS = ["consistency", "r", "w", "sloppy", "conflict"] as const;
@@ -110,33 +111,18 @@ function itemJson(
 
 const NOT_FOUND = problemJson(new HttpProblem("not_found", "There is no value under this key"));
 
-/** Fields are assigned one by one, because spreads took a tenth of a get's time. */
 function readJson(parts: KeyParts, { fields }: BatchForm, read: Read): ItemJson {
-  const { service } = parts.deps;
-  const { chosen, liveSiblings, acks } = read.found;
-  const { kind } = read.target.entry;
-  const [first] = chosen;
-  let item: ItemJson;
-  if (first === undefined) item = { status: NOT_FOUND.status, error: NOT_FOUND["error"] };
-  else if (chosen.length > 1) item = { status: 300 };
-  else {
-    item = {
-      status: 200,
-      value: fields.bytes(service.openValue(read, first), first.valueBytes),
-      contentType: servedContentType(first.contentType),
-    };
-    if (first.metadata !== "") Object.assign(item, fields.metadata(first.metadata));
-    if (first.expiresAtMs !== 0) item["expires"] = first.expiresAtMs / 1000;
-    item["etag"] = parts.representations.valueTagOf(first, kind);
-    if (kind === "atomic") item["revision"] = fields.integer(first.stamp);
-  }
-  const context = service.contextAfter(read);
-  if (context !== null) item["context"] = context;
-  item["siblingCount"] = liveSiblings;
+  const { chosen, acks } = read.found;
+  const item: ItemJson =
+    chosen.length === 0
+      ? { status: NOT_FOUND.status, error: NOT_FOUND["error"] }
+      : { status: chosen.length > 1 ? 300 : 200 };
+  addRead(item, parts, fields, read);
+  const only = chosen.length === 1 ? chosen[0] : undefined;
+  if (only !== undefined && only.metadata !== "")
+    Object.assign(item, fields.metadata(only.metadata));
+  if (only !== undefined && only.expiresAtMs !== 0) item["expires"] = only.expiresAtMs / 1000;
   item["acks"] = acks;
-  if (chosen.length > 1) {
-    item["siblings"] = chosen.map((one) => siblingJson(one, service.openValue(read, one), fields));
-  }
   return item;
 }
 

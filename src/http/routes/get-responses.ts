@@ -1,4 +1,5 @@
 /** Renders the outcome of a get: one value, a range of it, several siblings, or none. */
+
 import { bytesToHex, utf8Encode } from "../../core/base/bytes.ts";
 import type { Sibling } from "../../core/records/version.ts";
 import type { Read, ReadOutcome } from "../../service/outcomes.ts";
@@ -17,6 +18,7 @@ import {
   VARY,
 } from "../message/http-request.ts";
 import { HttpProblem } from "../message/problem.ts";
+import { quality } from "../request/accept.ts";
 import { isNotModified } from "../request/conditions.ts";
 import { withSession } from "../request/session.ts";
 import { contentRange, rangeOf } from "../response/range.ts";
@@ -183,16 +185,4 @@ function prefersJson(accept: string | null): boolean {
   if (accept === null) return false;
   const named = (type: string): number => quality(accept, type);
   return named("application/json") > named("multipart/mixed");
-}
-
-/** The q value of an exactly named media type; 0 if it is not named. */
-function quality(accept: string, type: string): number {
-  for (const range of accept.split(",")) {
-    const [name, ...parameters] = range.split(";").map((part) => part.trim().toLowerCase());
-    if (name !== type) continue;
-    const weight = parameters.find((parameter) => parameter.startsWith("q="));
-    const value = weight === undefined ? 1 : Number(weight.slice(2));
-    return Number.isFinite(value) ? value : 0;
-  }
-  return 0;
 }

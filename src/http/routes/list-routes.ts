@@ -1,20 +1,26 @@
-/** `GET /v1/keys/{ns}`: one page of keys in byte order. */
+/** `GET /v1/keys/{ns}`: one page of keys in byte order, with or without their values. */
+import type { Permit } from "../../core/access/permit.ts";
 import { LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import type { ListedKey } from "../../replication/replica/requests.ts";
 import type { ListInput } from "../../service/inputs.ts";
 import { invalid } from "../../service/refusal.ts";
+import { acceptedForm } from "../batch/batch-codec.ts";
+import { addRead } from "../batch/read-result.ts";
 import {
   type HttpRequest,
   isGone,
   jsonResponse,
+  plainHeaders,
   problemResponse,
+  segmentsResponse,
 } from "../message/http-request.ts";
 import { KEYS_PREFIX } from "../message/paths.ts";
+import { closeSegments } from "../message/segments.ts";
 import { pathTail } from "../request/key-path.ts";
 import { parseBoolean, parseConflict, parseLevel } from "../request/options.ts";
-import { SESSION_HEADER } from "../request/session.ts";
-import { parseQuery } from "../request/target.ts";
-import { metadataJson } from "../response/representation.ts";
+import { SESSION_HEADER, withSession } from "../request/session.ts";
+import { parseQuery, type Query } from "../request/target.ts";
+import { type FieldWriter, JSON_FIELDS } from "../response/representation.ts";
 import type { KeyParts, KeyRoute } from "./route.ts";
 
 export const LIST_OPTIONS = [
@@ -26,22 +32,50 @@ export const LIST_OPTIONS = [
   "cursor",
   "consistency",
   "conflict",
+  "values",
 ] as const;
 
-export function listRoute({ deps }: KeyParts): KeyRoute {
+export function listRoute(parts: KeyParts): KeyRoute {
   const handler: KeyRoute["handler"] = async (req, permit) => {
-    const page = await deps.service.list(permit, listInput(req));
+    const query = parseQuery(req.query, LIST_OPTIONS);
+    const input = listInput(req, query);
+    if (parseBoolean(query, "values") === true) return await listValues(parts, req, permit, input);
+    const page = await parts.deps.service.list(permit, input);
     if (page.kind === "refused") return problemResponse(req, page);
-    const { cursor } = page;
-    const keys = page.keys.map(listedJson);
-    if (cursor === null) return jsonResponse(req, 200, { keys, complete: true });
-    return jsonResponse(req, 200, { keys, complete: false, cursor });
+    const keys = page.keys.map((key) => listedJson(key, JSON_FIELDS));
+    return jsonResponse(req, 200, pageJson(keys, page.cursor));
   };
   return { method: "GET", path: "/v1/keys/{ns}", access: "list", handler };
 }
 
-function listInput(req: HttpRequest): ListInput {
-  const query = parseQuery(req.query, LIST_OPTIONS);
+async function listValues(
+  parts: KeyParts,
+  req: HttpRequest,
+  permit: Permit,
+  input: ListInput,
+): Promise<Response> {
+  const { service } = parts.deps;
+  const form = acceptedForm(req.headers.get("accept"));
+  const page = await service.listValues(permit, input, {
+    key: (key) => listedJson(key, form.fields),
+    value: (key, read) => {
+      const item = listedJson(key, form.fields);
+      addRead(item, parts, form.fields, read);
+      return item;
+    },
+    discard: (keys) => closeSegments(form.encode({ keys })),
+  });
+  if (page.kind === "refused") return problemResponse(req, page);
+  const headers = plainHeaders(req, form.contentType);
+  const body = form.encode(pageJson(page.items, page.cursor));
+  return await segmentsResponse(withSession(req, service, page.session), 200, headers, body);
+}
+
+function pageJson(keys: readonly object[], cursor: string | null): object {
+  return cursor === null ? { keys, complete: true } : { keys, complete: false, cursor };
+}
+
+function listInput(req: HttpRequest, query: Query): ListInput {
   return {
     namespace: pathTail(req, KEYS_PREFIX),
     session: req.headers.get(SESSION_HEADER),
@@ -68,10 +102,10 @@ function listInput(req: HttpRequest): ListInput {
   };
 }
 
-function listedJson(key: ListedKey): Record<string, unknown> {
+function listedJson(key: ListedKey, fields: FieldWriter): Record<string, unknown> {
   const json: Record<string, unknown> = { name: key.name };
   if (key.expiresAtMs !== 0) json["expiration"] = key.expiresAtMs / 1000;
-  if (key.metadata !== "") json["metadata"] = metadataJson(key.metadata);
+  if (key.metadata !== "") Object.assign(json, fields.metadata(key.metadata));
   json["size"] = key.valueBytes;
   return json;
 }

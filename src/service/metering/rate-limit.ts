@@ -17,21 +17,37 @@ export class RateLimit {
 
   /** Takes `count` operations and returns 0 if `needed` fit. Otherwise returns the ms until one will. */
   take(caller: Caller, count: number, needed: number, perSecond: number, nowMs: number): number {
+    const { debtor, inBucket, inShare } = this.#spaceFor(caller, perSecond, nowMs);
+    if (needed <= Math.max(inBucket, inShare)) {
+      debtor.hold(count);
+      return 0;
+    }
+    this.#shares.forgetIfIdle(debtor);
+    return (Math.min(1 - inBucket, (1 - inShare) * this.#debtors) * 1000) / perSecond;
+  }
+
+  /** Takes as many operations as fit, from 1 to `count`, and returns their number. */
+  takeUpTo(caller: Caller, count: number, perSecond: number, nowMs: number): number {
+    const { debtor, inBucket, inShare } = this.#spaceFor(caller, perSecond, nowMs);
+    const taken = Math.min(count, Math.floor(Math.max(1, inBucket, inShare)));
+    debtor.hold(taken);
+    return taken;
+  }
+
+  /** How many operations fit into the bucket, and how many into the caller's share of it. Both may be negative. */
+  #spaceFor(caller: Caller, perSecond: number, nowMs: number) {
     this.#pay(perSecond, nowMs);
     const debtor = this.#shares.tenantOf(caller);
-    const { namespace } = debtor;
     const share = Math.max(1, this.#shares.amongAll(debtor, perSecond).ofTenant);
-    this.#debtors = namespace.tenants.size;
+    this.#debtors = debtor.namespace.tenants.size;
     const held = Math.max(0, debtor.held - this.#earned / this.#debtors);
     // Otherwise any number of tokens could get in at once, each with its first operation.
     const hasShare = debtor.held > 0 || this.#debtors - 1 <= perSecond;
-    const debt = namespace.held - this.#earned;
-    const fits = debt + needed <= perSecond || (hasShare && held + needed <= share);
-    if (fits) debtor.hold(count);
-    else this.#shares.forgetIfIdle(debtor);
-    if (fits) return 0;
-    const untilShare = hasShare ? (held + 1 - share) * this.#debtors : Number.POSITIVE_INFINITY;
-    return (Math.min(debt + 1 - perSecond, untilShare) * 1000) / perSecond;
+    return {
+      debtor,
+      inBucket: perSecond - (debtor.namespace.held - this.#earned),
+      inShare: hasShare ? share - held : Number.NEGATIVE_INFINITY,
+    };
   }
 
   #pay(perSecond: number, nowMs: number): void {
