@@ -82,6 +82,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "body of a batch": bytes(core.BATCH_BYTES_MAX),
   "response to a batch": bytes(core.BATCH_BYTES_MAX),
   "keys on a page of a list": count(core.LIST_LIMIT_MAX),
+  "values on a page of a list": bytes(core.VALUES_PAGE_BYTES),
   "replicas in `r=` and `w=`, and in a placement policy": count(core.COPIES_MAX),
   "`Idempotency-Key`": bytes(core.IDEMPOTENCY_KEY_BYTES_MAX),
   "ETags in one condition of a write": count(core.ENTITY_TAGS_MAX),

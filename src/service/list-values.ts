@@ -28,7 +28,7 @@ export interface ValuePage<Item> {
   readonly session: Session | null;
 }
 
-/** Fails as a whole if one value cannot be read: leaving its key out would claim that it was deleted. @throws Refusal */
+/** Fails as a whole if one value cannot be read: leaving it out would claim that it was deleted. @throws Refusal */
 export async function listValues<Item>(
   parts: ServiceParts,
   running: Running<ListOperation>,

@@ -277,6 +277,23 @@ describe("data commands", () => {
     expect(platform.outText()).toBe(`${output}\n`);
   });
 
+  test("list --values keeps each key on one line, whatever its value holds", async () => {
+    await platform.run("put", "a", "one");
+    await platform.run("put", "b\tc", "two\nlines\u009b");
+    await world.call("PUT", "/v1/kv/default/d", { body: Uint8Array.of(0xff) });
+    expect(await platform.run("list", "--values")).toBe(0);
+    expect(platform.outText()).toBe('a\tone\n"b\\tc"\t"two\\nlines\\u009b"\nd\t(binary, 1 B)\n');
+    const before = platform.outText().length;
+    expect(await platform.run("list", "--values", "--json", "--reverse", "--limit", "1")).toBe(0);
+    expect(JSON.parse(platform.outText().slice(before))).toMatchObject({
+      name: "d",
+      size: 1,
+      value_b64: "/w==",
+      siblings: 1,
+    });
+    expect(await platform.run("list", "--values", "--count")).toBe(2);
+  });
+
   test("delete of one key asks nothing; of a prefix without a terminal it wants --yes", async () => {
     for (const key of ["a1", "a2", "b1"]) await platform.run("put", key, "v");
     expect(await platform.run("delete", "b1")).toBe(0);

@@ -84,8 +84,8 @@ describe.each(NODES)("a list with values from %s", (version, intercept) => {
     ).toEqual(
       (reverse ? names.toReversed() : names).map((key) => [
         key,
-        model.get(key),
-        model.get(key)?.length,
+        model.get(key) ?? [],
+        model.get(key)?.length ?? 0,
       ]),
     );
     for (const item of await cluster.run(() => listAll(client, { prefix }))) {
@@ -172,7 +172,12 @@ describe.each(NODES)("a list with values from %s", (version, intercept) => {
       { length: 100 },
       (_, at) => ({ op: "put", key: `${at}`, text: "v" }) as const,
     );
-    const setLimit = { method: "PUT", target: `/v1/namespaces/${client.namespace}`, accept: [200] };
+    const setLimit = {
+      method: "PUT",
+      target: `/v1/namespaces/${client.namespace}`,
+      accept: [200],
+      repeatable: true,
+    };
     await cluster.run(async () => {
       await client.createNamespace(client.namespace);
       await client.batch(ops);

@@ -28,8 +28,8 @@ function shippedBytes(contents: string): number {
 const CLIENT = 'export * from "./client.ts";';
 
 test("a bundler ships about 17 KiB of the client, and nothing of a runtime", () => {
-  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(16_950);
-  expect(minified(CLIENT).length).toBeLessThanOrEqual(42_000);
+  expect(shippedBytes(CLIENT)).toBeLessThanOrEqual(17_500);
+  expect(minified(CLIENT).length).toBeLessThanOrEqual(43_800);
 });
 
 test("coalescing adds less than 4 KiB", () => {

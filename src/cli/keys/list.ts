@@ -1,6 +1,6 @@
 import type { GyreClient } from "../../client/client.ts";
 import { pagesOf } from "../../client/pages.ts";
-import type { ListedKey, ListOptions } from "../../client/types.ts";
+import type { ListedKey, ListedValue, ListOptions } from "../../client/types.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
@@ -12,11 +12,15 @@ import {
   namespaceOf,
   parseCount,
 } from "../kit/connection.ts";
-import { EXIT } from "../kit/errors.ts";
+import { EXIT, usageError } from "../kit/errors.ts";
 import { terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
+import { contentField, valueFields } from "./get.ts";
+import { quotedIfNeeded, safeJson, valueText } from "./watch-lines.ts";
 
 const PAGE_KEYS = 1000;
+/** Lines are written together up to this length: a system call for each key would cost more than the listing. */
+const BUFFER_LENGTH = 64 * 1024;
 
 export function listCommand(platform: Platform): Command {
   return makeCommand({
@@ -32,6 +36,7 @@ export function listCommand(platform: Platform): Command {
         valueHint: "N",
         description: "Maximum number of keys (default: all)",
       },
+      values: { type: "boolean", description: "Print each key's value too, after a tab" },
       count: { type: "boolean", description: "Print only the number of keys" },
       ...CONNECTION_ARGS,
       consistency: {
@@ -44,8 +49,14 @@ export function listCommand(platform: Platform): Command {
         description: "One JSON object per line: name, size, expiration, metadata",
       },
     },
-    examples: ["gyre list --prefix user/ --limit 10", "gyre list --prefix user/ --count"],
+    examples: [
+      "gyre list --prefix user/ --limit 10",
+      "gyre list --prefix user/ --values",
+      "gyre list --prefix user/ --count",
+    ],
     run: async (args) => {
+      if (args.count === true && args.values === true)
+        throw usageError("Give --count or --values, not both");
       const client = await connect(platform, args);
       const limit =
         parseCount("--limit", args.limit, 1, Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY;
@@ -57,30 +68,59 @@ export function listCommand(platform: Platform): Command {
         reverse: args.reverse === true ? true : undefined,
         consistency: args.consistency,
         conflict: args.conflict,
+        values: args.values,
       };
       if (args.count === true)
         return await printCount(platform, listKeys(platform, client, options, limit), limit, args);
-      const nameOf = ({ name }: ListedKey): string =>
-        platform.stdout.isTerminal ? terminalName(name) : name;
-      let count = 0;
-      // Buffer a page of lines: a system call per key would cost more than the listing.
-      let lines = "";
-      for await (const key of listKeys(platform, client, options, limit)) {
-        lines += `${args.json === true ? JSON.stringify(key) : nameOf(key)}\n`;
-        count += 1;
-        if (count % PAGE_KEYS === 0 || count >= limit) {
-          await platform.stdout.write(lines);
-          lines = "";
-        }
-        if (count >= limit) break;
-      }
-      await platform.stdout.write(lines);
+      const keys = listKeys(platform, client, options, limit);
+      const count = await printKeys(platform, keys, limit, args.json === true);
       // On a terminal, no output at all looks like a failure.
       if (count === 0 && platform.stdout.isTerminal)
         await platform.stderr.write(`no such keys in the namespace ${options.namespace}\n`);
       return EXIT.done;
     },
   });
+}
+
+/** Returns the number of keys. */
+async function printKeys(
+  platform: Platform,
+  keys: AsyncIterable<ListedKey | ListedValue>,
+  limit: number,
+  isJson: boolean,
+): Promise<number> {
+  const { stdout } = platform;
+  const lineOf = (key: ListedKey | ListedValue): string => {
+    if ("bytes" in key) return isJson ? valueJson(key) : valueLine(key);
+    if (isJson) return JSON.stringify(key);
+    return stdout.isTerminal ? terminalName(key.name) : key.name;
+  };
+  let count = 0;
+  let lines = "";
+  for await (const key of keys) {
+    lines += `${lineOf(key)}\n`;
+    if (++count >= limit) break;
+    if (count % PAGE_KEYS > 0 && lines.length < BUFFER_LENGTH) continue;
+    await stdout.write(lines);
+    lines = "";
+  }
+  await stdout.write(lines);
+  return count;
+}
+
+/** Tab-separated, as in `gyre watch`: the key, and each value that the conflict policy chose. */
+function valueLine({ name, values }: ListedValue): string {
+  const texts = values.map((value) => valueText({ value, size: value.bytes.length }));
+  return [quotedIfNeeded(name), ...texts].join("\t");
+}
+
+function valueJson(key: ListedValue): string {
+  const { name, size, expiration, metadata, contentType, etag, revision, context, siblings } = key;
+  const content =
+    key.values.length > 1
+      ? { values: key.values.map(valueFields) }
+      : { ...contentField(key), contentType, etag };
+  return safeJson({ name, size, expiration, metadata, ...content, revision, context, siblings });
 }
 
 /** Prints nothing unless the list is complete, or has reached `limit`. */
@@ -107,12 +147,17 @@ async function* listKeys(
   limit: number,
 ): AsyncGenerator<ListedKey, void, void> {
   const wanted = { ...options, limit: Math.min(PAGE_KEYS, limit) };
-  const first = await client.listPage(wanted);
-  if (first.complete || first.keys.length >= limit) return yield* first.keys;
+  // The gets of a page with values must be paced from the start.
+  const first = options.values === true ? null : await client.listPage(wanted);
+  if (first !== null && (first.complete || first.keys.length >= limit)) return yield* first.keys;
   // The first page is read again, because nothing tells which target it came from.
   const found = await findTargetAndLimit(client, options.namespace);
   const guard = guardAndPace(platform, client, found, "The list is incomplete");
-  const pages = pagesOf(wanted, (next) => guard.pace.turn(1).then(() => client.listPage(next)));
+  const pages = pagesOf(wanted, async (next) => {
+    const gets = options.values === true ? guard.pace.size(wanted.limit) : 0;
+    await guard.pace.turn(1 + gets);
+    return await client.listPage(gets > 0 ? { ...next, limit: gets } : next);
+  });
   for await (const page of pages) {
     await guard.confirm();
     yield* page.keys;

@@ -22,18 +22,18 @@ function jsonFields(event: WatchEvent): object {
   return { ...head, ...(value && contentField(value)) };
 }
 
-function valueText({ value, size }: WatchPut): string {
+export function valueText({ value, size }: Pick<WatchPut, "value" | "size">): string {
   if (value === undefined) return `(too large, ${humanBytes(size)})`;
   const text = textOrUndefined(value.bytes);
   return text === undefined ? `(binary, ${humanBytes(size)})` : quotedIfNeeded(text);
 }
 
 /** Also quotes text that would pass for a quoted string or for a placeholder. */
-function quotedIfNeeded(text: string): string {
+export function quotedIfNeeded(text: string): string {
   return /^["(]|\p{Cc}/u.test(text) ? safeJson(text) : text;
 }
 
 /** JSON.stringify leaves DEL and the C1 controls as they are, and terminals act on them. */
-function safeJson(value: unknown): string {
+export function safeJson(value: unknown): string {
   return terminalName(JSON.stringify(value));
 }
