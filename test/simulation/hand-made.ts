@@ -31,7 +31,8 @@ export class HandMade {
   constructor(hasher: Hasher) {
     const drawn = drawOptions(1);
     const workload = { ...drawn.workload, expiring: 0 };
-    this.world = new World({ ...drawn, namespace: null, workload }, hasher, false);
+    const freeing = { keptMs: 0, ttlMaxMs: 1 };
+    this.world = new World({ ...drawn, namespace: null, workload, freeing }, hasher, false);
     this.#calls = new Calls(this.world);
     this.key = this.world.ledger.addKey("key-0", { name: "default", isStrict: false });
     this.key.owners = OWNERS;

@@ -5,11 +5,31 @@
 
 import { covers } from "../../../src/core/records/context.ts";
 import { decodeRecord } from "../../../src/core/records/record-codec.ts";
-import type { Sibling } from "../../../src/core/records/version.ts";
+import type { CausalRecord, Sibling } from "../../../src/core/records/version.ts";
 import { isDoubled, type KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
 import type { World } from "../world.ts";
 import { isFreed } from "./dot-reuse.ts";
+
+/**
+ * True for the tombstone of a freed value that stays beside a newer write, which had seen only the value.
+ * That of a write which was executed twice counts like its value: a past does not say which execution it has replaced.
+ */
+function isLeftBehind(
+  ledger: Ledger,
+  key: KeyState,
+  { context }: CausalRecord,
+  sibling: Sibling,
+): boolean {
+  const id = ledger.opOf(sibling);
+  if (!isFreed(sibling) || isDoubled(key, id)) return false;
+  return [...key.dots.mints].some(
+    (mint) =>
+      mint.past.has(id) &&
+      mint.sibling.stamp > sibling.stamp &&
+      (covers(context, mint.dot) || key.forgotten.has(mint)),
+  );
+}
 
 /** The writes that are in the final record, tombstones and expired ones among them. */
 function finalWrites(world: World, key: KeyState): Set<number> | null {
@@ -18,15 +38,9 @@ function finalWrites(world: World, key: KeyState): Set<number> | null {
   if (row === undefined) return new Set();
   const record = decodeRecord(row.head, row.body);
   const { ledger } = world;
-  // The tombstone of a freed value stays beside a write that has seen only the value, but can never win over it.
-  const isReplaced = (sibling: Sibling): boolean =>
-    isFreed(sibling) &&
-    ledger.ops.some(({ id, past }) => past?.has(ledger.opOf(sibling)) && isCovered(id));
-  const isCovered = (id: number): boolean =>
-    key.mintsOf
-      .get(id)
-      ?.some((mint) => covers(record.context, mint.dot) || key.forgotten.has(mint)) === true;
-  const ids = record.siblings.filter((one) => !isReplaced(one)).map((one) => ledger.opOf(one));
+  const ids = record.siblings
+    .filter((one) => !isLeftBehind(ledger, key, record, one))
+    .map((one) => ledger.opOf(one));
   const doubles = ids.filter((id, at) => ids.indexOf(id) !== at && !isDoubled(key, id));
   if (doubles.length > 0) {
     world.violate("duplicates", `${key.name} ends with one write twice: ${ids.join(" ")}`);
