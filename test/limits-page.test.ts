@@ -64,6 +64,9 @@ const FIGURES: Readonly<Record<string, string>> = {
   "amount or sum of an add, of either sign": count(Number.MAX_SAFE_INTEGER),
   "idempotency keys that an atomic key remembers": count(core.RECEIPTS_MAX),
   "the receipt of a write to an atomic key": time(core.RECEIPT_LIFE_MS),
+  "the same for expired values, while they and the live ones are above a quota": time(
+    core.EXPIRED_KEPT_MS,
+  ),
   "metadata, as JSON": bytes(core.METADATA_BYTES_MAX),
   "content type": bytes(core.CONTENT_TYPE_BYTES_MAX),
   "concurrent values (siblings) of a key": count(core.SIBLINGS_MAX),

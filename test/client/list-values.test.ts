@@ -173,7 +173,7 @@ describe.each(NODES)("a list with values from %s", (version, intercept) => {
       (_, at) => ({ op: "put", key: `${at}`, text: "v" }) as const,
     );
     const setLimit = {
-      method: "PUT",
+      method: "PUT" as const,
       target: `/v1/namespaces/${client.namespace}`,
       accept: [200],
       repeatable: true,
