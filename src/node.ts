@@ -67,6 +67,12 @@ export const PEER_LISTENER_LIMITS = {
   connectionsMax: PEER_CONNECTIONS_MAX,
 };
 
+/** For `--peer-tls auto`: the private keys of the authority that signs, and of all that are trusted. */
+export function peerAuthorityKeys(crypto: Env["crypto"], secrets: readonly Uint8Array[]) {
+  const keyring = new Keyring(crypto, secrets);
+  return { active: keyring.active("peer-ca"), all: keyring.all("peer-ca") };
+}
+
 /** The opened data directory: what openData returns (src/offline/open-data.ts), or the simulator's counterpart. */
 export interface NodeData extends OnlyCopyData {
   /** Undefined until the node has created or joined a cluster. */

@@ -36,7 +36,9 @@ export interface NodeOptions {
   readonly replace?: string | undefined;
   /** File with the cluster's secrets. Required with `join`. */
   readonly clusterSecretFile?: string | undefined;
-  /** For TLS between nodes: the PEM file with this node's certificate. */
+  /** `auto` encrypts the traffic between nodes, with certificates derived from the cluster secret. Not on Deno. */
+  readonly peerTls?: "auto" | undefined;
+  /** For TLS between nodes with your own certificates: the PEM file with this node's certificate. */
   readonly peerCert?: string | undefined;
   /** The PEM file with its private key. */
   readonly peerKey?: string | undefined;

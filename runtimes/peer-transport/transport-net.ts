@@ -15,7 +15,7 @@ import {
   type UpgradeResponse,
 } from "../../src/env/transport.ts";
 import { takeBytes } from "../system/send-slab.ts";
-import type { PeerTls } from "../tls/peer-tls.ts";
+import type { PeerTls, TlsAttempt } from "../tls/peer-tls.ts";
 import {
   parseResponseHead,
   type ResponseHead,
@@ -201,13 +201,13 @@ function fail(
 class Connection {
   lastUsedMs = 0;
   readonly #pool: Pool;
-  readonly #socket: Socket;
+  #socket: Socket;
   readonly #connectTimer: ReturnType<typeof setTimeout>;
   /** Set if TLS is configured but this connection is plain. */
   readonly #unusedTls: PeerTls | null;
   readonly #tlsReloads: number | undefined;
   /** Undefined for a plain connection. */
-  readonly #tlsFailure: (() => string | null) | undefined;
+  #attempt: TlsAttempt | undefined;
   #connected = false;
   #closed = false;
   #pending: PendingRequest | null = null;
@@ -221,32 +221,45 @@ class Connection {
 
   constructor(pool: Pool) {
     this.#pool = pool;
-    const { url, host, port } = pool.address;
+    const { host, port } = pool.address;
     const tls = pool.speaksTls ? pool.tls : null;
     this.#unusedTls = tls === null ? pool.tls : null;
     this.#tlsReloads = pool.tls?.reloads;
-    const secure = tls?.connect(host, port);
-    this.#socket = secure ?? connect({ host, port, noDelay: true });
-    this.#tlsFailure = secure && tls?.failures.observe(url, secure);
+    this.#attempt = tls?.connect(pool.address);
+    this.#socket = this.#attempt?.socket ?? connect({ host, port, noDelay: true });
     this.#connectTimer = setTimeout(
       () => this.close("connecting took too long"),
       CONNECT_TIMEOUT_MS,
     );
-    this.#socket.on(tls === null ? "connect" : "secureConnect", () => {
+    this.#listen(this.#socket);
+  }
+
+  #listen(socket: Socket): void {
+    socket.on(this.#attempt === undefined ? "connect" : "secureConnect", () => {
       this.#connected = true;
       clearTimeout(this.#connectTimer);
     });
-    this.#socket.on("data", (chunk: Buffer) => this.#onData(chunk));
-    this.#socket.on("error", (error) => this.#onLost(error.message, error));
-    this.#socket.on("end", () => this.#onLost("the peer closed the connection"));
-    this.#socket.on("close", () => this.#onLost("the connection was closed"));
+    socket.on("data", (chunk: Buffer) => this.#onData(chunk));
+    socket.on("error", (error) => this.#onLost(socket, error.message, error));
+    socket.on("end", () => this.#onLost(socket, "the peer closed the connection"));
+    socket.on("close", () => this.#onLost(socket, "the connection was closed"));
   }
 
   /** The peer or the network has ended the connection. */
-  #onLost(reason: string, cause?: unknown): void {
-    if (this.#closed) return;
-    const tlsReason = this.#tlsFailure?.() ?? null;
-    this.close(tlsReason ?? reason, cause, tlsReason !== null);
+  #onLost(socket: Socket, reason: string, cause?: unknown): void {
+    if (this.#closed || socket !== this.#socket) return;
+    const fallback = this.#attempt?.fallback() ?? null;
+    if (fallback === null) {
+      const tlsReason = this.#attempt?.failure() ?? null;
+      this.close(tlsReason ?? reason, cause, tlsReason !== null);
+      return;
+    }
+    this.#attempt = fallback;
+    this.#socket = fallback.socket;
+    socket.destroy();
+    this.#connectTimer.refresh();
+    this.#listen(fallback.socket);
+    if (this.#pending !== null) this.start(this.#pending);
   }
 
   start(pending: PendingRequest): void {

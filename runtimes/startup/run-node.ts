@@ -76,13 +76,6 @@ export async function runNode(
   const { backupDirectory } = config;
   const opened: Opened[] = [];
   try {
-    const tls = config.peerTls === null ? null : await PeerTls.open(config.peerTls, env);
-    const transport = parts.createTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax, tls });
-    const closeTransport = (): void => {
-      tls?.close();
-      transport.close();
-    };
-    opened.push({ stop: closeTransport });
     const data = openData({
       path: dataDirectory,
       files,
@@ -95,6 +88,15 @@ export async function runNode(
     const abandon = (): void => data.abandon();
     opened.push({ stop: () => data.close(), abandon });
     const secrets = readSecrets(config, files, data.ownSecret);
+    const tls =
+      config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
+    const transport = parts.createTransport({ responseBytesMax: BODY_LIMITS.peerBytesMax, tls });
+    const closeTransport = (): void => {
+      tls?.close();
+      transport.close();
+    };
+    // Closed last, because the node calls its peers until it has stopped.
+    opened.unshift({ stop: closeTransport });
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const node = createNode({
       config: { ...config.node, secrets, ...limitsOfMachine(dataDirectory) },

@@ -2,6 +2,7 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { Env } from "../../src/env/env.ts";
+import { usesAuto } from "./client-hello.ts";
 import { verifyError } from "./handshake.ts";
 
 /** A failure that no later attempt has confirmed for this long is forgotten: the node no longer calls that address. */
@@ -9,6 +10,7 @@ const FAILURE_LIFE_MS = 60_000;
 /** Minimum interval between identical warnings. */
 const LOG_AGAIN_MS = 60_000;
 const LOGGED_MAX = 256;
+const SAME_SECRET = "give all nodes the same --cluster-secret-file";
 
 /** How far an outgoing TLS connection got. */
 type Stage = "connecting" | "handshake" | "first-request" | "established";
@@ -17,7 +19,7 @@ export class HandshakeFailures {
   count = 0;
   readonly #env: Pick<Env, "clock" | "logger">;
   readonly #loggedMs = new Map<string, number>();
-  /** The peers whose latest connection failed in a way that this node's files may have caused, by URL. */
+  /** The peers whose latest connection failed in a way that this node's files or secrets may have caused, by URL. */
   readonly #latest = new Map<string, { readonly reason: string; readonly atMs: number }>();
   #hasSucceeded = false;
 
@@ -27,9 +29,9 @@ export class HandshakeFailures {
 
   /**
    * Follows an outgoing connection. Call the result if the peer or the network ends it: it records the failure, and
-   * returns the cause if that is TLS.
+   * returns the cause if that is TLS. `isDerived`: it uses the certificate of `--peer-tls auto`.
    */
-  observe(url: string, socket: TLSSocket): () => string | null {
+  observe(url: string, socket: TLSSocket, isDerived: boolean): () => string | null {
     let stage: Stage = "connecting";
     socket.once("connect", () => {
       stage = "handshake";
@@ -42,7 +44,7 @@ export class HandshakeFailures {
       this.#hasSucceeded = true;
       this.#latest.delete(url);
     });
-    return () => this.#outgoing(url, socket, stage);
+    return () => this.#outgoing(url, socket, stage, isDerived);
   }
 
   /** Warns about a request from a node that does not support TLS. */
@@ -50,24 +52,36 @@ export class HandshakeFailures {
     if (this.#mayLog(address)) this.#env.logger.warn("peer-without-tls", { address });
   }
 
-  #outgoing(url: string, socket: TLSSocket, stage: Stage): string | null {
+  /** Records a caller whose certificate is derived from a secret that this node does not have. */
+  metOtherSecret(address: string, authority: string): void {
+    this.#refused(address, `the caller has another cluster secret (${authority}): ${SAME_SECRET}`);
+  }
+
+  #outgoing(url: string, socket: TLSSocket, stage: Stage, isDerived: boolean): string | null {
     if (stage === "established") return null;
     this.#latest.delete(url);
     const refusal = verifyError(socket);
     if (refusal === null && stage === "connecting") return null;
     let reason: string;
     let mayBeOurs: boolean;
-    if (refusal !== null) {
+    if (refusal !== null && isDerived) {
+      reason = usesAuto(socket)
+        ? `the peer has another cluster secret: ${SAME_SECRET}`
+        : "the peer has certificate files, but no --peer-tls auto. Until it has, this node needs --peer-cert, --peer-key and --peer-ca too";
+      mayBeOurs = true;
+    } else if (refusal !== null) {
       reason = `the peer's certificate ${refusal}`;
       mayBeOurs = String(socket.authorizationError) !== "CERT_HAS_EXPIRED";
     } else if (stage === "first-request") {
       // In TLS 1.3 the server checks the client's certificate after the client has finished, and sends no reason.
-      reason =
-        "the peer closed the connection right after the TLS handshake, as it does if it refuses this node's certificate. See peer-tls-refused in its log";
+      const cause = isDerived
+        ? "lacks this node's first cluster secret"
+        : "refuses this node's certificate";
+      reason = `the peer closed the connection right after the TLS handshake, as it does if it ${cause}. See peer-tls-refused in its log`;
       mayBeOurs = true;
     } else {
       reason =
-        "the peer closed the connection during the TLS handshake. If it runs without --peer-cert, this node needs --peer-allow-plain";
+        "the peer closed the connection during the TLS handshake. If it runs without TLS, this node needs --peer-allow-plain";
       // A port forwarder does the same while the peer behind it is down.
       mayBeOurs = !this.#hasSucceeded;
     }
@@ -78,7 +92,7 @@ export class HandshakeFailures {
   }
 
   /** Records a failed handshake on the listener. */
-  incoming(error: Error, socket: TLSSocket): void {
+  incoming(error: Error, socket: TLSSocket, isDerived: boolean): void {
     const refusal = verifyError(socket);
     // Port scans end here too. A peer that refuses our certificate logs that itself.
     if (refusal === null) {
@@ -88,7 +102,11 @@ export class HandshakeFailures {
     // Node has already closed the TLS socket, and only the one that it wraps still knows the address.
     const address =
       socket.remoteAddress ?? (socket as { _parent?: Socket })._parent?.remoteAddress ?? "";
-    const reason = `the caller's certificate ${refusal}`;
+    const fault = isDerived ? "is not derived from a cluster secret of this node" : refusal;
+    this.#refused(address, `the caller's certificate ${fault}`);
+  }
+
+  #refused(address: string, reason: string): void {
     this.count++;
     if (this.#mayLog(`${address} ${reason}`))
       this.#env.logger.warn("peer-tls-refused", { address, reason });

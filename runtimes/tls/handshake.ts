@@ -6,9 +6,10 @@ import {
   createServer,
   type Server,
   type TLSSocket,
+  type TlsOptions,
 } from "node:tls";
 
-/** The contents of `--peer-cert`, `--peer-key` and `--peer-ca`. */
+/** The contents of `--peer-cert`, `--peer-key` and `--peer-ca`, or what `--peer-tls auto` derives in their place. */
 export interface Pems {
   readonly cert: string;
   readonly key: string;
@@ -36,9 +37,9 @@ export function tlsClient(pems: Pems, to: ConnectionOptions): TLSSocket {
 }
 
 /** This server never listens: sockets are handed to it as `connection` events. */
-export function tlsServer(pems: Pems): Server {
+export function tlsServer(pems: Pems, more: Pick<TlsOptions, "ALPNProtocols"> = {}): Server {
   const options = { minVersion: MIN_VERSION, requestCert: true, rejectUnauthorized: true } as const;
-  return createServer({ ...pems, ...options });
+  return createServer({ ...more, ...pems, ...options });
 }
 
 /** Why this side refused the other's certificate, as the end of "the certificate ...". Null if it did not. */

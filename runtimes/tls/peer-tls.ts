@@ -1,96 +1,139 @@
 /**
- * Mutual TLS between nodes. A certificate must be signed by the cluster's authority; its names are not checked, because
- * node addresses change. Authentication with the cluster secret still applies on top.
+ * Mutual TLS between nodes, with certificates from files, derived from the cluster secret, or both. A certificate must
+ * be signed by the cluster's authority; its names are not checked, because node addresses change. Authentication with
+ * the cluster secret still applies on top.
  */
 import type { Socket } from "node:net";
 import type { Server, TLSSocket } from "node:tls";
-import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
+import type { PeerTlsOptions } from "../../src/config/config-peer-tls.ts";
 import type { Env } from "../../src/env/env.ts";
-import type { PeerTlsStatus } from "../../src/env/peer-tls-status.ts";
-import { dateFault, expiryMs, firstToExpire } from "./certificate-chain.ts";
-import { type Credentials, checkCredentials, readPems } from "./credentials.ts";
-import { tlsClient, tlsServer } from "./handshake.ts";
+import { NO_EXPIRY_MS, type PeerTlsStatus } from "../../src/env/peer-tls-status.ts";
+import { AUTO_PROTOCOL, announcedAuthority, onFirstRecord, usesAuto } from "./client-hello.ts";
+import {
+  type ClusterSecrets,
+  type DerivedCredentials,
+  deriveCredentials,
+} from "./derived-credentials.ts";
+import { type Pems, tlsClient, tlsServer, verifyError } from "./handshake.ts";
 import { HandshakeFailures } from "./handshake-failures.ts";
+import { PeerCertificateFiles } from "./peer-certificate-files.ts";
 
-const RELOAD_MS = 10_000;
 /** Timeout for the handshake, or for the first byte of a plain connection. */
 const HANDSHAKE_MS = 10_000;
-const HANDSHAKE_RECORD = 0x16;
-const DAY_MS = 86_400_000;
-const EXPIRY_WARNING_DAYS = 14;
 
 type TlsEnv = Pick<Env, "clock" | "logger">;
+
+/** An outgoing connection. If the peer or the network ends it, call `fallback`, and without one `failure`. */
+export interface TlsAttempt {
+  /** Emits `secureConnect` once the peer is authenticated. */
+  readonly socket: TLSSocket;
+  /** Connects again if the peer needs this node's other certificate. It has then received nothing of the request. */
+  fallback(): TlsAttempt | null;
+  /** Records the failure, and returns the cause if that is TLS. */
+  failure(): string | null;
+}
+
+interface Peer {
+  readonly url: string;
+  readonly host: string;
+  readonly port: number;
+}
 
 export class PeerTls implements PeerTlsStatus {
   readonly allowsPlain: boolean;
   readonly failures: HandshakeFailures;
-  /** A connection from before the latest reload is closed after its next request. */
-  reloads = 0;
-  readonly #config: PeerTlsConfig;
-  readonly #env: TlsEnv;
-  readonly #timer: ReturnType<typeof setInterval>;
-  #credentials: Credentials;
-  /** Why the files on disk are not in use, or null if they are. */
-  #refused: string | null = null;
-  #expiryLogged: "expiring" | "expired" | null = null;
-  #expiryLoggedMs = 0;
+  /** At least one of these two is set. A connection uses one of them, for both its certificate and its trust. */
+  readonly #files: PeerCertificateFiles | null;
+  readonly #derived: DerivedCredentials | null;
 
-  /** @throws Error with the cause if no peer could connect with these files. */
-  static async open(config: PeerTlsConfig, env: TlsEnv): Promise<PeerTls> {
+  /** REQUIRES: `secrets`, if `isAuto`. @throws Error with the cause if no peer could connect. */
+  static async open(
+    options: PeerTlsOptions,
+    env: TlsEnv,
+    secrets?: ClusterSecrets,
+  ): Promise<PeerTls> {
     // Deno does not verify certificates reliably (docs/decisions/0038-one-port-with-and-without-tls.md).
-    if ("Deno" in globalThis)
-      throw new Error("Cannot use --peer-cert on Deno: run this node on Node or Bun");
-    const credentials = await checkCredentials(config, readPems(config), env.clock.wallMs());
-    return new PeerTls(config, env, credentials);
+    if ("Deno" in globalThis) {
+      const flag = options.isAuto === true ? "--peer-tls auto" : "--peer-cert";
+      throw new Error(`Cannot use ${flag} on Deno: run this node on Node or Bun`);
+    }
+    const derived = options.isAuto && secrets ? deriveCredentials(secrets) : null;
+    const files = "certFile" in options ? await PeerCertificateFiles.open(options, env) : null;
+    if (derived !== null) {
+      const { issuer, authorities } = derived;
+      env.logger.info("peer-certificate-derived", { issuer, trusted: authorities.join(",") });
+    }
+    return new PeerTls(options.allowsPlain, env, files, derived);
   }
 
-  private constructor(config: PeerTlsConfig, env: TlsEnv, credentials: Credentials) {
-    this.allowsPlain = config.allowsPlain;
+  private constructor(
+    allowsPlain: boolean,
+    env: TlsEnv,
+    files: PeerCertificateFiles | null,
+    derived: DerivedCredentials | null,
+  ) {
+    this.allowsPlain = allowsPlain;
     this.failures = new HandshakeFailures(env);
-    this.#config = config;
-    this.#env = env;
-    this.#credentials = credentials;
-    this.#logInUse();
-    this.#checkExpiry();
-    this.#timer = setInterval(() => void this.reload(), RELOAD_MS);
-    this.#timer.unref();
+    this.#files = files;
+    this.#derived = derived;
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#files?.close();
   }
 
-  /** The socket emits `secureConnect` once the peer is authenticated. */
-  connect(host: string, port: number): TLSSocket {
-    return tlsClient(this.#credentials.pems, { host, port }).setNoDelay(true);
+  /** With both kinds of certificate, tries the derived one first. */
+  connect(peer: Peer): TlsAttempt {
+    return this.#attempt(peer, this.#derived);
+  }
+
+  #attempt(peer: Peer, derived: DerivedCredentials | null): TlsAttempt {
+    const { url, host, port } = peer;
+    const offer = derived && { ALPNProtocols: [AUTO_PROTOCOL, derived.issuer] };
+    const socket = tlsClient(this.#pems(derived), { host, port, ...offer }).setNoDelay(true);
+    const hasFallback = derived !== null && this.#files !== null;
+    return {
+      socket,
+      fallback: () =>
+        hasFallback && verifyError(socket) !== null && !usesAuto(socket)
+          ? this.#attempt(peer, null)
+          : null,
+      failure: this.failures.observe(url, socket, derived !== null),
+    };
+  }
+
+  /** Those of the files, if `derived` is null. */
+  #pems(derived: DerivedCredentials | null): Pems {
+    const source = derived ?? this.#files;
+    if (source === null) throw new Error("Cannot use TLS between nodes without a certificate");
+    return source.pems;
   }
 
   /** Returns a connection handler that detects TLS, and calls `open` with plain or authenticated TLS sockets. */
   receiver(open: (socket: Socket, isSecure: boolean) => void, handshakesMax: number) {
     const handshakes = new Handshakes(handshakesMax);
-    let server: Server | undefined;
-    let madeOf: Credentials | undefined;
-    const secured = (): Server => {
-      if (server !== undefined && madeOf === this.#credentials) return server;
-      madeOf = this.#credentials;
-      server = tlsServer(madeOf.pems);
+    const servers = new WeakMap<Pems, Server>();
+    const serverOf = (derived: DerivedCredentials | null): Server => {
+      const pems = this.#pems(derived);
+      const made = servers.get(pems);
+      if (made !== undefined) return made;
+      const server = tlsServer(pems, derived === null ? {} : { ALPNProtocols: [AUTO_PROTOCOL] });
       server.on("secureConnection", (socket) => {
         handshakes.end(socket);
         open(socket, true);
       });
       server.on("tlsClientError", (error, socket) => {
-        this.failures.incoming(error, socket);
+        this.failures.incoming(error, socket, derived !== null);
         socket.destroy();
       });
+      servers.set(pems, server);
       return server;
     };
     return (socket: Socket): void => {
       handshakes.begin(socket);
-      socket.once("data", (first: Buffer) => {
-        socket.pause();
-        socket.unshift(first);
-        if (first[0] === HANDSHAKE_RECORD) {
-          secured().emit("connection", socket);
+      onFirstRecord(socket, (hello) => {
+        if (hello !== null) {
+          serverOf(this.#derivedFor(hello, socket)).emit("connection", socket);
           return;
         }
         handshakes.end(socket);
@@ -100,68 +143,44 @@ export class PeerTls implements PeerTlsStatus {
     };
   }
 
+  /** Null if this caller gets the certificate from the files. */
+  #derivedFor(hello: Buffer, { remoteAddress = "" }: Socket): DerivedCredentials | null {
+    const derived = this.#derived;
+    if (derived === null) return null;
+    const authority = announcedAuthority(hello);
+    if (authority === null) return this.#files === null ? derived : null;
+    // Such a caller usually hangs up before it shows its certificate. The handshake goes on, so that it learns why.
+    if (!derived.authorities.includes(authority))
+      this.failures.metOtherSecret(remoteAddress, authority);
+    return derived;
+  }
+
   trouble(memberUrls: readonly string[]): string | null {
     // The only member of a cluster needs no certificate to serve its clients.
-    return (memberUrls.length > 0 ? this.#expired() : null) ?? this.failures.cutOff(memberUrls);
+    const needsFiles = memberUrls.length > 0 && this.#derived === null;
+    return (needsFiles ? this.#files?.expired() : null) ?? this.failures.cutOff(memberUrls);
+  }
+
+  /** A connection from before the latest reload is closed after its next request. */
+  get reloads(): number {
+    return this.#files?.reloads ?? 0;
   }
 
   get expiresAtMs(): number {
-    return expiryMs(firstToExpire(this.#credentials.chain));
+    return this.#files?.expiresAtMs ?? NO_EXPIRY_MS;
   }
 
   get isReloadRefused(): boolean {
-    return this.#refused !== null;
+    return this.#files?.isReloadRefused ?? false;
   }
 
   get failedHandshakes(): number {
     return this.failures.count;
   }
 
-  /** Switches to the files on disk if they have changed and pass the checks of a start. Never rejects. */
+  /** Reads the files now, without waiting for their next check. Never rejects. */
   async reload(): Promise<void> {
-    try {
-      const pems = readPems(this.#config);
-      const { cert, key, ca } = this.#credentials.pems;
-      if (pems.cert !== cert || pems.key !== key || pems.ca !== ca) {
-        this.#credentials = await checkCredentials(this.#config, pems, this.#env.clock.wallMs());
-        this.reloads++;
-        this.#logInUse();
-      }
-      this.#refused = null;
-    } catch (error) {
-      const reason = (error as Error).message;
-      // Certificate and key are rarely replaced at the same instant, so keep the old ones and warn once.
-      if (reason !== this.#refused) this.#env.logger.warn("peer-certificate-refused", { reason });
-      this.#refused = reason;
-    }
-    this.#checkExpiry();
-  }
-
-  #expired(): string | null {
-    return dateFault(firstToExpire(this.#credentials.chain), this.#env.clock.wallMs());
-  }
-
-  #logInUse(): void {
-    const { logger } = this.#env;
-    const { ambiguity } = this.#credentials;
-    const expires = new Date(this.expiresAtMs).toISOString();
-    logger.info("peer-certificate-in-use", { file: this.#config.certFile, expires });
-    if (ambiguity !== null) logger.warn("peer-ca-ambiguous", { reason: ambiguity });
-    this.#expiryLogged = null;
-  }
-
-  /** Logs once a day, and at once when the chain expires. */
-  #checkExpiry(): void {
-    const { clock, logger } = this.#env;
-    const days = (this.expiresAtMs - clock.wallMs()) / DAY_MS;
-    if (days > EXPIRY_WARNING_DAYS) return;
-    const state = days < 0 ? "expired" : "expiring";
-    if (state === this.#expiryLogged && clock.monotonicMs() - this.#expiryLoggedMs < DAY_MS) return;
-    this.#expiryLogged = state;
-    this.#expiryLoggedMs = clock.monotonicMs();
-    const { file } = firstToExpire(this.#credentials.chain);
-    if (days < 0) logger.error("peer-certificate-expired", { file, reason: this.#expired() ?? "" });
-    else logger.warn("peer-certificate-expires", { file, days: Math.floor(days) });
+    await this.#files?.reload();
   }
 }
 

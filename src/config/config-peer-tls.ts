@@ -1,9 +1,16 @@
 /** The options for TLS between nodes. */
 import { ConfigError } from "./config-error.ts";
 import { option } from "./config-option.ts";
-import { text, yesOrNo } from "./config-values.ts";
+import { oneOf, text, yesOrNo } from "./config-values.ts";
 
 export const PEER_TLS_OPTIONS = {
+  peerTls: option({
+    schema: oneOf("auto"),
+    want: "auto",
+    hint: "auto",
+    help: "Use TLS between nodes, with certificates derived from the cluster secret",
+    fallback: null,
+  }),
   peerCert: option({
     schema: text,
     want: "a file",
@@ -47,18 +54,25 @@ export interface PeerTlsConfig {
   readonly allowsPlain: boolean;
 }
 
+/** Certificate files, `--peer-tls auto`, or both. */
+export type PeerTlsOptions =
+  | (PeerTlsConfig & { readonly isAuto?: boolean })
+  | { readonly isAuto: true; readonly allowsPlain: boolean };
+
 interface PeerTlsValues {
+  readonly peerTls: "auto" | undefined;
   readonly peerCert: string | undefined;
   readonly peerKey: string | undefined;
   readonly peerCa: string | undefined;
   readonly peerAllowPlain: boolean;
 }
 
-/** Null if none of the options is set. @throws ConfigError if only some are. */
-export function peerTlsOf(values: PeerTlsValues): PeerTlsConfig | null {
-  const { peerCert, peerKey, peerCa, peerAllowPlain } = values;
+/** Null if none of the options is set. @throws ConfigError if one lacks another that it needs. */
+export function peerTlsOf(values: PeerTlsValues): PeerTlsOptions | null {
+  const { peerCert, peerKey, peerCa, peerAllowPlain: allowsPlain } = values;
+  const isAuto = values.peerTls === "auto";
   if (peerCert !== undefined && peerKey !== undefined && peerCa !== undefined) {
-    return { certFile: peerCert, keyFile: peerKey, caFile: peerCa, allowsPlain: peerAllowPlain };
+    return { certFile: peerCert, keyFile: peerKey, caFile: peerCa, allowsPlain, isAuto };
   }
   const files = Object.entries({
     "--peer-cert": peerCert,
@@ -66,10 +80,15 @@ export function peerTlsOf(values: PeerTlsValues): PeerTlsConfig | null {
     "--peer-ca": peerCa,
   });
   const [given] = files.find(([, file]) => file !== undefined) ?? [];
-  const first = given ?? (peerAllowPlain ? "--peer-allow-plain" : undefined);
-  if (first === undefined) return null;
-  const missing = files.flatMap(([flag, file]) => (file === undefined ? [flag] : []));
+  if (given !== undefined) {
+    const missing = files.flatMap(([flag, file]) => (file === undefined ? [flag] : []));
+    throw new ConfigError(
+      `Cannot use ${given} without ${missing.join(" and ")}: give all three files, or none of them and --peer-tls auto`,
+    );
+  }
+  if (isAuto) return { isAuto, allowsPlain };
+  if (!allowsPlain) return null;
   throw new ConfigError(
-    `Cannot use ${first} without ${missing.join(" and ")}: TLS between nodes needs a certificate, its key and a certificate authority`,
+    "Cannot use --peer-allow-plain without --peer-tls auto, or --peer-cert, --peer-key and --peer-ca: it allows plaintext beside TLS",
   );
 }

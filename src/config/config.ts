@@ -14,7 +14,7 @@ import {
   type ServeOptionKey,
   type ServeValues,
 } from "./config-options.ts";
-import { type PeerTlsConfig, peerTlsOf } from "./config-peer-tls.ts";
+import { type PeerTlsOptions, peerTlsOf } from "./config-peer-tls.ts";
 import { explainSlip, findPathSlip, findSlip, type Slip } from "./config-slips.ts";
 import { isWildcard, type ListenAddress, urlOf } from "./config-values.ts";
 import { isLoopback } from "./loopback.ts";
@@ -32,7 +32,7 @@ export interface ServeConfig {
   /** Null: health checks use the client listener. */
   readonly healthListen: ListenAddress | null;
   /** Null: peer traffic is not encrypted. */
-  readonly peerTls: PeerTlsConfig | null;
+  readonly peerTls: PeerTlsOptions | null;
   /** Null: the node generates a secret in its data directory. */
   readonly clusterSecretFile: string | null;
   readonly logLevel: "debug" | "info" | "warn" | "error";

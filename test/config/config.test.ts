@@ -56,6 +56,20 @@ describe("configuration of serve", () => {
     );
   });
 
+  test("--peer-tls auto stands alone or beside all three files", () => {
+    const tlsOf = (flags: ConfigSources["flags"]) => resolve({ flags }).peerTls;
+    const files = { peerCert: "c", peerKey: "k", peerCa: "a" };
+    expect(tlsOf({ peerTls: "auto", peerAllowPlain: true })).toEqual({
+      isAuto: true,
+      allowsPlain: true,
+    });
+    expect(tlsOf({ peerTls: "auto", ...files })).toMatchObject({ isAuto: true, caFile: "a" });
+    expect(tlsOf(files)).toMatchObject({ isAuto: false, caFile: "a" });
+    expect(() => tlsOf({ peerTls: "on" })).toThrow('Cannot use --peer-tls "on", want auto');
+    expect(() => tlsOf({ peerTls: "auto", peerCa: "a" })).toThrow("--peer-ca without --peer-cert");
+    expect(() => tlsOf({ peerAllowPlain: true })).toThrow("without --peer-tls auto");
+  });
+
   test("an unknown key in the file is refused", () => {
     expect(() => resolve({ file: file({ regoin: "eu" }) })).toThrow('Unknown key "regoin"');
     expect(() => resolve({ file: file([]) })).toThrow("want one JSON object");

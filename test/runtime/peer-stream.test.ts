@@ -15,6 +15,7 @@ import { join } from "node:path";
 import { listenPeer } from "../../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../../runtimes/peer-transport/transport-net.ts";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
+import { systemCrypto as crypto } from "../../runtimes/system/system-crypto.ts";
 import { PeerTls } from "../../runtimes/tls/peer-tls.ts";
 import { STREAM_PATH } from "../../src/cluster/peers/peer-auth.ts";
 import { PeerClient } from "../../src/cluster/peers/peer-client.ts";
@@ -51,12 +52,13 @@ function install(name: string, source: string): void {
   for (const kind of ["pem", "key"]) copyFileSync(at(`${source}.${kind}`), at(`${name}.${kind}`));
 }
 
-async function openTls(name: string, allowsPlain = false): Promise<PeerTls> {
+async function openTls(name: string, allowsPlain = false, isAuto = false): Promise<PeerTls> {
   install(name, "old");
   const files = { certFile: at(`${name}.pem`), keyFile: at(`${name}.key`), caFile: at("ca.pem") };
   const tls = await PeerTls.open(
-    { ...files, allowsPlain },
+    { ...files, allowsPlain, isAuto },
     { clock: systemClock, logger: new LogCapture() },
+    { crypto, secrets: [new Uint8Array(32)] },
   );
   undo.push(() => tls.close());
   return tls;
@@ -175,6 +177,18 @@ describe.skipIf(RUNTIME === "deno")("a stream over TLS", () => {
       const tls = await openTls("both", allowsPlain);
       const { stats, echoUntil } = await pair({ callerTls: tls, listenerTls: tls });
       await echoUntil(() => stats.framed >= 100);
+      expect(stats.failures).toBe(0);
+    },
+  );
+
+  test.each([false, true])(
+    "carries frames from a caller with --peer-tls auto and files (the listener has auto: %s)",
+    async (isAuto) => {
+      const { stats, echoUntil } = await pair({
+        callerTls: await openTls("callerTls", false, true),
+        listenerTls: await openTls("listenerTls", false, isAuto),
+      });
+      await echoUntil(() => stats.framed >= 10);
       expect(stats.failures).toBe(0);
     },
   );

@@ -15,6 +15,8 @@ import { setImmediate } from "node:timers/promises";
 import { listenPeer } from "../../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../../runtimes/peer-transport/transport-net.ts";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
+import { systemCrypto as crypto } from "../../runtimes/system/system-crypto.ts";
+import { deriveCredentials } from "../../runtimes/tls/derived-credentials.ts";
 import { PeerTls } from "../../runtimes/tls/peer-tls.ts";
 import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
 import type { Logger } from "../../src/env/logger.ts";
@@ -53,6 +55,8 @@ afterEach(async () => {
 });
 afterAll(() => directory.remove());
 
+const [OLD, NEW] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+
 type Kind = "plain" | "switching" | "strict";
 
 /** Opens `<name>.pem`, `<name>.key` and `<ca>.pem`. */
@@ -63,6 +67,16 @@ async function open(name: string, ca = "ca", more: Partial<PeerTlsConfig> = {}):
     caFile: at(`${ca}.pem`),
   };
   const tls = await PeerTls.open({ ...files, allowsPlain: false, ...more }, { clock, logger });
+  undo.push(() => tls.close());
+  return tls;
+}
+
+/** With `--peer-tls auto`, and with `<name>.pem` of the authority `ca` too if there is a name. */
+async function auto(secrets: readonly Uint8Array[], name?: string): Promise<PeerTls> {
+  const files = name && { certFile: at(`${name}.pem`), keyFile: at(`${name}.key`) };
+  const options = { isAuto: true, allowsPlain: false } as const;
+  const all = files ? { ...options, ...files, caFile: at("ca.pem") } : options;
+  const tls = await PeerTls.open(all, { clock, logger }, { crypto, secrets });
   undo.push(() => tls.close());
   return tls;
 }
@@ -241,7 +255,7 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
   test("names two authorities of one name, as the commands of 0.2.0 made them", async () => {
     // OpenSSL 3.2 and later would add the key identifier that tells them apart.
     const asReleased = (commands: string) =>
-      `echo authorityKeyIdentifier=none >ext && ${commands.replace("-$(openssl rand -hex 4)", "")} -extfile ext`;
+      `echo authorityKeyIdentifier=none >ext && ${commands.replace("-$(openssl rand -hex 4)", "").replace("-CAcreateserial", "$& -extfile ext")}`;
     for (const name of ["first", "second"]) makeAsDocumented(at(name), asReleased);
     write("namesakes.pem", "first/ca.pem", "second/ca.pem");
     // The TLS library tries only one of the two, and which one depends on the runtime.
@@ -349,9 +363,85 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
   });
 });
 
+describe.skipIf(RUNTIME === "deno")("--peer-tls auto", () => {
+  const NODES = {
+    files: () => open("node"),
+    both: () => auto([OLD], "node"),
+    auto: () => auto([OLD]),
+    "old, new": () => auto([OLD, NEW]),
+    "new, old": () => auto([NEW, OLD]),
+    new: () => auto([NEW]),
+  };
+
+  test.each([
+    ["files", "both"],
+    ["both", "both"],
+    ["both", "auto"],
+    ["auto", "auto"],
+    ["auto", "old, new"],
+    ["old, new", "new, old"],
+    ["new, old", "new"],
+  ] as const)("connects a node with %s and one with %s, both ways", async (one, other) => {
+    const [a, b] = [await NODES[one](), await NODES[other]()];
+    for (const { from, to } of [
+      { from: a, to: b },
+      { from: b, to: a },
+    ]) {
+      const { url, passed } = await listening(to);
+      const texts = ["a secret", "x".repeat(200_000)];
+      const responses = await Promise.all(texts.map(calling(url, from)));
+      expect(responses).toEqual(texts.map((text) => `200 ${text}`));
+      expect(passed()).not.toContain("a secret");
+    }
+    expect([a.failedHandshakes, b.failedHandshakes]).toEqual([0, 0]);
+  });
+
+  test("refuses another secret, and both sides say so", async () => {
+    const [ours, theirs] = [await NODES.new(), await NODES.both()];
+    const { url } = await listening(ours);
+    expect(await calling(url, theirs)("x")).toContain("the peer has another cluster secret");
+    expect(theirs.trouble([])).toContain("the peer has another cluster secret");
+    expect(logged("peer-tls-refused")).toContain(
+      `"address":"127.0.0.1","reason":"the caller has another cluster secret (${deriveCredentials({ crypto, secrets: [OLD] }).issuer})`,
+    );
+    expect(ours.trouble([])).toBeNull();
+  });
+
+  test("refuses the certificate of a removed secret, although its node trusts the new one", async () => {
+    const { url } = await listening(await NODES.new());
+    const call = calling(url, await NODES["old, new"]());
+    expect(await call("x")).toContain("lacks this node's first cluster secret");
+    while (!logged("peer-tls-refused").includes("is not derived from")) await setImmediate();
+  });
+
+  test("refuses certificate files once it has none, and says what is missing", async () => {
+    const [files, derived] = [await NODES.files(), await NODES.auto()];
+    expect(await calling((await listening(files)).url, derived)("x")).toContain(
+      "the peer has certificate files, but no --peer-tls auto",
+    );
+    expect(await calling((await listening(derived)).url, files)("x")).toContain("is not signed");
+    const stranger = await listening(await open("stranger", "other-ca"));
+    expect(await calling(stranger.url, await NODES.both())("x")).toContain("is not signed");
+  });
+
+  test("reports an expiry only for files, which then do not make it unready", async () => {
+    const [both, derived] = [await NODES.both(), await NODES.auto()];
+    aheadMs = 100 * 365 * 86_400_000;
+    for (const tls of [both, derived]) {
+      await tls.reload();
+      expect(tls.trouble(["http://127.0.0.1:1"])).toBeNull();
+      expect(tls.expiresAtMs < clock.wallMs()).toBe(tls === both);
+    }
+    expect(logged("peer-certificate-expired").split("\n")).toEqual([
+      expect.stringContaining(".pem"),
+    ]);
+  });
+});
+
 test.skipIf(RUNTIME !== "deno")(
   "Deno refuses TLS between nodes before it reads a file",
   async () => {
     await expect(open("none")).rejects.toThrow("Cannot use --peer-cert on Deno");
+    await expect(auto([OLD])).rejects.toThrow("Cannot use --peer-tls auto on Deno");
   },
 );

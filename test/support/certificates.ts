@@ -1,6 +1,6 @@
 /** Certificates for tests, made with the system's openssl. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const CURVE = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"] as const;
@@ -61,10 +61,11 @@ export function makeAsDocumented(directory: string, edit = (commands: string) =>
     join(import.meta.dirname, "../../docs/operations/encryption.md"),
     "utf8",
   );
-  const commands = (page.match(/^openssl .*$/gm) ?? []).join(" && ");
+  const commands = /```sh\n([^`]*openssl req[^`]*)```/.exec(page)?.[1] ?? "";
   mkdirSync(directory);
   execFileSync("sh", ["-c", edit(commands)], {
     cwd: directory,
     stdio: ["ignore", "ignore", "pipe"],
   });
+  cpSync(join(directory, "node-1"), directory, { recursive: true });
 }

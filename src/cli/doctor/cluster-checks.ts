@@ -1,6 +1,8 @@
 /** The checks of the cluster as a whole. */
+
 import { shellWord } from "../../core/base/shell-word.ts";
 import { versionText } from "../../core/base/version-text.ts";
+import { NO_EXPIRY_MS } from "../../env/peer-tls-status.ts";
 import { nameOf } from "../kit/links.ts";
 import { counted, isoTime } from "../kit/output.ts";
 import { versionOf } from "../kit/views.ts";
@@ -160,15 +162,20 @@ function encryption({ members }: Examined): Finding | null {
   const plain = members.filter(({ peerTls }) => peerTls === null);
   const lenient = members.filter(({ peerTls }) => peerTls?.allowsPlain === true);
   if (plain.length + lenient.length === 0) return null;
-  const flags = "--peer-cert node.pem --peer-key node.key --peer-ca ca.pem";
+  // A switch that began with files must go on with them. Versions up to 0.3.0, which report no links, need them too.
+  const needsFiles =
+    members.some(({ peerTls }) => peerTls && peerTls.expiresAtMs < NO_EXPIRY_MS) ||
+    (members.every(({ peerTls }) => !peerTls) && plain.some(({ links }) => !links));
+  const flags = needsFiles
+    ? "--peer-cert node.pem --peer-key node.key --peer-ca ca.pem"
+    : "--peer-tls auto";
   return {
     check: "encryption",
     severity: "warning",
     ...(plain.length > 0
       ? {
           problem: `Keys and values travel unencrypted to and from ${some(plain.map(nameOf))}`,
-          advice:
-            "Restart the nodes one by one with certificates, as in docs/operations/encryption.md:",
+          advice: "Restart the nodes one by one with TLS, as in docs/operations/encryption.md:",
           command: `gyre serve ${flags} --peer-allow-plain ...`,
         }
       : {

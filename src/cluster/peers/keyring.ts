@@ -12,6 +12,8 @@ const PURPOSES = [
   "etag",
   // Seals the admin token that creates the first access token (core/access/sealed-key.ts).
   "first-token",
+  // The private key of the certificate authority for `--peer-tls auto`.
+  "peer-ca",
 ] as const;
 export type KeyPurpose = (typeof PURPOSES)[number];
 
@@ -73,14 +75,19 @@ export class Keyring {
 
   /** The key that signs. */
   active(purpose: KeyPurpose): NamedKey {
-    const key = this.#rings.get(purpose)?.[0];
+    const key = this.all(purpose)[0];
     // The constructor refuses an empty list and derives every purpose.
     if (key === undefined) throw new Error(`Cannot find a key for ${purpose}`);
     return key;
   }
 
+  /** One key for each secret, in their order. */
+  all(purpose: KeyPurpose): readonly NamedKey[] {
+    return this.#rings.get(purpose) ?? [];
+  }
+
   /** The key of that id, for verifying; undefined when no secret has it. */
   find(purpose: KeyPurpose, keyId: string): NamedKey | undefined {
-    return this.#rings.get(purpose)?.find((entry) => entry.keyId === keyId);
+    return this.all(purpose).find((entry) => entry.keyId === keyId);
   }
 }

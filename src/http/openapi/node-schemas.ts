@@ -74,7 +74,9 @@ export function disk({ number, flag } = primitives()) {
 export function peerTls({ int, flag } = primitives()) {
   return z
     .object({
-      expiresAtMs: int.describe("When the first certificate in its chain expires."),
+      expiresAtMs: int.describe(
+        "When the first certificate in its chain expires. The end of the year 9999 with `--peer-tls auto` alone.",
+      ),
       allowsPlain: flag,
       isReloadRefused: flag.describe(
         "The files on disk are unusable, so it would not start again.",

@@ -1,6 +1,8 @@
 /** Provokes the findings on whole nodes in virtual time. test/e2e/doctor.test.ts has those that need real files. */
+
 import { expect, test } from "bun:test";
 import type { Finding } from "../../../src/cli/doctor/finding.ts";
+import { NO_EXPIRY_MS } from "../../../src/env/peer-tls-status.ts";
 import type { NodeConfig } from "../../../src/node/node-config.ts";
 import type { NodeOptions } from "../../../src/node.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
@@ -266,6 +268,18 @@ test.each<[string, Adjust]>([
 ])("another node is named in: %s", async (begins, adjust) => {
   const { examine, idOf } = await start(onSecond(adjust));
   expect(await examine()).toEqual(like(new RegExp(`^${begins}.*${idOf(1)}`)));
+});
+
+test.each([
+  ["--peer-tls auto --peer-allow-plain", NO_EXPIRY_MS],
+  ["--peer-cert node.pem", Date.UTC(2200, 0)],
+])("a node without TLS is advised what the others have: %s", async (flags, expiresAtMs) => {
+  const { run } = await start((options, index) => {
+    const { tls: _, ...plain } = options;
+    return index === 1 ? plain : withTls(() => ({ expiresAtMs }))(options, index);
+  });
+  const { findings } = JSON.parse((await run("doctor", "--json")).out) as { findings: Finding[] };
+  expect(findings.map(({ command }) => command)).toEqual(like(new RegExp(`^gyre serve ${flags} `)));
 });
 
 test("a slow disk", async () => {
