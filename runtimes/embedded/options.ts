@@ -28,13 +28,15 @@ export interface NodeOptions {
   readonly weight?: number | undefined;
   /** A `storage` node (the default) holds data; a `gateway` only coordinates requests. */
   readonly role?: "storage" | "gateway" | undefined;
-  /** Peer addresses of the cluster to join. Without any, an empty directory starts a new cluster. */
+  /** Peer addresses of the cluster to join. Without these or `founders`, an empty directory starts a new cluster. */
   readonly join?: string | readonly string[] | undefined;
+  /** Peer addresses of the nodes that create the cluster together. Give every node the same list. */
+  readonly founders?: string | readonly string[] | undefined;
   /** If false, a new node waits until an operator admits it with `gyre cluster apply`. Default: true. */
   readonly autoJoin?: boolean | undefined;
-  /** The id, address or host name of a dead member, whose shards this new node takes over. Requires `join`. */
+  /** The id, address or host name of a dead member, whose shards this new node takes over. Needs `join` or `founders`. */
   readonly replace?: string | undefined;
-  /** File with the cluster's secrets. Required with `join`. */
+  /** File with the cluster's secrets. Required with `join` and `founders`. */
   readonly clusterSecretFile?: string | undefined;
   /** `auto` encrypts the traffic between nodes, with certificates derived from the cluster secret. Not on Deno. */
   readonly peerTls?: "auto" | undefined;
@@ -46,7 +48,7 @@ export interface NodeOptions {
   readonly peerCa?: string | undefined;
   /** Also talk to nodes without TLS, while a running cluster migrates to it. */
   readonly peerAllowPlain?: boolean | undefined;
-  /** Number of storage nodes that a new cluster waits for before it accepts data. Default: 1. */
+  /** Number of storage nodes that a new cluster waits for before it accepts data. Default: all `founders`, or 1. */
   readonly bootstrapExpect?: number | undefined;
   /** Number of partitions, fixed when the cluster is created. Default: 1024. */
   readonly partitions?: number | undefined;

@@ -30,9 +30,9 @@ const REUNION_ADVICE =
 
 const JOIN_ADVICE =
   "this node has not joined a cluster yet and serves nothing: start the other nodes, and check their logs, the " +
-  "network and --join, which must name the peer listeners (--peer-listen) of cluster members";
+  "network and --join or --founders, which must name the peer listeners (--peer-listen) of cluster members";
 const ALONE_ADVICE =
-  "no other node was found, so this one continues alone: start the others, and check the network and --join";
+  "no other node was found, so this one continues alone: start the others, and check the network and --join or --founders";
 
 export class BackgroundTasks {
   readonly #parts: ClusterParts;
@@ -53,6 +53,7 @@ export class BackgroundTasks {
     run("suspicion", async () => this.#detectFailures(), SUSPICION_TICK_MS);
     run("membership", () => this.#membership(), 0);
     run("ring", () => this.#rebalance(), REBALANCE_TICK_MS);
+    if (this.#parts.founding.isUsed) run("founding", () => this.#parts.founding.step(), 0);
   }
 
   async stop(): Promise<void> {
@@ -101,7 +102,9 @@ export class BackgroundTasks {
     const own = current?.active.member(options.self);
     await joining.step(own !== undefined);
     const addresses = joining.failedAddresses();
-    if (addresses !== null) {
+    // A node that waits for founders logs that instead.
+    const isExplained = this.#parts.founding.wait !== null && options.config.join.length === 0;
+    if (addresses !== null && !isExplained) {
       if (own === undefined) this.#complain("not-joined", { addresses, advice: JOIN_ADVICE });
       else this.#complain("no-peer-found", { addresses, advice: ALONE_ADVICE }, "warn");
     }

@@ -3,6 +3,7 @@
 import { TOKENS } from "./access/access-store.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import { ACCEPT, PREPARE, refusal } from "./layout/acceptor.ts";
+import { FOUNDERS } from "./layout/founder-reports.ts";
 import { FREEZE } from "./layout/freezer.ts";
 import { JOIN } from "./layout/joining.ts";
 import { DECIDED, decodeLayout } from "./layout/layout-codec.ts";
@@ -16,7 +17,7 @@ import { PROPOSE } from "./settings/namespaces.ts";
 import { SETTINGS } from "./settings/settings-message.ts";
 
 export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
-  const { layouts, gossip, suspicion, joining, recovery, freezer, acceptor } = parts;
+  const { layouts, gossip, suspicion, joining, founding, recovery, freezer, acceptor } = parts;
   const handlers = [
     serve(GOSSIP, (request, { from }) => gossip.respond(request, from)),
     serve(PROBE, (target, { from }) => {
@@ -25,6 +26,7 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
       return suspicion.respond(target);
     }),
     serve(JOIN, (entry, { from }) => joining.respond(entry, from)),
+    serve(FOUNDERS, (request, { from }) => founding.respond(request, from)),
     serve(LAYOUT, (request, { from }) => recovery.respond(request, from)),
     serve(FREEZE, (request) => freezer.respond(request)),
     serve(PREPARE, (request) => acceptor.prepare(request)),
@@ -49,8 +51,9 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
     (fields, context) => {
       // A superseded node must not vote or act as a witness.
       if (parts.identity.superseded) throw refusal("not_ready", "Superseded by another process");
-      if (parts.clusterId === undefined) throw refusal("not_ready", "Not in a cluster yet");
-      return handle(fields, context);
+      if (parts.clusterId !== undefined || kind === FOUNDERS) return handle(fields, context);
+      if (kind === JOIN) founding.noteCaller(JOIN.request.decode(fields));
+      throw refusal("not_ready", "Not in a cluster yet");
     },
   ]);
 }

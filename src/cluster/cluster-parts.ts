@@ -1,14 +1,7 @@
 /** Wires up membership. cluster.ts is the facade, and background-tasks.ts runs the periodic work. */
 
 import { encode } from "@msgpack/msgpack";
-import { bytesToHex } from "../core/base/bytes.ts";
-import {
-  type ClusterId,
-  type NodeId,
-  parseClusterId,
-  parseRegionId,
-  parseZoneId,
-} from "../core/base/ids.ts";
+import { type ClusterId, type NodeId, parseRegionId, parseZoneId } from "../core/base/ids.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";
 import { FailureDetector } from "../core/layout/failure-detector.ts";
 import { firstLayout } from "../core/layout/layout-rules.ts";
@@ -19,6 +12,7 @@ import { Acceptor } from "./layout/acceptor.ts";
 import { Admission, type Waiting } from "./layout/admission.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
+import { Founding } from "./layout/founding.ts";
 import { Freezer } from "./layout/freezer.ts";
 import { layoutMember } from "./layout/join-terms.ts";
 import { Joining } from "./layout/joining.ts";
@@ -75,6 +69,7 @@ export class ClusterParts {
   readonly freezer: Freezer;
   readonly recovery: Recovery;
   readonly joining: Joining;
+  readonly founding: Founding;
   readonly admission: Admission;
   readonly rebalancer: Rebalancer;
   readonly namespaces: Namespaces;
@@ -137,6 +132,7 @@ export class ClusterParts {
     // Finding the cluster and staying in touch with it.
     this.recovery = new Recovery({ ...this.#consensus(), mayBeAlone: () => this.joining.isDone });
     this.joining = this.#makeJoining(newcomers);
+    this.founding = this.#makeFounding();
     this.clocks = new ClockMonitor(env, () => this.#isOnlyMember());
     this.gossip = this.#makeGossip();
     this.time = this.#makeTime();
@@ -271,9 +267,8 @@ export class ClusterParts {
   }
 
   /** Creates a cluster with this node as its only member. The layout is durable before the id is published. */
-  create(): void {
+  create(clusterId: ClusterId): void {
     const { env, config } = this.options;
-    const clusterId = parseClusterId(bytesToHex(env.random.bytes(16)));
     const { bootstrapExpect: expect, partitions, copies } = config;
     const member = layoutMember(this.own());
     const policy = { n: copies };
@@ -316,14 +311,30 @@ export class ClusterParts {
 
   #makeJoining(newcomers: Newcomers): Joining {
     const { config } = this.options;
+    const join = config.join.filter((url) => trimSlash(url) !== trimSlash(config.peerUrl));
     return new Joining({
       ...this.#consensus(),
       newcomers,
       own: (bump) => this.#ownAfter(bump),
       waitOf: (node) => this.#waitOf(node),
-      seeds: config.join.filter((url) => trimSlash(url) !== trimSlash(config.peerUrl)),
+      seeds: () => [...join, ...this.founding.seeds.filter((url) => !join.includes(url))],
       clusterId: () => this.clusterId,
       onClusterId: (clusterId) => this.belongTo(clusterId),
+    });
+  }
+
+  #makeFounding(): Founding {
+    return new Founding({
+      ...this.options,
+      nonce: this.identity.nonce,
+      layouts: this.layouts,
+      joining: this.joining,
+      clusterId: () => this.clusterId,
+      create: (clusterId) => {
+        // A layout without this mark would begin a recovery after a crash, and wait for founders that have no layout.
+        this.#markBelonging(clusterId);
+        this.create(clusterId);
+      },
     });
   }
 

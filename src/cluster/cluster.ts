@@ -12,6 +12,7 @@ import { catchUp, syncAll } from "./catch-up.ts";
 import { makeClusterHandlers } from "./cluster-handlers.ts";
 import { ClusterParts } from "./cluster-parts.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
+import { newClusterId } from "./layout/founding.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
 import type { ClockMonitor } from "./members/clock-monitor.ts";
@@ -146,7 +147,7 @@ export class Cluster implements Membership {
 
   /** Why this node must not serve clients, whether or not it has a layout; null if there is no such reason. */
   trouble(): string | null {
-    const { identity, rejections, members, layouts, joining } = this.#parts;
+    const { identity, rejections, members, layouts, joining, founding } = this.#parts;
     if (layouts.isRemoved) return "this node was removed from the cluster and cannot rejoin";
     if (identity.superseded) {
       return "another process has this node's id: the newest error in this node's log says what to do";
@@ -155,7 +156,8 @@ export class Cluster implements Membership {
     const isAlone = present.every(({ id }) => id === this.self);
     const known = [...members.others()].map(({ entry }) => entry.peerUrl);
     const addresses = [...new Set([...joining.seeds, ...known])];
-    return joining.refusal ?? rejections.trouble({ addresses, isAlone });
+    const wait = founding.wait === null ? null : `waiting for founders: ${founding.wait}`;
+    return joining.refusal ?? wait ?? rejections.trouble({ addresses, isAlone });
   }
 
   /** This node's wall clock against the median of its peers'. */
@@ -269,17 +271,18 @@ export class Cluster implements Membership {
     return some;
   }
 
-  /** Creates a cluster if the node has none and no `--join`, then starts the background tasks. */
+  /** Creates a cluster if the node has none, no `--join` and no `--founders`, then starts the background tasks. */
   start(): void {
-    const { clusterId, layouts } = this.#parts;
+    const { clusterId, layouts, founding } = this.#parts;
+    const { clock, logger, random } = this.#options.env;
     const stored = layouts.clusterId();
     if (this.#options.clusterId === undefined && stored !== undefined) this.#parts.belongTo(stored);
     const known = layouts.known();
     if (known !== undefined) this.#parts.layoutListener?.(known.active);
-    if (clusterId === undefined && this.#options.config.join.length === 0) this.#parts.create();
+    const isOnItsOwn = this.#options.config.join.length === 0 && !founding.isUsed;
+    if (clusterId === undefined && isOnItsOwn) this.#parts.create(newClusterId(random));
     this.#parts.endIfRemoved();
     this.#tasks.start();
-    const { clock, logger } = this.#options.env;
     this.#pauseWorker = startWorker(clock, logger, this.#pauses, 0);
   }
 

@@ -1,5 +1,6 @@
 /** Declares each option of `gyre serve` once: flag, environment variable, file key, type, default and help. */
 import { z } from "zod";
+import { ADDRESS_CHARACTERS_MAX, FOUNDERS_MAX } from "../cluster/members/cluster-limits.ts";
 import {
   GRACE_DEFAULT_MS,
   GRACE_MAX_MS,
@@ -114,7 +115,17 @@ export const SERVE_OPTIONS = {
     schema: listOf(baseUrl),
     want: "peer addresses separated by commas, such as http://10.0.0.1:7071",
     hint: "URL,...",
-    help: "Peer addresses of the cluster to join; without it, an empty directory starts a new cluster",
+    help: "Peer addresses of the cluster to join; without it or --founders, an empty directory starts a new cluster",
+    fallback: null,
+  }),
+  founders: option({
+    schema: listOf(baseUrl.refine((url) => url.length <= ADDRESS_CHARACTERS_MAX)).refine(
+      (urls) =>
+        urls.length >= 1 && urls.length <= FOUNDERS_MAX && new Set(urls).size === urls.length,
+    ),
+    want: `1 to ${FOUNDERS_MAX} different peer addresses separated by commas, such as http://10.0.0.1:7071`,
+    hint: "URL,...",
+    help: "Peer addresses of the nodes that create the cluster together; the same list on every node",
     fallback: null,
   }),
   autoJoin: option({
@@ -144,7 +155,7 @@ export const SERVE_OPTIONS = {
     schema: wholeNumber(1, 1000),
     want: "a whole number from 1 to 1000",
     hint: "N",
-    help: "Storage nodes that a new cluster waits for before it accepts data",
+    help: "Storage nodes that a new cluster waits for before it accepts data; with --founders, their number unless given",
     fallback: "1",
   }),
   partitions: option({

@@ -84,6 +84,7 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
     values.advertise ?? (listen === null ? "" : advertised("listen", "advertise", listen));
   const peerUrl =
     values.advertisePeer ?? advertised("peer-listen", "advertise-peer", values.peerListen);
+  const founderCount = isDefault("bootstrapExpect") ? values.founders?.length : undefined;
   return {
     node: {
       region: values.region,
@@ -93,9 +94,10 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       url,
       peerUrl,
       join: values.join ?? [],
+      ...(values.founders !== undefined && { founders: values.founders }),
       autoJoin: values.autoJoin,
       ...(values.replace !== undefined && { replace: values.replace }),
-      bootstrapExpect: values.bootstrapExpect,
+      bootstrapExpect: founderCount ?? values.bootstrapExpect,
       partitions: values.partitions,
       copies: values.copies,
       cacheBytes: values.cacheBytes,
@@ -245,9 +247,14 @@ function checkCombinations(values: ServeValues): void {
       "Cannot --join without --cluster-secret-file: give the file that the cluster's other nodes use",
     );
   }
-  if (values.replace !== undefined && values.join === undefined) {
+  if (values.founders !== undefined && values.clusterSecretFile === undefined) {
     throw new ConfigError(
-      "Cannot use --replace without --join: give the peer address of a member that is running",
+      "Cannot use --founders without --cluster-secret-file: give every node a file with the same secret",
+    );
+  }
+  if (values.replace !== undefined && (values.join ?? values.founders) === undefined) {
+    throw new ConfigError(
+      "Cannot use --replace without --join or --founders: give the peer address of a member that is running",
     );
   }
   if (values.replace !== undefined && values.role === "gateway") {

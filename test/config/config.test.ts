@@ -106,6 +106,35 @@ describe("configuration of serve", () => {
     expect(resolve({ flags }).node.join).toEqual(["http://10.0.0.2:7071"]);
   });
 
+  test("--founders has one spelling for each address, and sets the default of --bootstrap-expect", () => {
+    const environment = {
+      GYRE_FOUNDERS: "http://Gyre-0.nodes:7071/, http://[FD00:0::01]:7071,http://c:80",
+      GYRE_CLUSTER_SECRET_FILE: "s",
+    };
+    const { node } = resolve({ environment });
+    expect(node.founders).toEqual([
+      "http://gyre-0.nodes:7071",
+      "http://[fd00::1]:7071",
+      "http://c",
+    ]);
+    expect([node.bootstrapExpect, resolve({}).node.bootstrapExpect]).toEqual([3, 1]);
+    expect(resolve({ environment, flags: { bootstrapExpect: "1" } }).node.bootstrapExpect).toBe(1);
+    expect(resolve({ environment, flags: { replace: "gyre-0" } }).node.replace).toBe("gyre-0");
+  });
+
+  test("--founders needs a secret, and 1 to 32 different addresses that peers accept", () => {
+    expect(() => resolve({ flags: { founders: "http://a:7071" } })).toThrow(
+      "--founders without --cluster-secret-file",
+    );
+    const many = Array.from({ length: 33 }, (_, index) => `http://n${index}:7071`);
+    const long = `http://${"a.".repeat(130)}a:7071`;
+    for (const founders of [[], "", "10.0.0.1", "http://a:7071,http://A:7071/", many, long]) {
+      expect(() => resolve({ flags: { founders, clusterSecretFile: "s" } })).toThrow(
+        "want 1 to 32 different peer addresses",
+      );
+    }
+  });
+
   test("a node joins automatically unless a flag, the environment or the file says otherwise", () => {
     const sources = [
       {},

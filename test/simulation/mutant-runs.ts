@@ -21,6 +21,7 @@ import { runtimeFlagsOfChild, SEED_LIMIT_MS, startChild } from "./seed-jobs.ts";
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const SEEDS_MAIN = "test/simulation/main.ts";
 const SCHEDULES_MAIN = "test/simulation/directed/main.ts";
+const FOUNDING_MAIN = "test/simulation/founding/main.ts";
 
 export interface MutantVerdict {
   readonly mutation: Mutation;
@@ -78,14 +79,18 @@ type Finding = Pick<Violation, "checker" | "text"> & { readonly seed: number };
 /** These failures are not catches: a schedule could not be completed, or a process exited or hung. */
 const NO_CHECKERS = new Set(["schedule", "process"]);
 
-async function play(root: string, schedule: string, hangs = false): Promise<Finding | null> {
-  const args = [...runtimeFlagsOfChild(), join(root, SCHEDULES_MAIN), "--json", "--only", schedule];
+async function play(
+  main: string,
+  flags: readonly string[],
+  hangs = false,
+): Promise<Finding | null> {
+  const args = [...runtimeFlagsOfChild(), main, "--json", ...flags];
   try {
     const { stdout } = await promisify(execFile)(process.execPath, args, {
       timeout: SEED_LIMIT_MS,
     });
     const [first] = JSON.parse(stdout) as Violation[];
-    return first === undefined ? null : { ...first, seed: 1 };
+    return first === undefined ? null : { seed: 1, ...first };
   } catch (error) {
     // On a fast machine, an endless loop fills the heap before its time is up.
     const isEndless =
@@ -102,11 +107,16 @@ async function play(root: string, schedule: string, hangs = false): Promise<Find
 
 async function search(
   root: string,
-  { schedule, profile = "full", partitionKeys, hangs }: Mutation,
+  { schedule, founding, profile = "full", partitionKeys, hangs }: Mutation,
   from: number,
   to: number,
 ): Promise<Finding | null> {
-  if (schedule !== undefined) return play(root, schedule, hangs);
+  if (schedule !== undefined) return play(join(root, SCHEDULES_MAIN), ["--only", schedule], hangs);
+  if (founding !== undefined) {
+    const seeds = founding === "random" ? to - from + 1 : 1;
+    const flags = ["--only", founding, "--first", String(from), "--seeds", String(seeds)];
+    return play(join(root, FOUNDING_MAIN), flags);
+  }
   const child = startChild(join(root, SEEDS_MAIN), {
     profile,
     partitionKeys: partitionKeys === true,
@@ -140,7 +150,7 @@ async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Prom
   const { seed, checker, text } = found;
   if (NO_CHECKERS.has(checker)) return missed(text);
   const rule = mutation.partitionKeys ? " with partition keys" : "";
-  const world = `${mutation.schedule ?? mutation.profile ?? "full"} ${seed}${rule}`;
+  const world = `${mutation.schedule ?? mutation.founding ?? mutation.profile ?? "full"} ${seed}${rule}`;
   const control = controls.get(world) ?? search(ROOT, mutation, seed, seed);
   controls.set(world, control);
   const without = await control;

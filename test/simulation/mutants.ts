@@ -18,7 +18,7 @@ const verdicts: MutantVerdict[] = [];
 await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
   verdicts.push(verdict);
   const { mutation, seeds, checker, text } = verdict;
-  const where = mutation.schedule ?? `seed ${seeds}`;
+  const where = mutation.schedule ?? mutation.founding ?? `seed ${seeds}`;
   const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(23)} ${checker}`;
   process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
 });

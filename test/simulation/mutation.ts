@@ -3,6 +3,7 @@
  * occur exactly once, so that a mutation cannot silently stop applying when the code changes.
  */
 import type { ScheduleName } from "./directed/run-schedule.ts";
+import type { FoundingName } from "./founding/run-founding.ts";
 import type { Profile } from "./profile.ts";
 
 export interface Edit {
@@ -18,6 +19,8 @@ export interface Mutation extends Edit {
   readonly also?: readonly Edit[];
   /** The directed schedule that catches it. Without one, random worlds are searched. */
   readonly schedule?: ScheduleName;
+  /** The world of founders that catches it, instead of either. */
+  readonly founding?: FoundingName;
   /** The profile of those worlds. Defaults to `full`. */
   readonly profile?: Profile;
   /** Those worlds all have partition keys. By default none has. */

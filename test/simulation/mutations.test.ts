@@ -17,8 +17,8 @@ describe("the planted bugs", () => {
 
   test("that have a schedule are listed in the docs with it", () => {
     const page = textOf("docs/development/planted-bugs.md");
-    const rows = MUTATIONS.filter(({ schedule }) => schedule !== undefined).map(
-      ({ name, schedule }) => `| ${name.replace("ring: ", "")} | \`${schedule}\` |`,
+    const rows = MUTATIONS.flatMap(({ name, founding, schedule = founding }) =>
+      schedule === undefined ? [] : `| ${name.replace("ring: ", "")} | \`${schedule}\` |`,
     );
     expect(rows.filter((row) => !page.includes(row))).toEqual([]);
   });

@@ -2,6 +2,7 @@ import type { Mutation } from "./mutation.ts";
 import { ATOMIC_MUTATIONS } from "./mutations-atomic.ts";
 import { BACKUP_MUTATIONS } from "./mutations-backup.ts";
 import { COUNTER_MUTATIONS } from "./mutations-counters.ts";
+import { FOUNDING_MUTATIONS } from "./mutations-founding.ts";
 import { FREEING_MUTATIONS } from "./mutations-freeing.ts";
 import { GRAY_MUTATIONS } from "./mutations-gray.ts";
 import { LIST_MUTATIONS } from "./mutations-lists.ts";
@@ -197,6 +198,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   ...REPAIR_MUTATIONS,
   ...RESTART_MUTATIONS,
+  ...FOUNDING_MUTATIONS,
   ...SYNC_MUTATIONS,
   ...RESPONSE_MUTATIONS,
   ...LIST_MUTATIONS,

@@ -2,6 +2,7 @@
 
 import { TOKENS } from "../../src/cluster/access/access-store.ts";
 import { ACCEPT, PREPARE } from "../../src/cluster/layout/acceptor.ts";
+import { FOUNDERS } from "../../src/cluster/layout/founder-reports.ts";
 import { FREEZE } from "../../src/cluster/layout/freezer.ts";
 import { JOIN } from "../../src/cluster/layout/joining.ts";
 import { DECIDED } from "../../src/cluster/layout/layout-codec.ts";
@@ -65,6 +66,7 @@ export const MESSAGES = kindsOnly({
   gossip: GOSSIP,
   probe: PROBE,
   join: JOIN,
+  founders: FOUNDERS,
   layout: LAYOUT,
   freeze: FREEZE,
   prepare: PREPARE,

@@ -12,7 +12,7 @@ import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
 import { nodeFindings } from "./node-checks.ts";
 import { placementFindings } from "./placement-checks.ts";
 import { quotaFindings, readQuotaUsage, uncheckedQuotas } from "./quota-checks.ts";
-import { readState } from "./read-state.ts";
+import { readUnlessUnjoined } from "./unjoined-check.ts";
 
 /** A daily backup may start late and take a while. */
 const BACKUP_AGE_MAX_MS = 26 * 3_600_000;
@@ -40,7 +40,16 @@ export function doctorCommand(platform: Platform): Command {
       const ignored = parseChecks(args.ignore);
       const backupAgeMaxMs = parseDuration("--backup-within", args["backup-within"]);
       const client = await connect(platform, args);
-      const state = await readState(client);
+      const report = async (all: Finding[], unchecked: string[], members: number) => {
+        const findings = all
+          .filter(({ check }) => !ignored.includes(check))
+          .sort((a, b) => urgency(a) - urgency(b));
+        if (args.json === true) await printJson(platform, { findings, unchecked });
+        else await platform.stdout.write(render(findings, unchecked, members));
+        return findings.some(({ severity }) => severity === "serious") ? EXIT.failed : EXIT.done;
+      };
+      const state = await readUnlessUnjoined(client);
+      if ("check" in state) return report([state], ["the cluster, until this node is ready"], 0);
       const examined: Examined = {
         ...state,
         quotas: ignored.includes("quotas") ? [] : await readQuotaUsage(client, state),
@@ -49,14 +58,10 @@ export function doctorCommand(platform: Platform): Command {
         backupAgeMaxMs: backupAgeMaxMs ?? BACKUP_AGE_MAX_MS,
         commandLine: commandLineFor(platform, args),
       };
-      const findings = [clusterFindings, nodeFindings, placementFindings, quotaFindings]
-        .flatMap((find) => find(examined))
-        .filter(({ check }) => !ignored.includes(check))
-        .sort((a, b) => urgency(a) - urgency(b));
+      const checks = [clusterFindings, nodeFindings, placementFindings, quotaFindings];
+      const findings = checks.flatMap((find) => find(examined));
       const unchecked = [...uncheckedNotes(examined), ...uncheckedQuotas(examined)];
-      if (args.json === true) await printJson(platform, { findings, unchecked });
-      else await platform.stdout.write(render(findings, unchecked, examined.members.length));
-      return findings.some(({ severity }) => severity === "serious") ? EXIT.failed : EXIT.done;
+      return report(findings, unchecked, examined.members.length);
     },
   });
 }

@@ -16,8 +16,10 @@ export interface ClusterConfig {
   readonly url: string;
   /** Peer-facing base address. */
   readonly peerUrl: string;
-  /** Seed addresses. If empty, the node resumes the cluster in its data directory, or creates one. */
+  /** Seed addresses. Without them and `founders`, the node resumes the cluster in its directory, or creates one. */
   readonly join: readonly string[];
+  /** Further seed addresses, of nodes that create the cluster together if none of them has one. Default: none. */
+  readonly founders?: readonly string[];
   /** False: a new node waits until an operator admits it to a formed cluster. Default: true. */
   readonly autoJoin?: boolean;
   /** Names the dead member whose shards a new node takes over. Ignored once the node is a member. */

@@ -1,6 +1,6 @@
 /**
- * How a node finds its cluster. It creates one only if it has no `--join` and its data directory belongs to none.
- * Otherwise nodes that share a `--join` list would each create their own.
+ * How a node finds its cluster. It never creates one here: nodes that share a `--join` list would each create their
+ * own. founding.ts does that safely for nodes that share a `--founders` list.
  */
 
 import { type ClusterId, type NodeId, parseClusterId } from "../../core/base/ids.ts";
@@ -85,7 +85,7 @@ const SEARCH_QUIET_MS = 5_000;
 export interface JoiningParts
   extends Uses<"env" | "channel" | "layouts" | "members" | "adoptLayout"> {
   /** Addresses to ask, excluding this node's own. */
-  readonly seeds: readonly string[];
+  readonly seeds: () => readonly string[];
   /** This node's entry; `bump` increments its counter first, so that peers treat it as new. */
   readonly own: (bump: boolean) => MemberEntry;
   readonly clusterId: () => ClusterId | undefined;
@@ -116,7 +116,18 @@ export class Joining {
   }
 
   get seeds(): readonly string[] {
-    return this.#parts.seeds;
+    return this.#parts.seeds();
+  }
+
+  /** Asks again soon, however long this node has waited. Call when a cluster is about to appear. */
+  hurry(): void {
+    this.#nextTryMs = 0;
+    this.#retryMs = JOIN_RETRY_MS;
+  }
+
+  /** This process has created the cluster, so it has none to find. */
+  noteCreated(): void {
+    this.#greeted = true;
   }
 
   /**
@@ -139,7 +150,7 @@ export class Joining {
 
   /** True once a member has responded since the start, or if there are no seeds. */
   get isDone(): boolean {
-    return this.#greeted || this.#parts.seeds.length === 0;
+    return this.#greeted || this.seeds.length === 0;
   }
 
   /**
@@ -158,10 +169,10 @@ export class Joining {
    * asks in parallel: in a new cluster most seeds still wait for the creator, and finding it serially would be slow.
    */
   async step(isMember: boolean): Promise<void> {
-    const { env, seeds } = this.#parts;
+    const { env } = this.#parts;
     if (env.clock.monotonicMs() < this.#nextTryMs) return;
     const isSettled = isMember && this.isDone;
-    if (isSettled && (seeds.length === 0 || !this.#isAnyMissing())) return;
+    if (isSettled && (this.seeds.length === 0 || !this.#isAnyMissing())) return;
     const urls = this.#round(isSettled);
     if (urls.length === 0) return;
     const delayMs = this.#delayAfter(await this.#askAll(urls));
@@ -170,7 +181,8 @@ export class Joining {
 
   /** The addresses for this round. Known members can admit this node too, but their addresses may be stale. */
   #round(isSettled: boolean): string[] {
-    const { seeds, members } = this.#parts;
+    const { members } = this.#parts;
+    const { seeds } = this;
     const known = [...members.others()].filter((m) => m.state === "up").map((m) => m.entry.peerUrl);
     // Gossip already talks to the members that are up.
     const urls = isSettled

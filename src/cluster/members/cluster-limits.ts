@@ -87,6 +87,12 @@ export const JOIN_RETRY_MAX_MS = 5_000;
 export const JOIN_REFUSED_RETRY_MS = 15_000;
 /** The reason why a joiner has to wait is cut to this length in the response to it. */
 export const JOIN_REASON_CHARACTERS_MAX = 2_000;
+/** A longer `--founders` list is refused. Further nodes join through the founders. */
+export const FOUNDERS_MAX = 32;
+/** How often a node asks the founders while the cluster is not formed. */
+export const FOUNDERS_POLL_MS = 500;
+/** A node advises starting over only if the creator stays lost for this long. The others may finish without it. */
+export const FOUNDERS_ORPHANED_MS = 15_000;
 /** How long a storage member has to respond to a freeze. */
 export const FREEZE_REQUEST = { timeoutMs: 2_000, lane: "direct" } as const;
 /** How often a node checks for formation or recovery work. */

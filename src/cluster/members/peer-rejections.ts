@@ -5,10 +5,10 @@
  */
 
 export const WRONG_CLUSTER_ADVICE =
-  "To join that cluster, start with an empty data directory, and keep this one; to stay in this one, correct --join";
+  "To join that cluster, start with an empty data directory, and keep this one; to stay in this one, correct --join or --founders";
 
 export interface Surroundings {
-  /** The addresses of `--join` and of known members. */
+  /** The addresses of `--join`, of `--founders` and of known members. */
   readonly addresses: readonly string[];
   /** This node is the layout's only member. */
   readonly isAlone: boolean;

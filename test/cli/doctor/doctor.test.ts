@@ -360,6 +360,39 @@ test("a cluster that waits for its nodes", async () => {
   expect(platform.outText()).toMatch(/^SERIOUS \(formation\) .* 2 of 3 storage nodes have joined/);
 });
 
+const FOUNDERS = { join: [], founders: ["http://127.0.0.1:1", "http://127.0.0.1:2"] };
+const WAITS =
+  /^This node serves nothing, and is waiting for founders: http:\S+:2 cannot be reached/;
+const UNJOINED: [string, Partial<NodeConfig>, string, RegExp][] = [
+  ["waits for a founder", FOUNDERS, "", WAITS],
+  ["also requires a token", { ...FOUNDERS, loopbackOnly: false }, "", WAITS],
+  ["cannot know the given token", FOUNDERS, `gyre_${"0".repeat(16)}_${"a".repeat(43)}`, WAITS],
+  [
+    "requires a token and finds nothing to join",
+    { join: ["http://127.0.0.1:2"], loopbackOnly: false },
+    "",
+    /^This node is not ready: no layout yet/,
+  ],
+];
+
+test.each(UNJOINED)("a node that %s is examined", async (_, config, token, problem) => {
+  const cluster = new DistantCluster(["eu"], 2, config);
+  cluster.live.nodes[0]?.start();
+  await cluster.pass(1_000);
+  const environment = { GYRE_TOKEN: token };
+  const platform = Object.assign(createFakePlatform(), { clock: cluster.clock, environment });
+  platform.servers.set(cluster.live.url, cluster.live.server);
+  expect(await cluster.settle(platform.run("doctor", "--json"))).toBe(1);
+  const { findings } = JSON.parse(platform.outText()) as { findings: Finding[] };
+  expect(findings.map((finding) => finding.problem)).toEqual(like(problem));
+});
+
+test("a ready node still asks for a token", async () => {
+  const { run, environment } = await start();
+  environment["GYRE_TOKEN"] = "";
+  expect((await run("doctor")).err).toContain("requires an access token");
+});
+
 test.each([
   ["--ignore", "backups", 'Cannot ignore "backups", want any of formation, '],
   ["--ignore", "backup,", 'Cannot ignore ""'],
