@@ -330,11 +330,7 @@ export class ClusterParts {
       layouts: this.layouts,
       joining: this.joining,
       clusterId: () => this.clusterId,
-      create: (clusterId) => {
-        // A layout without this mark would begin a recovery after a crash, and wait for founders that have no layout.
-        this.#markBelonging(clusterId);
-        this.create(clusterId);
-      },
+      create: (clusterId) => this.create(clusterId),
     });
   }
 

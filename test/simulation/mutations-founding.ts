@@ -66,13 +66,6 @@ export const FOUNDING_MUTATIONS: readonly Mutation[] = [
     replace: "newClusterId",
   },
   {
-    name: "founders: the first layout is stored before the mark of belonging",
-    founding: "crash-at-each-commit",
-    file: "src/cluster/cluster-parts.ts",
-    find: "this.#markBelonging(clusterId);\n        this.create(clusterId);",
-    replace: "this.create(clusterId);",
-  },
-  {
     name: "founders: the first reserves before all have agreed",
     founding: "lost-while-waiting",
     file: FOUNDING,

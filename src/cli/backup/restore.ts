@@ -180,7 +180,7 @@ function nextStep(wholeCluster: boolean, newCluster: string | undefined): string
   if (newCluster !== undefined) {
     const start = wholeCluster
       ? `with --join naming the others that are restored for ${newCluster}`
-      : "without --join";
+      : "without --join or --founders";
     return (
       `It has a new id in the new cluster ${newCluster}. Start it ${start}, on addresses that no other node uses; ` +
       "the original cluster can keep running.\n"

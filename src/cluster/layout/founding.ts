@@ -216,7 +216,7 @@ export class Founding {
     if (orphanedMs >= FOUNDERS_ORPHANED_MS) {
       return (
         `the node that began to create the cluster is no longer at ${first}: it has lost its disk, or the list has ` +
-        "changed. If the cluster holds data, start the nodes that have it. If it never held any, stop all nodes, " +
+        "changed. If any node still holds data of that cluster, start or restart it. If none does, stop all nodes, " +
         "empty their data directories and start them again"
       );
     }

@@ -28,7 +28,8 @@ test.each(FOUNDING_SCHEDULES.map(({ name }) => name))("the schedule %s passes", 
   expect((await runFounding(name, 1, hasher)).violations).toEqual([]);
 });
 
-test.each([1, 2, 3])("the random world %d forms one cluster", async (seed) => {
+// In 216, the cluster's only member loses its disk, and only a node outside the list has its layout.
+test.each([1, 2, 216])("the random world %d forms one cluster", async (seed) => {
   expect((await runFounding("random", seed, hasher)).violations).toEqual([]);
 });
 

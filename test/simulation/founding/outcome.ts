@@ -8,8 +8,8 @@ const POLL_MS = 500;
 
 /**
  * Without a lost disk, every node becomes ready. With one, every node belongs to one formed cluster, in which the
- * operator replaces the lost members. Only if the first founder's disk is lost between its reservation and the cluster's
- * forming may the operator have to start over, and every node must then say so.
+ * operator replaces the lost members. If the first founder's disk is lost after its reservation, and no founder knows of
+ * a formed cluster, they may all ask for the operator instead. Their advice must then help.
  */
 export async function judgeOutcome(world: FoundingWorld): Promise<void> {
   const all = [...world.machines.keys()];
@@ -25,17 +25,17 @@ export async function judgeOutcome(world: FoundingWorld): Promise<void> {
     world.machines.some(({ hasLostDisk }) => hasLostDisk)
       ? all.every(isFormed)
       : (await reasons()).every((reason) => reason === null);
-  const advisesStartOver = async (): Promise<boolean> =>
-    (await reasons()).every((reason) => reason?.includes("empty their data directories"));
+  const haveAdvice = async (): Promise<boolean> =>
+    (await reasons())
+      .slice(0, world.founders.length)
+      .every((reason) => reason?.includes("empty their data directories"));
 
-  await world.run(LIMIT_MS, async () => (await isDone()) || (await advisesStartOver()), POLL_MS);
-  if (await advisesStartOver()) {
-    if (!world.at(0).hasLostDisk || all.some(isFormed)) {
-      world.violate("advice", "the nodes advise starting over without need");
+  await world.run(LIMIT_MS, async () => (await isDone()) || (await haveAdvice()), POLL_MS);
+  if (await haveAdvice()) {
+    if (!world.at(0).hasLostDisk || world.founders.some(({ index }) => isFormed(index))) {
+      world.violate("advice", "the founders ask for the operator without need");
     }
-    world.reached.add("started over");
-    world.emptyAll();
-    world.start(...all);
+    followAdvice(world);
   }
   if (!(await world.run(LIMIT_MS, isDone, POLL_MS))) {
     world.violate("liveness", `no cluster has formed: ${JSON.stringify(await reasons())}`);
@@ -44,4 +44,16 @@ export async function judgeOutcome(world: FoundingWorld): Promise<void> {
   if (new Set(world.machines.map(({ clusterId }) => clusterId)).size > 1) {
     world.violate("one-cluster", "the nodes do not all belong to the same cluster");
   }
+}
+
+/** Only a member of a formed cluster can hold data. */
+function followAdvice(world: FoundingWorld): void {
+  const holders = world.machines.filter(({ index, id }) => {
+    const layout = world.layoutOf(index);
+    return layout?.formed === true && layout.members.some((member) => member.id === id);
+  });
+  world.reached.add(holders.length > 0 ? "a member restarted on advice" : "started over on advice");
+  for (const { index } of holders) world.crash(index);
+  if (holders.length === 0) world.emptyAll();
+  world.start(...world.machines.keys());
 }

@@ -2,6 +2,7 @@
 import { type Match, Traffic } from "../directed/traffic.ts";
 import { peerUrlOf } from "../sim-network.ts";
 import type { FoundingOptions, FoundingWorld } from "./founding-world.ts";
+import { judgeOutcome } from "./outcome.ts";
 
 /** Three founders, and two nodes that are not in the list. */
 const [A, B, C, D, E] = [0, 1, 2, 3, 4] as const;
@@ -34,7 +35,7 @@ function untilFormed(world: FoundingWorld, ...nodes: readonly number[]): Promise
   return until(world, "the cluster forms", () => nodes.every((one) => world.layoutOf(one)?.formed));
 }
 
-/** A crashes before its nth commit after the reservation, for every n up to the forming of the cluster. */
+/** A crashes before its nth commit after the start, for every n up to the forming of the cluster. */
 async function crashAtEachCommit(world: FoundingWorld): Promise<void> {
   for (let commits = 0; ; commits++) {
     world.start(A);
@@ -43,11 +44,8 @@ async function crashAtEachCommit(world: FoundingWorld): Promise<void> {
     world.start(B, C);
     await until(world, "A crashes", () => !world.isUp(A) || world.layoutOf(B)?.formed === true);
     if (world.isUp(A)) return;
-    world.start(A);
-    if (!(await world.run(20_000, () => [A, B, C].every((one) => world.layoutOf(one)?.formed)))) {
-      world.violate("liveness", `no cluster has formed after a crash at commit ${commits}`);
-      return;
-    }
+    await judgeOutcome(world);
+    if (world.violations.length > 0) return;
     world.emptyAll();
   }
 }
@@ -79,6 +77,20 @@ export const FOUNDING_SCHEDULES = [
       traffic.liftAll();
       world.start(A, B);
       await world.run(OPPORTUNITY_MS);
+    },
+  },
+  {
+    // The same, but D is the only member left. It hears from nobody, so it suspects nobody and calls no founder.
+    name: "lone-member",
+    world: { others: 1 },
+    play: async (world) => {
+      const traffic = trafficOf(world);
+      traffic.lose(({ kind, from, to }) => kind === "join" && (from === C || to === C));
+      world.start(A, B, C, D);
+      await untilFormed(world, D);
+      await world.run(OPPORTUNITY_MS);
+      for (const node of [A, B]) world.loseDisk(node);
+      traffic.liftAll();
     },
   },
   {
