@@ -34,7 +34,7 @@ export interface NodeOptions {
   readonly founders?: string | readonly string[] | undefined;
   /** If false, a new node waits until an operator admits it with `gyre cluster apply`. Default: true. */
   readonly autoJoin?: boolean | undefined;
-  /** The id, address or host name of a dead member, whose shards this new node takes over. Needs `join` or `founders`. */
+  /** The id, address or host name of a dead member, whose shards this node takes over. Needs `join` or `founders`. */
   readonly replace?: string | undefined;
   /** File with the cluster's secrets. Required with `join` and `founders`. */
   readonly clusterSecretFile?: string | undefined;

@@ -91,7 +91,7 @@ export class Founding {
 
   /**
    * Call when a node asks to join this one, which is in no cluster. If it is a member already, its cluster has outlived
-   * this node's disk. After a reservation the caller is ignored, so that the founders do not split between two clusters.
+   * this node's disk. After a reservation the caller is ignored, so that the founders cannot join two clusters.
    */
   noteCaller({ wantsToJoin, joinsOnOrder, peerUrl }: MemberEntry): void {
     if (wantsToJoin || joinsOnOrder || !this.isUsed || this.#reservation() !== null) return;

@@ -8,8 +8,8 @@ const POLL_MS = 500;
 
 /**
  * Without a lost disk, every node becomes ready. With one, every node belongs to one formed cluster, in which the
- * operator replaces the lost members. If the first founder's disk is lost after its reservation, and no founder knows of
- * a formed cluster, they may all ask for the operator instead. Their advice must then help.
+ * operator replaces the lost members. If the first founder's disk is lost after its reservation, and no founder knows
+ * of a formed cluster, they may all ask for the operator instead. Their advice must then help.
  */
 export async function judgeOutcome(world: FoundingWorld): Promise<void> {
   const all = [...world.machines.keys()];
