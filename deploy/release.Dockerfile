@@ -7,10 +7,15 @@ ENV GYRE_DATA=/data \
 COPY gyre-*-${RUNTIME}-linux-* /usr/local/bin/gyre
 COPY LICENSES.txt sbom.cdx.json /usr/share/doc/gyre/
 # A download drops the executable's mode. A named volume inherits the owner of its mount point.
-RUN chmod 0755 /usr/local/bin/gyre && install --directory --owner=1000 --group=1000 --mode=0700 /data
+RUN chmod 0755 /usr/local/bin/gyre && install --directory --owner=1000 --group=1000 --mode=0700 /data /secret
 USER 1000:1000
 VOLUME /data
 # 7070 for clients, 7071 for the other nodes.
 EXPOSE 7070 7071
+# Probes GYRE_HEALTH_LISTEN if it is set, since that responds even under overload; otherwise the client listener.
+# The image has no curl, so bash sends the request.
+HEALTHCHECK --interval=5s --timeout=10s --start-period=15s --retries=3 \
+  CMD ["bash", "-c", "at=${GYRE_HEALTH_LISTEN:-${GYRE_LISTEN:-127.0.0.1:7070}}; host=${at%:*}; exec 3<>/dev/tcp/${host//[][]/}/${at##*:} && printf 'GET /livez HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' >&3 && [[ $(cat <&3) == 'HTTP/1.1 200 '* ]]"]
+STOPSIGNAL SIGTERM
 ENTRYPOINT ["gyre"]
 CMD ["serve"]

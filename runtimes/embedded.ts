@@ -91,7 +91,7 @@ async function start(config: ServeConfig, options: NodeOptions): Promise<Running
   for (const { event, fields } of config.warnings) logger.warn(event, fields);
   const env = await createSystemEnv(logger);
   try {
-    node = await runNode(await partsOfRuntime(logger), config, {
+    node = await runNode(await partsOfRuntime(), config, {
       env: { ...env, clock: life.clock, failStop: life.failStop },
       wrap: (fetch) => handler.of(fetch),
       wrapListener: (fetch) => listenerHandler.of(fetch),
@@ -138,10 +138,10 @@ function explainLock(error: unknown): unknown {
   return error;
 }
 
-async function partsOfRuntime(logger: Logger): Promise<RuntimeParts> {
+async function partsOfRuntime(): Promise<RuntimeParts> {
   if ("Bun" in globalThis) return (await import("./startup/parts-bun.ts")).bunParts;
   if ("Deno" in globalThis) return (await import("./startup/parts-deno.ts")).denoParts;
-  return (await import("./startup/parts-node.ts")).embeddedNodeParts(logger);
+  return (await import("./startup/parts-node.ts")).nodeParts;
 }
 
 function loggerOf(

@@ -18,6 +18,11 @@ import { ensureInstalled } from "./ensure.mjs";
 
 /** What an operator needs besides the program: unit files, monitoring and the manual. */
 const MANUAL = ["README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE", "docs", "deploy"];
+/** These build from the source, or run the image that is built from it. */
+const NEED_SOURCE = [
+  ...["Dockerfile", "compose.yaml", "kubernetes.yaml", "kubernetes-guard.yaml"],
+  ...["regions", "regions.ts", "tsconfig.json"],
+].map((file) => `--exclude=deploy/${file}`);
 
 const given = parseOut(process.argv.slice(2));
 const { root, node, env } = ensureInstalled();
@@ -34,7 +39,7 @@ for (const runtime of ["node", "bun"]) {
 }
 // A packaged chart is its folder in a tarball, so Helm is not needed. `-h` replaces the link to the alert rules.
 run("tar", "-czhf", join(out, `${name}-chart.tgz`), "-C", "deploy/helm", "gyre");
-run("tar", "-czf", join(out, `${name}-deploy.tar.gz`), ...MANUAL);
+run("tar", "-czf", join(out, `${name}-deploy.tar.gz`), ...NEED_SOURCE, ...MANUAL);
 copyFileSync(join(root, "deploy", "release.Dockerfile"), join(out, "Dockerfile"));
 const components = bundledComponents(root);
 writeFileSync(

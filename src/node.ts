@@ -18,7 +18,7 @@ import {
   STALE_CACHE_BYTES_DEFAULT,
 } from "./core/base/limits.ts";
 import type { CountingLogger } from "./env/counting-logger.ts";
-import type { Disk } from "./env/disk.ts";
+import type { Disk, DiskSpace } from "./env/disk.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
 import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
 import type { ProcessStats } from "./env/process-stats.ts";
@@ -33,12 +33,13 @@ import { healthMetrics } from "./node/health-metrics.ts";
 import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
-import { diskMetrics, nodeMetrics, peerTlsMetrics } from "./node/node-metrics.ts";
+import { diskMetrics, nodeMetrics, peerTlsMetrics, refusedWrites } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
 import { keysWhileWaiting, readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
 import { type OnlyCopyData, onlyCopyWorkers } from "./node/only-copy-mark.ts";
 import { ProcessMetrics } from "./node/process-metrics.ts";
+import { SpaceMonitor } from "./node/space-monitor.ts";
 import { antiEntropyMetrics } from "./replication/anti-entropy/anti-entropy-figures.ts";
 import { backupPage } from "./replication/backup/backup-page.ts";
 import { backupPositions, incrementPage } from "./replication/backup/increment-page.ts";
@@ -80,7 +81,7 @@ export interface NodeData extends OnlyCopyData {
   setClusterId(id: ClusterId): void;
   readonly disk: Disk;
   /** Absent where the free space is unknown. */
-  readonly freeSpace?: () => { readonly bytes: number; readonly freeBytes: number };
+  readonly freeSpace?: () => DiskSpace;
   readonly values: ValueFiles;
   /** How often this node was started, counted durably. */
   readonly incarnation: number;
@@ -227,6 +228,7 @@ interface Base extends NodeOptions {
   readonly wakeful: DeadlineEnv;
   readonly keyring: Keyring;
   readonly fsyncs: FsyncTimes;
+  readonly space: SpaceMonitor;
   readonly process: ProcessMetrics | undefined;
   readonly cluster: Late<Cluster>;
   readonly dataPlane: Late<DataPlane>;
@@ -243,6 +245,7 @@ function createBase(options: NodeOptions): Base {
     wakeful: { ...env, clock: new WakefulClock(env.clock) },
     keyring: new Keyring(env.crypto, config.secrets),
     fsyncs: new FsyncTimes(env.clock),
+    space: new SpaceMonitor(env.clock, options.data.freeSpace),
     process: options.processStats && new ProcessMetrics(env.clock, options.processStats),
     cluster: new Late(),
     dataPlane: new Late(),
@@ -315,6 +318,8 @@ function createMembership(
       freeBytes: () => data.freeSpace?.().freeBytes ?? 0,
       fsyncMs: () => base.fsyncs.typicalMs(store.syncPendingMs),
       processReport: () => processReport(base),
+      spaceReport: () =>
+        base.space.report(refusedWrites(dataPlane.get().replication.counters, store)),
       isReady: () =>
         readiness(base.cluster.get(), data.nodeId, dataPlane.get().copyCheck, base.tls).ready,
       hasRows: () => store.usage().rows > 0,
@@ -437,6 +442,7 @@ function createHttpApp(
       () => options.logged?.collect() ?? [],
       nodeMetrics({ replication, store, client, clocks: cluster.clocks, rebalance }),
       () => diskMetrics(options.fsyncs, cluster.disk),
+      () => options.space.collect(),
       () => antiEntropyMetrics(antiEntropy.figures, trees),
       () => peerTlsMetrics(options.tls),
       () => plane.hub.collect(),
@@ -451,6 +457,7 @@ function createHttpApp(
       reaping: reaping.view(),
       restore: plane.gapCheck.view(),
       lastBackupMs: cluster.lastBackup.atMs,
+      backupIntervalMs: cluster.lastBackup.intervalMs,
     }),
     acceptGaps: () => plane.gapCheck.accept(),
     ready,
@@ -460,7 +467,7 @@ function createHttpApp(
       page: (cursor) => backupPage(replication, cursor),
       positions: () => backupPositions(replication),
       changes: (since, cursor) => incrementPage(replication, since, cursor),
-      noteSuccess: () => cluster.lastBackup.record(),
+      noteSuccess: (intervalMs) => cluster.lastBackup.record(intervalMs),
       load: (restoreId, stream) => coordinator.load(restoreId, stream),
     },
     quarantine: (cursor) => quarantinePage(store, cursor),

@@ -147,10 +147,15 @@ tests:
       - { series: 'gyre_disk_size_bytes{job="gyre",instance="a"}', values: 100x40 }
       - { series: 'gyre_disk_size_bytes{job="gyre",instance="b"}', values: 100x40 }
       - { series: 'gyre_disk_full_total{job="gyre",instance="c"}', values: 0x9 1x30 }
+      - { series: 'gyre_disk_free_inodes{job="gyre",instance="b"}', values: 6x40 }
+      - { series: 'gyre_disk_free_inodes{job="gyre",instance="d"}', values: 4x40 }
+      - { series: 'gyre_disk_inodes{job="gyre",instance="b"}', values: 100x40 }
+      - { series: 'gyre_disk_inodes{job="gyre",instance="d"}', values: 100x40 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreDiskFull",alertstate="firing"})
         eval_time: 10m
         exp_samples:
+          - { labels: '{instance="d"}', value: 1 }
           - { labels: '{instance="a"}', value: 1 }
           - { labels: '{instance="c"}', value: 1 }
   - name: GyreDataDamaged
@@ -281,6 +286,18 @@ tests:
       - { series: 'gyre_disk_size_bytes{job="gyre",instance="b"}', values: 100x40 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreDiskFilling",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreInodesLow
+    interval: 1m
+    input_series:
+      - { series: 'gyre_disk_free_inodes{job="gyre",instance="a"}', values: 14x40 }
+      - { series: 'gyre_disk_free_inodes{job="gyre",instance="b"}', values: 16x40 }
+      - { series: 'gyre_disk_inodes{job="gyre",instance="a"}', values: 100x40 }
+      - { series: 'gyre_disk_inodes{job="gyre",instance="b"}', values: 100x40 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreInodesLow",alertstate="firing"})
         eval_time: 15m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
@@ -541,6 +558,37 @@ tests:
         exp_samples: []
       - expr: count by (job) (ALERTS{alertname="GyreBackupStale",alertstate="firing"})
         eval_time: 1570m
+        exp_samples:
+          - { labels: '{job="gyre"}', value: 1 }
+  # In "gyre", the node "b" runs 0.3.0. In "gyre-daily", it is cut off and still knows an earlier schedule.
+  - name: GyreBackupStale by the reported interval
+    interval: 1m
+    input_series:
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="a"}',
+          values: 60x60,
+        }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre",instance="b"}',
+          values: 60x60,
+        }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-daily",instance="a"}',
+          values: 60x60,
+        }
+      - {
+          series: 'gyre_backup_last_success_timestamp_seconds{job="gyre-daily",instance="b"}',
+          values: 30x60,
+        }
+      - { series: 'gyre_backup_age_max_seconds{job="gyre",instance="a"}', values: 2700x60 }
+      - { series: 'gyre_backup_age_max_seconds{job="gyre-daily",instance="a"}', values: 93600x60 }
+      - { series: 'gyre_backup_age_max_seconds{job="gyre-daily",instance="b"}', values: 180x60 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="GyreBackupStale",alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="GyreBackupStale",alertstate="firing"})
+        eval_time: 53m
         exp_samples:
           - { labels: '{job="gyre"}', value: 1 }
   - name: GyreBackupMissing

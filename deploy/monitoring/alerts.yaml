@@ -15,6 +15,13 @@ groups:
       - record: gyre:namespace_quota:share
         expr: sum by (job, namespace) (gyre_namespace_bytes) / max by (job, namespace) (gyre_namespace_quota_bytes)
 
+      # The nodes derive it from the interval that backups report. Those of 0.3.0 do not, and get 26 hours.
+      - record: gyre:backup_age_max:seconds
+        expr: |
+          min by (job) (gyre_backup_age_max_seconds and gyre_backup_last_success_timestamp_seconds
+            == on (job) group_left max by (job) (gyre_backup_last_success_timestamp_seconds))
+          or max by (job) (gyre_backup_last_success_timestamp_seconds) * 0 + 93600
+
       # Act immediately.
       # Half of the scraped nodes must agree, because a node that is cut off sees all others down.
       - alert: GyreMemberDown
@@ -75,6 +82,7 @@ groups:
       - alert: GyreDiskFull
         expr: |
           gyre_disk_free_bytes / gyre_disk_size_bytes < 0.05
+          or gyre_disk_free_inodes / gyre_disk_inodes < 0.05
           or increase(gyre_disk_full_total[5m]) > 0
         labels: { severity: critical }
         annotations:
@@ -145,6 +153,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free"
           runbook_url: docs/operations/alerts.md#gyrediskfilling
+      - alert: GyreInodesLow
+        expr: gyre_disk_free_inodes / gyre_disk_inodes < 0.15
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} of its inodes free"
+          runbook_url: docs/operations/alerts.md#gyreinodeslow
       - alert: GyreDiskSlow
         expr: gyre_disk_is_slow == 1
         for: 5m
@@ -215,7 +230,7 @@ groups:
           summary: "{{ $labels.instance }} dropped log lines of the kind {{ $labels.kind }}, because nothing read them in time"
           runbook_url: docs/operations/alerts.md#gyreloglineslost
       - alert: GyreBackupStale
-        expr: time() - (max by (job) (gyre_backup_last_success_timestamp_seconds) > 0) > 93600
+        expr: time() - (max by (job) (gyre_backup_last_success_timestamp_seconds) > 0) > on (job) gyre:backup_age_max:seconds
         for: 5m
         labels: { severity: warning }
         annotations:

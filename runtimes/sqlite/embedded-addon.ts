@@ -6,25 +6,24 @@ import process from "node:process";
 /** The name under which scripts/build-node.ts embeds better-sqlite3's binary. */
 const ASSET = "better_sqlite3.node";
 
+/** Whether this program is a single executable. */
+export function hasEmbeddedAddon(): boolean {
+  return process.getBuiltinModule("node:sea")?.isSea() === true;
+}
+
 /**
- * Loads the addon embedded in a single executable; undefined in any other program. The system loader reads only files,
- * so it goes through a temporary one. @throws Error if the temporary directory is not writable or forbids execution.
+ * The system loader reads only files, so the addon goes through a temporary one. REQUIRES hasEmbeddedAddon().
+ * @throws Error if the temporary directory is full, is not writable or forbids execution, or if glibc is too old.
  */
-export function loadEmbeddedAddon(): object | undefined {
-  const sea = process.getBuiltinModule("node:sea");
-  if (sea === undefined || !sea.isSea()) return undefined;
+export function loadEmbeddedAddon(): object {
+  const addon = new Uint8Array(process.getBuiltinModule("node:sea").getAsset(ASSET));
   const directory = mkdtempSync(join(tmpdir(), "gyre-"));
   const file = join(directory, ASSET);
   try {
-    writeFileSync(file, new Uint8Array(sea.getAsset(ASSET)), { mode: 0o700 });
+    writeFileSync(file, addon, { mode: 0o700 });
     const module = { exports: {} };
     process.dlopen(module, file);
     return module.exports;
-  } catch (cause) {
-    throw new Error(
-      `Cannot load the SQLite driver from ${directory}: set TMPDIR to a directory that allows execution`,
-      { cause },
-    );
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

@@ -3,7 +3,7 @@ import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { openSqlite } from "./sqlite-connection.ts";
 
 /**
- * The driver on Deno, and the fallback on Node where better-sqlite3 has no binary.
+ * The driver on Deno, and the fallback on Node where better-sqlite3 does not load.
  * @throws Error where the runtime has no node:sqlite (Node before 22.5).
  */
 export async function loadNodeSqlite(): Promise<SqliteDriver> {

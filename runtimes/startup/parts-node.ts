@@ -1,37 +1,41 @@
 /** The Node-specific parts of a node. */
+import { tmpdir } from "node:os";
 import process from "node:process";
 import type { Logger } from "../../src/env/logger.ts";
+import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { listenClient } from "../http-server/listen-node.ts";
 import { listenPeer } from "../peer-transport/listen-peer.ts";
 import { createNetTransport } from "../peer-transport/transport-net.ts";
-import { loadEmbeddedAddon } from "../sqlite/embedded-addon.ts";
+import { hasEmbeddedAddon, loadEmbeddedAddon } from "../sqlite/embedded-addon.ts";
 import { canLoadBetterSqlite, loadBetterSqlite } from "../sqlite/sqlite-better.ts";
 import { loadNodeSqlite } from "../sqlite/sqlite-node.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 
 export const nodeParts: RuntimeParts = {
   name: `node ${process.versions.node}`,
-  loadSqlite: () =>
-    canLoadBetterSqlite() ? loadBetterSqlite(loadEmbeddedAddon()) : loadNodeSqlite(),
+  loadSqlite,
   createTransport: createNetTransport,
   listenClient,
   listenPeer,
 };
 
-/** For a node inside an application. A bundler copies better-sqlite3's JavaScript, but leaves its addon behind. */
-export function embeddedNodeParts(logger: Logger): RuntimeParts {
-  const loadSqlite = async () => {
-    try {
-      return await nodeParts.loadSqlite();
-    } catch (error) {
-      logger.warn("sqlite-fallback", {
-        reason: String(error).split("\n")[0] ?? "",
-        advice:
-          "better-sqlite3 did not load, so the node uses node:sqlite, whose backups block the process. " +
-          "In a bundled application, mark better-sqlite3 as external and install it beside the bundle",
-      });
-      return await loadNodeSqlite();
-    }
-  };
-  return { ...nodeParts, loadSqlite };
+/** Both drivers use the same files, so the choice may differ from one start to the next. */
+async function loadSqlite(logger?: Logger): Promise<SqliteDriver> {
+  if (!canLoadBetterSqlite()) return await loadNodeSqlite();
+  const isExecutable = hasEmbeddedAddon();
+  try {
+    return await loadBetterSqlite(isExecutable ? loadEmbeddedAddon() : undefined);
+  } catch (error) {
+    // A bundler copies better-sqlite3's JavaScript, but leaves its addon behind.
+    const remedy = isExecutable
+      ? `It is unpacked into ${tmpdir()} (TMPDIR), which must have free space and allow execution`
+      : "In a bundled application, mark better-sqlite3 as external and install it beside the bundle";
+    logger?.warn("sqlite-fallback", {
+      reason: String(error).split("\n")[0] ?? "",
+      advice:
+        "better-sqlite3 did not load, so the node uses node:sqlite, whose backups block the process. " +
+        `${remedy}. On Linux, its prebuilt binary needs glibc 2.34 or newer`,
+    });
+    return await loadNodeSqlite();
+  }
 }

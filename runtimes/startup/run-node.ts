@@ -69,7 +69,7 @@ export async function runNode(
   const logger = new CountingLogger(world.env.logger);
   const env = { ...world.env, logger };
   expectFilesForStart();
-  const sqlite = await parts.loadSqlite();
+  const sqlite = await parts.loadSqlite(logger);
   const files = createSystemFiles(sqlite);
   // Absolute, because messages and backup responses show it to people in other working directories.
   const dataDirectory = resolve(config.dataDirectory);

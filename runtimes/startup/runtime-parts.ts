@@ -1,3 +1,4 @@
+import type { Logger } from "../../src/env/logger.ts";
 import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import type { Transport } from "../../src/env/transport.ts";
 import type { ClientListenOptions, Listener, PeerListenOptions } from "../http-server/listener.ts";
@@ -7,7 +8,8 @@ import type { NetTransportOptions } from "../peer-transport/transport-net.ts";
 export interface RuntimeParts {
   /** Such as `node 24.21.0`. */
   readonly name: string;
-  loadSqlite(): Promise<SqliteDriver>;
+  /** `logger` is told if the usual driver does not load, and another takes its place. */
+  loadSqlite(logger?: Logger): Promise<SqliteDriver>;
   createTransport(options: NetTransportOptions): Transport & { close(): void };
   listenClient(options: ClientListenOptions): Promise<Listener>;
   listenPeer(options: PeerListenOptions): Promise<Listener>;

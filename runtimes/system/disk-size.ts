@@ -1,13 +1,12 @@
 import { statfsSync } from "node:fs";
+import type { DiskSpace } from "../../src/env/disk.ts";
 
-/** The size and free space of the directory's disk. Both are 0 if unknown, as on some network file systems. */
-export function freeSpaceAt(directory: string): {
-  readonly bytes: number;
-  readonly freeBytes: number;
-} {
+/** Of the directory's disk. Some network file systems tell nothing, and Btrfs has no number of inodes. */
+export function freeSpaceAt(directory: string): DiskSpace {
   try {
-    const { blocks, bavail, bsize } = statfsSync(directory);
-    return { bytes: blocks * bsize, freeBytes: bavail * bsize };
+    const { blocks, bavail, bsize, files, ffree } = statfsSync(directory);
+    const inodes = files > 0 && ffree >= 0 ? { inodes: files, freeInodes: ffree } : {};
+    return { bytes: blocks * bsize, freeBytes: bavail * bsize, ...inodes };
   } catch {
     return { bytes: 0, freeBytes: 0 };
   }

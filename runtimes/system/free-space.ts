@@ -4,11 +4,14 @@ import { constants } from "node:os";
 /** Enough for most commit batches. */
 const SPACE_BYTES = 1 << 20;
 /** By number, because libuv has no name for EDQUOT. */
-const NO_SPACE: readonly number[] = [constants.errno.ENOSPC, constants.errno.EDQUOT];
+const NO_SPACE: ReadonlyMap<number, string> = new Map([
+  [constants.errno.ENOSPC, "the disk is full, or has no inodes left"],
+  [constants.errno.EDQUOT, "the disk quota is exhausted"],
+]);
 
-/** True if a write failed because the disk or a quota is full. */
-export function isNoSpace(error: unknown): boolean {
-  return NO_SPACE.includes(Math.abs((error as NodeJS.ErrnoException | null)?.errno ?? 0));
+/** What a failed write has run out of, in words. Undefined if it failed for another reason. */
+export function lackOfSpace(error: unknown): string | undefined {
+  return NO_SPACE.get(Math.abs((error as NodeJS.ErrnoException | null)?.errno ?? 0));
 }
 
 /** Checks for free space, quotas included, by writing a temporary file of 1 MiB beside `path`. */
@@ -18,7 +21,7 @@ export function hasSpaceBeside(path: string): boolean {
     writeFileSync(probe, new Uint8Array(SPACE_BYTES), { mode: 0o600 });
     return true;
   } catch (error) {
-    return !isNoSpace(error);
+    return lackOfSpace(error) === undefined;
   } finally {
     rmSync(probe, { force: true });
   }

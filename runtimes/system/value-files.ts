@@ -5,7 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
 import { FileSyncs } from "./file-syncs.ts";
-import { isNoSpace } from "./free-space.ts";
+import { lackOfSpace } from "./free-space.ts";
 import { makeDirectoryAsync, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
 
@@ -160,8 +160,9 @@ async function withNamedErrors<T>(act: string, path: string, run: () => Promise<
   try {
     return await run();
   } catch (cause) {
-    if (!isNoSpace(cause)) throw nameOpenFiles(cause);
-    throw new DiskFullError(`Cannot ${act} ${path}: the disk is full`, { cause });
+    const lack = lackOfSpace(cause);
+    if (lack === undefined) throw nameOpenFiles(cause);
+    throw new DiskFullError(`Cannot ${act} ${path}: ${lack}`, { cause });
   }
 }
 

@@ -103,7 +103,7 @@ export class ClusterParts {
     this.members = this.#makeMembers(self, detector);
     const { layouts, members } = this;
     this.tokens = this.#makeTokens();
-    this.suspicion = new Suspicion({ env, channel, detector, members, self, own: this.own });
+    this.suspicion = this.#makeSuspicion(detector);
     const isMember = (node: NodeId): boolean => layouts.known()?.active.member(node) !== undefined;
     this.reachability = new Reachability({ env, channel, members, isMember });
     this.links = this.#makeLinks();
@@ -217,11 +217,11 @@ export class ClusterParts {
 
   /** As of the latest gossip round: entries are built far more often. */
   get report(): Pick<MemberReport, "process" | "serving"> {
-    const { processReport, isReady } = this.options;
+    const { processReport, spaceReport, isReady } = this.options;
     const { sequence } = this.disk.report;
     this.#report ??= {
       process: processReport(),
-      serving: { sequence, isReady: isReady(), links: this.links.report() },
+      serving: { sequence, isReady: isReady(), links: this.links.report(), space: spaceReport() },
     };
     return this.#report;
   }
@@ -299,6 +299,14 @@ export class ClusterParts {
       onNewProcess: this.options.onNewProcess,
       isKept: (node) => this.layouts.known()?.active.member(node) !== undefined,
     });
+  }
+
+  #makeSuspicion(detector: FailureDetector): Suspicion {
+    const { env, channel, self } = this.options;
+    const { members, layouts, own } = this;
+    const isRemoved = (node: NodeId): boolean =>
+      layouts.known()?.document.removed.includes(node) === true;
+    return new Suspicion({ env, channel, detector, members, self, own, isRemoved });
   }
 
   #makeLinks(): LinkMonitor {
@@ -436,7 +444,12 @@ function ownEntry(state: OwnState): MemberEntry {
     replaces: asks ? replace : "",
     leaving,
     clockIsOff: clocks.isOff,
-    report: { ...disk.report, backupMs: lastBackup.atMs ?? 0, ...report },
+    report: {
+      ...disk.report,
+      backupMs: lastBackup.atMs ?? 0,
+      ...report,
+      scheduledBackup: lastBackup.scheduled,
+    },
     takesPieces: true,
     knowsRebalance: true,
     knowsKinds: true,

@@ -88,6 +88,16 @@ export interface SideTableUsage {
 /** A write failed for lack of free space. The transaction can be rolled back cleanly, and the node keeps running. */
 export class DiskFullError extends Error {
   override readonly name = "DiskFullError";
+  /** Set where it arose, if that has already counted it as a refused write. */
+  isCounted = false;
+}
+
+/** The size and free space of a disk. A size is 0 or absent if it is unknown, or has no limit. */
+export interface DiskSpace {
+  readonly bytes: number;
+  readonly freeBytes: number;
+  readonly inodes?: number;
+  readonly freeInodes?: number;
 }
 
 /** The row to be replaced is damaged. Handled like a full disk; the next write to the key replaces the row. */

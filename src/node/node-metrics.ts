@@ -13,7 +13,7 @@ import {
 } from "../core/base/metrics.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { Replication } from "../replication/replica/context.ts";
-import { COUNTED } from "../replication/replica/counters.ts";
+import { COUNTED, type Counters } from "../replication/replica/counters.ts";
 import { hintUsage } from "../replication/replica/hint-rows.ts";
 import type { RebuildState } from "../replication/replica/rebuild-state.ts";
 import type { Store } from "../storage/store.ts";
@@ -28,7 +28,10 @@ export function nodeMetrics(parts: {
 }): MetricSource {
   return () => [
     ...clockMetrics(parts.clocks),
-    ...countMetrics(COUNTED, parts.replication.counters),
+    ...countMetrics(COUNTED, {
+      ...parts.replication.counters,
+      diskFull: refusedWrites(parts.replication.counters, parts.store),
+    }),
     ...rebuildMetrics(parts.replication.rebuild),
     gauge(
       "restore_gaps",
@@ -44,6 +47,11 @@ export function nodeMetrics(parts: {
     ),
     ...parts.client.metrics(),
   ];
+}
+
+/** Rows are counted where a request fails, and large values where their file does. */
+export function refusedWrites({ diskFull }: Counters, store: Store): number {
+  return diskFull + store.counters.valuesRefused;
 }
 
 /** None without TLS, so that an alert on the expiry does not fire there. */

@@ -217,9 +217,7 @@ export class PeerService {
       taken = await takeGiven(this.#r, key, content.value, deadlineMs);
     } catch (error) {
       // Nothing was stored, so the sender may try another owner.
-      const full = diskFull(this.#r.self, error);
-      this.#r.counters.diskFull++;
-      return encodeOutcome(full);
+      return encodeOutcome(diskFull(this.#r.self, error));
     }
     try {
       const terms = this.#termsOf(message, deadlineMs);

@@ -34,6 +34,8 @@ export interface StoreCounters {
   readonly cacheMisses: number;
   readonly commits: number;
   readonly rollbacks: number;
+  /** Large values whose files found no space. */
+  readonly valuesRefused: number;
   /** Time spent committing and syncing batches, in ms. */
   readonly commitMs: number;
   readonly rowsWritten: number;

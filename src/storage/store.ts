@@ -159,6 +159,7 @@ export class Store implements RecordStore {
       cacheMisses: this.#cacheMisses,
       commits: this.#batch.commits,
       rollbacks: this.#batch.rollbacks,
+      valuesRefused: this.#keeper.values.refused,
       commitMs: this.#batch.commitMs,
       rowsWritten: this.#rowsWritten,
       bytesWritten: this.#bytesWritten,

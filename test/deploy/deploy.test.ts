@@ -14,6 +14,7 @@ import {
 } from "node:fs";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { Ajv } from "ajv";
@@ -260,6 +261,30 @@ describe("the image", () => {
       dockerfile.lastIndexOf("\nFROM "),
     );
   });
+});
+
+test("the health check of the release's image passes only while /livez returns 200", async () => {
+  const release = readFileSync(join(DEPLOY, "release.Dockerfile"), "utf8");
+  const [program, ...args] = JSON.parse(/^HEALTHCHECK .*\n +CMD (.+)$/m.exec(release)?.[1] ?? "[]");
+  const exitCode = (variables: Record<string, string>) =>
+    new Promise((resolve) => {
+      const env = { PATH: process.env["PATH"], ...variables };
+      spawn(program, args, { env, stdio: "ignore" }).on("close", resolve);
+    });
+  let status = 200;
+  const server = createServer(({ url }, response) =>
+    response.writeHead(url === "/livez" ? status : 404).end(),
+  );
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const codes = [
+    await exitCode({ GYRE_LISTEN: address }),
+    await exitCode({ GYRE_HEALTH_LISTEN: address, GYRE_LISTEN: "127.0.0.1:none" }),
+  ];
+  status = 503;
+  codes.push(await exitCode({ GYRE_LISTEN: address }));
+  await new Promise((resolve) => server.close(resolve));
+  expect([...codes, await exitCode({ GYRE_LISTEN: address })]).toEqual([0, 0, 1, 1]);
 });
 
 const hasSystemd = spawnSync("systemd-analyze", ["--version"]).status === 0;

@@ -196,9 +196,16 @@ describe.skipIf(!hasHelm)("the chart", () => {
     const values = "monitoring.docsUrl=https://wiki.example/gyre/,monitoring.backupAgeSeconds=3600";
     const rules = readFileSync(join(CHART, "alerts.yaml"), "utf8")
       .replaceAll(": docs/", ": https://wiki.example/gyre/")
-      .replace("93600", "3600");
+      .replace("> on (job) gyre:backup_age_max:seconds", "> 3600");
+    expect(rules).toContain("> 3600");
     expect(chart(...ALL, values).find(({ kind }) => kind === "PrometheusRule")?.spec).toEqual(
       parse(rules),
+    );
+  });
+
+  test("leaves the age of backups to their interval by default", () => {
+    expect(chart(...ALL).find(({ kind }) => kind === "PrometheusRule")?.spec).toEqual(
+      parse(readFileSync(join(CHART, "alerts.yaml"), "utf8")),
     );
   });
 

@@ -25,6 +25,8 @@ import {
   expectBundledToBeListed,
   expectClusterOf,
   expectFilesAndSums,
+  expectNoNeedOfSource,
+  expectSqliteFallback,
   TARBALL,
 } from "./released-files.ts";
 
@@ -223,6 +225,10 @@ async function tryCluster(program: readonly [string, ...string[]], client: strin
 
 describe("the released files", () => {
   test("are complete, and match their checksums", () => expectFilesAndSums(release));
+
+  test("need no source", () => expectNoNeedOfSource(release));
+
+  test("start where the SQLite driver cannot be unpacked", () => expectSqliteFallback(release));
 
   test("list all that is bundled, with its licence", () => expectBundledToBeListed(release));
 

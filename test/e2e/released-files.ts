@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { cpSync, readdirSync, readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { buildSync } from "esbuild";
@@ -37,6 +38,42 @@ export function expectFilesAndSums(release: string): void {
     execFileSync("tar", ["-xzOf", join(release, archive), path], { encoding: "utf8" });
   expect(inside(`${NAME}-chart.tgz`, "gyre/alerts.yaml")).toBe(rules);
   expect(inside(`${NAME}-deploy.tar.gz`, "deploy/monitoring/alerts.yaml")).toBe(rules);
+}
+
+/** The tarball comes without the source. The manual may describe how to build it. */
+export function expectNoNeedOfSource(release: string): void {
+  const tar = (flags: string, ...paths: string[]) =>
+    execFileSync("tar", [flags, join(release, `${NAME}-deploy.tar.gz`), ...paths], {
+      encoding: "utf8",
+    });
+  const files = tar("-tzf")
+    .split("\n")
+    .filter((path) => /^deploy\/.*(?<!\/|\.md)$/.test(path));
+  expect(files).toContain("deploy/gyre.service");
+  const needsSource = /\.ts\b|\b(?:src|runtimes)\/|deploy\/Dockerfile/;
+  expect(files.filter((path) => needsSource.test(path + tar("-xzOf", path)))).toEqual([]);
+}
+
+/** As on a full disk, the Node executable cannot unpack its SQLite driver. It then starts on the same data. */
+export async function expectSqliteFallback(release: string): Promise<void> {
+  let temporary = tmpdir();
+  const cluster = new ServeCluster({
+    ...{ nodes: 1, regions: ["eu"] },
+    program: () => ["env", `TMPDIR=${temporary}`, join(release, `${NAME}-node-${PLATFORM}`)],
+  });
+  const get = async (path: string) => (await ask(cluster.node(0).url + path)).body.toString();
+  try {
+    await cluster.start();
+    await fetch(`${cluster.node(0).url}/v1/kv/default/k`, { method: "PUT", body: "kept" });
+    expect(await get("/metrics")).toContain("better-sqlite3");
+    await cluster.node(0).stop();
+    temporary = join(cluster.directory, "missing");
+    await cluster.restart(0);
+    expect(await get("/v1/kv/default/k")).toBe("kept");
+    expect(await get("/metrics")).toMatch(/node:sqlite.*event="sqlite-fallback"\} 1/s);
+  } finally {
+    await cluster.close();
+  }
 }
 
 /** The bundler says which packages the program and the dashboard really contain. */

@@ -7,11 +7,16 @@ import { DistantCluster } from "../support/distant-cluster.ts";
 test("a node exports its readiness and disk, and names the member that is down", async () => {
   const cluster = await DistantCluster.start(["eu", "us", "ap"], 2, {}, (options) => ({
     ...options,
-    data: { ...options.data, freeSpace: () => ({ bytes: 900, freeBytes: 400 }) },
+    data: {
+      ...options.data,
+      freeSpace: () => ({ bytes: 900, freeBytes: 400, inodes: 9, freeInodes: 4 }),
+    },
   }));
   const scrape = async () => {
     const text = await cluster.settle(cluster.live.fetch("/metrics").then((got) => got.text()));
-    return text.split("\n").filter((line) => /^gyre_(?:member|ready|disk_\w+_bytes)/.test(line));
+    return text
+      .split("\n")
+      .filter((line) => /^gyre_(?:member|ready|disk_\w+_bytes|disk_\w*inodes)/.test(line));
   };
   cluster.silent.add(1);
   await cluster.settle(cluster.live.nodes[2]?.stop() ?? Promise.resolve());
@@ -24,6 +29,18 @@ test("a node exports its readiness and disk, and names the member that is down",
     ...['gyre_members{state="up"} 1', 'gyre_members{state="suspect"} 0'],
     ...['gyre_members{state="down"} 2', `gyre_member_versions{version="${VERSION}"} 3`],
     ...[down(2, "stopped"), down(1, "failed")],
+    ...["gyre_disk_inodes 9", "gyre_disk_free_inodes 4"],
+  ]);
+});
+
+test("only five metrics of 0.3.0 have a name that promtool objects to", async () => {
+  const cluster = await DistantCluster.start(["eu"], 2);
+  const text = await cluster.settle(cluster.live.fetch("/metrics").then((got) => got.text()));
+  const names = text.match(/(?<=^# TYPE )\S+/gm) ?? [];
+  const odd = /_(?:counter|gauge|histogram|ms|percent|(?:milli|micro|kilo|mega)[a-z]+)(?:_|$)/;
+  expect(names.filter((name) => odd.test(name)).sort()).toEqual([
+    ...["gyre_clock_offset_milliseconds", "gyre_commit_milliseconds_total"],
+    ...["gyre_counter_adds_total", "gyre_counter_deletes_total", "gyre_counter_shares_total"],
   ]);
 });
 

@@ -265,6 +265,7 @@ export class ClusterWorld {
         peerTls: null,
         isRebuilding: false,
       }),
+      spaceReport: () => ({ isFull: false, freeInodesPercent: null }),
       isReady: () => true,
       hasRows: () => (live()?.keys ?? 0) > 0,
       actorIsNew,

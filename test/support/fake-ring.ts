@@ -28,6 +28,7 @@ export const SETTLED: RebalanceView = {
   lastAct: null,
   newcomers: [],
   members: [A, B].map((id, index) => ({
+    peerUrl: `http://10.0.0.${index + 1}:7071`,
     ...{ id, url: index === 0 ? "http://eu.test" : "http://us.test", role: "stays" as const },
     ...{ units: 32, unitsToCopy: 0, unitsCopied: 0, keysCopied: 0, bytesCopied: 0 },
     ...{ bytesPerSecond: 0, leftOvers: 0, isHeard: true },
@@ -40,6 +41,7 @@ export const PLAN: RebalancePlan = {
   layoutVersion: 3,
   policies: [],
   members: [A, B].map((id, index) => ({
+    peerUrl: `http://10.0.0.${index + 1}:7071`,
     ...{ id, url: index === 0 ? "http://eu.test" : "http://us.test" },
     ...{ region: index === 0 ? "eu" : "us", zone: "z1", weight: 1 },
     change: index === 0 ? null : ("leaves" as const),

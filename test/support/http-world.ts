@@ -261,6 +261,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
         quarantinedRows: 0,
       },
       lastBackupMs: world.lastBackupMs,
+      backupIntervalMs: null,
       restore: {
         state: "complete",
         waitsFor: [],

@@ -73,7 +73,7 @@ monitoring:
   labels: {}
   # Where you serve the folder `docs`, for the links in alerts.
   docsUrl: docs
-  # GyreBackupStale fires when the last backup is older than this.
+  # GyreBackupStale fires when the last backup is older than this. At 93600, an interval that backups report comes first.
   backupAgeSeconds: 93600
 
 backup:

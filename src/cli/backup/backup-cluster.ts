@@ -27,10 +27,13 @@ export async function backupCluster(
   platform: Platform,
   directory: string,
   flags: BackupFlags,
+  intervalMs: number | undefined,
 ): Promise<ExitCode> {
-  const manifest = await inSession(platform, flags, "The backup is unfinished", (session) =>
-    run(session, directory, flags),
-  );
+  const manifest = await inSession(platform, flags, "The backup is unfinished", async (session) => {
+    const finished = await run(session, directory, flags);
+    if (finished.gaps.length === 0) await reportSuccess(session, intervalMs);
+    return finished;
+  });
   if (flags.json === true) await printJson(platform, summaryOf(directory, manifest));
   else await platform.stdout.write(describeBackup(directory, manifest));
   return EXIT.done;
@@ -64,7 +67,6 @@ async function run(session: Session, directory: string, flags: BackupFlags): Pro
   output.addGaps([...last.gaps, ...tokens.gaps]);
   const manifest = await output.finish(last.value, tokens.value);
   await session.platform.stderr.write(describeLeftOut(manifest, first.value, last.value));
-  if (manifest.gaps.length === 0) await reportSuccess(session);
   return manifest;
 }
 

@@ -58,12 +58,15 @@ interface Job extends PointOptions {
   readonly repository: Repository;
   readonly flags: PointFlags;
   readonly keepMs: number | undefined;
+  /** That of `--every`, or of the scheduler that runs this command. */
+  readonly intervalMs: number | undefined;
 }
 
 export async function backupPoints(
   platform: Platform,
   place: string,
   flags: PointFlags,
+  intervalMs: number | undefined,
 ): Promise<ExitCode> {
   const everyMs = parseDuration("--every", flags.every);
   if ((everyMs ?? 0) > EVERY_MAX_MS) throw usageError("Cannot use --every above 24d");
@@ -84,7 +87,15 @@ export async function backupPoints(
     const isStopped = (): boolean => stop.asked;
     const repository = openRepository(platform, place, flags, isStopped);
     const allowsGaps = flags["allow-gaps"] === true;
-    const job = { repository, flags, keepMs, recipients, allowsGaps, isFull };
+    const job = {
+      repository,
+      flags,
+      keepMs,
+      recipients,
+      allowsGaps,
+      isFull,
+      intervalMs: everyMs ?? intervalMs,
+    };
     if (everyMs === undefined) return await runOnce(platform, job);
     await runEvery(platform, job, everyMs, isStopped);
     return EXIT.done;
@@ -94,10 +105,14 @@ export async function backupPoints(
 }
 
 async function runOnce(platform: Platform, job: Job): Promise<ExitCode> {
-  const { repository, flags, keepMs } = job;
+  const { repository, flags, keepMs, intervalMs } = job;
+  const startMs = platform.clock.monotonicMs();
   const added = await inSession(platform, flags, "No restore point was added", async (session) => {
     const result = await addPoint(session, repository, job);
-    if (result.gaps.length === 0) await reportSuccess(session);
+    // Runs that take longer than the interval cannot keep to it.
+    const tookMs = Math.ceil(platform.clock.monotonicMs() - startMs);
+    if (result.gaps.length === 0)
+      await reportSuccess(session, intervalMs && Math.max(intervalMs, tookMs));
     return result;
   });
   const { point, whyFull, gaps } = added;

@@ -9,12 +9,12 @@ import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bul
 import { isRetryable } from "../bulk/bulk-target.ts";
 import { withRetries } from "../bulk/resume.ts";
 import { guardCluster, type TargetGuard } from "../bulk/target-guard.ts";
+import { connectAsAdmin } from "../kit/admin-key.ts";
 import { type Backoff, createBackoff } from "../kit/backoff.ts";
 import { connect, getJson, givenToken, jsonOf, timeOf, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { Throttle } from "../kit/throttle.ts";
-import { connectAsAdmin } from "../operate/admin-key.ts";
 import type { Namespace } from "./backup-files.ts";
 
 export const BACKUP_PATH = "/v1/cluster/backup";

@@ -1,7 +1,9 @@
+import { BACKUP_INTERVAL_MAX_MS } from "../../core/base/backup-age.ts";
 import { backupData, type Manifest } from "../../offline/data-tools.ts";
 import { type ParsedArgs, refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { type ConnectionFlags, connect, JSON_ARG, jsonOf, SERVER_ARGS } from "../kit/connection.ts";
+import { parseDuration } from "../kit/duration.ts";
 import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, printJson } from "../kit/output.ts";
 import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
@@ -26,6 +28,11 @@ const ARGS = {
     description: "Write all data of the cluster to a directory here, or to s3://BUCKET/PREFIX",
   },
   ...POINT_ARGS,
+  interval: {
+    type: "string",
+    valueHint: "TIME",
+    description: "With --cluster: tell the cluster how often cron or a timer runs this, as in 6h",
+  },
   list: {
     type: "string",
     valueHint: "PLACE",
@@ -97,25 +104,31 @@ async function backupAll(platform: Platform, place: string, args: Flags): Promis
     ["data", "to", "with-secret"],
     "is for the backup of one node, not for --cluster",
   );
+  if (args.every !== undefined) {
+    refuseFlags(args, ["interval"], "does not go with --every, which reports its own");
+  }
+  const intervalMs = parseDuration("--interval", args.interval);
+  if ((intervalMs ?? 0) > BACKUP_INTERVAL_MAX_MS)
+    throw usageError("Cannot use --interval above 366d");
   if (!isS3(place)) await checkPath(platform, "--cluster", place);
   if (
     isS3(place) ||
     Object.keys(POINT_ARGS).some((name) => args[name as keyof Flags] !== undefined)
   ) {
     refuseFlags(args, ["resume"], "is not for restore points: each run adds a new one");
-    return await backupPoints(platform, place, args);
+    return await backupPoints(platform, place, args, intervalMs);
   }
   if (await hasFile(platform, place, REPOSITORY_FILE)) {
     throw usageError(`${place} is a repository of restore points. To add one, give --incremental`);
   }
-  return await backupCluster(platform, place, args);
+  return await backupCluster(platform, place, args, intervalMs);
 }
 
 async function backupNode(platform: Platform, args: Flags): Promise<ExitCode> {
   const { data, to } = args;
   refuseFlags(
     args,
-    ["allow-gaps", "resume", ...Object.keys({ ...SESSION_ARGS, ...POINT_ARGS })],
+    ["allow-gaps", "resume", "interval", ...Object.keys({ ...SESSION_ARGS, ...POINT_ARGS })],
     "needs --cluster",
   );
   const withSecret = args["with-secret"] === true;

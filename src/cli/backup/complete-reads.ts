@@ -77,10 +77,16 @@ export class CompleteReads {
   }
 }
 
-/** For the cluster's metric and status. The backup is good whatever happens here. */
-export async function reportSuccess(session: Session): Promise<void> {
+/** For the cluster's metrics and status. The backup is good whatever happens here. */
+export async function reportSuccess(
+  session: Session,
+  intervalMs: number | undefined,
+): Promise<void> {
   try {
-    await session.read(async () => session.client, `${BACKUP_PATH}/success`, jsonOf, {});
+    // Version 0.3.0 does not read this body.
+    await session.read(async () => session.client, `${BACKUP_PATH}/success`, jsonOf, {
+      intervalMs,
+    });
   } catch (error) {
     if (lacksRoute(error)) return;
     await session.platform.stderr.write(

@@ -3,8 +3,6 @@
 import type { GyreClient } from "../../client/client.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { nodesNamed, plainName } from "../../core/base/node-names.ts";
-import { sleep } from "../../env/worker.ts";
-import { explainClientError } from "../kit/client-errors.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONNECTION_ARGS,
@@ -13,18 +11,16 @@ import {
   JSON_ARG,
   urlsOf,
 } from "../kit/connection.ts";
-import { parseDuration } from "../kit/duration.ts";
-import { CliError, EXIT, usageError } from "../kit/errors.ts";
+import { EXIT, usageError } from "../kit/errors.ts";
 import { nameOf } from "../kit/links.ts";
 import { printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { NodeView } from "../kit/views.ts";
+import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { type ClusterState, some } from "./finding.ts";
 import { surveyMembers } from "./member-survey.ts";
 import { readState } from "./read-state.ts";
 import { judgeStop, type Verdict } from "./stop-checks.ts";
-
-const POLL_MS = 2_000;
 
 export function canStopCommand(platform: Platform): Command {
   return makeCommand({
@@ -37,11 +33,7 @@ export function canStopCommand(platform: Platform): Command {
         description: "a prefix of its id, or its address (default: the node at --url)",
       },
       wait: { type: "boolean", description: "Wait until it can" },
-      "give-up-after": {
-        type: "string",
-        valueHint: "DURATION",
-        description: "With --wait: fail after this time, such as 10m (default: never)",
-      },
+      ...GIVE_UP_ARG,
       "allow-unchecked": {
         type: "boolean",
         description: "Accept older members that are up, but cannot be asked from here",
@@ -54,16 +46,13 @@ export function canStopCommand(platform: Platform): Command {
       "gyre cluster can-stop --wait --give-up-after 10m",
     ],
     run: async (args) => {
-      const waitMs = parseDuration("--give-up-after", args["give-up-after"]);
-      if (waitMs !== undefined && args.wait !== true) {
-        throw usageError("Cannot use --give-up-after without --wait");
-      }
+      const waitMs = waitMsOf(args);
       if (args.node === undefined && urlsOf(platform, args).length > 1) {
         throw usageError("Name the node to stop: any of several servers may respond");
       }
       const allowsUnchecked = args["allow-unchecked"] === true;
       const check = checker(platform, args, await connect(platform, args), allowsUnchecked);
-      const verdict = args.wait === true ? await waitFor(platform, check, waitMs) : await check();
+      const verdict = await waitFor(platform, waitMs, check);
       const canStop = verdict.obstacles.length === 0;
       if (args.json === true) {
         await printJson(platform, { ...verdict, node: verdict.node?.id ?? null, canStop });
@@ -118,30 +107,6 @@ function find(name: string, { cluster: { nodes } }: ClusterState): NodeView {
       ? `There is no node ${JSON.stringify(name)}: want an id prefix or address of one of ${some(nodes.map(nameOf))}`
       : `${JSON.stringify(name)} is ambiguous, it matches ${some(meant.map(nameOf))}: give its id`,
   );
-}
-
-/** Repeats `check` until nothing is in the way or the time is up, and prints each new obstacle. */
-async function waitFor(
-  { clock, stderr }: Platform,
-  check: () => Promise<Verdict>,
-  waitMs: number = Number.POSITIVE_INFINITY,
-): Promise<Verdict> {
-  const endMs = clock.monotonicMs() + waitMs;
-  let shown: readonly string[] = [];
-  for (;;) {
-    const verdict = await check().catch((error: unknown) => {
-      // The node at --url may be the one that is restarting.
-      const known = error instanceof CliError ? error : explainClientError(error);
-      if (known?.exitCode !== EXIT.notReached || clock.monotonicMs() >= endMs) throw error;
-      return blocked(known.message);
-    });
-    if (verdict.obstacles.length === 0 || clock.monotonicMs() >= endMs) return verdict;
-    for (const obstacle of verdict.obstacles) {
-      if (!shown.includes(obstacle)) await stderr.write(`waiting: ${terminalName(obstacle)}\n`);
-    }
-    shown = verdict.obstacles;
-    await sleep(clock, POLL_MS);
-  }
 }
 
 function render({ node, obstacles, warnings, unchecked }: Verdict): string {

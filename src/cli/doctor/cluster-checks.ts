@@ -3,6 +3,7 @@
 import { shellWord } from "../../core/base/shell-word.ts";
 import { versionText } from "../../core/base/version-text.ts";
 import { NO_EXPIRY_MS } from "../../env/peer-tls-status.ts";
+import { formatDuration } from "../kit/duration.ts";
 import { nameOf } from "../kit/links.ts";
 import { counted, isoTime } from "../kit/output.ts";
 import { versionOf } from "../kit/views.ts";
@@ -133,13 +134,15 @@ function rebalance({ change, commandLine }: Examined): Finding | null {
 function backup({ cluster, nowMs, backupAgeMaxMs, commandLine }: Examined): Finding | null {
   const atMs = cluster.lastBackupMs;
   if (atMs === undefined || (atMs !== null && nowMs - atMs <= backupAgeMaxMs)) return null;
+  const { backupIntervalMs: intervalMs = null } = cluster;
+  const due = intervalMs === null ? "" : `, and one is due every ${formatDuration(intervalMs)}`;
   return {
     check: "backup",
     severity: "warning",
     problem:
       atMs === null
         ? "No cluster backup has been reported"
-        : `The last complete cluster backup ended at ${isoTime(atMs)}`,
+        : `The last complete cluster backup ended at ${isoTime(atMs)}${due}`,
     // No --keep: only the operator knows how long the repository's restore points are needed.
     ...(atMs === null
       ? {

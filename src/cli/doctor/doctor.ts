@@ -1,8 +1,10 @@
 /** `gyre doctor`: reads the state of a running cluster, and prints what is wrong or risky. It changes nothing. */
 
+import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
+import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { commandLineFor } from "../kit/command-line.ts";
-import { connect, givenToken, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
+import { givenToken, JSON_ARG } from "../kit/connection.ts";
 import { parseDuration } from "../kit/duration.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { counted, printJson, terminalName } from "../kit/output.ts";
@@ -14,9 +16,6 @@ import { placementFindings } from "./placement-checks.ts";
 import { quotaFindings, readQuotaUsage, uncheckedQuotas } from "./quota-checks.ts";
 import { readUnlessUnjoined } from "./unjoined-check.ts";
 
-/** A daily backup may start late and take a while. */
-const BACKUP_AGE_MAX_MS = 26 * 3_600_000;
-
 export function doctorCommand(platform: Platform): Command {
   return makeCommand({
     name: "doctor",
@@ -25,21 +24,20 @@ export function doctorCommand(platform: Platform): Command {
       "backup-within": {
         type: "string",
         valueHint: "DURATION",
-        description: "How old the last cluster backup may be (default: 26h)",
+        description: "How old the last cluster backup may be (default: by its interval, or 26h)",
       },
       ignore: {
         type: "string",
         valueHint: "CHECK,...",
         description: "Leave out these checks, for a risk that you have accepted",
       },
-      ...SERVER_ARGS,
+      ...OBSERVER_ARGS,
       ...JSON_ARG,
     },
     examples: ["gyre doctor", "gyre doctor --backup-within 1h --ignore encryption --json"],
     run: async (args) => {
       const ignored = parseChecks(args.ignore);
-      const backupAgeMaxMs = parseDuration("--backup-within", args["backup-within"]);
-      const client = await connect(platform, args);
+      const withinMs = parseDuration("--backup-within", args["backup-within"]);
       const report = async (all: Finding[], unchecked: string[], members: number) => {
         const findings = all
           .filter(({ check }) => !ignored.includes(check))
@@ -48,14 +46,18 @@ export function doctorCommand(platform: Platform): Command {
         else await platform.stdout.write(render(findings, unchecked, members));
         return findings.some(({ severity }) => severity === "serious") ? EXIT.failed : EXIT.done;
       };
-      const state = await readUnlessUnjoined(client);
+      const state = await observe(platform, args, async (client) => {
+        const found = await readUnlessUnjoined(client);
+        if ("check" in found) return found;
+        const quotas = ignored.includes("quotas") ? [] : await readQuotaUsage(client, found);
+        return { ...found, quotas };
+      });
       if ("check" in state) return report([state], ["the cluster, until this node is ready"], 0);
       const examined: Examined = {
         ...state,
-        quotas: ignored.includes("quotas") ? [] : await readQuotaUsage(client, state),
         hasToken: (await givenToken(platform, args)) !== undefined,
         nowMs: platform.clock.wallMs(),
-        backupAgeMaxMs: backupAgeMaxMs ?? BACKUP_AGE_MAX_MS,
+        backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs ?? null),
         commandLine: commandLineFor(platform, args),
       };
       const checks = [clusterFindings, nodeFindings, placementFindings, quotaFindings];

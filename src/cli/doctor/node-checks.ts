@@ -1,6 +1,7 @@
 /** The checks of one member, from what it gossips about itself. */
 import { shellWord } from "../../core/base/shell-word.ts";
-import { cutPeers, cutText, nameOf } from "../kit/links.ts";
+import { replicationFactor } from "../../core/layout/layout.ts";
+import { ADDRESS_TAKEN, cutPeers, cutText, nameOf } from "../kit/links.ts";
 import { humanBytes, isoTime } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
 import type { Examined, Finding } from "./finding.ts";
@@ -14,7 +15,7 @@ export function nodeFindings(examined: Examined): Finding[] {
   return examined.members.flatMap((node) =>
     node.state === "down"
       ? [down(examined, node)]
-      : [links, diskSpace, diskSpeed, clock, expiry, refusedFiles, rebuilding].flatMap(
+      : [links, diskSpace, inodes, diskSpeed, clock, expiry, refusedFiles, rebuilding].flatMap(
           (check) => check(node, examined) ?? [],
         ),
   );
@@ -37,12 +38,21 @@ function down({ cluster, members, commandLine }: Examined, node: NodeView): Find
     };
   }
   const join = members.find(({ state }) => state === "up")?.peerUrl;
+  const command = `gyre serve --replace ${id} --join ${shellWord(join ?? "PEER_URL")} ...`;
+  if (node.isAddressTaken === true) {
+    return {
+      ...{ check: "members", severity: "serious", command },
+      problem: `${problem}. ${ADDRESS_TAKEN}`,
+      advice:
+        "Stop that node, and keep its data directory, which may hold writes. Start the member on its own data. If that is lost, on an empty directory:",
+    };
+  }
   return {
     check: "members",
     severity: "serious",
     problem,
     advice: `${reason === undefined ? "Start it again" : "Correct that, and restart it"}. If it will never return, start a new node in its place:`,
-    command: `gyre serve --replace ${id} --join ${shellWord(join ?? "PEER_URL")} ...`,
+    command,
   };
 }
 
@@ -60,18 +70,61 @@ function links(node: NodeView, { members }: Examined): Finding | null {
   };
 }
 
-function diskSpace(node: NodeView): Finding | null {
-  const { bytes, freeBytes } = node.disk ?? {};
-  if (bytes === undefined || freeBytes === undefined) return null;
-  const share = freeBytes / bytes;
+function severityOf(freeShare: number): Finding["severity"] {
+  return freeShare < FREE_SHARE.serious ? "serious" : "warning";
+}
+
+function diskSpace(node: NodeView, examined: Examined): Finding | null {
+  const { bytes = 0, freeBytes = 0, isFull } = node.disk ?? {};
+  const share = bytes === 0 ? 1 : freeBytes / bytes;
+  const free = `${humanBytes(freeBytes)} free, ${Math.floor(share * 100)} % of ${humanBytes(bytes)}`;
+  if (isFull === true) {
+    return {
+      check: "disk-space",
+      severity: "serious",
+      problem: `The disk of ${nameOf(node)} has refused writes in the last five minutes${bytes === 0 ? "" : `. It has ${free}`}`,
+      advice:
+        "Free some space or enlarge the disk: a rebalance needs space there too. With free bytes, it lacks inodes or has reached a quota, as its log event disk-full says. On that machine:",
+      command: "df -h DATA_DIR && df -i DATA_DIR",
+    };
+  }
   if (share >= FREE_SHARE.warning) return null;
+  const enlarge = "Enlarge the disk, or move old backups off it";
   return {
     check: "disk-space",
-    severity: share < FREE_SHARE.serious ? "serious" : "warning",
-    problem: `The disk of ${nameOf(node)} has ${humanBytes(freeBytes)} free, ${Math.floor(share * 100)} % of ${humanBytes(bytes)}`,
+    severity: severityOf(share),
+    problem: `The disk of ${nameOf(node)} has ${free}`,
+    ...(isRelievedByNewNode(node, examined)
+      ? {
+          advice: `${enlarge}. Or, before it is full, add a node in its zone, which takes over some data:`,
+          command: `gyre serve --region ${node.region} --zone ${shellWord(node.zone)} --join ${shellWord(node.peerUrl ?? "PEER_URL")} ...`,
+        }
+      : {
+          advice: `${enlarge}. To see what uses it, on that machine:`,
+          command: "du -sh DATA_DIR/*",
+        }),
+  };
+}
+
+/** While shards lack copies, a new node gets further ones, and takes none over. */
+function isRelievedByNewNode({ role }: NodeView, { ring }: Examined): boolean {
+  const lacksCopies = Object.values(ring?.policies ?? {}).some(
+    ({ placement, owners: [first = []] }) =>
+      placement !== null && first.length < replicationFactor(placement),
+  );
+  return role === "storage" && !lacksCopies;
+}
+
+function inodes(node: NodeView): Finding | null {
+  const percent = node.disk?.freeInodesPercent ?? 100;
+  if (percent / 100 >= FREE_SHARE.warning) return null;
+  return {
+    check: "disk-space",
+    severity: severityOf(percent / 100),
+    problem: `The disk of ${nameOf(node)} has ${percent} % of its inodes free, and each value above 256 KiB needs one`,
     advice:
-      "Enlarge the disk, or move old backups off it. Or add a node, which takes over some data:",
-    command: `gyre serve --region ${node.region} --zone ${shellWord(node.zone)} --join ${shellWord(node.peerUrl ?? "PEER_URL")} ...`,
+      "Enlarge the file system, or move other files off it. To see which has many, on that machine:",
+    command: "du --inodes --one-file-system --max-depth 2 MOUNT_POINT",
   };
 }
 

@@ -2,6 +2,13 @@ import { usageError } from "./errors.ts";
 
 const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
+/** `15m` for 900,000: in the largest unit that gives a whole number, after rounding up to seconds. */
+export function formatDuration(ms: number): string {
+  const wholeMs = Math.ceil(ms / UNIT_MS.s) * UNIT_MS.s;
+  const unit = (["d", "h", "m"] as const).find((each) => wholeMs % UNIT_MS[each] === 0) ?? "s";
+  return `${wholeMs / UNIT_MS[unit]}${unit}`;
+}
+
 /** `15m` in ms. Undefined when the flag was not given. @throws CliError (usage) */
 export function parseDuration(flag: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined;

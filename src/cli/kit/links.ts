@@ -1,6 +1,10 @@
-/** Words for the cut links that members report. */
+/** Words for cut links and taken addresses, which several commands show. */
 import { counted } from "./output.ts";
 import type { NodeView } from "./views.ts";
+
+/** Said of a member with `isAddressTaken`. */
+export const ADDRESS_TAKEN =
+  "A node outside this cluster responds at its peer address. It has probably started on an empty directory, and formed a second cluster";
 
 /** Names a node by its peer address, since nodes may share a client address. Up to 0.3.0 only that is reported. */
 export function nameOf({ id, url, peerUrl = url }: NodeView): string {

@@ -12,7 +12,7 @@ export type NodeView = Optional<
 
 export type ClusterView = Optional<
   Omit<Api<"Cluster">, "nodes">,
-  "antiEntropy" | "reaping" | "restore" | "lastBackupMs" | "isOpen"
+  "antiEntropy" | "reaping" | "restore" | "lastBackupMs" | "backupIntervalMs" | "isOpen"
 > & { readonly nodes: readonly NodeView[] };
 
 /** A released node reports no member's version, so all that is known is that it is old itself. */
@@ -29,8 +29,15 @@ export type ClusterUsageView = Omit<Api<"Usage">, "namespaces"> & {
 };
 export type TopView = Optional<Api<"Top">, "partitionKeys">;
 
+/** Nodes up to version 0.3.0 send no `peerUrl` in these lists of members. */
+export type MaybeWithPeerUrl<T, Key extends keyof T> = Omit<T, Key> & {
+  readonly [List in Key]: T[List] extends readonly (infer Member extends { peerUrl: string })[]
+    ? readonly Optional<Member, "peerUrl">[]
+    : never;
+};
+
 /** Nodes up to version 0.2.0 send none of these four. */
 export type ChangeView = Optional<
-  Api<"Change">,
+  MaybeWithPeerUrl<Api<"Change">, "members" | "newcomers">,
   "progress" | "rowsToHandOff" | "stalledMs" | "stalls"
 >;

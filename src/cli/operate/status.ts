@@ -1,14 +1,19 @@
 import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/request.ts";
+import { ownAddress } from "../../core/base/node-names.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
 import type { Api } from "../../http/openapi/api.ts";
+import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
+import { explainClientError } from "../kit/client-errors.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
-import { connect, getJson, JSON_ARG, jsonOf, SERVER_ARGS, urlsOf } from "../kit/connection.ts";
+import { getJson, JSON_ARG, jsonOf, urlsOf } from "../kit/connection.ts";
+import { formatDuration } from "../kit/duration.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
-import { cutText } from "../kit/links.ts";
+import { ADDRESS_TAKEN, cutText } from "../kit/links.ts";
 import { bootsText, counted, humanBytes, isoTime, printJson, table } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { type ClusterView, type NamespaceView, type NodeView, versionOf } from "../kit/views.ts";
+import { GIVE_UP_ARG, waitFor, waitMsOf } from "../kit/waiting.ts";
 import { policyText } from "./namespace-settings.ts";
 
 type RestoreView = Api<"Cluster">["restore"];
@@ -25,40 +30,65 @@ export function statusCommand(platform: Platform): Command {
         type: "boolean",
         description: "Exit with 1 unless every node is up and no link is cut",
       },
-      ...SERVER_ARGS,
+      wait: { type: "boolean", description: "Wait until --check passes and every node is ready" },
+      ...GIVE_UP_ARG,
+      ...OBSERVER_ARGS,
       ...JSON_ARG,
     },
-    examples: ["gyre status", "gyre status --check"],
+    examples: ["gyre status", "gyre status --check", "gyre status --wait --give-up-after 5m"],
     run: async (args) => {
-      const client = await connect(platform, args);
-      const cluster = await getJson<ClusterView>(client, "/v1/cluster");
-      const namespaces = await readNamespaces(client);
+      const waits = args.wait === true;
+      const read = async (client: GyreClient) => {
+        const cluster = await getJson<ClusterView>(client, "/v1/cluster");
+        const obstacles = [...failedChecks(cluster), ...(waits ? notReady(cluster) : [])];
+        return { cluster, namespaces: await readNamespaces(client), obstacles };
+      };
+      const { cluster, namespaces, obstacles } = await waitFor(platform, waitMsOf(args), () =>
+        observe(platform, args, read),
+      ).catch((error: unknown) => {
+        throw args.check === true && !waits ? withHintToWait(error) : error;
+      });
       if (args.json === true) await printJson(platform, { ...cluster, namespaces });
       else
         await platform.stdout.write(render(cluster, namespaces, urlsOf(platform, args)[0] ?? ""));
-      if (args.check === true) {
-        demandAllUp(cluster);
-        demandLinks(cluster);
-      }
+      const [obstacle] = obstacles;
+      if (obstacle !== undefined && (args.check === true || waits)) throw new CliError(obstacle);
       return EXIT.done;
     },
   });
 }
 
-/** @throws CliError */
-function demandAllUp({ layout, nodes }: ClusterView): void {
+function failedChecks({ layout, nodes }: ClusterView): string[] {
   // A node without a cluster lists only itself, as up.
-  if (layout.formed === false) throw new CliError("This node is not in a formed cluster");
-  const missing = nodes.filter(({ state }) => state !== "up");
-  if (missing.length === 0) return;
-  const names = missing.map((node) => `${node.id.slice(0, 8)} (${stateText(node)})`);
-  throw new CliError(`Not every node is up: ${names.join(", ")}`);
+  if (layout.formed === false) return ["This node is not in a formed cluster"];
+  const missing = nodes
+    .filter(({ state }) => state !== "up")
+    .map((node) => `${node.id.slice(0, 8)} (${stateText(node)})`);
+  const links = linkLines(nodes);
+  return [
+    ...(missing.length === 0 ? [] : [`Not every node is up: ${missing.join(", ")}`]),
+    ...(links.length === 0 ? [] : [`Not every link works. ${links.join(". ")}`]),
+  ];
 }
 
-/** @throws CliError */
-function demandLinks({ nodes }: ClusterView): void {
-  const lines = linkLines(nodes);
-  if (lines.length > 0) throw new CliError(`Not every link works. ${lines.join(". ")}`);
+/** A node that has just started takes its peers for up before it has heard them, and knows no version of theirs. */
+function notReady({ layout, nodes, isOpen }: ClusterView): string[] {
+  const names = nodes
+    .filter(({ state }) => state === "up")
+    .filter(
+      ({ isReady, version }) =>
+        isReady === false || (isOpen !== undefined && version === undefined),
+    )
+    .map(({ id }) => id.slice(0, 8));
+  return layout.formed && names.length > 0 ? [`Not every node is ready: ${names.join(", ")}`] : [];
+}
+
+/** A service manager reports a start before the node listens. */
+function withHintToWait(error: unknown): unknown {
+  const known = explainClientError(error);
+  if (known?.exitCode !== EXIT.notReached) return error;
+  const message = `${known.message}. If the node has just been started, add --wait`;
+  return new CliError(message, { exitCode: known.exitCode, cause: error });
 }
 
 async function readNamespaces(client: GyreClient): Promise<readonly NamespaceView[]> {
@@ -79,9 +109,12 @@ async function readNamespaces(client: GyreClient): Promise<readonly NamespaceVie
 
 /** Shows at a glance whether the cluster is complete and, if not, which node is missing. */
 function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url: string): string {
+  const addressOf = (node: NodeView): string => ownAddress(node, cluster.nodes);
   const nodes = [...cluster.nodes].sort(
-    (a, b) => compare(a.region, b.region) || compare(a.zone, b.zone) || compare(a.url, b.url),
+    (a, b) =>
+      compare(a.region, b.region) || compare(a.zone, b.zone) || compare(addressOf(a), addressOf(b)),
   );
+  const showsPeers = nodes.some((node) => addressOf(node) !== node.url);
   const up = nodes.filter((node) => node.state === "up").length;
   const regions = new Set(nodes.map((node) => node.region)).size;
   const rows = nodes.map((node) => [
@@ -90,6 +123,7 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     stateText(node),
     node.role,
     node.url,
+    ...(showsPeers ? [node.peerUrl ?? ""] : []),
     bootsText(node.incarnation),
     String(node.keys),
     humanBytes(node.bytes),
@@ -103,7 +137,19 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
       `${state}${changeNote(state, formed)}`,
     "",
     table(
-      ["REGION", "ZONE", "STATE", "ROLE", "URL", "BOOTS", "KEYS", "BYTES", "ID", "VERSION"],
+      [
+        "REGION",
+        "ZONE",
+        "STATE",
+        "ROLE",
+        "URL",
+        ...(showsPeers ? ["PEER"] : []),
+        "BOOTS",
+        "KEYS",
+        "BYTES",
+        "ID",
+        "VERSION",
+      ],
       rows,
     ),
     ...nodes.flatMap(troubleLines),
@@ -114,14 +160,16 @@ function render(cluster: ClusterView, namespaces: readonly NamespaceView[], url:
     ...(cluster.antiEntropy === undefined ? [] : [repairLine(cluster.antiEntropy)]),
     ...(cluster.reaping === undefined ? [] : reapingLines(cluster.reaping)),
     ...(cluster.restore === undefined ? [] : restoreLines(cluster.restore)),
-    ...(cluster.lastBackupMs === undefined ? [] : [backupLine(cluster.lastBackupMs)]),
+    ...backupLines(cluster),
     `Namespaces: ${namespaces.map((namespace) => namespace.name + policyNote(namespace)).join(", ") || "none yet"}`,
     "",
   ].join("\n");
 }
 
-function backupLine(atMs: number | null): string {
-  return `Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}`;
+function backupLines({ lastBackupMs: atMs, backupIntervalMs = null }: ClusterView): string[] {
+  if (atMs === undefined) return [];
+  const due = backupIntervalMs === null ? "" : `, due every ${formatDuration(backupIntervalMs)}`;
+  return [`Last cluster backup: ${atMs === null ? "none reported" : isoTime(atMs)}${due}`];
 }
 
 function stateText(node: NodeView): string {
@@ -132,12 +180,13 @@ function stateText(node: NodeView): string {
     ...(inLayout === false ? ["not joined"] : []),
     ...((links?.cutCount ?? 0) > 0 ? ["cut link"] : []),
     ...(clockIsOff === true ? ["clock off"] : []),
+    ...(disk?.isFull === true ? ["disk full"] : []),
     ...(disk?.isSlow === true ? ["slow disk"] : []),
   ].join(", ");
 }
 
-function troubleLines({ id, unreachable, refused }: NodeView): string[] {
-  const reason = refused ?? unreachable;
+function troubleLines({ id, unreachable, refused, isAddressTaken }: NodeView): string[] {
+  const reason = isAddressTaken === true ? ADDRESS_TAKEN : (refused ?? unreachable);
   return reason === undefined ? [] : [`Node ${id.slice(0, 8)}: ${reason}`];
 }
 
@@ -162,7 +211,9 @@ function changeNote(state: string, formed: boolean): string {
 }
 
 function openLines(nodes: readonly NodeView[]): string[] {
-  const open = nodes.filter((node) => node.openAnyway === true).map((node) => node.url);
+  const open = nodes
+    .filter((node) => node.openAnyway === true)
+    .map((node) => ownAddress(node, nodes));
   if (open.length === 0) return [];
   return [`Open to requests without a token (--insecure-allow-anonymous): ${open.join(", ")}`];
 }

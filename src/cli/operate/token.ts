@@ -1,13 +1,13 @@
 /** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
 import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
 import type { Api } from "../../http/openapi/api.ts";
+import { ADMIN_ARGS, connectAsAdmin } from "../kit/admin-key.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { getJson, JSON_ARG, jsonOf } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";
 import { parseExpires } from "../kit/expiry.ts";
 import { isoTime, printJson, table, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import { ADMIN_ARGS, connectAsAdmin } from "./admin-key.ts";
 
 type GrantView = Api<"CreatedToken">["grants"][number];
 type NotEnforcing = Pick<Api<"RevokedToken">, "away" | "tooOld" | "openAnyway">;
@@ -113,8 +113,11 @@ function createdNotes(created: Api<"CreatedToken">): string[] {
 }
 
 function notEnforcingNotes({ away, tooOld, openAnyway }: NotEnforcing): string[] {
+  // With the id, because nodes may share their address.
+  const nameOf = ({ id, url }: NotEnforcing["away"][number]): string =>
+    url === "" ? id : `${id.slice(0, 8)} at ${url}`;
   const note = (nodes: NotEnforcing["away"], what: string): string[] =>
-    nodes.length === 0 ? [] : [`${nodes.map(({ url, id }) => url || id).join(", ")}: ${what}\n`];
+    nodes.length === 0 ? [] : [`${nodes.map(nameOf).join(", ")}: ${what}\n`];
   return [
     ...note(away, "unreachable; it gets the change when it is back"),
     ...note(tooOld, "too old to support tokens, accepts every request: upgrade it"),

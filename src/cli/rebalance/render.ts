@@ -1,5 +1,6 @@
 /** Renders rebalance plans and progress for people. */
 
+import { describeNode, ownAddress } from "../../core/base/node-names.ts";
 import { counted, humanBytes, table } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
 import type { ChangeView } from "../kit/views.ts";
@@ -17,7 +18,7 @@ export function planText(plan: PlanView): string {
   const { policies, members, moves, warnings } = plan;
   const rows = members.map((member) => [
     shortOf(member.id),
-    member.url || "(unknown)",
+    ownAddress(member, members) || "(unknown)",
     member.region,
     member.change ?? "stays",
     fromTo(member.unitsBefore, member.unitsAfter, String),
@@ -94,7 +95,7 @@ export function changeText(view: ChangeView, commandLine: (words: string) => str
   const isCopying = members.some((member) => member.unitsToCopy > 0);
   const rows = members.map((member) => [
     shortOf(member.id),
-    member.url || "(unknown)",
+    ownAddress(member, members) || "(unknown)",
     member.isHeard ? member.role : `${member.role}, silent`,
     String(member.units),
     ...(isCopying ? [copiedText(member)] : []),
@@ -174,10 +175,9 @@ function waitLines(view: ChangeView, commandLine: (words: string) => string): re
   }
   if (waits === null || waits.for.length === 0) return [];
   const away = awayOf(view);
-  const named = (isBlocked(view) ? away : waits.for).map((id) => {
-    const url = members.find((member) => member.id === id)?.url ?? "";
-    return url === "" ? shortOf(id) : `${shortOf(id)} (${url})`;
-  });
+  const named = (isBlocked(view) ? away : waits.for).map((id) =>
+    describeNode(members.find((member) => member.id === id) ?? { id, url: "" }, members),
+  );
   const [first = ""] = away;
   const reason = REASONS[isBlocked(view) ? "away" : waits.why];
   return [
@@ -211,13 +211,14 @@ function silentLines(view: ChangeView, commandLine: (words: string) => string): 
 }
 
 function newcomerLines(
-  { newcomers }: ChangeView,
+  { members, newcomers }: ChangeView,
   commandLine: (words: string) => string,
 ): readonly string[] {
   if (newcomers.length === 0) return [];
-  const lines = newcomers.map(({ id, url, takenInMs, reason }) => {
+  const lines = newcomers.map((newcomer) => {
+    const { takenInMs, reason } = newcomer;
     const when = takenInMs === null ? reason : `joins in ${Math.ceil(takenInMs / 1000)} s`;
-    return `New: ${shortOf(id)} (${url}) ${when}`;
+    return `New: ${describeNode(newcomer, [...members, ...newcomers])} ${when}`;
   });
   return [...lines, `To see what will move: ${commandLine("cluster plan")}`, ""];
 }

@@ -4,9 +4,9 @@ import type { GyreClient } from "../../client/client.ts";
 import { errorOf } from "../../client/request.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { jsonOf } from "../kit/connection.ts";
-import type { ChangeView } from "../kit/views.ts";
+import type { ChangeView, MaybeWithPeerUrl } from "../kit/views.ts";
 
-export type PlanView = Api<"Plan">;
+export type PlanView = MaybeWithPeerUrl<Api<"Plan">, "members">;
 export type MemberView = ChangeView["members"][number];
 export type Order = Api<"Order">;
 

@@ -74,7 +74,8 @@ function replacement(
   const [old] = named;
   if (old === undefined) return cannot("no storage member has that name. Correct its --replace");
   if (named.length > 1) {
-    return cannot(`that matches ${named.map(describeNode).join(", ")}. Give an id in --replace`);
+    const names = named.map((node) => describeNode(node, named));
+    return cannot(`that matches ${names.join(", ")}. Give an id in --replace`);
   }
   const command = `gyre cluster replace ${idPrefix(old.id)} ${idPrefix(newcomer.id)}`;
   const successor = document.change?.leaving.find(({ id }) => id === old.id)?.successor ?? null;

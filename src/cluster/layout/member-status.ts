@@ -54,9 +54,16 @@ export function memberStatuses(
     statuses.set(id, { id, region, zone, role, ...unheard, state: "down", inLayout: true });
   }
   const isDown = (id: NodeId): boolean => (statuses.get(id)?.state ?? "down") === "down";
-  return Array.from(statuses.values(), (status) => withLinks(status, isDown)).sort((a, b) =>
-    a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region),
-  );
+  const all = [...statuses.values()];
+  // A successor, or a member that has moved, explains why another node responds.
+  const withAddress = (status: MemberStatus): MemberStatus =>
+    reachability.isDisplaced(status.id) &&
+    all.every(({ peerUrl, state }) => peerUrl !== status.peerUrl || state === "down")
+      ? { ...status, isAddressTaken: true }
+      : status;
+  return all
+    .map((status) => withLinks(withAddress(status), isDown))
+    .sort((a, b) => (a.region === b.region ? compare(a.id, b.id) : compare(a.region, b.region)));
 }
 
 /** A member that is down is reported as that, and not once more by each of its links. */

@@ -1,12 +1,19 @@
-/** When a cluster backup last succeeded. The command tells one node, and gossip spreads the time to all. */
+/**
+ * When a cluster backup last succeeded, and how often backups run. The command tells one node, and gossip spreads both
+ * to all.
+ */
+import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
 import { readU64, writeU64 } from "../../core/base/big-endian.ts";
 import { gauge, type Metric } from "../../core/base/metrics.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import type { Member } from "./member-list.ts";
+import type { ScheduledBackup } from "./member-report.ts";
 
 const META = "last-backup";
-const BYTES = 8;
+/** A row of its own, because version 0.3.0 ignores a longer META. */
+const SCHEDULED_META = "last-scheduled-backup";
+const NUMBER_BYTES = 8;
 /** A later time comes from a wrong clock, and would silence the alert until then. */
 const AHEAD_MAX_MS = 60_000;
 
@@ -14,54 +21,113 @@ export class LastBackup {
   readonly #meta: MetaStore;
   readonly #nowMs: () => number;
   #storedMs: number;
+  #scheduled: ScheduledBackup;
 
   constructor(meta: MetaStore, nowMs: () => number) {
-    const stored = meta.get(META);
     this.#meta = meta;
     this.#nowMs = nowMs;
-    this.#storedMs = stored?.length === BYTES ? readU64(stored, 0) : 0;
+    this.#storedMs = decode(meta.get(META), 1)[0] ?? 0;
+    const [atMs = 0, intervalMs = 0] = decode(meta.get(SCHEDULED_META), 2);
+    this.#scheduled = { atMs, intervalMs };
   }
 
   /** In ms since 1970; null if no success is known. */
   get atMs(): number | null {
-    return this.#storedMs > 0 && this.#isPlausible(this.#storedMs) ? this.#storedMs : null;
+    return this.#isPlausible(this.#storedMs) ? this.#storedMs : null;
+  }
+
+  /** The last success that came with an interval. */
+  get scheduled(): ScheduledBackup | null {
+    return this.#isPlausible(this.#scheduled.atMs) ? this.#scheduled : null;
+  }
+
+  /**
+   * Null if none applies. A backup without an interval leaves that of a running schedule in force. It ends that of an
+   * overdue one, which it may have replaced.
+   */
+  get intervalMs(): number | null {
+    const { scheduled, atMs } = this;
+    if (scheduled === null || atMs === null) return null;
+    const isReplaced = atMs - scheduled.atMs > backupAgeMaxMs(scheduled.intervalMs);
+    return isReplaced ? null : scheduled.intervalMs;
   }
 
   /** A change of `meta`. @throws DiskFullError */
-  record(): number {
-    this.#store(Math.floor(this.#nowMs()));
-    return this.#storedMs;
+  record(intervalMs?: number): number {
+    const atMs = Math.floor(this.#nowMs());
+    const scheduled = intervalMs === undefined ? this.#scheduled : { atMs, intervalMs };
+    this.#store(atMs, scheduled);
+    this.#storedMs = atMs;
+    this.#scheduled = scheduled;
+    return atMs;
   }
 
   adopt(peers: Iterable<Pick<Member, "entry">>): void {
-    const ownMs = this.atMs ?? 0;
-    let latestMs = ownMs;
+    let isNews = false;
     for (const { entry } of peers) {
-      const atMs = entry.report?.backupMs ?? 0;
-      if (atMs > latestMs && this.#isPlausible(atMs)) latestMs = atMs;
+      const { backupMs = 0, scheduledBackup: scheduled } = entry.report ?? {};
+      if (backupMs > (this.atMs ?? 0) && this.#isPlausible(backupMs)) {
+        this.#storedMs = backupMs;
+        isNews = true;
+      }
+      if (scheduled && isLater(scheduled, this.scheduled) && this.#isPlausible(scheduled.atMs)) {
+        this.#scheduled = scheduled;
+        isNews = true;
+      }
     }
     try {
-      if (latestMs > ownMs) this.#store(latestMs);
+      if (isNews) this.#store(this.#storedMs, this.#scheduled);
     } catch (error) {
+      // On a full disk, the peers tell it again after a restart.
       if (!(error instanceof DiskFullError)) throw error;
-      // The peers tell it again after a restart.
-      this.#storedMs = latestMs;
     }
   }
 
   collect(): Metric[] {
-    const help = "When the last complete cluster backup ended; 0 if none was reported.";
-    return [gauge("backup_last_success_timestamp_seconds", help, (this.atMs ?? 0) / 1000)];
+    const { atMs, intervalMs } = this;
+    return [
+      gauge(
+        "backup_last_success_timestamp_seconds",
+        "When the last complete cluster backup ended; 0 if none was reported.",
+        (atMs ?? 0) / 1000,
+      ),
+      gauge(
+        "backup_interval_seconds",
+        "How often cluster backups run; 0 if they report no interval.",
+        (intervalMs ?? 0) / 1000,
+      ),
+      gauge(
+        "backup_age_max_seconds",
+        "The age at which the last cluster backup is overdue.",
+        backupAgeMaxMs(intervalMs) / 1000,
+      ),
+    ];
   }
 
   #isPlausible(atMs: number): boolean {
-    return atMs <= this.#nowMs() + AHEAD_MAX_MS;
+    return atMs > 0 && atMs <= this.#nowMs() + AHEAD_MAX_MS;
   }
 
-  #store(atMs: number): void {
-    const bytes = new Uint8Array(BYTES);
-    writeU64(bytes, 0, atMs);
-    this.#meta.set(META, bytes);
-    this.#storedMs = atMs;
+  #store(atMs: number, scheduled: ScheduledBackup): void {
+    const rows = new Map([[META, encode(atMs)]]);
+    if (scheduled.atMs > 0) rows.set(SCHEDULED_META, encode(scheduled.atMs, scheduled.intervalMs));
+    this.#meta.setAll(rows);
   }
+}
+
+/** The shorter interval wins a tie, so that all nodes agree. */
+function isLater(one: ScheduledBackup, other: ScheduledBackup | null): boolean {
+  return other === null || (one.atMs - other.atMs || other.intervalMs - one.intervalMs) > 0;
+}
+
+function encode(...numbers: readonly number[]): Uint8Array {
+  const bytes = new Uint8Array(numbers.length * NUMBER_BYTES);
+  for (const [index, number] of numbers.entries()) writeU64(bytes, index * NUMBER_BYTES, number);
+  return bytes;
+}
+
+/** Empty unless the row has `count` numbers. */
+function decode(row: Uint8Array | undefined, count: number): number[] {
+  if (row?.length !== count * NUMBER_BYTES) return [];
+  return Array.from({ length: count }, (_, index) => readU64(row, index * NUMBER_BYTES));
 }

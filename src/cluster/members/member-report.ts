@@ -53,12 +53,27 @@ export interface LinksReport {
   readonly unconfirmed: readonly NodeId[];
 }
 
+/** What stops writes although the disk shows free bytes. */
+export interface SpaceReport {
+  /** It has lately refused a write for lack of space, of inodes or of disk quota. */
+  readonly isFull: boolean;
+  /** Rounded down. Null if the file system has no limit, or does not tell. */
+  readonly freeInodesPercent: number | null;
+}
+
 /** Whether a member can serve requests. Version 0.3.0 drops this part when it relays a report. */
 export interface ServingReport {
   /** That of the report in which the member sent it. */
   readonly sequence: number;
   readonly isReady: boolean;
   readonly links: LinksReport;
+  readonly space?: SpaceReport | undefined;
+}
+
+/** A successful cluster backup that has reported its interval. */
+export interface ScheduledBackup {
+  readonly atMs: number;
+  readonly intervalMs: number;
 }
 
 export interface MemberReport {
@@ -69,6 +84,8 @@ export interface MemberReport {
   readonly backupMs?: number | undefined;
   readonly process?: ProcessReport | undefined;
   readonly serving?: ServingReport | undefined;
+  /** The latest that the member knows of. Version 0.3.0 drops it. */
+  readonly scheduledBackup?: ScheduledBackup | null | undefined;
 }
 
 /** The newest parts of two reports of one process. Returns `report` itself if `other` adds nothing. */
@@ -100,6 +117,7 @@ const servingReport = struct<ServingReport>({
   sequence: count,
   isReady: boolean,
   links: struct<LinksReport>({ cut: nodeIds, cutCount: count, unconfirmed: nodeIds }),
+  space: optional(struct<SpaceReport>({ isFull: boolean, freeInodesPercent: nullable(count) })),
 });
 
 /** All lists take new fields at their end, which older nodes ignore. */
@@ -109,4 +127,5 @@ export const memberReport = struct<MemberReport>({
   backupMs: optional(count),
   process: optional(processReport),
   serving: optional(servingReport),
+  scheduledBackup: optional(nullable(struct<ScheduledBackup>({ atMs: count, intervalMs: count }))),
 });

@@ -29,6 +29,8 @@ export interface MemberStatus {
   readonly unreachable?: string;
   /** Set if it is running but its version, secret or options do not fit, with the reason. Its state is then "down". */
   readonly refused?: string;
+  /** Set if it is down, and a node that is neither a member nor joining responds at its peer address. */
+  readonly isAddressTaken?: true;
   /** Set if it announced its stop, as for a restart. Its state is then "down". */
   readonly isStopped?: true;
   /** Null if it is too old to report it. Absent while its report has not arrived. */

@@ -38,6 +38,7 @@ export class Reachability {
   readonly #parts: ReachabilityParts;
   readonly #unanswered = new Map<NodeId, Unanswered>();
   readonly #refusals = new Map<NodeId, string>();
+  readonly #displaced = new Set<NodeId>();
 
   constructor(parts: ReachabilityParts) {
     this.#parts = parts;
@@ -53,8 +54,18 @@ export class Reachability {
     return this.#refusals.get(node) ?? null;
   }
 
+  /** Whether another node responded at the member's address at the last attempt. */
+  isDisplaced(node: NodeId): boolean {
+    return this.#displaced.has(node);
+  }
+
   /** Records whether the node has responded to a request, or else the error. */
   note(node: NodeId, hasResponded: boolean, error?: unknown): void {
+    const code = error instanceof PeerError ? error.code : undefined;
+    if (code === "wrong_node" && this.#parts.isMember(node)) this.#displaced.add(node);
+    // A request that was shed, or whose error is not known, says nothing about the address.
+    else if (hasResponded || (code !== undefined && code !== "peer_failing"))
+      this.#displaced.delete(node);
     if (error instanceof PeerError && MISMATCHES.has(error.code) && this.#parts.isMember(node)) {
       this.#refusals.set(node, `It and this node refuse each other. ${error.message}`);
     } else this.#refusals.delete(node);

@@ -11,6 +11,7 @@ import {
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
 import type { Env } from "../../env/env.ts";
+import type { LogFields } from "../../env/logger.ts";
 import { call } from "../peers/control-message.ts";
 import type { PeerChannel } from "../peers/peer-channel.ts";
 import { PROBE } from "../peers/probe-message.ts";
@@ -25,6 +26,8 @@ export interface SuspicionParts {
   readonly members: MemberList;
   readonly self: NodeId;
   readonly own: () => MemberEntry;
+  /** Whether the node was removed from the cluster permanently. */
+  readonly isRemoved: (node: NodeId) => boolean;
 }
 
 /** A helper's result: the suspect is alive, the helper cannot reach it either, or the helper did not respond. */
@@ -181,11 +184,10 @@ export class Suspicion {
   }
 
   #suspect(member: Member, nowMs: number): void {
-    const { env } = this.#parts;
     member.state = "suspect";
     const durationMs = this.#suspicionMs();
     member.suspectUntilMs = nowMs + durationMs;
-    env.logger.warn("member-suspected", { node: member.entry.id, durationMs });
+    this.#warn("member-suspected", member, { durationMs });
   }
 
   #suspicionMs(): number {
@@ -195,6 +197,12 @@ export class Suspicion {
 
   #declareDown(member: Member): void {
     member.state = "down";
-    this.#parts.env.logger.warn("member-down", { node: member.entry.id });
+    this.#warn("member-down", member);
+  }
+
+  /** The address book and gossip still hold removed nodes, so each new process finds them down once more. */
+  #warn(event: string, { entry }: Member, fields: LogFields = {}): void {
+    const { env, isRemoved } = this.#parts;
+    if (!isRemoved(entry.id)) env.logger.warn(event, { node: entry.id, ...fields });
   }
 }

@@ -214,7 +214,7 @@ class PeerServer {
     fault: unknown,
   ): void {
     const isFull = fault instanceof DiskFullError;
-    if (isFull) this.#options.onDiskFull();
+    if (isFull && !fault.isCounted) this.#options.onDiskFull();
     const error = isFull ? refusalWhenFull(kind, fault) : fault;
     if (error instanceof PeerError && error.outcome === "refused") {
       responses.refuse(index, error.code, error.message, error.detail);

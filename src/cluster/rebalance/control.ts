@@ -42,6 +42,7 @@ export const NO_ORDER: RebalanceOrder = {
 export interface PlannedMember {
   readonly id: NodeId;
   readonly url: string;
+  readonly peerUrl: string;
   readonly region: string;
   readonly zone: string;
   readonly weight: number;
@@ -105,6 +106,7 @@ export type OrderOutcome =
 export interface RebalanceMemberView {
   readonly id: NodeId;
   readonly url: string;
+  readonly peerUrl: string;
   /** `removed` members are not listed. */
   readonly role: "stays" | "joins" | "leaves" | "lost";
   readonly units: number;
@@ -144,6 +146,7 @@ export interface RebalanceView {
   readonly newcomers: readonly {
     readonly id: NodeId;
     readonly url: string;
+    readonly peerUrl: string;
     readonly takenInMs: number | null;
     readonly reason: string;
   }[];

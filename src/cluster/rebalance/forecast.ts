@@ -1,6 +1,8 @@
 /** Predicts an order's effect for the operator: which shards move where, and any warnings. */
+
 import type { NodeId } from "../../core/base/ids.ts";
 import { COPY_ROW_BYTES } from "../../core/base/limits.ts";
+import { ownAddress } from "../../core/base/node-names.ts";
 import { partitionKeyRuleOf } from "../../core/base/partition-key.ts";
 import {
   type LayoutDocument,
@@ -76,12 +78,13 @@ export function crowded(
   members: readonly PlannedMember[],
   freeBytesOf: PlanInput["freeBytesOf"],
 ): readonly string[] {
-  return members.flatMap(({ id, url, bytesBefore, bytesAfter }) => {
+  return members.flatMap((member) => {
+    const { id, bytesBefore, bytesAfter } = member;
     const free = freeBytesOf(id);
     const more = bytesAfter - bytesBefore;
     if (free === 0 || more <= free * DISK_PART_MAX) return [];
     return [
-      `Node ${id} (${url}) gets about ${megabytes(more)} more, and its disk has ${megabytes(free)} left`,
+      `Node ${id} (${ownAddress(member, members)}) gets about ${megabytes(more)} more, and its disk has ${megabytes(free)} left`,
     ];
   });
 }
@@ -185,6 +188,7 @@ function plannedMembers(
     return {
       id,
       url: entryOf(id)?.url ?? "",
+      peerUrl: entryOf(id)?.peerUrl ?? "",
       region,
       zone,
       weight,

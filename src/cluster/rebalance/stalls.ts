@@ -92,9 +92,10 @@ function found(cause: StallCause, node: NodeId, detail = ""): Finding {
   return { cause, node, seenBy: node, detail };
 }
 
-function explained({ entryOf }: Poll, { cause, node, seenBy, detail }: Finding): Stall {
+function explained({ document, entryOf }: Poll, { cause, node, seenBy, detail }: Finding): Stall {
+  const entries = document.members.flatMap(({ id }) => entryOf(id) ?? []);
   const [reason, advice] = STALL_TEXTS[cause]({
-    name: describeNode({ id: node, url: entryOf(node)?.url ?? "" }),
+    name: describeNode(entryOf(node) ?? { id: node, url: "" }, entries),
     id: idPrefix(node),
     seenBy: idPrefix(seenBy),
   });

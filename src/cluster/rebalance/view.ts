@@ -35,7 +35,7 @@ export function viewRebalance(input: ViewInput): RebalanceView {
     waits: step.status === "waits" ? { why: step.why, for: step.for } : null,
     lastAct,
     newcomers: waiting.map(({ entry, takenInMs, reason }) => {
-      return { id: entry.id, url: entry.url, takenInMs, reason };
+      return { id: entry.id, url: entry.url, peerUrl: entry.peerUrl, takenInMs, reason };
     }),
     members,
     copyBytesPerSecond: input.copyRate,
@@ -60,6 +60,7 @@ function viewMember({ document, reports, entryOf }: ViewInput, id: NodeId): Reba
   return {
     id,
     url: entryOf(id)?.url ?? "",
+    peerUrl: entryOf(id)?.peerUrl ?? "",
     units: shards,
     role: leaver === undefined ? present : departureOf(leaver),
     unitsToCopy: work.shardsToCopy,

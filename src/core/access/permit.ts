@@ -25,16 +25,22 @@ export interface Grant {
 
 declare const brand: unique symbol;
 
-/** Comes only from `permitOf`, or is EVERYTHING when no token is required. */
+/** Comes only from `permitOf`, or is one of the two constants below. */
 export interface Permit {
   readonly [brand]: true;
-  /** The token's id; null when no token was required. */
+  /** The token's id; null when no token was required, and for a sealed one. */
   readonly id: string | null;
   /** Null grants everything. */
   readonly grants: readonly Grant[] | null;
 }
 
 export const EVERYTHING = { id: null, grants: null } as Permit;
+
+/** That of a token which was sealed with the cluster secret to examine the cluster. */
+export const METRICS_ONLY: Permit = {
+  ...EVERYTHING,
+  grants: [{ allow: ["metrics"], namespace: null, prefix: "" }],
+};
 
 export function permitOf(id: string, grants: readonly Grant[]): Permit {
   const isAdmin = grants.some(({ allow }) => allow.includes("admin"));

@@ -42,11 +42,27 @@ export function namesOf({ url, peerUrl }: NamedNode): readonly string[] {
     });
 }
 
-export function idPrefix(id: NodeId): string {
+export function idPrefix(id: string): string {
   return id.slice(0, SHORT_ID_DIGITS);
 }
 
-/** Such as `129b5f54 (http://10.0.0.4:7070)`. */
-export function describeNode({ id, url }: Pick<NamedNode, "id" | "url">): string {
-  return url === "" ? idPrefix(id) : `${idPrefix(id)} (${url})`;
+interface Addresses {
+  readonly url: string;
+  /** Older nodes leave it out of some responses. */
+  readonly peerUrl?: string | undefined;
+}
+
+/** The client address. If it also leads to another of `nodes`, as behind a load balancer, the peer address. */
+export function ownAddress({ url, peerUrl }: Addresses, nodes: readonly Addresses[]): string {
+  const isShared = nodes.some((other) => other.url === url && other.peerUrl !== peerUrl);
+  return (isShared && peerUrl) || url;
+}
+
+/** Such as `129b5f54 (http://10.0.0.4:7070)`, with an address that tells it from the others of `nodes`. */
+export function describeNode(
+  node: Addresses & { readonly id: string },
+  nodes: readonly Addresses[],
+): string {
+  const address = ownAddress(node, nodes);
+  return address === "" ? idPrefix(node.id) : `${idPrefix(node.id)} (${address})`;
 }

@@ -7,6 +7,7 @@ import { parseToken } from "../../core/access/access-token.ts";
 import {
   EVERYTHING,
   hasRight,
+  METRICS_ONLY,
   type Permit,
   permitOf,
   type Right,
@@ -15,6 +16,7 @@ import {
   parseSealedKey,
   SEAL_LIFE_MS,
   type SealedKey,
+  type SealPurpose,
   sealedBytes,
 } from "../../core/access/sealed-key.ts";
 import { utf8Encode } from "../../core/base/bytes.ts";
@@ -97,26 +99,28 @@ export class Auth {
         "Managing tokens needs an admin token, even on an open node: `gyre token create --cluster-secret-file FILE` or `--data DIR` creates the first one",
       );
     }
-    const sealed = parseSealedKey(tokenIn(authorization));
-    if (sealed !== undefined) return this.#verifySealed(sealed);
+    const sealed = parseSealedKey(tokenIn(authorization), "client-tokens");
+    if (sealed !== undefined) return this.#verifySealed(sealed, "client-tokens");
     const permit = this.#permitOf(authorization);
     if (hasRight(permit, right)) return permit;
     throw forbidden(permit, right, "anywhere");
   }
 
   /** Accepts the active cluster secret only, not one that is being retired. @throws HttpProblem 401 */
-  #verifySealed({ madeAtMs, mac }: SealedKey): Permit {
+  #verifySealed({ madeAtMs, mac }: SealedKey, purpose: SealPurpose): Permit {
+    const [name, permit] =
+      purpose === "metrics" ? ["token", METRICS_ONLY] : ["admin token", EVERYTHING];
     const { env, keyring } = this.#deps;
     const { key } = keyring.active("first-token");
-    if (!env.crypto.equal(env.crypto.hmacSha256(key, sealedBytes(madeAtMs)), mac)) {
+    if (!env.crypto.equal(env.crypto.hmacSha256(key, sealedBytes(madeAtMs, purpose)), mac)) {
       throw invalidToken(
-        "The admin token was not sealed with this node's first cluster secret: pass the secret file or data directory that this node uses",
+        `The ${name} was not sealed with this node's first cluster secret: pass the secret file or data directory that this node uses`,
       );
     }
     const offSeconds = Math.round((madeAtMs - env.clock.wallMs()) / 1000);
-    if (Math.abs(offSeconds) * 1000 <= SEAL_LIFE_MS) return EVERYTHING;
+    if (Math.abs(offSeconds) * 1000 <= SEAL_LIFE_MS) return permit;
     throw invalidToken(
-      `The admin token was sealed ${Math.abs(offSeconds)} s ${offSeconds < 0 ? "before" : "after"} this node's time, want at most ${SEAL_LIFE_MS / 1000}: correct the clock of one of the two machines`,
+      `The ${name} was sealed ${Math.abs(offSeconds)} s ${offSeconds < 0 ? "before" : "after"} this node's time, want at most ${SEAL_LIFE_MS / 1000}: correct the clock of one of the two machines`,
     );
   }
 
@@ -162,6 +166,8 @@ export class Auth {
     }
     // The header may be meant for a proxy with its own login.
     if (!isAccessToken(authorization)) return this.#foreignHeader(authorization);
+    const sealed = parseSealedKey(tokenIn(authorization), "metrics");
+    if (sealed !== undefined) return this.#verifySealed(sealed, "metrics");
     const accepted = this.#accept(authorization);
     if (this.#accepted.size >= ACCEPTED_MAX) this.#accepted.clear();
     this.#accepted.set(authorization, accepted);

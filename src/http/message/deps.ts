@@ -28,6 +28,7 @@ export interface NodeInfo {
   readonly reaping: ReapingView;
   readonly restore: RestoreView;
   readonly lastBackupMs: number | null;
+  readonly backupIntervalMs: number | null;
 }
 
 /** The part of the node's configuration that affects responses. */
@@ -48,7 +49,7 @@ export interface ClusterBackup {
   positions(): Promise<BackupPositions | null>;
   changes(since: MemberPositions, cursor: string | null): Promise<BackupPageOutcome>;
   /** Returns the time that was recorded. @throws DiskFullError */
-  noteSuccess(): number;
+  noteSuccess(intervalMs: number | undefined): number;
   /** @throws FormatError, DiskFullError, and whatever the stream throws. */
   load(restoreId: string, stream: ByteStream): Promise<LoadOutcome>;
 }

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { ALL_NAMESPACES, CLUSTER_RIGHTS, RIGHTS, type Right } from "../../core/access/permit.ts";
+import { BACKUP_INTERVAL_MAX_MS } from "../../core/base/backup-age.ts";
 import { base64Decode, utf8Length } from "../../core/base/bytes.ts";
 import { parseRegionId } from "../../core/base/ids.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
@@ -170,6 +171,13 @@ export function memberPositions() {
 export function backupChangesBody() {
   const cursor = z.string("that of the previous page, or null").nullable();
   return object({ since: memberPositions(), cursor });
+}
+
+export function backupSuccessBody() {
+  const intervalMs = integer(1, BACKUP_INTERVAL_MAX_MS).describe(
+    "The time until the next backup. Nodes up to 0.3.0 ignore it.",
+  );
+  return object({ intervalMs }).partial();
 }
 
 const node = () => z.string('a node, such as "129b5f54"');

@@ -244,10 +244,12 @@ function restorePointPaths(entries: Json): Json {
         id: "reportBackupSuccess",
         tag,
         summary: "Report that a complete backup has ended now",
+        body: json("BackupSuccessRequest"),
+        isBodyOptional: true,
         responses: {
           200: response("Stored, and spread by gossip.", json("BackupSuccess"), ["Gyre-Cluster"]),
         },
-        problems: [400, 403, 503, 507],
+        problems: [400, 403, 408, 413, 415, 503, 507],
       }),
     },
   };

@@ -67,6 +67,8 @@ export function disk({ number, flag } = primitives()) {
       isSlow: flag.describe("Far slower than its peers' disks, or very slow by itself."),
       bytes: number.optional().describe("Its size. Absent if unknown."),
       freeBytes: number.optional(),
+      freeInodesPercent: number.nullable().optional().describe("Null if it has no known limit."),
+      isFull: flag.optional().describe("It has refused a write within the last five minutes."),
     })
     .describe("Absent for a node that is down, or too old to report it.");
 }

@@ -37,6 +37,7 @@ interface Operation {
   readonly description?: string;
   readonly parameters?: readonly string[];
   readonly body?: Json;
+  readonly isBodyOptional?: boolean;
   readonly responses: Readonly<Record<number, Json>>;
   /** Statuses that come with a problem document, besides those that any request may get. */
   readonly problems: readonly number[];
@@ -54,7 +55,9 @@ export function operation(op: Operation): Json {
     ...(op.isOpen === true ? { security: [] } : {}),
     ...(op.description === undefined ? {} : { description: op.description }),
     parameters: (op.parameters ?? []).map((name) => ref("parameters", name)),
-    ...(op.body === undefined ? {} : { requestBody: { required: true, content: op.body } }),
+    ...(op.body === undefined
+      ? {}
+      : { requestBody: { required: op.isBodyOptional !== true, content: op.body } }),
     responses: { ...op.responses, ...Object.fromEntries(problems) },
   };
 }

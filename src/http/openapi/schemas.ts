@@ -83,6 +83,7 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
       forced: int.describe("The number of forced layouts so far."),
     }),
     BackupChangesRequest: admin.backupChangesBody(),
+    BackupSuccessRequest: admin.backupSuccessBody(),
     BackupSuccess: z.object({ lastBackupMs: int }),
     StoredTokens: admin.storedTokensBody(),
     BackupTokens: admin.storedTokensBody().extend({
@@ -124,6 +125,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
       lastBackupMs: int
         .nullable()
         .describe("When the last complete cluster backup ended. Null if none was reported."),
+      backupIntervalMs: int.nullable().describe("How often backups run. Null if they do not say."),
       restore: restore(),
       nodes: list({
         id: text,
@@ -136,6 +138,9 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         refused: text
           .optional()
           .describe("Why a running member is refused: its version, secret or options do not fit."),
+        isAddressTaken: flag
+          .optional()
+          .describe("It is down, and a node outside this cluster responds at its peer address."),
         incarnation: int,
         keys: int,
         bytes: int,
@@ -252,6 +257,7 @@ function rebalanceSchemas({ text, int, number, flag } = primitives()) {
       members: list({
         id: text,
         url: text,
+        peerUrl: text,
         region: text,
         zone: text,
         weight: number,
@@ -285,10 +291,17 @@ function rebalanceSchemas({ text, int, number, flag } = primitives()) {
       stalledMs: int,
       waits: z.object({ why, for: texts }).nullable(),
       lastAct: text.nullable(),
-      newcomers: list({ id: text, url: text, takenInMs: int.nullable(), reason: text }),
+      newcomers: list({
+        id: text,
+        url: text,
+        peerUrl: text,
+        takenInMs: int.nullable(),
+        reason: text,
+      }),
       members: list({
         id: text,
         url: text,
+        peerUrl: text,
         role: z.enum(["stays", "joins", "leaves", "lost"]),
         units: int,
         unitsToCopy: int,

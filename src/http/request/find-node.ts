@@ -17,10 +17,11 @@ export function findNode(text: string, nodes: readonly NamedNode[]): NodeId {
   const given = plainName(text);
   const meant = nodesNamed(text, nodes);
   const [first] = meant;
+  const describe = (node: NamedNode): string => describeNode(node, nodes);
   if (first !== undefined && meant.length === 1) return first.id;
   if (first !== undefined) {
     throw badRequest(
-      `${JSON.stringify(text)} is ambiguous, it matches ${meant.map(describeNode).join(", ")}: give more of the id`,
+      `${JSON.stringify(text)} is ambiguous, it matches ${meant.map(describe).join(", ")}: give more of the id`,
     );
   }
   const near = nodes.filter((node) =>
@@ -29,8 +30,8 @@ export function findNode(text: string, nodes: readonly NamedNode[]): NodeId {
   const [only] = near;
   const hint =
     only === undefined || near.length > 1
-      ? `: want an id prefix or address of one of ${nodes.map(describeNode).join(", ")}`
-      : `. Did you mean ${describeNode(only)}?`;
+      ? `: want an id prefix or address of one of ${nodes.map(describe).join(", ")}`
+      : `. Did you mean ${describe(only)}?`;
   throw badRequest(`There is no node ${JSON.stringify(text)}${hint}`);
 }
 

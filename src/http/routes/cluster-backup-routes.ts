@@ -29,7 +29,7 @@ import {
 } from "../message/http-request.ts";
 import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 import type { Segment } from "../message/segments.ts";
-import { backupChangesBody, storedTokensBody } from "../openapi/admin-bodies.ts";
+import { backupChangesBody, backupSuccessBody, storedTokensBody } from "../openapi/admin-bodies.ts";
 import type { Api } from "../openapi/api.ts";
 import { parseQuery } from "../request/target.ts";
 import { readAdminBody } from "./admin-body.ts";
@@ -135,10 +135,11 @@ async function readChanges(deps: HttpDeps, req: HttpRequest, note: AuditNote): P
   return await pageResponse(deps, req, await deps.clusterBackup.changes(since, cursor));
 }
 
-function noteSuccess(deps: HttpDeps, req: HttpRequest): Response {
+async function noteSuccess(deps: HttpDeps, req: HttpRequest): Promise<Response> {
   parseQuery(req.query, []);
+  const { intervalMs } = await readAdminBody(req, backupSuccessBody());
   if (deps.membership.layout()?.document.formed !== true) throw notFormed();
-  const lastBackupMs = deps.clusterBackup.noteSuccess();
+  const lastBackupMs = deps.clusterBackup.noteSuccess(intervalMs);
   return backupJson(deps, req, { lastBackupMs } satisfies Api<"BackupSuccess">);
 }
 

@@ -18,11 +18,15 @@ function isChanging({ formed, change }: LayoutDocument): boolean {
   return !formed || (change !== null && (change.round !== null || change.leaving.length > 0));
 }
 
-function reportJson({ disk, process }: MemberReport): Partial<Api<"Cluster">["nodes"][number]> {
+function reportJson({
+  disk,
+  process,
+  serving,
+}: MemberReport): Partial<Api<"Cluster">["nodes"][number]> {
   if (process === undefined) return { disk };
   const { diskBytes, freeBytes, peerTls, isRebuilding } = process;
   const space = diskBytes === 0 ? {} : { bytes: diskBytes, freeBytes };
-  return { disk: { ...disk, ...space }, peerTls, isRebuilding };
+  return { disk: { ...disk, ...space, ...serving?.space }, peerTls, isRebuilding };
 }
 
 export class ClusterRoutes {
@@ -65,6 +69,7 @@ export class ClusterRoutes {
       restore: info.restore,
       isOpen: access.openness() === "open",
       lastBackupMs: info.lastBackupMs,
+      backupIntervalMs: info.backupIntervalMs,
       nodes: membership.members().map((member) => this.#nodeJson(member)),
     } satisfies Api<"Cluster">);
   }
@@ -81,6 +86,7 @@ export class ClusterRoutes {
       state: member.state,
       ...(member.unreachable !== undefined && { unreachable: member.unreachable }),
       ...(member.refused !== undefined && { refused: member.refused }),
+      ...(member.isAddressTaken === true && { isAddressTaken: true }),
       incarnation: member.incarnation,
       keys: member.keys,
       bytes: member.bytes,

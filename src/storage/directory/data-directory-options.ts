@@ -1,5 +1,6 @@
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Clock } from "../../env/clock.ts";
+import type { DiskSpace } from "../../env/disk.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
@@ -29,7 +30,7 @@ export interface DataDirectoryOptions {
    * The disk's size and free space, or 0 if unknown. Called only once the directory exists. Without it, no space is
    * reserved for deletes on a full disk, and database files from the first releases never shrink.
    */
-  readonly freeSpace?: () => { readonly bytes: number; readonly freeBytes: number };
+  readonly freeSpace?: () => DiskSpace;
 }
 
 export interface DatabaseFileOptions extends DataDirectoryOptions {

@@ -1,6 +1,6 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
-import type { Disk } from "../../env/disk.ts";
+import type { Disk, DiskSpace } from "../../env/disk.ts";
 import { type Files, LockedError } from "../../env/files.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
@@ -33,7 +33,7 @@ export interface DataDirectory {
   setOnlyCopy(isOnlyCopy: boolean): void;
   readonly disk: Disk;
   /** Absent if the runtime cannot measure free space. */
-  readonly freeSpace?: () => { readonly bytes: number; readonly freeBytes: number };
+  readonly freeSpace?: () => DiskSpace;
   /** The files of large values. Removals during a backup are deferred until it ends. */
   readonly values: ValueFiles;
   /** How many times this directory has been opened, including this time. */

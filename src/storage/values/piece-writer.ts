@@ -20,6 +20,8 @@ interface WriterParts {
   readonly row: RowName;
   /** Releases the hold that the file has from the start. Called once. */
   readonly release: () => void;
+  /** Learns of a failed write before the caller does. */
+  readonly onFailure: (error: unknown) => void;
 }
 
 /** Writes one value, buffering one piece at a time. */
@@ -104,6 +106,7 @@ export class PieceWriter implements NamedWriter {
   /** Records the operation, so that `abandon` can wait for it. */
   #alone(act: () => Promise<void>): Promise<void> {
     this.#busy = act();
+    this.#busy.catch(this.#parts.onFailure);
     return this.#busy;
   }
 }

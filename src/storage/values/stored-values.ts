@@ -6,6 +6,7 @@ import { Semaphore } from "../../core/base/semaphore.ts";
 import { LARGE_NAME_BYTES, largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, LargeValue } from "../../core/records/version.ts";
 import type { Clock } from "../../env/clock.ts";
+import { DiskFullError } from "../../env/disk.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
@@ -15,6 +16,8 @@ import { fileBytesOf } from "./piece-format.ts";
 import { PieceWriter } from "./piece-writer.ts";
 import { readPiece } from "./read-piece.ts";
 
+/** Repair retries a refused value again and again, and the log may be on the same disk. */
+const REFUSAL_LOG_PAUSE_MS = 60_000;
 /** Concurrent piece writes. With two, small requests waited 50 % longer and large values finished no sooner. */
 const PIECES_WRITTEN_MAX = 1;
 /** The same for reads, by clients and by peers. */
@@ -33,7 +36,10 @@ export class StoredValues implements LargeValues {
   readonly #logger: Logger;
   readonly #writing: Semaphore;
   readonly #reading: Semaphore;
+  readonly #clock: Clock;
   #begun = 0;
+  #refused = 0;
+  #refusalLoggedMs = Number.NEGATIVE_INFINITY;
   /** Hold counts by file name. */
   readonly #held = new Map<string, number>();
   /** Found damaged by this process. */
@@ -53,6 +59,7 @@ export class StoredValues implements LargeValues {
   }) {
     this.#writing = new Semaphore(PIECES_WRITTEN_MAX, adaptivePause(parts.clock));
     this.#reading = new Semaphore(PIECES_READ_MAX, adaptivePause(parts.clock));
+    this.#clock = parts.clock;
     this.#files = parts.valueFiles;
     this.#hasher = parts.hasher;
     this.#random = parts.random;
@@ -79,7 +86,23 @@ export class StoredValues implements LargeValues {
       name,
       row: key,
       release,
+      onFailure: (error) => this.#noteFailure(error),
     });
+  }
+
+  /** Values that could not be written for lack of space, of inodes or of disk quota. */
+  get refused(): number {
+    return this.#refused;
+  }
+
+  #noteFailure(error: unknown): void {
+    if (!(error instanceof DiskFullError)) return;
+    error.isCounted = true;
+    this.#refused++;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#refusalLoggedMs < REFUSAL_LOG_PAUSE_MS) return;
+    this.#refusalLoggedMs = nowMs;
+    this.#logger.error("disk-full", { records: 1, reason: error.message });
   }
 
   async read({ name }: LargeValue, at: number, length: number): Promise<Uint8Array> {

@@ -356,6 +356,7 @@ test("--every logs a failed run, tries the next, and ends with a signal", async 
   expect(run.errText()).toMatch(/^\S+Z error: Cannot read s3:.* AccessDenied.*\n$/);
   expect(run.outText().match(/added the restore point/g)).toHaveLength(2);
   expect(run.clock.monotonicMs()).toBeGreaterThanOrEqual(30 * 60_000);
+  expect((await succeeds(run, "status")).outText()).toContain(", due every 15m\n");
 });
 
 test("a directory is a repository only with one of its flags, and never both kinds of backup", async () => {
@@ -366,6 +367,9 @@ test("a directory is a repository only with one of its flags, and never both kin
   await fails(run, 2, "To add one, give --incremental", "backup", "--cluster", "points");
   await fails(run, 2, "a directory of its own", "backup", "--cluster", "plain", "--keep", "1d");
   await fails(run, 2, "--at needs a repository", "restore", "plain", "--at", "2030-01-01T00:00Z");
+  await fails(run, 2, "--interval needs --cluster", "backup", "--interval", "1h");
+  await fails(run, 2, "above 366d", ...BACKUP, "--interval", "367d");
+  await fails(run, 2, "reports its own", ...BACKUP, "--interval", "1h", "--every", "1h");
   await fails(run, 2, "--every needs --cluster", "backup", "--every", "1h");
   expect((await succeeds(run, "status")).outText()).toMatch(/Last cluster backup: 20\d\d-/);
 });

@@ -6,6 +6,7 @@ import { NO_EXPIRY_MS } from "../../../src/env/peer-tls-status.ts";
 import type { NodeConfig } from "../../../src/node/node-config.ts";
 import type { NodeOptions } from "../../../src/node.ts";
 import { SimDisk } from "../../simulation/sim-disk.ts";
+import { SimValueFiles } from "../../simulation/sim-value-files.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
 import { DistantCluster } from "../../support/distant-cluster.ts";
 import { LIVE_SECRET } from "../../support/live-cluster.ts";
@@ -242,6 +243,13 @@ const withFree =
     data: { ...options.data, freeSpace: () => ({ bytes: 100 * GIB, freeBytes: gib * GIB }) },
   });
 
+const withInodes =
+  (freeInodes: number): Adjust =>
+  (options) => {
+    const space = { bytes: 100 * GIB, freeBytes: 50 * GIB, inodes: 1_000, freeInodes };
+    return { ...options, data: { ...options.data, freeSpace: () => space } };
+  };
+
 const withClockAhead: Adjust = ({ env, ...options }) => ({
   ...options,
   env: {
@@ -264,6 +272,8 @@ test.each<[string, Adjust]>([
   ["serious certificates: The certificate files", withTls(() => ({ isReloadRefused: true }))],
   ["warning disk-space: The disk of", withFree(14)],
   ["serious disk-space: The disk of", withFree(4)],
+  ["warning disk-space: The disk of (?=.* 14 % of its inodes)", withInodes(149)],
+  ["serious disk-space: The disk of (?=.* 4 % of its inodes)", withInodes(49)],
   ["serious clocks: The clock of", withClockAhead],
 ])("another node is named in: %s", async (begins, adjust) => {
   const { examine, idOf } = await start(onSecond(adjust));
@@ -280,6 +290,137 @@ test.each([
   });
   const { findings } = JSON.parse((await run("doctor", "--json")).out) as { findings: Finding[] };
   expect(findings.map(({ command }) => command)).toEqual(like(new RegExp(`^gyre serve ${flags} `)));
+});
+
+// Without inodes or quota, a disk shows free bytes. Nothing was counted, logged or found.
+test("a disk that refuses large values raises the alarm, as a coordinator and as a replica", async () => {
+  const files = [new SimValueFiles(), new SimValueFiles(), new SimValueFiles()] as const;
+  const errors: string[] = [];
+  const { cluster, run, succeed, examine, idOf, environment } = await start(
+    ({ data, env, ...options }, index) => ({
+      ...options,
+      data: { ...data, values: (files[index] ?? files[0]).open() },
+      env: {
+        ...env,
+        logger: { ...env.logger, error: (event) => errors.push(`${index} ${event}`) },
+      },
+    }),
+  );
+  const headers = { authorization: `Bearer ${environment["GYRE_TOKEN"]?.trim()}` };
+  const init = { method: "PUT", headers, body: new Uint8Array(300_000) };
+  const put = async (at: number) =>
+    (await cluster.settle(cluster.live.fetch("/v1/kv/default/k", init, at))).status;
+  files[1].full = true;
+  expect([await put(1), await put(1)]).toEqual([507, 507]);
+  const metrics = await cluster.settle(cluster.live.fetch("/metrics", { headers }, 1));
+  expect(await metrics.text()).toContain("\ngyre_disk_full_total 2\n");
+  files[1].full = false;
+  files[2].full = true;
+  expect(await put(0)).toBe(204);
+  await cluster.pass(5_000);
+  expect(errors).toEqual(["1 disk-full", "2 disk-full"]);
+  expect((await examine()).sort()).toEqual(
+    [idOf(1), idOf(2)]
+      .sort()
+      .map((id) =>
+        expect.stringMatching(new RegExp(`^serious disk-space: .*${id}.* refused writes`)),
+      ),
+  );
+  // A full disk would block the rebalance.
+  expect((await run("doctor")).out).not.toContain(" serve ");
+  expect(await succeed("status")).toContain("up, disk full");
+  files[2].full = false;
+  await cluster.pass(330_000);
+  expect(await examine()).toEqual([]);
+});
+
+test("a filling disk is not told to add a node while keys lack copies", async () => {
+  const { run } = await start(withFree(14), ["eu", "us"]);
+  const { findings } = JSON.parse((await run("doctor", "--json")).out) as { findings: Finding[] };
+  expect(findings.find(({ check }) => check === "disk-space")?.command).toMatch(/^du /);
+});
+
+test("the interval of a backup reaches every node, and decides when it is overdue", async () => {
+  const { cluster, succeed, examine, environment } = await start();
+  await succeed("backup", "--cluster", "other", "--interval", "10s");
+  await cluster.pass(25_000);
+  expect(await examine()).toEqual([]);
+  await cluster.pass(10_000);
+  expect(await examine()).toEqual(like(/^warning backup: .* due every 10s$/));
+  expect(await examine("--backup-within", "1m")).toEqual([]);
+  expect(await succeed("status")).toMatch(/^Last cluster backup: .*, due every 10s$/m);
+  const headers = { authorization: `Bearer ${environment["GYRE_TOKEN"]?.trim()}` };
+  const metrics = await cluster.settle(cluster.live.fetch("/metrics", { headers }, 2));
+  expect(await metrics.text()).toContain("\ngyre_backup_age_max_seconds 30\n");
+});
+
+test("a member whose address a second cluster has taken is not merely down", async () => {
+  const { cluster, run, examine, idOf } = await start((options, index) =>
+    index === 3 ? configured({ peerUrl: "http://10.0.0.1:3", join: [] })(options, index) : options,
+  );
+  cluster.live.add("ap");
+  const { nodes } = cluster.live;
+  cluster.silent.add(2);
+  await cluster.pass(30_000);
+  expect(await examine()).toEqual(like(/^serious members: .* is down$/));
+  // The network finds a node by its position.
+  const member = idOf(2);
+  await cluster.settle(nodes[2]?.stop() ?? Promise.resolve());
+  nodes.copyWithin(2, 3);
+  cluster.silent.clear();
+  await cluster.pass(30_000);
+  expect(await examine()).toEqual(
+    like(new RegExp(`^serious members: .*${member}.* second cluster$`)),
+  );
+  expect((await run("status")).out).toMatch(new RegExp(`^Node ${member}: .* second cluster$`, "m"));
+});
+
+test("the cluster secret stands in for a token, in doctor and in status", async () => {
+  const { run, succeed, environment } = await start();
+  await succeed("namespace", "set", "default", "--bytes-max", "1MiB");
+  delete environment["GYRE_TOKEN"];
+  environment["GYRE_CLUSTER_SECRET_FILE"] = "secret";
+  expect((await run("doctor")).err).toContain("unauthorized");
+  const secret = ["--cluster-secret-file", "secret"];
+  expect(await succeed("doctor", ...secret)).toBe("Examined 3 members: nothing to mend\n");
+  expect(await succeed("status", "--check", ...secret)).toContain("Namespaces: default");
+});
+
+test("nodes that share a client address are shown with their peer addresses", async () => {
+  const { cluster, succeed, idOf } = await start(configured({ url: "https://gyre.example" }));
+  // In a cluster with data, a new node waits for a plan.
+  await succeed("put", "k", "v");
+  await cluster.pass(3_000);
+  cluster.live.add("eu");
+  await cluster.pass(3_000);
+  for (const words of [["status"], ["cluster", "ring"], ["cluster", "plan", "--join"]]) {
+    const lines = (await succeed(...words)).split("\n");
+    for (const index of [0, 1, 2, 3]) {
+      expect(lines.find((line) => line.includes(idOf(index)))).toContain(
+        `http://10.0.0.1:${index + 1}`,
+      );
+    }
+  }
+});
+
+test("status --wait outlasts a node that does not listen yet, and a cluster that is forming", async () => {
+  const cluster = new DistantCluster(["eu", "us"], 2);
+  const platform = Object.assign(createFakePlatform(), { clock: cluster.clock });
+  expect(await cluster.settle(platform.run("status", "--check"))).toBe(3);
+  expect(platform.errText()).toContain("add --wait");
+  const [first, second] = cluster.live.nodes;
+  const waited = platform.run("status", "--wait");
+  await cluster.pass(10_000);
+  platform.servers.set(cluster.live.url, cluster.live.server);
+  first?.start();
+  expect(await cluster.settle(platform.run("status", "--wait", "--give-up-after", "5s"))).toBe(1);
+  second?.start();
+  expect(await cluster.settle(waited)).toBe(0);
+  expect(platform.errText()).toMatch(
+    /waiting: Cannot reach .*waiting: This node is not in a formed/s,
+  );
+  expect(platform.outText()).toContain("2 of 2 nodes up");
+  expect(await cluster.total("gyre_ready")).toBe(2);
 });
 
 test("a slow disk", async () => {

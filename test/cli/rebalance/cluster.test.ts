@@ -132,7 +132,13 @@ describe("gyre cluster ring", () => {
   });
 
   test("names the nodes that are waiting to join", async () => {
-    const newcomer = { id: NODE_B, url: "http://new.test", takenInMs: 25_400, reason: "" };
+    const newcomer = {
+      id: NODE_B,
+      url: "http://new.test",
+      peerUrl: "",
+      takenInMs: 25_400,
+      reason: "",
+    };
     const held = { ...newcomer, takenInMs: null, reason: "waits for an order" };
     world.ring.views = [{ ...SETTLED, newcomers: [newcomer, held] }];
     await platform.run("cluster", "status");

@@ -93,7 +93,8 @@ test("a report may have fields of a later version", () => {
       [300.5, null, true, 1024],
       5,
       ["9.9.9", 8, 4, [7, true, false, 1], true, false, 1],
-      [1, true, [[NODE], 9, [], 1], 1],
+      [1, true, [[NODE], 9, [], 1], [true, 3, 1], 1],
+      [4, 900, 1],
       1,
     ],
   ];
@@ -103,10 +104,17 @@ test("a report may have fields of a later version", () => {
     sequence: 1,
     isReady: true,
     links: { cut: [NODE], cutCount: 9, unconfirmed: [] },
+    space: { isFull: true, freeInodesPercent: 3 },
   };
   expect(decodeEntry(later)).toEqual(
     entryOf({
-      report: { ...reportOf(1), backupMs: 5, process: { ...process, hasClients: false }, serving },
+      report: {
+        ...reportOf(1),
+        backupMs: 5,
+        process: { ...process, hasClients: false },
+        serving,
+        scheduledBackup: { atMs: 4, intervalMs: 900 },
+      },
     }),
   );
 });

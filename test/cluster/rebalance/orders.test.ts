@@ -52,6 +52,27 @@ describe("an operator", () => {
     await world.until(() => layoutOf(first).members.length === 3, 120_000, "it is removed");
   });
 
+  // Each restart logged `member-down` for it, because the address book still had it.
+  test("hears no more of a removed member, also after a restart", async () => {
+    const { world, first, last } = await withData(4);
+    world.kill(last);
+    await world.runFor(30_000);
+    await order(world, first, { remove: [last.id] });
+    await world.until(() => layoutOf(first).members.length === 3, 120_000, "it is removed");
+    const warnings = () =>
+      ["member-suspected", "member-down"]
+        .flatMap((event) => world.logged(event))
+        .filter(({ fields }) => fields["node"] === last.id).length;
+    const before = warnings();
+    world.restart(first);
+    await world.runFor(30_000);
+    expect([before > 0, warnings(), first.cluster.liveness(last.id)]).toEqual([
+      true,
+      before,
+      "down",
+    ]);
+  });
+
   test.each(["the elector", "the other one"])(
     "lets %s of two leave only when its tokens are passed on",
     async (who) => {

@@ -1,7 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
 import { Keyring } from "../../../src/cluster/peers/keyring.ts";
+import { hideTokens } from "../../../src/core/access/access-token.ts";
 import { SEAL_LIFE_MS, sealedBytes, sealedKeyText } from "../../../src/core/access/sealed-key.ts";
+import { sealFirstToken } from "../../../src/offline/first-token.ts";
 import { addToken, bearer } from "../../support/access-tokens.ts";
 import { createHttpWorld, type HttpWorld, problemOf, START_MS } from "../../support/http-world.ts";
 
@@ -165,6 +167,24 @@ describe("authentication", () => {
     expect(await tokens(seal(START_MS, 8))).toContain("cluster secret");
     expect(await statusAndDetail(world, seal(START_MS))).toMatch(/^401/);
     expect(await statusAndDetail(world, seal(START_MS), "/v1/namespaces")).toMatch(/^401/);
+  });
+
+  test("gives a token that was sealed for metrics no other right, even under another name", async () => {
+    const world = await createHttpWorld();
+    world.access.state = "closed";
+    const sealFor = (madeAtMs: number, secret = 7) =>
+      sealFirstToken(systemCrypto, new Uint8Array(32).fill(secret), madeAtMs, "metrics");
+    const view = sealFor(START_MS);
+    const statusOf = async (token: string, target: string) =>
+      (await statusAndDetail(world, token, target)).slice(0, 3);
+    const targets = ["/v1/cluster", "/v1/namespaces", KEY, "/v1/cluster/backup", "/v1/tokens"];
+    expect(await Promise.all(targets.map((target) => statusOf(view, target)))).toEqual([
+      ...["200", "200", "403", "403", "403"],
+    ]);
+    expect(await statusOf(view.replace("view", "seal"), "/v1/tokens")).toBe("401");
+    expect(await statusOf(sealFor(START_MS - SEAL_LIFE_MS - 1_000), "/v1/cluster")).toBe("401");
+    expect(await statusOf(sealFor(START_MS, 8), "/v1/cluster")).toBe("401");
+    expect(hideTokens(view)).toBe("gyre_view_...");
   });
 
   test("wants an administrator for tokens where all else is open", async () => {

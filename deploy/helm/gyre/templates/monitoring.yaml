@@ -31,9 +31,12 @@ metadata:
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{ toJson $labels }}
 spec:
+  {{- /* Installations keep the default among their values, so only another number counts as a choice. */}}
+  {{- $reported := "> on (job) gyre:backup_age_max:seconds" }}
+  {{- $age := int .backupAgeSeconds }}
   {{- $.Files.Get "alerts.yaml"
     | replace "runbook_url: docs/" (printf "runbook_url: %s/" (trimSuffix "/" .docsUrl))
-    | replace "> 93600" (printf "> %d" (int .backupAgeSeconds))
+    | replace $reported (ternary $reported (printf "> %d" $age) (eq $age 93600))
     | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -1,17 +1,14 @@
-/** Authenticates `gyre token`: with an admin token, or a short-lived token sealed with the cluster secret. */
+/** Authenticates with an access token, or with a short-lived token sealed with the cluster secret. */
 
+import type { GyreClient } from "../../client/client.ts";
+import { GyreError } from "../../client/errors.ts";
 import { parseSecrets } from "../../config/config.ts";
 import { isLoopback } from "../../config/loopback.ts";
+import type { SealPurpose } from "../../core/access/sealed-key.ts";
 import { sealFirstToken } from "../../offline/first-token.ts";
-import {
-  type ConnectionFlags,
-  connect,
-  givenToken,
-  SERVER_ARGS,
-  urlsOf,
-} from "../kit/connection.ts";
-import { CliError, usageError } from "../kit/errors.ts";
-import type { Platform } from "../kit/platform.ts";
+import { type ConnectionFlags, connect, givenToken, SERVER_ARGS, urlsOf } from "./connection.ts";
+import { CliError, usageError } from "./errors.ts";
+import type { Platform } from "./platform.ts";
 
 export const ADMIN_ARGS = {
   ...SERVER_ARGS,
@@ -26,6 +23,16 @@ export const ADMIN_ARGS = {
     valueHint: "FILE",
     description:
       "Without an admin token: authenticate with this cluster secret (GYRE_CLUSTER_SECRET_FILE)",
+  },
+} as const;
+
+/** For the commands that need only the right `metrics`. */
+export const OBSERVER_ARGS = {
+  ...SERVER_ARGS,
+  "cluster-secret-file": {
+    type: "string",
+    valueHint: "FILE",
+    description: "Without an access token: authenticate with this cluster secret",
   },
 } as const;
 
@@ -44,16 +51,42 @@ export async function connectAsAdmin(platform: Platform, flags: AdminFlags) {
   if (!isSealing && (await givenToken(platform, flags)) !== undefined) {
     return await connect(platform, flags);
   }
+  return await connectSealed(platform, flags, "client-tokens");
+}
+
+/** Runs `read` with a client that has the right `metrics`. GYRE_CLUSTER_SECRET_FILE alone has no effect. */
+export async function observe<T>(
+  platform: Platform,
+  flags: AdminFlags,
+  read: (client: GyreClient) => Promise<T>,
+): Promise<T> {
+  if (flags["cluster-secret-file"] === undefined) return await read(await connect(platform, flags));
+  try {
+    return await read(await connectSealed(platform, flags, "metrics"));
+  } catch (cause) {
+    // Older nodes take it for an ordinary token, and have no error code of their own for that.
+    if (!(cause instanceof GyreError && cause.message.includes("no such access token")))
+      throw cause;
+    throw new CliError(
+      "This node runs 0.3.0 or older, and takes the cluster secret only to manage tokens. " +
+        "Leave out --cluster-secret-file, and if the cluster has tokens, give one with the right metrics",
+      { cause },
+    );
+  }
+}
+
+async function connectSealed(platform: Platform, flags: AdminFlags, purpose: SealPurpose) {
+  const isSealing = flags.data !== undefined || flags["cluster-secret-file"] !== undefined;
   if (isSealing && flags["token-file"] !== undefined) {
-    throw usageError("Give an admin token with --token-file, or the secret of a node, not both");
+    throw usageError("Give a token with --token-file, or the secret of a node, not both");
   }
   const secret = await readSecret(platform, flags);
   urlsOf(platform, flags).forEach(refuseInTheClear);
-  const token = sealFirstToken(platform.crypto, secret, platform.clock.wallMs());
+  const token = sealFirstToken(platform.crypto, secret, platform.clock.wallMs(), purpose);
   return await connect(platform, flags, { token });
 }
 
-/** For a few minutes the sealed token is as powerful as the secret. */
+/** For a few minutes a sealed admin token is as powerful as the secret. */
 function refuseInTheClear(url: string): void {
   const { protocol, hostname } = URL.canParse(url) ? new URL(url) : { protocol: "", hostname: "" };
   if (protocol === "https:" || isLoopback(hostname.replace(/^\[|\]$/g, ""))) return;
