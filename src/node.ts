@@ -20,6 +20,7 @@ import {
 import type { CountingLogger } from "./env/counting-logger.ts";
 import type { Disk, DiskSpace } from "./env/disk.ts";
 import type { DeadlineEnv, Env } from "./env/env.ts";
+import type { HttpsStatus } from "./env/https-status.ts";
 import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
 import type { ProcessStats } from "./env/process-stats.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
@@ -33,7 +34,7 @@ import { healthMetrics } from "./node/health-metrics.ts";
 import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
-import { diskMetrics, nodeMetrics, peerTlsMetrics, refusedWrites } from "./node/node-metrics.ts";
+import { diskMetrics, httpsMetrics, nodeMetrics, peerTlsMetrics, refusedWrites } from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
 import { keysWhileWaiting, readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";
@@ -136,6 +137,8 @@ export interface NodeOptions {
   readonly runtime: string;
   /** Absent without TLS between nodes. */
   readonly tls?: PeerTlsStatus;
+  /** Absent without an HTTPS listener. */
+  readonly https?: HttpsStatus;
   /** Absent in the simulator. */
   readonly processStats?: () => ProcessStats;
   /** Counted from before the data was opened, which may log errors too. */
@@ -339,7 +342,7 @@ function createMembership(
   return cluster;
 }
 
-function processReport({ data, tls, dataPlane }: Base): ProcessReport {
+function processReport({ data, tls, https, dataPlane }: Base): ProcessReport {
   const { bytes = 0, freeBytes = 0 } = data.freeSpace?.() ?? {};
   return {
     version: VERSION,
@@ -355,6 +358,9 @@ function processReport({ data, tls, dataPlane }: Base): ProcessReport {
           },
     isRebuilding: dataPlane.get().replication.rebuild.any,
     hasClients: !dataPlane.get().replication.threadShare.isIdle,
+    https: https
+      ? { expiresAtMs: https.expiresAtMs, isReloadRefused: https.isReloadRefused }
+      : null,
   };
 }
 
@@ -445,6 +451,7 @@ function createHttpApp(
       () => options.space.collect(),
       () => antiEntropyMetrics(antiEntropy.figures, trees),
       () => peerTlsMetrics(options.tls),
+      () => httpsMetrics(options.https),
       () => plane.hub.collect(),
       () => service.admission.collect(),
       () => usage.collect(),

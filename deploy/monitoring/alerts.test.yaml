@@ -650,6 +650,30 @@ tests:
         eval_time: 10m
         exp_samples:
           - { labels: '{instance="a"}', value: 1 }
+  - name: GyreHttpsCertificateUnusable
+    interval: 1m
+    input_series:
+      - series: 'gyre_https_certificate_refused{job="gyre",instance="a"}'
+        values: 1x40
+      - series: 'gyre_https_certificate_refused{job="gyre",instance="b"}'
+        values: 0x4 1 1 0x30
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreHttpsCertificateUnusable",alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+  - name: GyreHttpsCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: 'gyre_https_certificate_expiry_timestamp_seconds{job="gyre",instance="a"}'
+        values: 1123200x40
+      - series: 'gyre_https_certificate_expiry_timestamp_seconds{job="gyre",instance="b"}'
+        values: 1296000x40
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="GyreHttpsCertificateExpiring",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
   - name: GyreHintsGrowing
     interval: 1m
     input_series:

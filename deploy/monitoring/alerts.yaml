@@ -263,6 +263,19 @@ groups:
         annotations:
           summary: "The peer certificate of {{ $labels.instance }}, or its CA, expires within two weeks"
           runbook_url: docs/operations/alerts.md#gyrecertificateexpiring
+      - alert: GyreHttpsCertificateUnusable
+        expr: gyre_https_certificate_refused == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The HTTPS certificate files of {{ $labels.instance }} are unusable, so it keeps the previous ones"
+          runbook_url: docs/operations/alerts.md#gyrehttpscertificateunusable
+      - alert: GyreHttpsCertificateExpiring
+        expr: gyre_https_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The HTTPS certificate of {{ $labels.instance }} expires within two weeks"
+          runbook_url: docs/operations/alerts.md#gyrehttpscertificateexpiring
       - alert: GyreHintsGrowing
         expr: gyre_hints > gyre_hints offset 5m
         for: 10m

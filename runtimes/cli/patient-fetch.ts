@@ -9,8 +9,13 @@ const SOCKET_KEEP_ALIVE_MS = 30_000;
 /**
  * The fetch of Node (undici) and Bun fails if no response starts within 300 s, regardless of the signal, and Node does
  * not export undici's Agent to change that. Follows no redirects. The body must be text, bytes or absent.
+ * `authorities` replaces the trusted CAs.
  */
-export function fetchPatiently(url: string, init: RequestInit = {}): Promise<Response> {
+export function fetchPatiently(
+  url: string,
+  init: RequestInit = {},
+  authorities?: string[],
+): Promise<Response> {
   const { method = "GET", signal, body } = init;
   return new Promise((resolve, reject) => {
     // Like fetch, reject with the signal's reason instead of the runtime's abort error.
@@ -21,6 +26,7 @@ export function fetchPatiently(url: string, init: RequestInit = {}): Promise<Res
       headers: Object.fromEntries(new Headers(init.headers)),
       // Use a dedicated connection: the shared agent closes idle ones.
       agent: false,
+      ...(authorities && { ca: authorities }),
       ...(signal ? { signal } : {}),
     });
     call.setSocketKeepAlive(true, SOCKET_KEEP_ALIVE_MS);

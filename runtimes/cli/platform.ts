@@ -14,6 +14,7 @@ import { pipeOutputOnDeno } from "./pipe-output-deno.ts";
 import { cliFiles, createSha256, streamOfDescriptor } from "./platform-files.ts";
 import { type Program, shellCommand, spawnGyre } from "./platform-spawn.ts";
 import { createProgressBar } from "./progress-bar.ts";
+import { trusting } from "./trusting-fetch.ts";
 
 const STDIN = 0;
 const STDOUT = 1;
@@ -43,6 +44,7 @@ export function createPlatform(
     sources,
     fetch: (input, init) => fetch(input, init),
     fetchPatiently,
+    trusting,
     fetchBucket,
     clock: systemClock,
     random: createSystemRandom(),

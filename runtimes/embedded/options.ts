@@ -16,6 +16,12 @@ export interface NodeOptions {
   readonly advertisePeer?: string | undefined;
   /** `HOST:PORT` to listen on for clients, in addition to `fetch`. Default: none. */
   readonly listen?: string | undefined;
+  /** For an HTTPS listener: the PEM file with its certificate, followed by the intermediates. */
+  readonly httpsCert?: string | undefined;
+  /** The PEM file with its private key. */
+  readonly httpsKey?: string | undefined;
+  /** `HOST:PORT` of that listener, which needs access tokens even if the node is `open`. Default: `0.0.0.0:7443`. */
+  readonly httpsListen?: string | undefined;
   /** The public URL of `fetch`, such as `http://10.0.0.1:3000/kv`. Shown in the cluster overview. */
   readonly advertise?: string | undefined;
   /** `HOST:PORT` for health checks, which a busy application does not delay. Default: none. */

@@ -1,10 +1,11 @@
 /** The orderly stop of a node:http server (docs/decisions/0050-draining-connections.md). */
 import type { Server, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+import type { Server as Acceptor, Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { DRAIN_IDLE_MS, DRAIN_POLL_MS } from "./listener.ts";
 import { STOPPING } from "./refusals.ts";
 import { closeAfterResponse, endGently, refuseOnWire } from "./refuse-node.ts";
+import type { TlsFront } from "./tls-front.ts";
 
 /** Node detaches a response from its socket once the kernel has all of it. */
 type HttpSocket = Socket & { readonly _httpMessage?: ServerResponse | null };
@@ -15,18 +16,25 @@ const QUEUED_MAX = 511;
 export class Drain {
   /** From now on, each response must be the last of its connection. */
   isDraining = false;
-  readonly #server: Server;
+  readonly #acceptor: Acceptor;
   readonly #isBusyElsewhere: (socket: Socket) => boolean;
   /** The open connections, each with the time that it has been idle during the drain. */
   readonly #idleMs = new Map<HttpSocket, number>();
+  readonly #front: TlsFront | null;
   #accepted = 0;
+  #drainedMs = 0;
 
   /** `isBusyElsewhere`: the connection has a request that node:http does not know of. */
-  constructor(server: Server, isBusyElsewhere: (socket: Socket) => boolean) {
-    this.#server = server;
+  constructor(
+    server: Server,
+    isBusyElsewhere: (socket: Socket) => boolean,
+    front: TlsFront | null,
+  ) {
+    this.#acceptor = front?.acceptor ?? server;
     this.#isBusyElsewhere = isBusyElsewhere;
+    this.#front = front;
+    this.#acceptor.on("connection", () => this.#accepted++);
     server.on("connection", (socket: Socket) => {
-      this.#accepted++;
       this.#idleMs.set(socket, 0);
       socket.on("close", () => this.#idleMs.delete(socket));
     });
@@ -38,13 +46,14 @@ export class Drain {
   async close(graceMs: number): Promise<void> {
     if (graceMs > 0) await this.#acceptQueued();
     // Stop listening first: a client that is told to close reconnects at once, and must be refused rather than reset.
-    const closed = new Promise((resolve) => this.#server.close(resolve));
+    const closed = new Promise((resolve) => this.#acceptor.close(resolve));
     this.isDraining = true;
     for (const { _httpMessage: outgoing } of this.#idleMs.keys()) {
       if (outgoing?.headersSent === false) closeAfterResponse(outgoing);
     }
     const poll = setInterval(() => this.#closeIdle(), DRAIN_POLL_MS);
     const grace = setTimeout(() => {
+      this.#front?.abortHandshakes();
       for (const socket of this.#idleMs.keys()) socket.destroy();
     }, graceMs);
     await closed;
@@ -64,6 +73,9 @@ export class Drain {
 
   /** Counts polls and not time, so that a stall of this process does not make a connection look idle. */
   #closeIdle(): void {
+    this.#drainedMs += DRAIN_POLL_MS;
+    // A handshake takes two round trips.
+    if (this.#drainedMs >= 2 * DRAIN_IDLE_MS) this.#front?.abortHandshakes();
     for (const [socket, before] of this.#idleMs) {
       const idleMs = this.#isBusy(socket) ? 0 : before + DRAIN_POLL_MS;
       this.#idleMs.set(socket, idleMs);

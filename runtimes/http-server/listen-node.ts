@@ -1,6 +1,7 @@
-/** The client listener over node:http, on Node and Deno. */
+/** The client listeners over node:http: HTTP on Node and Deno, and HTTPS on all three runtimes. */
 import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { Server as Acceptor } from "node:net";
 import process from "node:process";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import { BODY_TIMES } from "../../src/node/node-config.ts";
@@ -14,9 +15,12 @@ import { continueWhenRead, endLate, finishBody } from "./arriving-body.ts";
 import { bindServer } from "./bind-server.ts";
 import { Drain } from "./drain-node.ts";
 import { FastPath } from "./fast-path/fast-path.ts";
+import { pauseWhenFull, timeHeads } from "./node-http-bun.ts";
 import {
   CLOSE_GRACE_MS,
+  type ClientFetch,
   type ClientListenOptions,
+  type HttpsListenOptions,
   type Listener,
   SHORT_BODY_MS,
 } from "./listener.ts";
@@ -25,8 +29,11 @@ import { FAILED, MALFORMED, problemResponse } from "./refusals.ts";
 import { closeAfterResponse, handleRefusals, refuse } from "./refuse-node.ts";
 import { refusalOf, refusalOfCoding } from "./request-head.ts";
 import { oneAtATime } from "./serial-requests.ts";
+import { TlsFront } from "./tls-front.ts";
 
 const HEADERS_TIMEOUT_MS = 10_000;
+/** From the accept to the end of the TLS handshake. The time for the headers begins after it. */
+const HANDSHAKE_MS = 10_000;
 /**
  * Limits against slow or endless requests (Node's defaults are 60 s and 300 s). Node has one timeout for all requests,
  * so it must fit the largest body at the minimum rate: 26 minutes. Much earlier, the application aborts slow large
@@ -39,6 +46,14 @@ const LIMITS = {
   maxHeaderSize: 16_384,
   // `refusalOf` checks this, because Node's own error response has no body.
   requireHostHeader: false,
+};
+const IS_BUN = "Bun" in globalThis;
+const ADAPTER = {
+  errorHandler: respondWithError,
+  // For requests without a Host header, such as HAProxy's HTTP/1.0 health checks.
+  hostname: "localhost",
+  // Bun.serve rejects the adapter's faster Response, and an embedding application may use Bun.serve.
+  overrideGlobalObjects: !IS_BUN,
 } as const;
 type Incoming = IncomingMessage & { rawBody?: Buffer };
 /** What @hono/node-server passes along with a request. */
@@ -48,13 +63,39 @@ interface Exchange {
 }
 /** Leaves room for requests beside the most watchers that a node takes. */
 const CONNECTIONS_MAX = 16_384;
+/** HTTPS leaves these to the plain listener, so that remote clients cannot lock out local commands. */
+const LOCAL_CONNECTIONS = 16;
 /** Peers close idle connections after 30 s. A server that closed first could race with their next request. */
 const KEEP_ALIVE_MS = 65_000;
 
-/** Serves a fetch handler through @hono/node-server. */
-export async function listenClient(
+/** The connections of all client listeners, which share the process's file descriptors. */
+let allOpen = 0;
+
+export function listenClient(
   options: ClientListenOptions,
   shortBodyMs = SHORT_BODY_MS,
+): Promise<Listener> {
+  return listen(options, shortBodyMs, () => null);
+}
+
+/** Only tests shorten the times. */
+export async function listenHttps(
+  options: HttpsListenOptions,
+  { shortBodyMs = SHORT_BODY_MS, handshakeMs = HANDSHAKE_MS, headMs = HEADERS_TIMEOUT_MS } = {},
+): Promise<Listener> {
+  const fetch: ClientFetch = (request, info) => options.fetch(request, { ...info, isHttps: true });
+  const secure = (server: Server) => new TlsFront(server, options.certificate, handshakeMs);
+  const limits = { ...LIMITS, headersTimeout: headMs, connectionsCheckingInterval: headMs / 10 };
+  const { url, close } = await listen({ ...options, fetch }, shortBodyMs, secure, limits);
+  return { url: url.replace("http:", "https:"), close };
+}
+
+/** Serves a fetch handler through @hono/node-server. */
+async function listen(
+  options: ClientListenOptions,
+  shortBodyMs: number,
+  secure: (server: Server) => TlsFront | null,
+  limits = LIMITS,
 ): Promise<Listener> {
   const handle = (request: Request, { incoming, outgoing }: Exchange, isComplete: boolean) =>
     fastPath?.takeResponse(incoming.socket) ??
@@ -65,6 +106,7 @@ export async function listenClient(
       respondLive: isComplete
         ? (headers, body) => sendLiveBody(outgoing, headers, body)
         : undefined,
+      respond: IS_BUN ? respondWithLength : undefined,
       statusLine: outgoing,
       // The adapter would write a stream's error to stderr.
       breakOff: () => incoming.socket.destroy(),
@@ -73,18 +115,16 @@ export async function listenClient(
       // Readable.toWeb copies each chunk.
       isBodyOurs: true,
     });
-  // `hostname` is for requests without a Host header, such as HAProxy's HTTP/1.0 health checks.
-  const how = { errorHandler: respondWithError, hostname: "localhost" };
   const response = getRequestListener(
     (request, env) => handle(request, env as Exchange, true),
-    how,
+    ADAPTER,
   );
   const respondToArriving = getRequestListener(async (request, env) => {
     const { incoming, outgoing } = env as Exchange;
     const response = await handle(request, env as Exchange, false);
     await finishBody(incoming, outgoing);
     return response;
-  }, how);
+  }, ADAPTER);
   const begin = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     // The connection has sent its last response.
     if (incoming.socket.writableEnded) return;
@@ -107,40 +147,47 @@ export async function listenClient(
         void response(incoming, outgoing);
         return;
       }
+      if (IS_BUN) pauseWhenFull(incoming);
       endLate(incoming, outgoing, shortBodyMs);
       continueWhenRead(incoming, outgoing);
       void respondToArriving(incoming, outgoing);
     });
   };
   const inOrder = oneAtATime(begin);
-  const server = createServer(LIMITS, inOrder);
+  const server = createServer(limits, inOrder);
   server.on("checkContinue", inOrder);
   handleRefusals(server);
   server.keepAliveTimeout = KEEP_ALIVE_MS;
   const fastPath = fastPathOf(server, options, () => drain.isDraining);
-  const drain: Drain = new Drain(server, (socket) => fastPath?.isBusy(socket) === true);
-  const report = oncePerMinute((error: string) =>
-    options.logger?.error("client-listener-failed", { error }),
-  );
-  limitConnections(server, report);
-  const url = await bindServer(server, options, (error) => report(String(nameOpenFiles(error))));
+  if (IS_BUN) timeHeads(server, limits.connectionsCheckingInterval);
+  const front = secure(server);
+  const drain: Drain = new Drain(server, (socket) => fastPath?.isBusy(socket) === true, front);
+  const url = await bindWithLimit(front?.acceptor ?? server, options, front === null ? 0 : LOCAL_CONNECTIONS);
   return { url, close: (graceMs = CLOSE_GRACE_MS) => drain.close(graceMs) };
 }
 
 /** Closes new connections beyond the limit, so that clients cannot take the file descriptors of files and peers. */
-function limitConnections(server: Server, report: (error: string) => void): void {
-  const max = Math.min(CONNECTIONS_MAX, clientConnectionsMax());
+function bindWithLimit(
+  server: Acceptor,
+  options: ClientListenOptions,
+  reserved: number,
+): Promise<string> {
+  const report = oncePerMinute((error: string) =>
+    options.logger?.error("client-listener-failed", { error }),
+  );
+  const max = Math.max(1, Math.min(CONNECTIONS_MAX, clientConnectionsMax()) - reserved);
   const reason =
-    max < CONNECTIONS_MAX
+    clientConnectionsMax() < CONNECTIONS_MAX
       ? `the remaining file descriptors are reserved for files and peers. ${RAISE_LIMIT}`
       : "that is the most that a node accepts. Spread the clients over more nodes";
   server.maxConnections = max;
-  // Deno does not emit "drop", so report when the limit is reached.
-  let open = 0;
   server.on("connection", (socket) => {
-    socket.on("close", () => open--);
-    if (++open >= max) report(`Cannot accept more than ${max} client connections: ${reason}`);
+    socket.on("close", () => allOpen--);
+    // Deno does not emit "drop", so report when the limit is reached.
+    if (++allOpen >= max) report(`Cannot accept more than ${max} client connections: ${reason}`);
+    if (allOpen > max) socket.destroy();
   });
+  return bindServer(server, options, (error) => report(String(nameOpenFiles(error))));
 }
 
 /** Only Node's own server can take over a connection that has already been read from. */
@@ -149,7 +196,7 @@ function fastPathOf(
   { fetch, fastPath }: ClientListenOptions,
   isDraining: () => boolean,
 ): FastPath | null {
-  if (fastPath === undefined || "Deno" in globalThis || "Bun" in globalThis) return null;
+  if (fastPath === undefined || "Deno" in globalThis || IS_BUN) return null;
   return new FastPath(server, { fetch, prefixes: fastPath, isDraining });
 }
 
@@ -161,6 +208,18 @@ function takeBody(incoming: Incoming): void {
   if (incoming.destroyed) return;
   // Without a length, Deno returns only the first buffered chunk.
   incoming.rawBody = (incoming.read(incoming.readableLength) as Buffer | null) ?? Buffer.alloc(0);
+}
+
+/** The adapter reads a native Response as a stream, and would send a long body without its length. */
+function respondWithLength(
+  status: number,
+  headers: Record<string, string>,
+  body: string | Uint8Array | ReadableStream<Uint8Array> | null,
+): Response {
+  const response = new Response(body as BodyInit | null, { status, headers });
+  if (typeof body === "string" || body instanceof Uint8Array)
+    response.headers.set("content-length", String(Buffer.byteLength(body)));
+  return response;
 }
 
 function respondWithError(error: unknown): Response {

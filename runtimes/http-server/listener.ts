@@ -2,6 +2,7 @@
 import type { LiveBody } from "../../src/env/live-body.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import type { PeerHandler, PeerRequestFilter } from "../../src/env/transport.ts";
+import type { KeyPair } from "../tls/https-credentials.ts";
 import type { PeerTls } from "../tls/peer-tls.ts";
 
 export interface Listener {
@@ -39,6 +40,7 @@ export interface PeerListenOptions {
  * `isBodyOurs`: the handler owns the chunks of a streamed body.
  * `isHost`: the request comes from the embedding application, not from a client.
  * `isDirect`: the embedding application has passed the request on, so it has not waited in a socket of the node.
+ * `isHttps`: the request came to the HTTPS listener.
  */
 export type ClientFetch = (
   request: Request,
@@ -46,11 +48,13 @@ export type ClientFetch = (
     readonly rawTarget?: string;
     readonly wireHeaders?: Readonly<Record<string, string | readonly string[] | undefined>>;
     readonly wireBody?: Uint8Array | undefined;
-    readonly respond?: (
-      status: number,
-      headers: Record<string, string>,
-      body: string | Uint8Array | ReadableStream<Uint8Array> | null,
-    ) => Response;
+    readonly respond?:
+      | ((
+          status: number,
+          headers: Record<string, string>,
+          body: string | Uint8Array | ReadableStream<Uint8Array> | null,
+        ) => Response)
+      | undefined;
     readonly respondLive?:
       | ((headers: Record<string, string>, body: LiveBody) => Response)
       | undefined;
@@ -61,6 +65,7 @@ export type ClientFetch = (
     readonly isBodyOurs?: true;
     readonly isHost?: true;
     readonly isDirect?: true;
+    readonly isHttps?: true;
   },
 ) => Promise<Response> | Response;
 
@@ -76,6 +81,11 @@ export interface ClientListenOptions {
   readonly fastPath?: readonly string[];
   /** Receives the failures from which the listener recovers by itself. */
   readonly logger?: Logger;
+}
+
+export interface HttpsListenOptions extends ClientListenOptions {
+  /** Read for each new connection. */
+  readonly certificate: { readonly pair: KeyPair };
 }
 
 /** Timeout for bodies that the application does not time: small or unread ones. Then 408, and the connection closes. */

@@ -31,6 +31,12 @@ export const MALFORMED: Refusal = {
   code: "bad_request",
   title: "The request is not valid HTTP",
 };
+export const NOT_ENCRYPTED: Refusal = {
+  ...MALFORMED,
+  title: "The request is not encrypted",
+  detail:
+    "This port serves HTTPS: use an https:// address. Nothing was done. If the request had an access token, others on the network could read it",
+};
 export const HEADERS_TOO_LARGE: Refusal = {
   status: 431,
   code: "headers_too_large",

@@ -17,12 +17,14 @@ import {
 } from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
 import { listenHealth, SignsOfLife } from "../http-server/listen-health.ts";
+import { listenHttps } from "../http-server/listen-node.ts";
 import type { ClientFetch, Listener } from "../http-server/listener.ts";
 import { withWanDelay } from "../peer-transport/wan-transport.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
 import { createSystemFiles } from "../system/system-files.ts";
+import { HttpsCertificate } from "../tls/https-certificate.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { warmUpIfDue, warmUpWhileWaiting } from "./warm-up.ts";
@@ -76,6 +78,7 @@ export async function runNode(
   const { backupDirectory } = config;
   const opened: Opened[] = [];
   try {
+    const { https, url } = await openHttps(config, env, opened);
     const data = openData({
       path: dataDirectory,
       files,
@@ -86,7 +89,8 @@ export async function runNode(
       ...env,
     });
     const abandon = (): void => data.abandon();
-    opened.push({ stop: () => data.close(), abandon });
+    const closeData = { stop: () => data.close(), abandon };
+    opened.push(closeData);
     const secrets = readSecrets(config, files, data.ownSecret);
     const tls =
       config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
@@ -99,31 +103,28 @@ export async function runNode(
     opened.unshift({ stop: closeTransport });
     await warmUpIfDue({ parts, sqlite, env, isStopping }, config, data.disk.usage().rows);
     const node = createNode({
-      config: { ...config.node, secrets, ...limitsOfMachine(dataDirectory) },
+      config: { ...config.node, url, secrets, ...limitsOfMachine(dataDirectory) },
       env: { ...env, transport: withWan(transport, env.clock, config) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
       ...{ processStats, logged: logger },
       ...(tls !== null && { tls }),
+      ...(https !== null && { https }),
     });
     // From here on the node closes the data itself.
-    opened[1] = { stop: () => node.stop(), abandon };
+    opened[opened.indexOf(closeData)] = { stop: () => node.stop(), abandon };
     opened.push({ stop: monitorOpenFiles((error) => logLackOfFiles(logger, config, error)) });
     const fetch = world.wrap?.(node.fetch) ?? node.fetch;
     const clientFetch = world.wrapListener?.(node.fetch) ?? node.fetch;
-    const served = { node, fetch, clientFetch, logger, tls };
+    const served = { node, fetch, clientFetch, logger, tls, https };
     for await (const each of listeners(parts, config, served)) opened.push(each);
     node.start();
     const warmUp = (isStopping: () => boolean): Promise<void> =>
       warmUpWhileWaiting({ parts, sqlite, env, isStopping }, config, node);
     opened.push(inBackground(warmUp));
-    const { region, zone, url, peerUrl } = config.node;
+    const { region, zone, peerUrl } = config.node;
     logger.info("node-listening", {
-      node: node.nodeId,
-      region,
-      zone,
-      url,
-      peerUrl,
+      ...{ node: node.nodeId, region, zone, url, peerUrl },
       data: dataDirectory,
       starts: data.incarnation,
       pid: process.pid,
@@ -148,6 +149,18 @@ export async function runNode(
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
+
+/** Also returns the URL to advertise, which may depend on the certificate. */
+async function openHttps(
+  { https: given, node: { url } }: ServeConfig,
+  env: World["env"],
+  opened: Opened[],
+): Promise<{ readonly https: HttpsCertificate | null; readonly url: string }> {
+  if (given === null) return { https: null, url };
+  const https = await HttpsCertificate.open(given, env);
+  opened.push({ stop: () => https.close() });
+  return { https, url: given.choosesUrl ? https.named(url) : url };
 }
 
 function withWan(transport: Transport, clock: Env["clock"], config: ServeConfig): Transport {
@@ -177,13 +190,14 @@ interface Served {
   readonly clientFetch: ClientFetch;
   readonly logger: Env["logger"];
   readonly tls: PeerTls | null;
+  readonly https: HttpsCertificate | null;
 }
 
 /** Listeners close in reverse order, health checks first, so that a load balancer learns of the stop at once. */
 async function* listeners(
   parts: RuntimeParts,
   config: ServeConfig,
-  { node, fetch, clientFetch, logger, tls }: Served,
+  { node, fetch, clientFetch, logger, tls, https }: Served,
 ): AsyncGenerator<Opened, void, void> {
   yield await listening("peers", config.peerListen, {
     listen: parts.listenPeer,
@@ -191,15 +205,21 @@ async function* listeners(
   });
   yield { stop: () => announceStop(node), abandon: () => undefined };
   const signs = new SignsOfLife();
+  const options = {
+    fetch: config.healthListen === null ? clientFetch : signs.of(clientFetch),
+    logger,
+    fastPath: [KEYS_PATH, WATCH_PATH],
+  };
+  const clients: Opened[] = [];
+  yield together(clients);
   if (config.listen !== null) {
-    yield await listening("clients", config.listen, {
-      listen: parts.listenClient,
-      options: {
-        fetch: config.healthListen === null ? clientFetch : signs.of(clientFetch),
-        logger,
-        fastPath: [KEYS_PATH, WATCH_PATH],
-      },
-    });
+    clients.push(
+      await listening("clients", config.listen, { listen: parts.listenClient, options }),
+    );
+  }
+  if (config.https !== null && https !== null) {
+    const how = { listen: listenHttps, options: { ...options, certificate: https } };
+    clients.push(await listening("HTTPS clients", config.https.listen, how));
   }
   // A stream never ends by itself, so the listener would wait for its whole grace period.
   yield { stop: () => node.endWatches() };
@@ -209,6 +229,14 @@ async function* listeners(
       options: { fetch, signs },
     });
   }
+}
+
+/** Closes all at once, so that their grace periods do not add up. */
+function together(all: readonly Opened[]): Opened {
+  const close = (how: keyof Opened) => async (): Promise<void> => {
+    await Promise.all(all.map((each) => takeDown([each], how)));
+  };
+  return { stop: close("stop"), abandon: close("abandon") };
 }
 
 /** Peers must stop forwarding puts before their connections close: a put in transit then would be indeterminate. */
@@ -221,7 +249,8 @@ function logLackOfFiles(logger: Env["logger"], config: ServeConfig, cause: Error
     error: cause.message,
     consequence: "new connections, large values and backups fail until some are free",
   });
-  if (config.listen !== null) logger.error("client-listener-failed", { error: cause.message });
+  if (config.listen !== null || config.https !== null)
+    logger.error("client-listener-failed", { error: cause.message });
 }
 
 /** Closes in reverse order: clients first, so that their requests can still reach peers, and the data last. */

@@ -3,7 +3,7 @@ import type { X509Certificate } from "node:crypto";
 
 export interface FiledCertificate {
   readonly x509: X509Certificate;
-  readonly flag: "--peer-cert" | "--peer-ca";
+  readonly flag: "--peer-cert" | "--peer-ca" | "--https-cert";
   readonly file: string;
 }
 

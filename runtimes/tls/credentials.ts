@@ -45,10 +45,8 @@ export async function checkCredentials(
   const [own, ...intermediates] = parseCertificates("--peer-cert", certFile, pems.cert);
   const authorities = parseCertificates("--peer-ca", caFile, pems.ca);
   refuseExplicitCurve([own, ...intermediates]);
-  const key = parseKey(keyFile, pems.key);
-  // Comparing keys of different types leaves an error in OpenSSL's queue.
-  const isSameType = own.x509.publicKey.asymmetricKeyType === key.asymmetricKeyType;
-  if (!isSameType || !own.x509.checkPrivateKey(key)) {
+  const key = parseKey("--peer-key", keyFile, pems.key);
+  if (!isKeyOf(own, key)) {
     throw new Error(
       `Cannot use --peer-cert ${certFile} with --peer-key ${keyFile}: the key does not belong to ${describe(own)}. The node's own certificate must be first in that file`,
     );
@@ -86,7 +84,12 @@ function hasExplicitCurve({ x509 }: FiledCertificate): boolean {
   return x509.raw.includes(EXPLICIT_CURVE);
 }
 
-function readPem(flag: string, file: string): string {
+export function isKeyOf({ x509 }: FiledCertificate, key: KeyObject): boolean {
+  // Comparing keys of different types leaves an error in OpenSSL's queue.
+  return x509.publicKey.asymmetricKeyType === key.asymmetricKeyType && x509.checkPrivateKey(key);
+}
+
+export function readPem(flag: string, file: string): string {
   let text: string;
   try {
     text = readFileSync(file, "utf8");
@@ -99,7 +102,11 @@ function readPem(flag: string, file: string): string {
   throw new Error(`Cannot use ${flag} ${file}: ${reason}`);
 }
 
-function parseCertificates(flag: FiledCertificate["flag"], file: string, text: string): Chain {
+export function parseCertificates(
+  flag: FiledCertificate["flag"],
+  file: string,
+  text: string,
+): Chain {
   const [first, ...rest] = (text.match(CERTIFICATE) ?? []).map((pem, index) => {
     try {
       return { x509: new X509Certificate(pem), flag, file };
@@ -112,8 +119,8 @@ function parseCertificates(flag: FiledCertificate["flag"], file: string, text: s
   throw new Error(`Cannot use ${flag} ${file}: it has no "-----BEGIN CERTIFICATE-----" line`);
 }
 
-function parseKey(file: string, text: string): KeyObject {
-  const refusal = `Cannot use --peer-key ${file}`;
+export function parseKey(flag: string, file: string, text: string): KeyObject {
+  const refusal = `Cannot use ${flag} ${file}`;
   if (/BEGIN ENCRYPTED|^Proc-Type: 4,ENCRYPTED/m.test(text)) {
     throw new Error(`${refusal}: it has a passphrase. Remove that with \`openssl pkey\``);
   }

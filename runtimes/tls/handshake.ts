@@ -77,7 +77,8 @@ export function trialHandshake(pems: Pems): Promise<string | null> {
     });
 }
 
-function pipeTo(other: () => Duplex): Duplex {
+/** One end of a connection in memory. */
+export function pipeTo(other: () => Duplex): Duplex {
   return new Duplex({
     read: () => undefined,
     write: (chunk: Uint8Array, _encoding, done) => {

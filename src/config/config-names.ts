@@ -5,6 +5,7 @@ import { environmentName, SERVE_OPTION_KEYS } from "./config-options.ts";
 
 /** Variables of the other commands, and of `--config`. */
 const OTHER_VARIABLES = [
+  "GYRE_CA_FILE",
   "GYRE_CONFIG",
   "GYRE_NAMESPACE",
   "GYRE_SOURCE_SECRET",

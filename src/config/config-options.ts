@@ -7,6 +7,7 @@ import {
   MESSAGE_LIFE_MS,
   REQUEST_TIMEOUT_MAX_MS,
 } from "../core/base/limits.ts";
+import { HTTPS_OPTIONS } from "./config-https.ts";
 import { option } from "./config-option.ts";
 import { PEER_TLS_OPTIONS } from "./config-peer-tls.ts";
 import {
@@ -55,6 +56,7 @@ export const SERVE_OPTIONS = {
     help: "Address to listen on for clients",
     fallback: "127.0.0.1:7070",
   }),
+  ...HTTPS_OPTIONS,
   peerListen: option({
     schema: listenAddress,
     want: "HOST:PORT with a port from 1 to 65535, such as 127.0.0.1:7071",
@@ -73,7 +75,7 @@ export const SERVE_OPTIONS = {
     schema: clientUrl,
     want: "an address such as http://10.0.0.1:7070, optionally with a path",
     hint: "URL",
-    help: "Address of the client listener as others see it (default: from --listen)",
+    help: "Address of the client listener as others see it (default: that of HTTPS if there is a certificate, else from --listen)",
     fallback: null,
   }),
   advertisePeer: option({

@@ -132,7 +132,7 @@ export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || /^[0:]+$/.test(host);
 }
 
-export function urlOf(address: ListenAddress): string {
+export function urlOf(address: ListenAddress, scheme: "http" | "https" = "http"): string {
   const host = address.host.includes(":") ? `[${address.host}]` : address.host;
-  return `http://${host}:${address.port}`;
+  return `${scheme}://${host}:${address.port}`;
 }

@@ -4,6 +4,7 @@ import type { LogFields } from "../env/logger.ts";
 import type { NodeConfig } from "../node/node-config.ts";
 import { ConfigError } from "./config-error.ts";
 import { parseFile } from "./config-file.ts";
+import { type HttpsConfig, httpsOf } from "./config-https.ts";
 import { findUnknownVariables } from "./config-names.ts";
 import type { ServeOption } from "./config-option.ts";
 import {
@@ -28,6 +29,8 @@ export interface ServeConfig {
   readonly backupDirectory: string | null;
   /** Null: the embedding application passes client requests to the node. */
   readonly listen: ListenAddress | null;
+  /** Null: no HTTPS listener. */
+  readonly https: HttpsConfig | null;
   readonly peerListen: ListenAddress;
   /** Null: health checks use the client listener. */
   readonly healthListen: ListenAddress | null;
@@ -78,12 +81,10 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
   const isDefault = (key: ServeOptionKey) => findGiven(key, sources, file)?.from === DEFAULT;
   const listen = sources.isEmbedded && isDefault("listen") ? null : values.listen;
   checkCombinations(values);
-  checkPortsDiffer(listen, values);
+  const https = httpsOf(values);
+  checkPortsDiffer(listen, https?.listen, values);
   if (isDefault("peerListen")) checkPeersReach(values);
-  const url =
-    values.advertise ?? (listen === null ? "" : advertised("listen", "advertise", listen));
-  const peerUrl =
-    values.advertisePeer ?? advertised("peer-listen", "advertise-peer", values.peerListen);
+  const { url, peerUrl } = advertisedUrls(values, listen, https);
   const founderCount = isDefault("bootstrapExpect") ? values.founders?.length : undefined;
   return {
     node: {
@@ -112,10 +113,12 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       gossipIntervalMs: values.gossipIntervalMs,
       open: values.insecureAllowAnonymous,
       loopbackOnly: isLoopback(values.listen.host),
+      ...(https !== null && listen !== null && { checksHost: isLoopback(listen.host) }),
     },
     dataDirectory: values.data,
     backupDirectory: values.backups ?? null,
     listen,
+    https,
     peerListen: values.peerListen,
     healthListen: values.healthListen ?? null,
     peerTls: peerTlsOf(values),
@@ -267,9 +270,15 @@ function checkCombinations(values: ServeValues): void {
 
 function checkPortsDiffer(
   listen: ListenAddress | null,
+  httpsListen: ListenAddress | undefined,
   { peerListen, healthListen }: ServeValues,
 ): void {
-  const listeners = Object.entries({ listen: listen ?? undefined, peerListen, healthListen });
+  const listeners = Object.entries({
+    listen: listen ?? undefined,
+    httpsListen,
+    peerListen,
+    healthListen,
+  });
   listeners.forEach(([key, address], index) => {
     for (const [other, { host, port } = {}] of listeners.slice(0, index)) {
       if (address === undefined || address.port !== port || address.host !== host) continue;
@@ -293,6 +302,22 @@ function checkPeersReach({ advertisePeer, peerListen }: ServeValues): void {
       `${peerListen.host}:${peerListen.port}, which only this machine can reach. Set --peer-listen to this machine's ` +
       "private address, or set it to the default explicitly if a tunnel or proxy ends there",
   );
+}
+
+function advertisedUrls(
+  { advertise, advertisePeer, peerListen }: ServeValues,
+  listen: ListenAddress | null,
+  https: HttpsConfig | null,
+): { readonly url: string; readonly peerUrl: string } {
+  const peerUrl = advertisePeer ?? advertised("peer-listen", "advertise-peer", peerListen);
+  if (advertise !== undefined) return { url: advertise, peerUrl };
+  if (https === null) {
+    return { url: listen === null ? "" : advertised("listen", "advertise", listen), peerUrl };
+  }
+  // A listener on all interfaces is also reached at the host that peers use.
+  const { host, port } = https.listen;
+  const peerHost = new URL(peerUrl).hostname.replace(/^\[|\]$/g, "");
+  return { url: urlOf({ host: isWildcard(host) ? peerHost : host, port }, "https"), peerUrl };
 }
 
 function advertised(listenFlag: string, advertiseFlag: string, address: ListenAddress): string {

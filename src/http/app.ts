@@ -235,6 +235,7 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
   const { env, config } = deps;
   const guard = createOriginGuard({
     ownUrl: config.url,
+    checksHost: config.checksHost,
     corsOrigins: allowedOrigins(env.logger, config.corsOrigins),
   });
   const bodies: Bodies = {
@@ -258,6 +259,7 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
       requestId: prefix + (count++).toString(36),
       startedMs: env.clock.monotonicMs(),
       isHost: info?.isHost === true,
+      isHttps: info?.isHttps === true,
       backlog: info?.isHost === true || info?.isDirect === true ? null : backlog,
       respond: info?.respond ?? respondPlainly,
       respondLive: info?.respondLive,
@@ -277,7 +279,7 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
     try {
       const { url } = request;
       ({ path: req.path, query: req.query } = targetOf(url, info));
-      req.cors = guard.check(url, method, req.headers);
+      req.cors = guard.check(url, method, req.headers, req.isHttps);
       if (method !== "OPTIONS" || req.cors === null) return req;
       return new Response(null, { status: 204, headers: guard.preflightHeaders(req.cors) });
     } catch (error) {

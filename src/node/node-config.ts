@@ -29,6 +29,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly durability: "power" | "process";
   /** After a restart the node takes no part in reads or writes until every co-owner has checked its database. */
   readonly waitForCoOwners?: boolean;
+  /** Whether plain HTTP serves only local host names and that of `url`. Unless given: if `url` is on loopback. */
+  readonly checksHost?: boolean;
   readonly corsOrigins: readonly string[];
   readonly requestTimeoutMs: number;
   /** How long tombstones and expired values are kept at least: GRACE_DEFAULT_MS unless given. */

@@ -11,6 +11,7 @@ import {
   type Metric,
   type MetricSource,
 } from "../core/base/metrics.ts";
+import type { HttpsStatus } from "../env/https-status.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { COUNTED, type Counters } from "../replication/replica/counters.ts";
@@ -69,6 +70,22 @@ export function peerTlsMetrics(tls: PeerTlsStatus | undefined): Metric[] {
       tls.isReloadRefused ? 1 : 0,
     ),
     counter("peer_tls_failures", "Failed TLS handshakes with peers.", tls.failedHandshakes),
+  ];
+}
+
+export function httpsMetrics(https: HttpsStatus | undefined): Metric[] {
+  if (https === undefined) return [];
+  return [
+    gauge(
+      "https_certificate_expiry_timestamp_seconds",
+      "When the certificate that this node shows to HTTPS clients expires.",
+      https.expiresAtMs / 1000,
+    ),
+    gauge(
+      "https_certificate_refused",
+      "1 while the HTTPS certificate files on disk are unusable. The node uses the previous ones.",
+      https.isReloadRefused ? 1 : 0,
+    ),
   ];
 }
 

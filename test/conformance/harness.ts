@@ -1,7 +1,7 @@
 /** What every `*.check.ts` program uses: the cluster that main.ts has started for it, and the count of its checks. */
 import process from "node:process";
 
-const LOOPBACK_URL = /^http:\/\/127\.0\.0\.1:\d+$/;
+const LOOPBACK_URL = /^https?:\/\/127\.0\.0\.1:\d+$/;
 const CHECK_TIMEOUT_MS = 300_000;
 
 export interface Cluster {

@@ -4,9 +4,9 @@
  */
 import { execFile } from "node:child_process";
 import { globSync } from "node:fs";
+import { join } from "node:path";
 import process from "node:process";
-import { promisify } from "node:util";
-import { gyreCommand, type Runtime } from "../e2e/dev-cluster.ts";
+import type { Runtime } from "../e2e/dev-cluster.ts";
 import { ServeCluster } from "../e2e/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
 
@@ -28,6 +28,7 @@ const values = await readCommandLine({
     short: { type: "flag", description: "Three nodes on the first runtime, and two on the others" },
     operations: { type: "count", default: 300, description: "How many to compare with Miniflare" },
     seed: { type: "count", default: 1, description: "The seed of those operations" },
+    https: { type: "flag", description: "Use the nodes' HTTPS listeners" },
     verbose: { type: "flag", description: "Also print the checks that pass" },
   },
 });
@@ -78,25 +79,17 @@ async function runProgram(path: string, setting: string, env: object): Promise<v
   console.log(failures > 0 ? `FAILED in conformance: ${verdict}` : verdict);
 }
 
-async function createAdminToken(cluster: ServeCluster): Promise<string> {
-  const [command, ...prefix] = gyreCommand("node");
-  const { stdout } = await promisify(execFile)(command, [
-    ...[...prefix, "token", "create", "conformance", "--allow", "admin"],
-    ...["--cluster-secret-file", cluster.secretFile, "--url", cluster.node(0).url],
-  ]);
-  return stdout.trim();
-}
-
 async function runOn(runtime: Runtime, index: number): Promise<void> {
   const passes = values.short ? [index === 0 ? "3" : "2"] : values.nodes.toSorted().reverse();
   // A saturated machine must not turn into a failed quorum.
   const flags = ["--request-timeout-ms", "30000"];
-  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags });
+  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags, https: values.https });
   try {
     await cluster.start();
     const env: Record<string, string> = {
-      GYRE_URLS: cluster.nodes.map(({ url }) => url).join(),
-      GYRE_TOKEN: await createAdminToken(cluster),
+      GYRE_URLS: cluster.nodes.map((_, at) => cluster.clientUrlOf(at)).join(),
+      GYRE_TOKEN: await cluster.createAdminToken(),
+      ...(values.https && { NODE_EXTRA_CA_CERTS: join(cluster.directory, "ca.pem") }),
       GYRE_E2E_RUNTIME: runtime,
       COMPARISON_OPERATIONS: String(values.operations),
       COMPARISON_SEED: String(values.seed),
@@ -105,11 +98,13 @@ async function runOn(runtime: Runtime, index: number): Promise<void> {
       if (up === "2") {
         cluster.node(2).signal("SIGKILL");
         await cluster.node(2).ended;
-        env["GYRE_DOWN_URL"] = cluster.node(2).url;
+        env["GYRE_DOWN_URL"] = cluster.clientUrlOf(2);
       }
       for (const path of programs) {
         const isTaken = started.has(path) || (values.short && index > 0);
         if (path.endsWith(".once.check.ts") && isTaken) continue;
+        // These follow the guide's own addresses, or use no node.
+        if (path.endsWith(".once.check.ts") && values.https) continue;
         started.add(path);
         await runProgram(path, `${up} nodes on ${runtime}`, env);
       }

@@ -324,6 +324,10 @@ describe("gyre.service", () => {
     try {
       writeFileSync(join(directory, "gyre.service"), runnable(unit));
       verify(directory, "gyre.service");
+      mkdirSync(join(directory, "gyre.service.d"));
+      const https = readFileSync(join(DEPLOY, "gyre-https.conf"), "utf8");
+      writeFileSync(join(directory, "gyre.service.d", "https.conf"), https);
+      verify(directory, "gyre.service");
       const backups = readFileSync(join(DEPLOY, "gyre-backup.service"), "utf8");
       writeFileSync(join(directory, "gyre-backup.service"), runnable(backups));
       verify(directory, "gyre-backup.service");

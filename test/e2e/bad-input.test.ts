@@ -1,7 +1,8 @@
 /** Bad requests to a real node's client listener: each gets a clear error, and the node keeps serving. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { type RawResponse, rawHead, sendRaw } from "./raw-http.ts";
-import { ask, jsonOf, type Problem } from "./requests.ts";
+import { type RawResponse, rawHead as anonymousHead, sendRaw } from "./raw-http.ts";
+import { IS_HTTPS } from "../support/https.ts";
+import { type Asked, ask as askAnonymously, jsonOf, type Problem } from "./requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
 
 setDefaultTimeout(120_000);
@@ -10,7 +11,10 @@ const KV = "/v1/kv/default";
 const MIB = 1024 ** 2;
 const VALUE_BYTES_MAX = 25 * MIB;
 
-const cluster = new ServeCluster({ nodes: 1, regions: ["eu"] });
+const cluster = new ServeCluster({ nodes: 1, regions: ["eu"], https: IS_HTTPS });
+const isBunServe = E2E_RUNTIME === "bun" && !IS_HTTPS;
+/** HTTPS needs a token. */
+const token: Record<string, string> = {};
 const statuses = new Map<number, number>();
 let url = "";
 /** The context that the node returned for the key `known`. */
@@ -18,12 +22,22 @@ let context = "";
 
 beforeAll(async () => {
   await cluster.start();
-  url = cluster.node(0).url;
+  url = cluster.clientUrlOf(0);
+  if (IS_HTTPS) token["authorization"] = `Bearer ${await cluster.createAdminToken()}`;
   const put = await ask(`${url}${KV}/known`, { method: "PUT", body: "value" });
   context = put.headers.get("gyre-context") ?? "";
   expect(context).not.toBe("");
 });
 afterAll(() => cluster.close());
+
+function ask(address: string, asked: Asked = {}) {
+  return askAnonymously(address, { ...asked, headers: { ...token, ...asked.headers } });
+}
+
+function rawHead(method: string, target: string, headers: readonly string[] = []): string {
+  const lines = Object.entries(token).map((header) => header.join(": "));
+  return anonymousHead(method, target, [...lines, ...headers]);
+}
 
 async function send(...pieces: (string | Uint8Array)[]): Promise<RawResponse> {
   return count(await sendRaw(url, pieces));
@@ -86,7 +100,7 @@ describe("keys", () => {
   });
 
   // Bun gives a server the path only after its URL parser has rewritten it (docs, "Keys").
-  test.skipIf(E2E_RUNTIME === "bun")(
+  test.skipIf(isBunServe)(
     "with dot segments or a backslash in the path are 400, and reachable by ?key=",
     async () => {
       const bad = { status: 400, code: "bad_request" } as const;
@@ -431,7 +445,7 @@ describe("malformed HTTP requests", () => {
       // Bun's parser responds 505 to a missing version before the node sees the request.
       if (what === "no version" && response.status === 505) continue;
       // Bun joins two Host headers and builds the URL, which the node's host check uses, from the first.
-      if (what === "two hosts" && E2E_RUNTIME === "bun") continue;
+      if (what === "two hosts" && isBunServe) continue;
       expect([what, response.status, isRefusal]).toEqual([what, response.status, true]);
     }
     expect((await ask(`${url}${KV}/smuggled`)).status).toBe(404);

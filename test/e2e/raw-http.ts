@@ -1,5 +1,6 @@
 /** Bytes on a socket, for requests that no well-behaved client would send. */
-import { connect, type Socket } from "node:net";
+import type { Socket } from "node:net";
+import { connectTo } from "../support/https.ts";
 
 /** As for `ask`: longer than any deadline of a node. */
 const TIMEOUT_MS = 45_000;
@@ -25,9 +26,8 @@ export function sendRaw(
   pieces: Iterable<string | Uint8Array>,
   options: { readonly thenClose?: boolean } = {},
 ): Promise<RawResponse> {
-  const { hostname, port } = new URL(url);
   return new Promise((resolve, reject) => {
-    const socket = connect({ host: hostname, port: Number(port) });
+    const socket = connectTo(url);
     let received = Buffer.alloc(0);
     let ended = false;
     const end = (response: RawResponse): void => {
@@ -49,7 +49,7 @@ export function sendRaw(
     socket.on("close", () => {
       if (!ended) resolve(wholeResponse(received) ?? { status: 0, head: "", body: `${received}` });
     });
-    socket.on("connect", async () => {
+    socket.on(url.startsWith("https:") ? "secureConnect" : "connect", async () => {
       for (const piece of pieces) {
         if (socket.destroyed) return;
         if (!socket.write(piece)) await drained(socket);

@@ -1,6 +1,7 @@
 /** Request and polling helpers for end-to-end tests. Tests wait for a state, never for a fixed time. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
+import { fetchFrom } from "../support/https.ts";
 import { gyreCommand } from "./dev-cluster.ts";
 
 /** Longer than any deadline that a test gives a node, so a timeout means that the node never responded. */
@@ -21,7 +22,7 @@ export interface Asked {
 
 /** @throws TimeoutError when the node left the request unanswered; TypeError when it cannot be reached. */
 export async function ask(url: string, asked: Asked = {}): Promise<Reply> {
-  const response = await fetch(url, { ...asked, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  const response = await fetchFrom(url, { ...asked, signal: AbortSignal.timeout(TIMEOUT_MS) });
   const body = Buffer.from(await response.arrayBuffer());
   return { status: response.status, headers: response.headers, body };
 }

@@ -1,8 +1,11 @@
 /** A cluster of `gyre serve` processes, each of which can be stopped, killed and started again. */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { testCertificate } from "../support/https.ts";
 import { gyreCommand, type Runtime } from "./dev-cluster.ts";
 import { freePorts } from "./ports.ts";
 import { ask, type ClusterView, jsonOf, until } from "./requests.ts";
@@ -23,6 +26,7 @@ interface NodeSetup {
   readonly region: string;
   readonly clientPort: number;
   readonly peerPort: number;
+  readonly httpsPort: number | undefined;
 }
 
 export interface ServeClusterOptions {
@@ -34,6 +38,8 @@ export interface ServeClusterOptions {
   readonly runtime?: Runtime;
   /** Returns the command for a node, at each of its starts. Default: these sources on `runtime`. */
   readonly program?: (index: number) => readonly string[];
+  /** Each node also listens for HTTPS, with the test certificate. */
+  readonly https?: boolean;
   /** More flags for every node. */
   readonly flags?: readonly string[];
   /** Extra environment for every node. `{data}` expands to the node's data directory. */
@@ -73,20 +79,42 @@ export class ServeCluster {
     return `http://127.0.0.1:${this.#setups[index]?.peerPort}`;
   }
 
+  /** The address of the node's HTTPS listener if it has one, or else its plain one. */
+  clientUrlOf(index: number): string {
+    const port = this.#setups[index]?.httpsPort;
+    return port === undefined ? this.node(index).url : `https://127.0.0.1:${port}`;
+  }
+
+  /** Closes the cluster to requests without a token. */
+  async createAdminToken(): Promise<string> {
+    const [command, ...prefix] = gyreCommand("node");
+    const { stdout } = await promisify(execFile)(command, [
+      ...[...prefix, "token", "create", "tests", "--allow", "admin"],
+      ...["--cluster-secret-file", this.secretFile, "--url", this.node(0).url],
+    ]);
+    return stdout.trim();
+  }
+
   dataOf(index: number): string {
     return join(this.directory, this.node(index).name);
   }
 
   /** Resolves when every node sees every node up. */
   async start(): Promise<void> {
-    const { nodes, regions } = this.#options;
-    const ports = await freePorts(2 * nodes);
+    const { nodes, regions, https } = this.#options;
+    const ports = await freePorts((https === true ? 3 : 2) * nodes);
+    if (https === true) {
+      const { ca, pair } = testCertificate();
+      for (const [name, text] of Object.entries({ ca, ...pair }))
+        writeFileSync(join(this.directory, `${name}.pem`), text);
+    }
     writeFileSync(this.secretFile, `${randomBytes(32).toString("hex")}\n`, { mode: 0o600 });
     this.#setups = Array.from({ length: nodes }, (_, index) => ({
       name: String(index),
       region: regions[index % regions.length] ?? "",
       clientPort: ports[2 * index] ?? 0,
       peerPort: ports[2 * index + 1] ?? 0,
+      httpsPort: ports[2 * nodes + index],
     }));
     const founders = this.#setups.slice(0, this.#founders);
     this.#nodes = founders.map((_, index) => this.#spawn(index, index > 0));
@@ -144,6 +172,15 @@ export class ServeCluster {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
+  #httpsFlags({ httpsPort }: NodeSetup): string[] {
+    if (httpsPort === undefined) return [];
+    return [
+      ...["--https-listen", `127.0.0.1:${httpsPort}`],
+      ...["--https-cert", join(this.directory, "cert.pem")],
+      ...["--https-key", join(this.directory, "key.pem")],
+    ];
+  }
+
   #spawn(index: number, joins: boolean, addresses: readonly string[] = []): ServeNode {
     const setup = this.#setups[index];
     if (setup === undefined) throw new Error(`There is no node ${index}`);
@@ -166,6 +203,7 @@ export class ServeCluster {
       ...["--cluster-secret-file", this.secretFile],
       ...["--bootstrap-expect", String(this.#founders), "--log-format", "json"],
       ...(joins && peers.length > 0 ? ["--join", peers.join(",")] : []),
+      ...this.#httpsFlags(setup),
       ...(this.#options.flags ?? []),
     ];
     return new ServeNode(

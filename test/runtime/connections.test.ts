@@ -1,11 +1,10 @@
 /** What happens to a connection whose request is rejected before it has fully arrived, on the current runtime. */
 import { afterEach, describe, expect, test } from "bun:test";
-import { connect, type Socket } from "node:net";
-import { listenClient as listenOnBun } from "../../runtimes/http-server/listen-bun.ts";
-import { listenClient as listenOnNode } from "../../runtimes/http-server/listen-node.ts";
+import type { Socket } from "node:net";
 import type { ClientFetch } from "../../runtimes/http-server/listener.ts";
+import { isBunServe, listenClient } from "../support/client-listener.ts";
+import { connectTo } from "../support/https.ts";
 
-const isBun = "Bun" in globalThis;
 const LONG_BYTES = 8 << 20;
 const toEnd: (() => void | Promise<void>)[] = [];
 
@@ -16,14 +15,14 @@ afterEach(async () => {
 /** A raw connection to its own listener, which records everything that it receives. */
 class Client {
   readonly #socket: Socket;
-  readonly port: number;
+  readonly url: string;
   received = "";
   closed = false;
   #wake = (): void => undefined;
 
-  constructor(port: number) {
-    this.port = port;
-    this.#socket = connect({ port, host: "127.0.0.1", noDelay: true });
+  constructor(url: string) {
+    this.url = url;
+    this.#socket = connectTo(url);
     toEnd.push(() => void this.#socket.destroy());
     this.#socket.on("error", () => undefined);
     this.#socket.on("data", (chunk: Buffer) => {
@@ -59,13 +58,13 @@ class Client {
 }
 
 async function serve(fetch: ClientFetch): Promise<Client> {
-  const listener = await (isBun ? listenOnBun : listenOnNode)({
+  const listener = await listenClient({
     host: "127.0.0.1",
     port: 0,
     fetch,
   });
   toEnd.push(() => listener.close(50));
-  return new Client(Number(new URL(listener.url).port));
+  return new Client(listener.url);
 }
 
 /** Refuses PUTs to /no by their head, reads those to /much in part, and all others whole. */
@@ -114,14 +113,14 @@ describe("a long upload that is refused early", () => {
     }
   }
 
-  test.skipIf(isBun)("is answered before it has come", async () => {
+  test.skipIf(isBunServe)("is answered before it has come", async () => {
     const client = await serve(application);
     await client.write(put("/no", `content-length: ${LONG_BYTES}`));
     expect(await client.responds(1)).toEqual(["404"]);
     expect(client.received).toMatch(/connection: close/i);
   });
 
-  test.skipIf(isBun)(
+  test.skipIf(isBunServe)(
     "has no request done that follows on its connection and gets no answer",
     async () => {
       const done: string[] = [];
@@ -140,9 +139,9 @@ describe("a long upload that is refused early", () => {
 });
 
 /** Once these are answered, the server has read everything sent earlier. */
-async function othersAreAnswered({ port }: Client): Promise<void> {
+async function othersAreAnswered({ url }: Client): Promise<void> {
   for (let i = 0; i < 3; i++) {
-    const other = new Client(port);
+    const other = new Client(url);
     await other.write(GET.replace("/a", "/other"));
     expect(await other.responds(1)).toEqual(["200"]);
   }
@@ -153,7 +152,7 @@ test("a short body that is refused leaves its connection as it is", async () => 
   await client.write(put("/no", "content-length: 5"));
   await othersAreAnswered(client);
   // The adapter cuts a connection whose body is still missing half a second after the response.
-  if (!isBun) expect(client.received).toBe("");
+  if (!isBunServe) expect(client.received).toBe("");
   await client.write("hello", GET);
   expect(await client.responds(2)).toEqual(["404", "200"]);
   expect(client.received).not.toMatch(/connection: close/i);
@@ -172,7 +171,7 @@ describe("a client that waits for 100 Continue", () => {
   });
 
   // Bun sends `100 Continue` before the listener sees the request, and recognizes only the lower-case form.
-  test.skipIf(isBun)("may write it in any case", async () => {
+  test.skipIf(isBunServe)("may write it in any case", async () => {
     const client = await serve(application);
     await client.write(put("/a", "Expect: 100-Continue", "content-length: 5"));
     while (!client.received.includes("100 Continue"))
@@ -181,7 +180,7 @@ describe("a client that waits for 100 Continue", () => {
     expect(await client.responds(1)).toEqual(["200"]);
   });
 
-  test.skipIf(isBun)("does not get it when its head is rejected", async () => {
+  test.skipIf(isBunServe)("does not get it when its head is rejected", async () => {
     const client = await serve(application);
     await client.write(put("/no", "expect: 100-continue", "content-length: 5"));
     expect(await client.responds(1)).toEqual(["404"]);
@@ -222,7 +221,7 @@ describe("a body", () => {
       "transfer-encoding: gzip, chunked",
       "1\r\na\r\n0\r\n\r\n",
     );
-    expect([status, whole]).toEqual([isBun ? "400" : "501", []]);
+    expect([status, whole]).toEqual([isBunServe ? "400" : "501", []]);
   });
 
   // Regression: Bun ended the body before its trailer and then rejected that: 400, but stored.
@@ -231,13 +230,13 @@ describe("a body", () => {
       "transfer-encoding: chunked",
       "1\r\na\r\n0\r\nx: 1\r\n\r\n",
     );
-    expect([status, whole]).toEqual(isBun ? ["400", []] : ["204", ["a"]]);
+    expect([status, whole]).toEqual(isBunServe ? ["400", []] : ["204", ["a"]]);
   });
 
   test("with an announced trailer behaves the same", async () => {
     const head = "transfer-encoding: chunked\r\ntrailer: x";
     const { status, whole } = await taken(head, "1\r\na\r\n0\r\nx: 1\r\n\r\n");
-    expect([status, whole]).toEqual(isBun ? ["501", []] : ["204", ["a"]]);
+    expect([status, whole]).toEqual(isBunServe ? ["501", []] : ["204", ["a"]]);
   });
 });
 
@@ -247,6 +246,6 @@ test("a target that is a whole URL names the host itself", async () => {
   await client.write("GET http://other:81/a?b=/ HTTP/1.1\r\nhost: localhost\r\n\r\n");
   expect(await client.responds(1)).toEqual(["200"]);
   // Bun exposes only the path.
-  const seen = isBun ? "<http://localhost/a?b=/ undefined>" : "<http://other:81/a?b=/ /a?b=/>";
+  const seen = isBunServe ? "<http://localhost/a?b=/ undefined>" : "://other:81/a?b=/ /a?b=/>";
   expect(client.received).toContain(seen);
 });

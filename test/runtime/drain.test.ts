@@ -1,17 +1,15 @@
 /** An orderly stop of the client listener, on the current runtime. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { once } from "node:events";
-import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createNode } from "../../runtimes/embedded.ts";
-import { listenClient as listenOnBun } from "../../runtimes/http-server/listen-bun.ts";
-import { listenClient as listenOnNode } from "../../runtimes/http-server/listen-node.ts";
 import type { ClientFetch } from "../../runtimes/http-server/listener.ts";
 import { respondPlainly } from "../../src/http/message/http-request.ts";
 import { freePorts } from "../e2e/ports.ts";
+import { isBunServe, listenClient } from "../support/client-listener.ts";
+import { connectTo } from "../support/https.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
 
-const isBun = "Bun" in globalThis;
 const LAST = /^HTTP\/1\.1 204 .*connection: close\r\n/is;
 const toEnd: (() => unknown)[] = [];
 
@@ -25,13 +23,13 @@ async function listen(before: () => unknown = () => undefined) {
     return respond(204, {}, null);
   };
   const options = { host: "127.0.0.1", port: 0, fetch, fastPath: ["/fast"] };
-  const listener = await (isBun ? listenOnBun : listenOnNode)(options);
+  const listener = await listenClient(options);
   toEnd.push(() => listener.close(0));
-  return { port: Number(new URL(listener.url).port), close: () => listener.close(60_000) };
+  return { url: listener.url, close: () => listener.close(60_000) };
 }
 
-function open(port: number, path: string) {
-  const socket = connect(port, "127.0.0.1").on("error", () => undefined);
+function open(url: string, path: string) {
+  const socket = connectTo(url).on("error", () => undefined);
   toEnd.push(() => socket.destroy());
   let text = "";
   socket.on("data", (chunk) => {
@@ -56,25 +54,25 @@ for (const path of ["/fast", "/other"]) {
   describe(`a stop, with requests to ${path}`, () => {
     test("ends a request in flight with Connection: close, and refuses the next connection", async () => {
       const [begun, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-      const { port, close } = await listen(() => {
+      const { url, close } = await listen(() => {
         begun.resolve();
         return done.promise;
       });
-      const client = open(port, path);
+      const client = open(url, path);
       client.put();
       await begun.promise;
       const closed = close();
       await sleep(20);
       done.resolve();
       expect(await client.rest).toMatch(LAST);
-      const [error] = await once(connect(port, "127.0.0.1"), "error");
+      const [error] = await once(connectTo(url), "error");
       expect(error.code).toBe("ECONNREFUSED");
       await closed;
     });
 
     test("serves one more request on a connection that was idle", async () => {
-      const { port, close } = await listen();
-      const client = open(port, path);
+      const { url, close } = await listen();
+      const client = open(url, path);
       await client.use();
       const closed = close();
       await sleep(20);
@@ -84,11 +82,11 @@ for (const path of ["/fast", "/other"]) {
     });
 
     // Bun's server gives no access to an idle connection.
-    test.skipIf(isBun)(
+    test.skipIf(isBunServe)(
       "says that nothing was done before it closes an idle connection",
       async () => {
-        const { port, close } = await listen();
-        const client = open(port, path);
+        const { url, close } = await listen();
+        const client = open(url, path);
         await client.use();
         await close();
         expect(await client.rest).toMatch(/^HTTP\/1\.1 408 .*The node is stopping/s);
@@ -98,16 +96,16 @@ for (const path of ["/fast", "/other"]) {
 }
 
 // Only Bun's server drains this way; the tests above cover the others.
-test.skipIf(!isBun)(
+test.skipIf(!isBunServe)(
   "on Bun, a client that keeps opening connections is sent elsewhere",
   async () => {
     let executed = 0;
-    const { port, close } = await listen(() => executed++);
+    const { url, close } = await listen(() => executed++);
     const closed = close();
     const responses: Promise<string>[] = [];
     let isAnswered = false;
     for (; !isAnswered; await sleep(20)) {
-      const client = open(port, "/other");
+      const client = open(url, "/other");
       client.put();
       responses.push(client.rest.finally(() => (isAnswered = true)));
     }
@@ -133,7 +131,7 @@ test("an embedded node serves its listener's connections while it closes", async
   });
   toEnd.push(() => node.close());
   await node.ready();
-  const client = open(port, "/v1/kv/default/key");
+  const client = open(`http://127.0.0.1:${port}`, "/v1/kv/default/key");
   await client.use();
   const closed = node.close();
   await sleep(20);

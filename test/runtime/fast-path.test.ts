@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { connect, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { setTimeout as after } from "node:timers/promises";
 import fc from "fast-check";
 import { bindServer } from "../../runtimes/http-server/bind-server.ts";
@@ -11,10 +11,11 @@ import {
   readPlainRequest,
   readRepeatedRequest,
 } from "../../runtimes/http-server/fast-path/plain-request.ts";
-import { listenClient } from "../../runtimes/http-server/listen-node.ts";
 import type { ClientFetch } from "../../runtimes/http-server/listener.ts";
 import type { LiveBody } from "../../src/env/live-body.ts";
 import { respondPlainly } from "../../src/http/message/http-request.ts";
+import { listenClient } from "../support/client-listener.ts";
+import { connectTo } from "../support/https.ts";
 
 const LOOPBACK = { host: "127.0.0.1", port: 0 };
 const toEnd: (() => unknown)[] = [];
@@ -74,7 +75,7 @@ async function listen(isShort: boolean, before: () => Promise<unknown> = () => P
 }
 
 function open(url: string): { socket: Socket; heard: Promise<string> } {
-  const socket = connect({ ...LOOPBACK, port: Number(new URL(url).port), noDelay: true });
+  const socket = connectTo(url);
   toEnd.push(() => socket.destroy());
   let text = "";
   socket

@@ -1,15 +1,13 @@
 /** Large values over real sockets, with the listeners of whatever runtime runs the test and a store in memory. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { connect, type Socket } from "node:net";
-import * as bunListeners from "../../runtimes/http-server/listen-bun.ts";
-import * as nodeListeners from "../../runtimes/http-server/listen-node.ts";
-import type { Listener } from "../../runtimes/http-server/listener.ts";
+import type { Socket } from "node:net";
+import type { ClientFetch, Listener } from "../../runtimes/http-server/listener.ts";
 import { PIECE_BYTES, READER_SILENCE_MAX_MS, VALUE_BYTES_MAX } from "../../src/core/base/limits.ts";
 import { ValueLostError } from "../../src/replication/replica/requests.ts";
+import { isBunServe, listenClient } from "../support/client-listener.ts";
 import { createHttpWorld, type HttpWorld } from "../support/http-world.ts";
+import { connectTo, fetchFrom, IS_HTTPS } from "../support/https.ts";
 
-const isBun = "Bun" in globalThis;
-const { listenClient } = isBun ? bunListeners : nodeListeners;
 const PATH = "/v1/kv/default/k";
 const VALUE = new Uint8Array(VALUE_BYTES_MAX).map((_, i) => i * 3 + (i >> 8));
 
@@ -19,7 +17,9 @@ const sockets: Socket[] = [];
 
 beforeEach(async () => {
   world = await createHttpWorld();
-  listener = await listenClient({ host: "127.0.0.1", port: 0, fetch: world.app.fetch });
+  // Over HTTPS too, these requests have no token.
+  const fetch: ClientFetch = (request, info) => world.app.fetch(request, { ...info, isHttps: false });
+  listener = await listenClient({ host: "127.0.0.1", port: 0, fetch });
 });
 
 afterEach(async () => {
@@ -28,12 +28,12 @@ afterEach(async () => {
 });
 
 async function put(): Promise<void> {
-  const response = await fetch(listener.url + PATH, { method: "PUT", body: VALUE });
+  const response = await fetchFrom(listener.url + PATH, { method: "PUT", body: VALUE });
   expect(response.status).toBe(204);
 }
 
 function open(head: string): Socket {
-  const socket = connect({ port: Number(new URL(listener.url).port), host: "127.0.0.1" });
+  const socket = connectTo(listener.url);
   sockets.push(socket);
   socket.on("error", () => undefined);
   socket.write(`${head}\r\nhost: 127.0.0.1\r\n\r\n`);
@@ -69,12 +69,12 @@ function watched(): { pieces: number; readonly closed: Promise<void> } {
 
 test("a large value goes up and comes down as it was, and a part of it", async () => {
   await put();
-  const got = await fetch(listener.url + PATH);
+  const got = await fetchFrom(listener.url + PATH);
   // Bun sends no stream with its length.
-  expect(got.headers.get("content-length")).toBe(isBun ? null : String(VALUE.length));
+  expect(got.headers.get("content-length")).toBe(isBunServe ? null : String(VALUE.length));
   expect(Buffer.compare(Buffer.from(await got.arrayBuffer()), VALUE)).toBe(0);
   const range = `bytes=${PIECE_BYTES - 5}-${3 * PIECE_BYTES}`;
-  const part = await fetch(listener.url + PATH, { headers: { range } });
+  const part = await fetchFrom(listener.url + PATH, { headers: { range } });
   expect(part.status).toBe(206);
   const wanted = VALUE.slice(PIECE_BYTES - 5, 3 * PIECE_BYTES + 1);
   expect(Buffer.compare(Buffer.from(await part.arrayBuffer()), wanted)).toBe(0);
@@ -83,22 +83,23 @@ test("a large value goes up and comes down as it was, and a part of it", async (
 test("an unavailable value gets 503, and a short range has its length on every runtime", async () => {
   await put();
   const headers = { range: "bytes=10-19" };
-  const part = await fetch(listener.url + PATH, { headers });
+  const part = await fetchFrom(listener.url + PATH, { headers });
   expect([part.status, part.headers.get("content-length")]).toEqual([206, "10"]);
   const read = () => Promise.reject(new ValueLostError("no node answers"));
   const seen = { closed: 0 };
   world.store.openValue = () => ({ read, close: () => void seen.closed++ });
-  const lost = await fetch(listener.url + PATH);
+  const lost = await fetchFrom(listener.url + PATH);
   expect([lost.status, lost.headers.get("retry-after"), seen.closed]).toEqual([503, "1", 1]);
 });
 
-test("a client that does not read costs a few pieces, and one that goes away closes the value", async () => {
+// As the client, Deno's TLS socket reads everything.
+test.skipIf(IS_HTTPS && "Deno" in globalThis)("a client that does not read costs a few pieces, and one that goes away closes the value", async () => {
   await put();
   const seen = watched();
   const socket = open(`GET ${PATH} HTTP/1.1`);
   socket.pause();
   // Many event loop turns: without backpressure, the whole value would have been read by now.
-  for (let i = 0; i < 200; i++) await fetch(listener.url + PATH, { method: "HEAD" });
+  for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
   expect(seen.pieces).toBeGreaterThan(0);
   // The kernel's buffers take some.
   expect(seen.pieces * PIECE_BYTES).toBeLessThan(VALUE.length / 2);
@@ -106,12 +107,12 @@ test("a client that does not read costs a few pieces, and one that goes away clo
   await seen.closed;
 });
 
-test("a client that reads nothing for two minutes is cut off", async () => {
+test.skipIf(IS_HTTPS && "Deno" in globalThis)("a client that reads nothing for two minutes is cut off", async () => {
   await put();
   const seen = watched();
   const socket = open(`GET ${PATH} HTTP/1.1`);
   socket.pause();
-  for (let i = 0; i < 200; i++) await fetch(listener.url + PATH, { method: "HEAD" });
+  for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
   world.advance(READER_SILENCE_MAX_MS);
   await seen.closed;
   const ended = new Promise((resolve) => socket.once("close", resolve));
@@ -131,7 +132,7 @@ test("a value that is lost half-way breaks the connection off", async () => {
     };
     return { ...reader, read };
   };
-  const got = await fetch(listener.url + PATH);
+  const got = await fetchFrom(listener.url + PATH);
   expect(got.status).toBe(200);
   await expect(got.arrayBuffer()).rejects.toThrow();
   expect(world.warnings.map(({ event }) => event)).toEqual(["answer-broken-off"]);

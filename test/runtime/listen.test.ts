@@ -2,8 +2,6 @@
 
 import { afterEach, describe, expect, test } from "bun:test";
 import { connect, type Socket } from "node:net";
-import * as bunListeners from "../../runtimes/http-server/listen-bun.ts";
-import * as nodeListeners from "../../runtimes/http-server/listen-node.ts";
 import type {
   ClientFetch,
   Listener,
@@ -15,6 +13,9 @@ import {
   type NetTransport,
 } from "../../runtimes/peer-transport/transport-net.ts";
 import { type PeerHandler, type PeerResponse, TransportError } from "../../src/env/transport.ts";
+import { respondPlainly } from "../../src/http/message/http-request.ts";
+import { isBunServe, listenClient } from "../support/client-listener.ts";
+import { connectTo, fetchFrom } from "../support/https.ts";
 
 function whichRuntime(): "bun" | "deno" | "node" {
   if ("Bun" in globalThis) return "bun";
@@ -22,7 +23,6 @@ function whichRuntime(): "bun" | "deno" | "node" {
 }
 
 const runtime = whichRuntime();
-const listenClient = runtime === "bun" ? bunListeners.listenClient : nodeListeners.listenClient;
 
 const BODY_BYTES_MAX = 1 << 20;
 const toEnd: (() => void | Promise<void>)[] = [];
@@ -64,7 +64,7 @@ function transport(connectionsMax = 4): NetTransport {
 /** Sends text as it is and returns all that comes until the server closes. */
 function raw(url: string, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    const socket = connect(Number(new URL(url).port), "127.0.0.1");
+    const socket = connectTo(url);
     let received = "";
     socket.on("data", (chunk) => {
       received += chunk.toString("latin1");
@@ -94,7 +94,7 @@ function headOf(auth: string, bytes: number, more = "connection: close\r\n"): st
 /** Each piece in a packet of its own: sent when the one before has left and a turn of the event loop has passed. */
 function rawInPieces(url: string, pieces: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ port: Number(new URL(url).port), host: "127.0.0.1", noDelay: true });
+    const socket = connectTo(url);
     let received = "";
     socket.on("data", (chunk) => {
       received += chunk.toString("latin1");
@@ -538,11 +538,11 @@ describe(`client listener on ${runtime}`, () => {
   });
 
   test("a body arrives whole, in the head's packet or after it, and belongs to its own request", async () => {
-    const { url } = await client(async (request) => {
+    const { url } = await client(async (request, { respond = respondPlainly }) => {
       const bytes = new Uint8Array(await request.arrayBuffer());
       // What is kept of a body must not keep a socket's buffer alive, nor change with it.
       expect(bytes.buffer.byteLength).toBe(bytes.length);
-      return new Response(`<${new TextDecoder().decode(bytes)}>`);
+      return respond(200, {}, `<${new TextDecoder().decode(bytes)}>`);
     });
     const put = (body: string, more = ""): string =>
       `PUT /a HTTP/1.1\r\nhost: x\r\n${more}content-length: ${body.length}\r\n\r\n${body}`;
@@ -559,10 +559,10 @@ describe(`client listener on ${runtime}`, () => {
   });
 
   // Bun closes silent connections itself.
-  test.skipIf(runtime === "bun")("a short body that does not come is 408 and the end", async () => {
+  test.skipIf(isBunServe)("a short body that does not come is 408 and the end", async () => {
     const options = { host: "127.0.0.1", port: 0 };
     const fetch: ClientFetch = async (request) => new Response(await request.text());
-    const listener = await nodeListeners.listenClient({ ...options, fetch }, 20);
+    const listener = await listenClient({ ...options, fetch }, 20);
     toEnd.push(() => listener.close(50));
     for (const method of ["PUT", "GET"]) {
       const head = `${method} /a HTTP/1.1\r\nhost: x\r\ncontent-length: 9\r\n\r\n`;
@@ -588,7 +588,7 @@ describe(`client listener on ${runtime}`, () => {
 
   test("an application that fails is a 500 without its stack", async () => {
     const { url } = await client(() => Promise.reject(new Error("secret detail")));
-    const response = await fetch(url);
+    const response = await fetchFrom(url);
     expect(response.status).toBe(500);
     const text = await response.text();
     expect(text).toContain('"code":"internal"');
@@ -615,11 +615,14 @@ describe(`client listener on ${runtime}`, () => {
       const { byteLength } = await request.arrayBuffer();
       return new Response(null, { status: byteLength > BODY_BYTES_MAX ? 413 : 204 });
     });
-    const response = await fetch(url, { method: "PUT", body: new Uint8Array(BODY_BYTES_MAX + 1) });
+    const response = await fetchFrom(url, {
+      method: "PUT",
+      body: new Uint8Array(BODY_BYTES_MAX + 1),
+    });
     expect(response.status).toBe(413);
   });
 
-  if (runtime !== "bun") {
+  if (!isBunServe) {
     test("shows the request target as it was on the wire", async () => {
       const targets: (string | undefined)[] = [];
       const { url } = await client((_, { rawTarget }) => {

@@ -2,11 +2,11 @@
 import { describe, expect, onTestFinished, test } from "bun:test";
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
-import { connect, type Socket } from "node:net";
-import { listenClient as listenOnBun } from "../../runtimes/http-server/listen-bun.ts";
-import { listenClient as listenOnNode } from "../../runtimes/http-server/listen-node.ts";
+import type { Socket } from "node:net";
 import type { ClientFetch, Listener } from "../../runtimes/http-server/listener.ts";
 import type { LiveBody, LiveBodySink } from "../../src/env/live-body.ts";
+import { listenClient } from "../support/client-listener.ts";
+import { connectTo, fetchFrom } from "../support/https.ts";
 
 /** Several times what the kernel buffers for a connection. */
 const FLOOD_BYTES = 32_000_000;
@@ -15,12 +15,11 @@ const GRACE_MS = 3_600_000;
 
 function serve(body: LiveBody): Promise<Listener> {
   const fetch: ClientFetch = (_, { respondLive }) => respondLive?.({}, body) ?? Response.error();
-  const listen = "Bun" in globalThis ? listenOnBun : listenOnNode;
-  return listen({ host: "127.0.0.1", port: 0, fetch, fastPath: ["/fast"] });
+  return listenClient({ host: "127.0.0.1", port: 0, fetch, fastPath: ["/fast"] });
 }
 
 function request({ url }: Listener, path: string): Socket {
-  const socket = connect(Number(new URL(url).port), "127.0.0.1");
+  const socket = connectTo(url);
   onTestFinished(() => void socket.destroy());
   socket.on("error", () => undefined).write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`);
   return socket;
@@ -44,7 +43,7 @@ describe.each(["/", "/fast"])("at %s", (path) => {
     };
     const listener = await serve({ start, pull, cancel: () => undefined });
     onTestFinished(() => listener.close(0));
-    const received = await (await fetch(listener.url + path)).arrayBuffer();
+    const received = await (await fetchFrom(listener.url + path)).arrayBuffer();
     expect(expected.equals(Buffer.from(received))).toBe(true);
   });
 

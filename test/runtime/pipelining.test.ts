@@ -1,14 +1,13 @@
 /** Guarantees for clients that send before they have read, or are still reading when the node stops. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { createServer, type IncomingMessage, type RequestListener, type Server } from "node:http";
-import { type AddressInfo, connect, type Socket } from "node:net";
-import { listenClient as listenOnBun } from "../../runtimes/http-server/listen-bun.ts";
-import { listenClient as listenOnNode } from "../../runtimes/http-server/listen-node.ts";
+import type { AddressInfo, Socket } from "node:net";
 import type { ClientFetch, Listener } from "../../runtimes/http-server/listener.ts";
 import { handleRefusals } from "../../runtimes/http-server/refuse-node.ts";
 import { oneAtATime } from "../../runtimes/http-server/serial-requests.ts";
+import { isBunServe, listenClient } from "../support/client-listener.ts";
+import { connectTo } from "../support/https.ts";
 
-const isBun = "Bun" in globalThis;
 const isDeno = "Deno" in globalThis;
 const LONG_BYTES = 8 << 20;
 const toEnd: (() => void | Promise<void>)[] = [];
@@ -19,13 +18,13 @@ afterEach(async () => {
 
 async function listen(fetch: ClientFetch): Promise<Listener> {
   const options = { host: "127.0.0.1", port: 0, fetch };
-  const listener = await (isBun ? listenOnBun : listenOnNode)(options);
+  const listener = await listenClient(options);
   toEnd.push(() => listener.close(50));
   return listener;
 }
 
 function open({ url }: Pick<Listener, "url">): Socket {
-  const socket = connect(Number(new URL(url).port), "127.0.0.1");
+  const socket = connectTo(url);
   toEnd.push(() => void socket.destroy());
   socket.on("error", () => undefined);
   return socket;
@@ -58,7 +57,7 @@ const get = (path: string, more = "") => `GET ${path} HTTP/1.1\r\nhost: x\r\n${m
 const LAST = "connection: close\r\n";
 
 // Bun closes a connection on which a request arrives before the previous response.
-describe.skipIf(isBun)("pipelined requests", () => {
+describe.skipIf(isBunServe)("pipelined requests", () => {
   // Regression: on Node a DELETE overtook the PUT before it, and was undone by it.
   test("take effect in their order", async () => {
     const done: string[] = [];

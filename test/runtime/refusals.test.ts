@@ -1,11 +1,9 @@
 /** Requests that node:http rejects itself never reach the application, but still get errors in its format. */
 import { afterEach, expect, test } from "bun:test";
-import { connect } from "node:net";
-import { listenClient } from "../../runtimes/http-server/listen-node.ts";
 import type { Listener } from "../../runtimes/http-server/listener.ts";
+import { isBunServe, listenClient } from "../support/client-listener.ts";
+import { connectTo } from "../support/https.ts";
 
-// Bun refuses such requests by itself.
-const isBun = "Bun" in globalThis;
 const SHORT_BODY_MS = 50;
 let listener: Listener | null = null;
 
@@ -13,17 +11,17 @@ afterEach(async () => {
   await listener?.close(50);
 });
 
-async function listen(): Promise<number> {
+async function listen(): Promise<string> {
   const fetch = async (request: Request) => new Response(await request.text());
   const options = { host: "127.0.0.1", port: 0, fetch };
   listener = await listenClient(options, SHORT_BODY_MS);
-  return Number(new URL(listener.url).port);
+  return listener.url;
 }
 
 /** All that comes until the server closes. */
-function say(port: number, text: string): Promise<string> {
+function say(url: string, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    const socket = connect(port, "127.0.0.1");
+    const socket = connectTo(url);
     let received = "";
     socket.on("data", (chunk) => {
       received += chunk.toString("latin1");
@@ -58,8 +56,9 @@ const REFUSED = [
   ["another Expect", 417, "expectation_failed", "GET /a", "host: x\r\nexpect: banana"],
 ] as const;
 
+// Bun.serve refuses such requests by itself.
 for (const [what, status, code, line, headers] of REFUSED) {
-  test.skipIf(isBun)(`${what} is ${status} as problem+json, and the end`, async () => {
+  test.skipIf(isBunServe)(`${what} is ${status} as problem+json, and the end`, async () => {
     const response = await say(await listen(), `${line} HTTP/1.1\r\n${headers}\r\n\r\n`);
     const [head = "", body = ""] = response.split("\r\n\r\n");
     expect(head.split("\r\n")[0]).toContain(`HTTP/1.1 ${status} `);

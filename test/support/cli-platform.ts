@@ -85,6 +85,7 @@ export function createFakePlatform(): FakePlatform {
     },
     fetch: (url, init) => callServer(servers, url, init),
     fetchPatiently: (url, init) => callServer(servers, url, init),
+    trusting: () => platform,
     fetchBucket: (url, { method, headers, body }) =>
       callServer(servers, url, { method, headers, ...(body && { body: body as BodyInit }) }),
     clock: {

@@ -87,6 +87,7 @@ export async function inSession<T>(
   const server = () => ({
     url: urls.join(","),
     namespace: "default",
+    "ca-file": given["ca-file"],
     "timeout-ms": given["timeout-ms"] ?? `${TIMEOUT_DEFAULT_MS}`,
   });
   const flags = () => ({ ...server(), "token-file": tokenFile });

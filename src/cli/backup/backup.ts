@@ -178,7 +178,7 @@ async function online(
   const client = await connect(
     platform,
     { ...flags, "timeout-ms": timeoutMs },
-    { retries: 0, fetch: platform.fetchPatiently },
+    { retries: 0, isPatient: true },
   );
   const response = await client.send({
     method: "POST",

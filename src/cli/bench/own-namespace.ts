@@ -4,7 +4,7 @@ import type { GyreClient } from "../../client/client.ts";
 import { failedToConnect, GyreConnectionError, GyreError } from "../../client/errors.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
-import { explainClientError } from "../kit/client-errors.ts";
+import { certificateFault, explainClientError } from "../kit/client-errors.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import type { ConnectionFlags } from "../kit/connection.ts";
 import { jsonOf } from "../kit/connection.ts";
@@ -104,6 +104,6 @@ function isMissing(error: unknown): error is GyreError {
 }
 
 function mayHaveActed(error: unknown): boolean {
-  if (error instanceof GyreConnectionError) return error.maybeSent && !failedToConnect(error);
+  if (error instanceof GyreConnectionError) return error.maybeSent && !failedToConnect(error) && certificateFault(error) === null;
   return error instanceof GyreError && (error.indeterminate || error.status >= 500);
 }

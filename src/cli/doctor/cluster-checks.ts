@@ -88,7 +88,8 @@ function open({ cluster, members, change, hasToken, commandLine }: Examined): Fi
   if (!(cluster.isOpen ?? (!hasToken && self?.openAnyway !== true))) return null;
   // Only version 0.1.0 has formed a cluster and cannot rebalance.
   const hasNoTokens = change === null && cluster.layout.formed !== false;
-  const isLocalOnly = members.every(({ url }) => url === "" || isLocal(url));
+  // The HTTPS listener is never open.
+  const isLocalOnly = members.every(({ url, https }) => url === "" || isLocal(url) || https);
   return {
     check: "access",
     severity: isLocalOnly ? "warning" : "serious",

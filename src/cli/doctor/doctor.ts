@@ -11,6 +11,7 @@ import { counted, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
 import { clusterFindings, uncheckedNotes } from "./cluster-checks.ts";
 import { CHECKS, type Check, type Examined, type Finding } from "./finding.ts";
+import { httpsFindings } from "./https-checks.ts";
 import { nodeFindings } from "./node-checks.ts";
 import { placementFindings } from "./placement-checks.ts";
 import { quotaFindings, readQuotaUsage, uncheckedQuotas } from "./quota-checks.ts";
@@ -60,7 +61,7 @@ export function doctorCommand(platform: Platform): Command {
         backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs ?? null),
         commandLine: commandLineFor(platform, args),
       };
-      const checks = [clusterFindings, nodeFindings, placementFindings, quotaFindings];
+      const checks = [clusterFindings, nodeFindings, httpsFindings, placementFindings, quotaFindings];
       const findings = checks.flatMap((find) => find(examined));
       const unchecked = [...uncheckedNotes(examined), ...uncheckedQuotas(examined)];
       return report(findings, unchecked, examined.members.length);

@@ -3,6 +3,7 @@
 import type { GyreClient } from "../../client/client.ts";
 import { GyreConnectionError, GyreError } from "../../client/errors.ts";
 import { isLoopback } from "../../config/loopback.ts";
+import { certificateFault } from "../kit/client-errors.ts";
 import { type ConnectionFlags, connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { ClusterView, NodeView } from "../kit/views.ts";
@@ -40,11 +41,15 @@ export async function surveyMembers(
   const hasToken = (await givenToken(platform, flags)) !== undefined;
   const advertisers = (url: string): number =>
     cluster.nodes.filter((node) => node.url === url && node.state !== "down").length;
+  /** By URL: why a server that does respond could not be asked. */
+  const refusals = new Map<string, string>();
   const ask = async (url: string): Promise<void> => {
     const client = await connect(platform, { ...flags, url }, { retries: 0 });
     const view = await getJson<ClusterView>(client, "/v1/cluster").catch((error: unknown) => {
-      if (error instanceof GyreError || error instanceof GyreConnectionError) return null;
-      throw error;
+      if (!(error instanceof GyreError || error instanceof GyreConnectionError)) throw error;
+      const refusal = refusalOf(error);
+      if (refusal !== null) refusals.set(url, refusal);
+      return null;
     });
     if (view?.clusterId !== cluster.clusterId) return;
     const problems = view.self === stopping.id ? [] : await problemsOf(client);
@@ -65,10 +70,17 @@ export async function surveyMembers(
       silent.set(id, `the access token would go to ${url} unencrypted`);
     } else {
       await ask(url);
-      if (!answers.has(id)) silent.set(id, `it does not respond at ${url}`);
+      if (!answers.has(id)) silent.set(id, refusals.get(url) ?? `it does not respond at ${url}`);
     }
   });
   return { answers, silent };
+}
+
+function refusalOf(error: GyreError | GyreConnectionError): string | null {
+  if (error instanceof GyreError)
+    return error.status === 401 ? `${error.endpoint} needs a valid access token` : null;
+  const fault = certificateFault(error);
+  return fault === null ? null : `it cannot be trusted at ${error.endpoint}. ${fault}`;
 }
 
 /** Plain HTTP only where the user has chosen it already: on this machine, or across the network. */

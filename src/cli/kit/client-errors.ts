@@ -9,14 +9,35 @@ import { terminalName } from "./output.ts";
 
 /** A retry, later or at another node, may succeed. */
 const NOT_REACHED_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504]);
-/** Matches the messages and codes of OpenSSL, BoringSSL and rustls. */
-const CERTIFICATE_FAULT = /cert|self.signed|issuer|signature/i;
+/** By the messages and codes of OpenSSL, BoringSSL and rustls. The first match counts, and only the first has names. */
+const CERTIFICATE_FAULTS: readonly (readonly [RegExp, string])[] = [
+  [
+    /altname|not ?valid ?for ?name/i,
+    "The server's certificate is for another name: use a name that it lists, or issue one that has this host as a subject alternative name",
+  ],
+  [/expired/i, "The server's certificate has expired: renew it, or correct this machine's clock"],
+  [
+    /not.?yet.?valid|not.?valid.?yet/i,
+    "The server's certificate is not valid yet: compare this machine's clock with its issuer's",
+  ],
+  [
+    /CaUsedAsEndEntity/,
+    "The server's certificate is that of a CA, which Deno refuses: issue a separate one for the server",
+  ],
+  [
+    /self.signed|issuer|signature|unable to verify/i,
+    "The server's certificate is from an unknown CA: give that CA's certificate with --ca-file or GYRE_CA_FILE. If you have, the server may lack an intermediate certificate",
+  ],
+  [/cert/i, "The server's certificate was refused"],
+];
+/** Advice of Node and Bun that a user of this command cannot follow. */
+const RUNTIME_ADVICE = /; if the root CA is installed locally.*|\. For more information, pass .*/;
 
 /** Undefined for any other error. */
 export function explainClientError(error: unknown): CliError | undefined {
   if (error instanceof GyreConnectionError) {
     // OpenSSL ends its messages with a newline.
-    const message = error.message.replaceAll(/\s+/g, " ").trim();
+    const message = error.message.replaceAll(/\s+/g, " ").replace(RUNTIME_ADVICE, "").trim();
     return new CliError(`${message}. ${connectionHint(error)}`, {
       exitCode: EXIT.notReached,
       cause: error,
@@ -34,15 +55,29 @@ export function explainClientError(error: unknown): CliError | undefined {
 }
 
 /** Suggests plain HTTP only within this machine, because the next command would send the access token unencrypted. */
-function connectionHint({ endpoint, message }: GyreConnectionError): string {
+function connectionHint(error: GyreConnectionError): string {
+  const { endpoint } = error;
   if (!endpoint.startsWith("https:"))
     return "Is a node running there? Choose another one with --url or GYRE_URL";
-  if (CERTIFICATE_FAULT.test(message.replaceAll(new URL(endpoint).hostname, ""))) {
-    return "The server's certificate must be valid, and name this host. If a private CA has signed it, set NODE_EXTRA_CA_CERTS (on Deno, DENO_CERT) to that CA's file";
-  }
+  const fault = certificateFault(error);
+  if (fault !== null) return fault;
   if (isLoopback(new URL(endpoint).hostname.replace(/^\[|\]$/g, "")))
-    return `Nodes serve plain http: did you mean --url ${shellWord(endpoint.replace("https:", "http:"))}?`;
-  return "Is a TLS proxy running there? Nodes need one to serve https. Choose another address with --url or GYRE_URL";
+    return `Is that the port of --https-listen? If it is that of --listen, did you mean --url ${shellWord(endpoint.replace("https:", "http:"))}?`;
+  return "Is a node with --https-cert, or a TLS proxy, running there? Choose another address with --url or GYRE_URL";
+}
+
+/** Why this command refused the server's certificate, and the remedy. Null for any other failure. */
+export function certificateFault({ endpoint, message }: GyreConnectionError): string | null {
+  if (!endpoint.startsWith("https:")) return null;
+  // A host or a key may have any of the words in its name, and Deno's messages have the whole URL.
+  const { hostname } = new URL(endpoint);
+  const isAddress = (word: string): boolean =>
+    word.includes("https://") || word.replace(/:\d+$/, "") === hostname;
+  const reason = message
+    .split(" ")
+    .filter((word) => !isAddress(word))
+    .join(" ");
+  return CERTIFICATE_FAULTS.find(([pattern]) => pattern.test(reason))?.[1] ?? null;
 }
 
 /** True if the error, or one of its causes, says that there is no node at the default address. */

@@ -6,9 +6,13 @@ import type { Platform } from "./platform.ts";
 /** Builds the full command line that the user would type for `words`. */
 export type CommandLine = (words: string) => string;
 
-export function commandLineFor(platform: Platform, { url }: ConnectionFlags): CommandLine {
+export function commandLineFor(
+  platform: Platform,
+  { url, "ca-file": caFile }: ConnectionFlags,
+): CommandLine {
   const where = url === undefined ? "" : ` --url ${shellWord(url)}`;
-  return (words) => `${platform.command} ${words}${where}`;
+  const trust = caFile === undefined ? "" : ` --ca-file ${shellWord(caFile)}`;
+  return (words) => `${platform.command} ${words}${where}${trust}`;
 }
 
 export function shellLine(words: readonly string[]): string {

@@ -9,7 +9,7 @@ import { encodingFault } from "../../config/text-encoding.ts";
 import { shellWord } from "../../core/base/shell-word.ts";
 import type { Clock } from "../../env/clock.ts";
 import { usageError } from "./errors.ts";
-import type { Platform } from "./platform.ts";
+import type { Fetches, Platform } from "./platform.ts";
 
 export const DEFAULT_URL = "http://127.0.0.1:7070";
 
@@ -23,6 +23,11 @@ export const SERVER_ARGS = {
     type: "string",
     valueHint: "FILE",
     description: "File with your access token (GYRE_TOKEN holds the token itself)",
+  },
+  "ca-file": {
+    type: "string",
+    valueHint: "FILE",
+    description: "PEM file of a private CA to trust for https (GYRE_CA_FILE)",
   },
   "timeout-ms": {
     type: "string",
@@ -66,11 +71,13 @@ export interface ConnectionFlags {
   readonly namespace?: string | undefined;
   readonly "timeout-ms"?: string | undefined;
   readonly "token-file"?: string | undefined;
+  readonly "ca-file"?: string | undefined;
 }
 
 interface ConnectOptions {
   readonly retries?: number;
-  readonly fetch?: Platform["fetch"];
+  /** Uses `fetchPatiently`. */
+  readonly isPatient?: boolean;
   /** Overrides the user's token. */
   readonly token?: string;
 }
@@ -119,16 +126,34 @@ export async function givenToken(
   );
 }
 
+/** @throws CliError (usage) if the CA file is unusable. */
+async function fetchesOf(platform: Platform, flags: ConnectionFlags): Promise<Fetches> {
+  const path = flags["ca-file"] ?? (platform.environment["GYRE_CA_FILE"] || undefined);
+  if (path === undefined) return platform;
+  try {
+    const pem = await platform.files.readText(path);
+    if (pem === undefined) throw new Error("there is no such file");
+    const fault = encodingFault(pem);
+    if (fault !== null) throw new Error(fault);
+    return platform.trusting(pem);
+  } catch (cause) {
+    const from = flags["ca-file"] === undefined ? " (from GYRE_CA_FILE)" : "";
+    const given = `--ca-file ${JSON.stringify(path)}${from}`;
+    throw usageError(`Cannot use ${given}: ${(cause as Error).message}`, cause);
+  }
+}
+
 /** @throws CliError (usage) for an invalid address. */
 export async function connect(
   platform: Platform,
   flags: ConnectionFlags,
-  { retries, fetch = platform.fetch, token: instead }: ConnectOptions = {},
+  { retries, isPatient = false, token: instead }: ConnectOptions = {},
 ): Promise<GyreClient> {
   const token = instead ?? (await givenToken(platform, flags));
   const endpoints = urlsOf(platform, flags);
   endpoints.forEach(refuseKeyAddress);
   const timeoutMs = timeoutMsOf(flags);
+  const { fetch, fetchPatiently } = await fetchesOf(platform, flags);
   try {
     return createClient({
       // Commands write out what they read, so numbers must keep their notation.
@@ -139,7 +164,7 @@ export async function connect(
       ...(retries === undefined ? {} : { retries }),
       ...(token === undefined ? {} : { token }),
       world: {
-        fetch,
+        fetch: isPatient ? fetchPatiently : fetch,
         ...timeOf(platform.clock),
         chance: () => platform.random.below(2 ** 32) / 2 ** 32,
       },

@@ -98,7 +98,13 @@ export interface SpawnOptions {
   readonly logPath: string;
 }
 
-export interface Platform {
+export interface Fetches {
+  readonly fetch: (url: string, init?: RequestInit) => Promise<Response>;
+  /** For responses that may take an hour. The `fetch` of Node and Bun times out after 5 minutes. */
+  readonly fetchPatiently: (url: string, init?: RequestInit) => Promise<Response>;
+}
+
+export interface Platform extends Fetches {
   readonly runtime: RuntimeName;
   /** The program's version, such as `0.1.0`. */
   readonly version: string;
@@ -110,9 +116,8 @@ export interface Platform {
   readonly stdin: Input;
   readonly files: CliFiles;
   readonly sources: SourceAccess;
-  readonly fetch: (url: string, init?: RequestInit) => Promise<Response>;
-  /** For responses that may take an hour. The `fetch` of Node and Bun times out after 5 minutes. */
-  readonly fetchPatiently: (url: string, init?: RequestInit) => Promise<Response>;
+  /** Fetches that also trust the CAs in this text. @throws Error that says what is wrong with it. */
+  trusting(pem: string): Fetches;
   readonly fetchBucket: BucketFetch;
   readonly clock: Clock;
   readonly random: Random;

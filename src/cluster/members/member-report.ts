@@ -3,6 +3,7 @@
  * or layout decision depends on it.
  */
 import type { NodeId } from "../../core/base/ids.ts";
+import type { HttpsStatus } from "../../env/https-status.ts";
 import {
   boolean,
   count,
@@ -42,6 +43,8 @@ export interface ProcessReport {
   readonly isRebuilding: boolean;
   /** It has lately served clients, as a coordinator or as a replica. Older nodes do not report it. */
   readonly hasClients?: boolean | undefined;
+  /** Null without an HTTPS listener. Older nodes neither report nor relay it. */
+  readonly https?: HttpsStatus | null | undefined;
 }
 
 /** The links from a member to the others. */
@@ -108,6 +111,7 @@ const processReport = struct<ProcessReport>({
   ),
   isRebuilding: boolean,
   hasClients: optional(boolean),
+  https: optional(nullable(struct<HttpsStatus>({ expiresAtMs: count, isReloadRefused: boolean }))),
 });
 
 /** A later version may name more nodes than this one. */

@@ -87,6 +87,12 @@ export class Auth {
     const authorization = req.headers.get("authorization");
     if (access === "admin-always") return this.#authorizeAlways(authorization ?? "", "admin");
     if (access === "backup-always") return this.#authorizeAlways(authorization ?? "", "backup");
+    if (req.isHttps && !isAccessToken(authorization ?? "")) {
+      throw noAccessToken(
+        authorization ?? "",
+        "HTTPS requires an access token, even in an open cluster: send it as `Authorization: Bearer gyre_...`. `gyre token create` makes one; for the first, run it beside a node with `--cluster-secret-file FILE` or `--data DIR`",
+      );
+    }
     const permit = authorization === null ? this.#anonymous() : this.#permitOf(authorization);
     if (access === "any-token" || hasRight(permit, access)) return permit;
     throw forbidden(permit, access, "anywhere");

@@ -16,7 +16,7 @@ const IP_LITERAL = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[0-9a-f:.]+\])$/;
 
 export interface OriginGuard {
   /** Response headers to add (null for none). @throws HttpProblem 403. */
-  check(url: string, method: string, headers: HeaderReader): HeaderRecord | null;
+  check(url: string, method: string, headers: HeaderReader, isHttps?: boolean): HeaderRecord | null;
   preflightHeaders(cors: HeaderRecord): HeaderRecord;
 }
 
@@ -24,15 +24,17 @@ export interface OriginGuard {
  * Protects a node that trusts anyone on its port from foreign web pages: they may neither reach it under their own name
  * (DNS rebinding) nor send it writes (CSRF). The dashboard shares the node's origin; `--cors-origin` allows others.
  *
- * Host names are checked only while the node advertises a loopback address. Any other address means that it was put on
- * a network on purpose, behind names that it cannot know.
+ * By default, host names are checked only while the node advertises a loopback address. Any other address means that it
+ * was put on a network on purpose, behind names that it cannot know. The HTTPS listener serves every name: it trusts
+ * nobody without a token.
  */
 export function createOriginGuard(options: {
   readonly ownUrl: string;
+  readonly checksHost?: boolean | undefined;
   readonly corsOrigins: readonly string[];
 }): OriginGuard {
   const ownHost = authorityOf(options.ownUrl);
-  const checksNames = isLocalName(hostnameOf(ownHost));
+  const checksNames = options.checksHost ?? isLocalName(hostnameOf(ownHost));
   const anyOrigin = options.corsOrigins.includes("*");
   const allowed = new Set(options.corsOrigins);
   // Nearly every request names the same host as the previous one.
@@ -60,8 +62,8 @@ export function createOriginGuard(options: {
   });
 
   return {
-    check: (url, method, headers) => {
-      checkHost(url, headers);
+    check: (url, method, headers, isHttps) => {
+      if (isHttps !== true) checkHost(url, headers);
       const origin = headers.get("origin");
       if (origin === null) {
         if (!anyOrigin) refuseCrossSite(method, headers);

@@ -36,6 +36,8 @@ export interface HttpConfig {
   /** The base URL that the node advertises to clients. */
   readonly url: string;
   readonly peerUrl?: string;
+  /** See NodeConfig. */
+  readonly checksHost?: boolean;
   readonly corsOrigins: readonly string[];
   readonly requestTimeoutMs: number;
   readonly durability: "power" | "process";

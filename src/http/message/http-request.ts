@@ -32,7 +32,7 @@ export interface RequestInfo {
   /** The whole body, if it arrived with the head (Node, Deno). It may be a view of a larger buffer. */
   readonly wireBody?: Uint8Array | undefined;
   /** Builds responses, where the runtime has a faster way than `new Response` with a header object (Bun). */
-  readonly respond?: Respond;
+  readonly respond?: Respond | undefined;
   /** Sends a long-lived body with status 200, where that takes less memory than a web stream (Node, Deno). */
   readonly respondLive?: ((headers: HeaderRecord, body: LiveBody) => Response) | undefined;
   /** Closes the connection in mid-response, where failing the stream would have side effects (Node, Deno). */
@@ -49,6 +49,8 @@ export interface RequestInfo {
   readonly isHost?: boolean;
   /** The application has passed it on by a call, so it has not waited in a socket of this node. Implied by `isHost`. */
   readonly isDirect?: boolean;
+  /** It came to the HTTPS listener, which needs an access token even on an open node, and serves any host name. */
+  readonly isHttps?: boolean;
 }
 
 /**
@@ -85,6 +87,7 @@ export interface HttpRequest {
   readonly requestId: string;
   readonly startedMs: number;
   readonly isHost: boolean;
+  readonly isHttps: boolean;
   /** Null for a direct call. */
   readonly backlog: PauseBacklog | null;
   readonly respond: Respond;

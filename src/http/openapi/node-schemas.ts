@@ -88,6 +88,15 @@ export function peerTls({ int, flag } = primitives()) {
     .describe("Null without TLS between nodes. Absent like `disk`.");
 }
 
+export function https({ int, flag } = primitives()) {
+  return z
+    .object({
+      expiresAtMs: int.describe("When its HTTPS certificate expires."),
+      isReloadRefused: flag.describe("The files on disk are unusable, so it uses earlier ones."),
+    })
+    .describe("Absent without an HTTPS listener, and like `disk`.");
+}
+
 export function links({ text, int } = primitives()) {
   return z
     .object({

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { STALL_CAUSES } from "../../cluster/rebalance/stall-causes.ts";
 import * as admin from "./admin-bodies.ts";
 import { keySchemas, watchSchemas } from "./key-schemas.ts";
-import { disk, links, nodeSchemas, peerTls, reaping, restore } from "./node-schemas.ts";
+import { disk, https, links, nodeSchemas, peerTls, reaping, restore } from "./node-schemas.ts";
 import type { Json } from "./operation.ts";
 import { list, optional, primitives } from "./primitives.ts";
 import { usageSchemas } from "./usage-schemas.ts";
@@ -156,6 +156,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
           .describe("Null for 0.2.0 or older. Absent while the node's report has not arrived."),
         disk: disk().optional(),
         peerTls: peerTls().optional(),
+        https: https().optional(),
         isRebuilding: flag.optional().describe("It may lack writes, and does not count in reads."),
         isReady: flag.optional().describe("Its `/readyz` returns 200. Absent like `links`."),
         links: links().optional(),

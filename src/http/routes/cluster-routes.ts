@@ -24,9 +24,9 @@ function reportJson({
   serving,
 }: MemberReport): Partial<Api<"Cluster">["nodes"][number]> {
   if (process === undefined) return { disk };
-  const { diskBytes, freeBytes, peerTls, isRebuilding } = process;
+  const { diskBytes, freeBytes, peerTls, isRebuilding, https } = process;
   const space = diskBytes === 0 ? {} : { bytes: diskBytes, freeBytes };
-  return { disk: { ...disk, ...space, ...serving?.space }, peerTls, isRebuilding };
+  return { disk: { ...disk, ...space, ...serving?.space }, peerTls, isRebuilding, ...(https && { https }) };
 }
 
 export class ClusterRoutes {

@@ -155,6 +155,21 @@ test("no suggested command deletes or overwrites, or lets the shell read an addr
   );
 });
 
+test("an HTTPS certificate is reported from another member when it expires or is unusable", async () => {
+  const https = { expiresAtMs: 0, isReloadRefused: false };
+  const { cluster, examine, idOf } = await start(onSecond((options) => ({ ...options, https })));
+  const after = async (days: number, isReloadRefused = false) => {
+    Object.assign(https, { expiresAtMs: Math.round(cluster.clock.wallMs() + days * DAY_MS), isReloadRefused });
+    await cluster.pass(3_000);
+    return (await examine()).join("\n");
+  };
+  const subject = `certificates: The HTTPS certificate of ${idOf(1)} (http://10.0.0.1:2)`;
+  expect(await after(15)).toBe("");
+  expect(await after(13)).toContain(`warning ${subject} expires at`);
+  expect(await after(-1)).toContain(`serious ${subject} expired at`);
+  expect(await after(15, true)).toMatch(/^serious certificates: The HTTPS .* are unusable/);
+});
+
 test("a link that is cut in one direction shows in doctor, status and the metrics", async () => {
   const { cluster, run, succeed, examine, idOf, environment } = await start();
   cluster.cut.add("1>2");

@@ -60,7 +60,7 @@ test("an https address of this machine that does not respond gets the plain one 
 
 test("plain http is never suggested for another machine, because it would expose the token", async () => {
   expect(await platform.run("get", "k", "--url", "https://certs.example")).toBe(3);
-  expect(platform.errText()).not.toMatch(/http:\/\/|NODE_EXTRA_CA_CERTS/);
+  expect(platform.errText()).not.toMatch(/http:\/\/|certificate/);
 });
 
 test.each([
@@ -74,6 +74,6 @@ test.each([
     Promise.reject(new TypeError("fetch failed", { cause: new Error(reason) })),
   );
   expect(await platform.run("get", "k", "--url", url)).toBe(3);
-  expect(platform.errText()).toContain("NODE_EXTRA_CA_CERTS");
+  expect(platform.errText()).toContain("--ca-file");
   expect(platform.errText()).not.toContain("http://");
 });

@@ -1,5 +1,5 @@
 /** Runs worker.ts with KV bindings to Gyre or to Miniflare. */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildSync } from "esbuild";
 import { temporaryFolder } from "./temporary-folder.ts";
@@ -7,8 +7,8 @@ import type { Task } from "./worker.ts";
 import { type RunningWorker, startWorkerd } from "./workerd.ts";
 
 const COMPATIBILITY_DATE = "2026-07-01";
-/** A server on Bun cannot set the HTTP reason phrase. */
-const HAS_REASONS = process.env["GYRE_E2E_RUNTIME"] !== "bun";
+/** Bun.serve cannot set the HTTP reason phrase. */
+const HAS_REASONS = process.env["GYRE_E2E_RUNTIME"] !== "bun" || process.env["GYRE_URLS"]?.startsWith("https:") === true;
 
 /** By the binding's name. */
 type Targets = Readonly<Record<string, { readonly namespace: string; readonly token: string }>>;
@@ -24,15 +24,22 @@ function bundle(): string {
   return outputFiles.map(({ text }) => text).join("");
 }
 
-function configuration(address: string, targets: Targets): string {
+/** How an external service reaches the URL, given its HTTP options. */
+function protocolOf({ protocol }: URL, options: string): string {
+  if (protocol === "http:") return `http = ${options}`;
+  const ca = JSON.stringify(readFileSync(process.env["NODE_EXTRA_CA_CERTS"] ?? "", "utf8"));
+  return `https = (options = ${options}, certificateHost = "localhost", tlsOptions = (trustedCertificates = [${ca}]))`;
+}
+
+function configuration(url: URL, targets: Targets): string {
   const bindings = Object.keys(targets).map(
     (name) => `(name = "${name}", kvNamespace = "${name}")`,
   );
   const services = Object.entries(targets).map(
     ([name, { namespace, token }]) => `
-    (name = "${name}", external = (address = "${address}", http = (injectRequestHeaders = [
+    (name = "${name}", external = (address = "${url.host}", ${protocolOf(url, `(injectRequestHeaders = [
       (name = "Authorization", value = "Bearer ${token}"),
-      (name = "Gyre-Binding", value = "${namespace}")]))),`,
+      (name = "Gyre-Binding", value = "${namespace}")])`)})),`,
   );
   return `using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
@@ -51,7 +58,7 @@ const config :Workerd.Config = (
 export function startOnGyre(url: string, targets: Targets): Promise<RunningWorker> {
   const folder = temporaryFolder();
   writeFileSync(join(folder, "worker.js"), bundle());
-  writeFileSync(join(folder, "config.capnp"), configuration(new URL(url).host, targets));
+  writeFileSync(join(folder, "config.capnp"), configuration(new URL(url), targets));
   return startWorkerd(join(folder, "config.capnp"));
 }
 

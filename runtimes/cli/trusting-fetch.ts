@@ -1,0 +1,61 @@
+/** `fetch` with further certificate authorities, for which each runtime has its own way. */
+import { X509Certificate } from "node:crypto";
+import process from "node:process";
+import type { Fetches } from "../../src/cli/kit/platform.ts";
+import { fetchPatiently } from "./patient-fetch.ts";
+
+/** Both functions are missing before Node 22.19. */
+interface Tls {
+  readonly rootCertificates: readonly string[];
+  getCACertificates?(): string[];
+  setDefaultCACertificates?(certificates: readonly string[]): void;
+}
+interface DenoApi {
+  createHttpClient(options: { readonly caCerts: readonly string[] }): unknown;
+}
+
+const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
+
+/** A command may connect many times, and should keep its connections. */
+const made = new Map<string, Fetches>();
+
+/** As Platform.trusting. */
+export function trusting(pem: string): Fetches {
+  const fetches = made.get(pem) ?? create(certificatesIn(pem));
+  made.set(pem, fetches);
+  return fetches;
+}
+
+function certificatesIn(pem: string): string[] {
+  const certificates = pem.match(CERTIFICATE) ?? [];
+  if (certificates.length === 0) throw new Error('it has no "-----BEGIN CERTIFICATE-----" line');
+  return certificates.map((certificate, index) => {
+    try {
+      return new X509Certificate(certificate).toString();
+    } catch (cause) {
+      throw new Error(`certificate ${index + 1} in it is truncated or corrupt`, { cause });
+    }
+  });
+}
+
+function create(added: readonly string[]): Fetches {
+  // Importing node:tls would load all root certificates at the start of every command.
+  const tls: Tls = process.getBuiltinModule("node:tls");
+  const all = [...(tls.getCACertificates?.() ?? tls.rootCertificates), ...added];
+  const options = fetchOptions(tls, added, all);
+  return {
+    fetch: (url, init) => fetch(url, { ...init, ...options }),
+    fetchPatiently: (url, init) => fetchPatiently(url, init, all),
+  };
+}
+
+function fetchOptions(tls: Tls, added: readonly string[], all: readonly string[]): object {
+  const { Deno } = globalThis as { readonly Deno?: DenoApi };
+  if (Deno !== undefined) return { client: Deno.createHttpClient({ caCerts: added }) };
+  if ("Bun" in globalThis) return { tls: { ca: all } };
+  if (tls.setDefaultCACertificates === undefined)
+    throw new Error("that needs Node 22.19 or 24.5. On this one, set NODE_EXTRA_CA_CERTS instead");
+  // Node's fetch has no such option, so the whole process trusts them.
+  tls.setDefaultCACertificates(all);
+  return {};
+}

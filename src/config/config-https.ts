@@ -1,0 +1,63 @@
+/** The options of the HTTPS listener for clients. */
+import { ConfigError } from "./config-error.ts";
+import { option } from "./config-option.ts";
+import { type ListenAddress, listenAddress, text } from "./config-values.ts";
+
+const DEFAULT_LISTEN: ListenAddress = { host: "0.0.0.0", port: 7443 };
+
+export const HTTPS_OPTIONS = {
+  httpsCert: option({
+    schema: text,
+    want: "a file",
+    hint: "FILE",
+    help: "PEM certificate for HTTPS, followed by its intermediates; reloaded when it changes",
+    fallback: null,
+    isPath: true,
+  }),
+  httpsKey: option({
+    schema: text,
+    want: "a file",
+    hint: "FILE",
+    help: "Private key of --https-cert, as PEM",
+    fallback: null,
+    isPath: true,
+  }),
+  httpsListen: option({
+    schema: listenAddress,
+    want: "HOST:PORT with a port from 1 to 65535, such as 0.0.0.0:7443",
+    hint: "HOST:PORT",
+    help: `Address to listen on for HTTPS clients, who always need an access token (default with --https-cert: ${DEFAULT_LISTEN.host}:${DEFAULT_LISTEN.port})`,
+    fallback: null,
+  }),
+} as const;
+
+export interface HttpsConfig {
+  readonly listen: ListenAddress;
+  readonly certFile: string;
+  readonly keyFile: string;
+  /** There is no `--advertise`, so the node may advertise a name from the certificate. */
+  readonly choosesUrl: boolean;
+}
+
+interface HttpsValues {
+  readonly httpsCert: string | undefined;
+  readonly httpsKey: string | undefined;
+  readonly httpsListen: ListenAddress | undefined;
+  readonly advertise: string | undefined;
+}
+
+/** Null if none of the options is set. @throws ConfigError if a file is missing from them. */
+export function httpsOf(values: HttpsValues): HttpsConfig | null {
+  const { httpsCert: certFile, httpsKey: keyFile, httpsListen, advertise } = values;
+  if (certFile !== undefined && keyFile !== undefined) {
+    const listen = httpsListen ?? DEFAULT_LISTEN;
+    return { listen, certFile, keyFile, choosesUrl: advertise === undefined };
+  }
+  const files = Object.entries({ "--https-cert": certFile, "--https-key": keyFile });
+  const [given] = files.find(([, file]) => file !== undefined) ?? [];
+  if (given === undefined && httpsListen === undefined) return null;
+  const missing = files.flatMap(([flag, file]) => (file === undefined ? [flag] : []));
+  throw new ConfigError(
+    `Cannot use ${given ?? "--https-listen"} without ${missing.join(" and ")}: HTTPS needs a certificate and its key`,
+  );
+}
