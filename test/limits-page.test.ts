@@ -132,7 +132,9 @@ const FIGURES: Readonly<Record<string, string>> = {
   "large values that a node receives during their uploads": count(core.PUSHED_VALUES_MAX),
   "wait for the next piece of such a value, or its record": time(core.PUSHED_VALUE_KEPT_MS),
   "a TLS handshake of a client": time(constantIn(listener, "HANDSHAKE_MS")),
-  "client connections, on Node and Deno, and for HTTPS on Bun": count(constantIn(listener, "CONNECTIONS_MAX")),
+  "client connections, on Node and Deno, and for HTTPS on Bun": count(
+    constantIn(listener, "CONNECTIONS_MAX"),
+  ),
   "[watchers](api.md#watch)": count(core.WATCHERS_MAX),
   "namespaces that are watched": count(core.CHANGES_RANGES_MAX),
   "events that wait for one watcher": bytes(core.WATCH_QUEUE_BYTES),

@@ -15,7 +15,6 @@ import { continueWhenRead, endLate, finishBody } from "./arriving-body.ts";
 import { bindServer } from "./bind-server.ts";
 import { Drain } from "./drain-node.ts";
 import { FastPath } from "./fast-path/fast-path.ts";
-import { pauseWhenFull, timeHeads } from "./node-http-bun.ts";
 import {
   CLOSE_GRACE_MS,
   type ClientFetch,
@@ -25,6 +24,7 @@ import {
   SHORT_BODY_MS,
 } from "./listener.ts";
 import { sendLiveBody } from "./live-body-node.ts";
+import { pauseWhenFull, timeHeads } from "./node-http-bun.ts";
 import { FAILED, MALFORMED, problemResponse } from "./refusals.ts";
 import { closeAfterResponse, handleRefusals, refuse } from "./refuse-node.ts";
 import { refusalOf, refusalOfCoding } from "./request-head.ts";
@@ -162,7 +162,11 @@ async function listen(
   if (IS_BUN) timeHeads(server, limits.connectionsCheckingInterval);
   const front = secure(server);
   const drain: Drain = new Drain(server, (socket) => fastPath?.isBusy(socket) === true, front);
-  const url = await bindWithLimit(front?.acceptor ?? server, options, front === null ? 0 : LOCAL_CONNECTIONS);
+  const url = await bindWithLimit(
+    front?.acceptor ?? server,
+    options,
+    front === null ? 0 : LOCAL_CONNECTIONS,
+  );
   return { url, close: (graceMs = CLOSE_GRACE_MS) => drain.close(graceMs) };
 }
 

@@ -36,7 +36,8 @@ export function timeHeads(server: Server, sweepMs: number): void {
   });
   const onRequest = ({ socket }: IncomingMessage, outgoing: ServerResponse): void => {
     outgoing.once("finish", () => {
-      if (waits.has(socket)) waits.set(socket, { bytesRead: socket.bytesRead, idleMs: 0, headMs: 0 });
+      if (waits.has(socket))
+        waits.set(socket, { bytesRead: socket.bytesRead, idleMs: 0, headMs: 0 });
     });
   };
   server.prependListener("request", onRequest).prependListener("checkContinue", onRequest);

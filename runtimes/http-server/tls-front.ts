@@ -10,7 +10,9 @@ const HANDSHAKE_RECORD = 0x16;
 
 export class TlsFront {
   /** To be bound and closed in place of the server. Its options are those of node:http. */
-  readonly acceptor = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#begin(socket));
+  readonly acceptor = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+    this.#begin(socket),
+  );
   readonly #server: Server;
   /** The connections that the server does not have yet, by `nameOf`. */
   readonly #pending = new Map<

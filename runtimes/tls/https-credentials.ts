@@ -73,7 +73,8 @@ function tryHandshake(pair: KeyPair): Promise<string | null> {
 export function urlNamedBy(x509: X509Certificate, url: string): string {
   const named = new URL(url);
   const host = named.hostname.replace(/^\[|\]$/g, "");
-  const names: readonly string[] = x509.subjectAltName?.toLowerCase().match(/(?<=\bdns:)[\w*.-]+/g) ?? [];
+  const names: readonly string[] =
+    x509.subjectAltName?.toLowerCase().match(/(?<=\bdns:)[\w*.-]+/g) ?? [];
   // Deno's `checkHost` knows no wildcards.
   const isListed = names.includes(host) || names.includes(host.replace(/^[^.]+/, "*"));
   if (isIP(host) === 0 ? isListed : x509.checkIP(host) !== undefined) return url;

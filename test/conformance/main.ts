@@ -83,7 +83,13 @@ async function runOn(runtime: Runtime, index: number): Promise<void> {
   const passes = values.short ? [index === 0 ? "3" : "2"] : values.nodes.toSorted().reverse();
   // A saturated machine must not turn into a failed quorum.
   const flags = ["--request-timeout-ms", "30000"];
-  const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags, https: values.https });
+  const cluster = new ServeCluster({
+    nodes: 3,
+    regions: ["eu", "us", "ap"],
+    runtime,
+    flags,
+    https: values.https,
+  });
   try {
     await cluster.start();
     const env: Record<string, string> = {

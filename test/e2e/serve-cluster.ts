@@ -1,10 +1,10 @@
 /** A cluster of `gyre serve` processes, each of which can be stopped, killed and started again. */
 import { execFile } from "node:child_process";
-import { promisify } from "node:util";
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { testCertificate } from "../support/https.ts";
 import { gyreCommand, type Runtime } from "./dev-cluster.ts";
 import { freePorts } from "./ports.ts";

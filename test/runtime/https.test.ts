@@ -63,7 +63,14 @@ async function serve(name: string, times: { handshakeMs?: number; headMs?: numbe
   const options = { host: "127.0.0.1", port: 0, fetch, certificate };
   const { url, close } = await listenHttps(options, { handshakeMs: 3_600_000, ...times });
   toEnd.push(() => close(0));
-  return { url, port: Number(new URL(url).port), close, certificate, seen, readUploads: uploads.resolve };
+  return {
+    url,
+    port: Number(new URL(url).port),
+    close,
+    certificate,
+    seen,
+    readUploads: uploads.resolve,
+  };
 }
 
 function plain(port: number): Socket {
@@ -105,7 +112,11 @@ describe("the certificate", () => {
     ["another key", cut(FILES.keyFile, () => read("first.key")), "the key does not belong"],
     ["half a key", cut(FILES.keyFile, () => read("renewed.key").slice(0, 99)), "no valid private"],
     ["an empty file", cut(FILES.certFile, () => ""), "not a PEM file"],
-    ["half a chain", cut(FILES.certFile, () => read("renewed.pem") + read("ca.pem").slice(0, 99)), "truncated"],
+    [
+      "half a chain",
+      cut(FILES.certFile, () => read("renewed.pem") + read("ca.pem").slice(0, 99)),
+      "truncated",
+    ],
     ["half a BEGIN line", cut(FILES.certFile, () => `${read("renewed.pem")}-----BEG`), "truncated"],
     ["a missing file", () => rmSync(FILES.keyFile), "Cannot read --https-key"],
     ["an expired one", () => install("expired"), "expired at"],
@@ -115,7 +126,9 @@ describe("the certificate", () => {
     await certificate.reload();
     await certificate.reload();
     expect([await shownAt(port), certificate.isReloadRefused]).toEqual(["first", true]);
-    expect(seen.events.slice(1)).toEqual([expect.stringMatching(new RegExp(`^https-certificate-refused .*${reason}`))]);
+    expect(seen.events.slice(1)).toEqual([
+      expect.stringMatching(new RegExp(`^https-certificate-refused .*${reason}`)),
+    ]);
     install("renewed");
     await certificate.reload();
     expect([await shownAt(port), certificate.isReloadRefused]).toEqual(["renewed", false]);
@@ -200,7 +213,11 @@ describe("the listener", () => {
 
 /** Runs a command with this runtime's fetch. */
 async function gyre(words: string, environment: Record<string, string> = {}) {
-  const platform = Object.assign(createFakePlatform(), { clock: systemClock, trusting, environment });
+  const platform = Object.assign(createFakePlatform(), {
+    clock: systemClock,
+    trusting,
+    environment,
+  });
   for (const name of ["ca.pem", "first.key"]) platform.stored.set(name, readFileSync(at(name)));
   platform.stored.set("secret", new TextEncoder().encode(SECRET));
   const code = await platform.run(...words.split(" "));
@@ -256,11 +273,16 @@ test("an open node needs a token over HTTPS only, and checks host names on loopb
   expect(await statusOf(plain(port), "/v1/kv/default/k", "localhost")).toBe("404");
   const environment = { GYRE_URL: url, GYRE_CA_FILE: "ca.pem" };
   expect((await gyre("put k v", environment)).err).toContain("HTTPS requires an access token");
-  const { out } = await gyre("token create t --allow admin --cluster-secret-file secret", environment);
+  const { out } = await gyre(
+    "token create t --allow admin --cluster-secret-file secret",
+    environment,
+  );
   const admitted = { ...environment, GYRE_TOKEN: out };
   expect((await gyre("put k v", admitted)).code).toBe(0);
   for (const command of ["backup", "backup --cluster copy"]) {
-    const { code, err } = await gyre(`${command} --url ${url} --ca-file ca.pem`, { GYRE_TOKEN: out });
+    const { code, err } = await gyre(`${command} --url ${url} --ca-file ca.pem`, {
+      GYRE_TOKEN: out,
+    });
     expect([command, code === 0 ? "" : err]).toEqual([command, ""]);
   }
   const metrics = await (await node.fetch(new Request("http://localhost/metrics"))).text();

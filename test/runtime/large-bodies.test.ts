@@ -18,7 +18,8 @@ const sockets: Socket[] = [];
 beforeEach(async () => {
   world = await createHttpWorld();
   // Over HTTPS too, these requests have no token.
-  const fetch: ClientFetch = (request, info) => world.app.fetch(request, { ...info, isHttps: false });
+  const fetch: ClientFetch = (request, info) =>
+    world.app.fetch(request, { ...info, isHttps: false });
   listener = await listenClient({ host: "127.0.0.1", port: 0, fetch });
 });
 
@@ -93,32 +94,38 @@ test("an unavailable value gets 503, and a short range has its length on every r
 });
 
 // As the client, Deno's TLS socket reads everything.
-test.skipIf(IS_HTTPS && "Deno" in globalThis)("a client that does not read costs a few pieces, and one that goes away closes the value", async () => {
-  await put();
-  const seen = watched();
-  const socket = open(`GET ${PATH} HTTP/1.1`);
-  socket.pause();
-  // Many event loop turns: without backpressure, the whole value would have been read by now.
-  for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
-  expect(seen.pieces).toBeGreaterThan(0);
-  // The kernel's buffers take some.
-  expect(seen.pieces * PIECE_BYTES).toBeLessThan(VALUE.length / 2);
-  socket.destroy();
-  await seen.closed;
-});
+test.skipIf(IS_HTTPS && "Deno" in globalThis)(
+  "a client that does not read costs a few pieces, and one that goes away closes the value",
+  async () => {
+    await put();
+    const seen = watched();
+    const socket = open(`GET ${PATH} HTTP/1.1`);
+    socket.pause();
+    // Many event loop turns: without backpressure, the whole value would have been read by now.
+    for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
+    expect(seen.pieces).toBeGreaterThan(0);
+    // The kernel's buffers take some.
+    expect(seen.pieces * PIECE_BYTES).toBeLessThan(VALUE.length / 2);
+    socket.destroy();
+    await seen.closed;
+  },
+);
 
-test.skipIf(IS_HTTPS && "Deno" in globalThis)("a client that reads nothing for two minutes is cut off", async () => {
-  await put();
-  const seen = watched();
-  const socket = open(`GET ${PATH} HTTP/1.1`);
-  socket.pause();
-  for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
-  world.advance(READER_SILENCE_MAX_MS);
-  await seen.closed;
-  const ended = new Promise((resolve) => socket.once("close", resolve));
-  socket.resume();
-  await ended;
-});
+test.skipIf(IS_HTTPS && "Deno" in globalThis)(
+  "a client that reads nothing for two minutes is cut off",
+  async () => {
+    await put();
+    const seen = watched();
+    const socket = open(`GET ${PATH} HTTP/1.1`);
+    socket.pause();
+    for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
+    world.advance(READER_SILENCE_MAX_MS);
+    await seen.closed;
+    const ended = new Promise((resolve) => socket.once("close", resolve));
+    socket.resume();
+    await ended;
+  },
+);
 
 test("a value that is lost half-way breaks the connection off", async () => {
   await put();

@@ -104,6 +104,7 @@ function isMissing(error: unknown): error is GyreError {
 }
 
 function mayHaveActed(error: unknown): boolean {
-  if (error instanceof GyreConnectionError) return error.maybeSent && !failedToConnect(error) && certificateFault(error) === null;
+  if (error instanceof GyreConnectionError)
+    return error.maybeSent && !failedToConnect(error) && certificateFault(error) === null;
   return error instanceof GyreError && (error.indeterminate || error.status >= 500);
 }

@@ -159,7 +159,10 @@ test("an HTTPS certificate is reported from another member when it expires or is
   const https = { expiresAtMs: 0, isReloadRefused: false };
   const { cluster, examine, idOf } = await start(onSecond((options) => ({ ...options, https })));
   const after = async (days: number, isReloadRefused = false) => {
-    Object.assign(https, { expiresAtMs: Math.round(cluster.clock.wallMs() + days * DAY_MS), isReloadRefused });
+    Object.assign(https, {
+      expiresAtMs: Math.round(cluster.clock.wallMs() + days * DAY_MS),
+      isReloadRefused,
+    });
     await cluster.pass(3_000);
     return (await examine()).join("\n");
   };

@@ -8,7 +8,9 @@ import { type RunningWorker, startWorkerd } from "./workerd.ts";
 
 const COMPATIBILITY_DATE = "2026-07-01";
 /** Bun.serve cannot set the HTTP reason phrase. */
-const HAS_REASONS = process.env["GYRE_E2E_RUNTIME"] !== "bun" || process.env["GYRE_URLS"]?.startsWith("https:") === true;
+const HAS_REASONS =
+  process.env["GYRE_E2E_RUNTIME"] !== "bun" ||
+  process.env["GYRE_URLS"]?.startsWith("https:") === true;
 
 /** By the binding's name. */
 type Targets = Readonly<Record<string, { readonly namespace: string; readonly token: string }>>;
@@ -37,9 +39,12 @@ function configuration(url: URL, targets: Targets): string {
   );
   const services = Object.entries(targets).map(
     ([name, { namespace, token }]) => `
-    (name = "${name}", external = (address = "${url.host}", ${protocolOf(url, `(injectRequestHeaders = [
+    (name = "${name}", external = (address = "${url.host}", ${protocolOf(
+      url,
+      `(injectRequestHeaders = [
       (name = "Authorization", value = "Bearer ${token}"),
-      (name = "Gyre-Binding", value = "${namespace}")])`)})),`,
+      (name = "Gyre-Binding", value = "${namespace}")])`,
+    )})),`,
   );
   return `using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (

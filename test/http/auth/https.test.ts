@@ -9,23 +9,28 @@ async function send({ app }: HttpWorld, method: string, path: string, headers = 
   return { status: response.status, text: await response.text() };
 }
 
-test.each([false, true])("every route needs a token, if the node is open anyway: %j", async (is) => {
-  const world = await createHttpWorld();
-  world.access.isOpenAnyway = is;
-  const guarded = world.app.routes.filter(({ access }) => access !== "none");
-  expect(guarded.filter(({ path }) => path.startsWith("/client/v4/")).length).toBeGreaterThan(5);
-  const requests = [
-    ...guarded.map(({ method, path }) => [method, path.replaceAll(/\{\w+\}/g, "default"), {}] as const),
-    ["GET", "/k?urlencoded=true", { "gyre-binding": "default" }] as const,
-  ];
-  for (const [method, path, more] of requests) {
-    for (const headers of [more, { ...more, authorization: "Basic dXNlcjpwYXNz" }]) {
-      const { status, text } = await send(world, method, path, headers);
-      expect([method, path, status]).toEqual([method, path, 401]);
-      expect(text).toContain("gyre token create");
+test.each([false, true])(
+  "every route needs a token, if the node is open anyway: %j",
+  async (is) => {
+    const world = await createHttpWorld();
+    world.access.isOpenAnyway = is;
+    const guarded = world.app.routes.filter(({ access }) => access !== "none");
+    expect(guarded.filter(({ path }) => path.startsWith("/client/v4/")).length).toBeGreaterThan(5);
+    const requests = [
+      ...guarded.map(
+        ({ method, path }) => [method, path.replaceAll(/\{\w+\}/g, "default"), {}] as const,
+      ),
+      ["GET", "/k?urlencoded=true", { "gyre-binding": "default" }] as const,
+    ];
+    for (const [method, path, more] of requests) {
+      for (const headers of [more, { ...more, authorization: "Basic dXNlcjpwYXNz" }]) {
+        const { status, text } = await send(world, method, path, headers);
+        expect([method, path, status]).toEqual([method, path, 401]);
+        expect(text).toContain("gyre token create");
+      }
     }
-  }
-});
+  },
+);
 
 test("a token is served under any host name, which plain HTTP still refuses afterwards", async () => {
   const world = await createHttpWorld();
