@@ -1,4 +1,4 @@
-/** Puts TLS in front of a node:http server, which does not listen itself and gets each connection after its handshake. */
+/** Puts TLS in front of a node:http server, which does not listen, and gets each connection after its handshake. */
 import type { Server } from "node:http";
 import { createServer, type Socket } from "node:net";
 import type { Server as TlsServer } from "node:tls";
@@ -28,6 +28,8 @@ export class TlsFront {
     this.#server = server;
     this.#certificate = certificate;
     this.#timeoutMs = timeoutMs;
+    // Deno closes each connection after one response unless its server is listening.
+    Object.defineProperty(server, "listening", { value: true });
     // node:http times requests only between these two.
     this.acceptor.once("listening", () => server.emit("listening"));
     this.acceptor.once("close", () => server.close());
@@ -92,7 +94,7 @@ interface Handle {
 }
 
 /** A paused TLS socket of Deno goes on reading, and buffers all that a client sends. */
-function pauseTcpToo(socket: Socket): void {
+export function pauseTcpToo(socket: Socket): void {
   const { _handle: tls } = socket as Socket & { readonly _handle?: Handle | null };
   const tcp = tls?._parent;
   if (!tls || tcp === undefined) return;

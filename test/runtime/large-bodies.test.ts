@@ -6,7 +6,7 @@ import { PIECE_BYTES, READER_SILENCE_MAX_MS, VALUE_BYTES_MAX } from "../../src/c
 import { ValueLostError } from "../../src/replication/replica/requests.ts";
 import { isBunServe, listenClient } from "../support/client-listener.ts";
 import { createHttpWorld, type HttpWorld } from "../support/http-world.ts";
-import { connectTo, fetchFrom, IS_HTTPS } from "../support/https.ts";
+import { connectTo, fetchFrom } from "../support/https.ts";
 
 const PATH = "/v1/kv/default/k";
 const VALUE = new Uint8Array(VALUE_BYTES_MAX).map((_, i) => i * 3 + (i >> 8));
@@ -93,39 +93,32 @@ test("an unavailable value gets 503, and a short range has its length on every r
   expect([lost.status, lost.headers.get("retry-after"), seen.closed]).toEqual([503, "1", 1]);
 });
 
-// As the client, Deno's TLS socket reads everything.
-test.skipIf(IS_HTTPS && "Deno" in globalThis)(
-  "a client that does not read costs a few pieces, and one that goes away closes the value",
-  async () => {
-    await put();
-    const seen = watched();
-    const socket = open(`GET ${PATH} HTTP/1.1`);
-    socket.pause();
-    // Many event loop turns: without backpressure, the whole value would have been read by now.
-    for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
-    expect(seen.pieces).toBeGreaterThan(0);
-    // The kernel's buffers take some.
-    expect(seen.pieces * PIECE_BYTES).toBeLessThan(VALUE.length / 2);
-    socket.destroy();
-    await seen.closed;
-  },
-);
+test("a client that does not read costs a few pieces, and one that goes away closes the value", async () => {
+  await put();
+  const seen = watched();
+  const socket = open(`GET ${PATH} HTTP/1.1`);
+  socket.pause();
+  // Many event loop turns: without backpressure, the whole value would have been read by now.
+  for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
+  expect(seen.pieces).toBeGreaterThan(0);
+  // The kernel's buffers take some.
+  expect(seen.pieces * PIECE_BYTES).toBeLessThan(VALUE.length / 2);
+  socket.destroy();
+  await seen.closed;
+});
 
-test.skipIf(IS_HTTPS && "Deno" in globalThis)(
-  "a client that reads nothing for two minutes is cut off",
-  async () => {
-    await put();
-    const seen = watched();
-    const socket = open(`GET ${PATH} HTTP/1.1`);
-    socket.pause();
-    for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
-    world.advance(READER_SILENCE_MAX_MS);
-    await seen.closed;
-    const ended = new Promise((resolve) => socket.once("close", resolve));
-    socket.resume();
-    await ended;
-  },
-);
+test("a client that reads nothing for two minutes is cut off", async () => {
+  await put();
+  const seen = watched();
+  const socket = open(`GET ${PATH} HTTP/1.1`);
+  socket.pause();
+  for (let i = 0; i < 200; i++) await fetchFrom(listener.url + PATH, { method: "HEAD" });
+  world.advance(READER_SILENCE_MAX_MS);
+  await seen.closed;
+  const ended = new Promise((resolve) => socket.once("close", resolve));
+  socket.resume();
+  await ended;
+});
 
 test("a value that is lost half-way breaks the connection off", async () => {
   await put();

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { connect as connectTls } from "node:tls";
 import { trusting } from "../../runtimes/cli/trusting-fetch.ts";
+import { pauseTcpToo } from "../../runtimes/http-server/tls-front.ts";
 import { makeAuthority, makeCertificate } from "./certificates.ts";
 
 /** With TEST_HTTPS=1, the tests of the client listener use the HTTPS listener instead. */
@@ -37,8 +38,11 @@ export function testCertificate(): TestCertificate {
 /** A connection to a listener on loopback, over TLS if its URL says so. */
 export function connectTo(url: string): Socket {
   const to = { host: "127.0.0.1", port: Number(new URL(url).port) };
-  const isTls = url.startsWith("https:");
-  return (isTls ? connectTls({ ...to, ca: testCertificate().ca }) : connect(to)).setNoDelay(true);
+  if (!url.startsWith("https:")) return connect(to).setNoDelay(true);
+  const socket = connectTls({ ...to, ca: testCertificate().ca }).setNoDelay(true);
+  // Tests need a client that really stops reading.
+  if ("Deno" in globalThis) socket.once("secureConnect", () => pauseTcpToo(socket));
+  return socket;
 }
 
 /** `fetch`, which trusts the test certificate. */
