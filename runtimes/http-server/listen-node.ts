@@ -114,6 +114,7 @@ async function listen(
       addressOf: () => incoming.socket.remoteAddress,
       // Readable.toWeb copies each chunk.
       isBodyOurs: true,
+      isBodyWhole: isComplete ? undefined : () => incoming.complete,
     });
   const response = getRequestListener(
     (request, env) => handle(request, env as Exchange, true),

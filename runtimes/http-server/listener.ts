@@ -38,6 +38,7 @@ export interface PeerListenOptions {
  * `isGone`: whether the client has closed its connection. Without it, the request's signal tells.
  * `addressOf`: the IP address at the other end of the request's connection, while that is open.
  * `isBodyOurs`: the handler owns the chunks of a streamed body.
+ * `isBodyWhole`: whether the body has arrived to its end, where its stream also ends if the connection breaks.
  * `isHost`: the request comes from the embedding application, not from a client.
  * `isDirect`: the embedding application has passed the request on, so it has not waited in a socket of the node.
  * `isHttps`: the request came to the HTTPS listener.
@@ -63,6 +64,7 @@ export type ClientFetch = (
     readonly isGone?: () => boolean;
     readonly addressOf?: (request: Request) => string | undefined;
     readonly isBodyOurs?: true;
+    readonly isBodyWhole?: (() => boolean) | undefined;
     readonly isHost?: true;
     readonly isDirect?: true;
     readonly isHttps?: true;

@@ -269,6 +269,7 @@ function createRequestOpener(deps: HttpDeps, backlog: PauseBacklog): RequestOpen
       isGone: info?.isGone,
       addressOf: info?.addressOf,
       isBodyOurs: info?.isBodyOurs === true,
+      isBodyWhole: info?.isBodyWhole,
       wireBody: info?.wireBody ?? null,
       statusLine: info?.statusLine,
       bodies,

@@ -1,6 +1,7 @@
 /** Large values over real sockets, with the listeners of whatever runtime runs the test and a store in memory. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { Socket } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ClientFetch, Listener } from "../../runtimes/http-server/listener.ts";
 import { PIECE_BYTES, READER_SILENCE_MAX_MS, VALUE_BYTES_MAX } from "../../src/core/base/limits.ts";
 import { ValueLostError } from "../../src/replication/replica/requests.ts";
@@ -159,4 +160,24 @@ test("an upload that breaks off leaves no file", async () => {
   socket.destroy();
   await gone;
   expect(store.puts).toEqual([]);
+});
+
+// On Deno its stream ended like that of an empty body, and the empty value was stored.
+test("a chunked body whose connection closes before the node reads it is not stored", async () => {
+  const [arrived, answered] = [Promise.withResolvers<void>(), Promise.withResolvers<number>()];
+  const fetch: ClientFetch = async (request, info) => {
+    arrived.resolve();
+    while (!(info.isGone?.() ?? request.signal.aborted)) await nextTurn();
+    for (let i = 0; i < 10; i++) await nextTurn();
+    // Admission control would notice that the client is gone, but the connection may also close just after that.
+    const response = await world.app.fetch(request, { ...info, isHttps: false, isGone: () => false });
+    answered.resolve(response.status);
+    return response;
+  };
+  await listener.close(0);
+  listener = await listenClient({ host: "127.0.0.1", port: 0, fetch });
+  const socket = open(`PUT ${PATH} HTTP/1.1\r\ntransfer-encoding: chunked`);
+  await arrived.promise;
+  socket.destroy();
+  expect([await answered.promise, world.store.puts]).toEqual([400, []]);
 });

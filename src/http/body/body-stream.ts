@@ -55,6 +55,7 @@ export class BodyStream {
   readonly #reader: ReadableStreamDefaultReader<Uint8Array> | null;
   readonly #deadline: BodyDeadline;
   readonly #keepsUnread: boolean;
+  readonly #isWhole: HttpRequest["isBodyWhole"];
   /** Received so far. */
   bytes = 0;
 
@@ -62,6 +63,7 @@ export class BodyStream {
     this.#announced = announced;
     this.#bytesMax = bytesMax;
     this.#keepsUnread = req.keepsUnreadBody === true;
+    this.#isWhole = req.isBodyWhole;
     this.#reader = req.raw.body?.getReader() ?? null;
     this.#deadline = new BodyDeadline(req.env.clock, req.bodies.timeoutMs, () =>
       this.#cancel("too slow"),
@@ -90,6 +92,7 @@ export class BodyStream {
 
   #whole(): null {
     checkLength(this.bytes, this.#announced, this.#bytesMax);
+    if (this.#isWhole?.() === false) throw notArrived("the connection closed before its last chunk");
     return null;
   }
 

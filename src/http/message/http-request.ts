@@ -45,6 +45,8 @@ export interface RequestInfo {
   readonly statusLine?: { statusMessage: string } | undefined;
   /** Each chunk of a streamed body has its own unshared buffer, which may be freed after reading. */
   readonly isBodyOurs?: true;
+  /** Whether the body has arrived to its end. On Deno, the stream of a broken one may end without an error. */
+  readonly isBodyWhole?: (() => boolean) | undefined;
   /** The request comes from the application that embeds this node, and needs no access token. */
   readonly isHost?: boolean;
   /** The application has passed it on by a call, so it has not waited in a socket of this node. Implied by `isHost`. */
@@ -91,13 +93,14 @@ export interface HttpRequest {
   /** Null for a direct call. */
   readonly backlog: PauseBacklog | null;
   readonly respond: Respond;
-  /** These seven are described in RequestInfo. */
+  /** These eight are described in RequestInfo. */
   readonly respondLive?: RequestInfo["respondLive"];
   readonly statusLine?: RequestInfo["statusLine"];
   readonly breakOff: (() => void) | null;
   readonly isGone?: RequestInfo["isGone"];
   readonly addressOf?: RequestInfo["addressOf"];
   readonly isBodyOurs: boolean;
+  readonly isBodyWhole?: RequestInfo["isBodyWhole"];
   readonly wireBody: Uint8Array | null;
   /** A body that is refused halfway stays open for `drainBody`. */
   readonly keepsUnreadBody?: boolean;
