@@ -34,7 +34,13 @@ import { healthMetrics } from "./node/health-metrics.ts";
 import { Late } from "./node/late.ts";
 import { type NodeConfig, VERSION } from "./node/node-config.ts";
 import { createDataPlane, type DataPlane } from "./node/node-data-plane.ts";
-import { diskMetrics, httpsMetrics, nodeMetrics, peerTlsMetrics, refusedWrites } from "./node/node-metrics.ts";
+import {
+  diskMetrics,
+  httpsMetrics,
+  nodeMetrics,
+  peerTlsMetrics,
+  refusedWrites,
+} from "./node/node-metrics.ts";
 import { createPeerListener } from "./node/node-peer-listener.ts";
 import { keysWhileWaiting, readiness } from "./node/node-readiness.ts";
 import { NodeUsage } from "./node/node-usage.ts";

@@ -52,7 +52,8 @@ function create(added: readonly string[]): Fetches {
 function fetchOptions(tls: Tls, added: readonly string[], all: readonly string[]): object {
   const { Deno } = globalThis as { readonly Deno?: DenoApi };
   if (Deno !== undefined) return { client: Deno.createHttpClient({ caCerts: added }) };
-  if ("Bun" in globalThis) return { tls: { ca: all } };
+  // Bun reads this option for every request, which would take a millisecond with the public CAs.
+  if ("Bun" in globalThis) return { tls: { ca: added } };
   if (tls.setDefaultCACertificates === undefined)
     throw new Error("that needs Node 22.19 or 24.5. On this one, set NODE_EXTRA_CA_CERTS instead");
   // Node's fetch has no such option, so the whole process trusts them.

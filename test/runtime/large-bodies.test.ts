@@ -170,7 +170,11 @@ test("a chunked body whose connection closes before the node reads it is not sto
     while (!(info.isGone?.() ?? request.signal.aborted)) await nextTurn();
     for (let i = 0; i < 10; i++) await nextTurn();
     // Admission control would notice that the client is gone, but the connection may also close just after that.
-    const response = await world.app.fetch(request, { ...info, isHttps: false, isGone: () => false });
+    const response = await world.app.fetch(request, {
+      ...info,
+      isHttps: false,
+      isGone: () => false,
+    });
     answered.resolve(response.status);
     return response;
   };

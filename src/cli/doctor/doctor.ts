@@ -61,7 +61,13 @@ export function doctorCommand(platform: Platform): Command {
         backupAgeMaxMs: withinMs ?? backupAgeMaxMs(state.cluster.backupIntervalMs ?? null),
         commandLine: commandLineFor(platform, args),
       };
-      const checks = [clusterFindings, nodeFindings, httpsFindings, placementFindings, quotaFindings];
+      const checks = [
+        clusterFindings,
+        nodeFindings,
+        httpsFindings,
+        placementFindings,
+        quotaFindings,
+      ];
       const findings = checks.flatMap((find) => find(examined));
       const unchecked = [...uncheckedNotes(examined), ...uncheckedQuotas(examined)];
       return report(findings, unchecked, examined.members.length);

@@ -116,7 +116,7 @@ export interface Platform extends Fetches {
   readonly stdin: Input;
   readonly files: CliFiles;
   readonly sources: SourceAccess;
-  /** Fetches that also trust the CAs in this text. @throws Error that says what is wrong with it. */
+  /** Fetches that trust the CAs in this text, and perhaps no others. @throws Error that says what is wrong with it. */
   trusting(pem: string): Fetches;
   readonly fetchBucket: BucketFetch;
   readonly clock: Clock;

@@ -92,7 +92,8 @@ export class BodyStream {
 
   #whole(): null {
     checkLength(this.bytes, this.#announced, this.#bytesMax);
-    if (this.#isWhole?.() === false) throw notArrived("the connection closed before its last chunk");
+    if (this.#isWhole?.() === false)
+      throw notArrived("the connection closed before its last chunk");
     return null;
   }
 

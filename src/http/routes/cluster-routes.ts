@@ -26,7 +26,12 @@ function reportJson({
   if (process === undefined) return { disk };
   const { diskBytes, freeBytes, peerTls, isRebuilding, https } = process;
   const space = diskBytes === 0 ? {} : { bytes: diskBytes, freeBytes };
-  return { disk: { ...disk, ...space, ...serving?.space }, peerTls, isRebuilding, ...(https && { https }) };
+  return {
+    disk: { ...disk, ...space, ...serving?.space },
+    peerTls,
+    isRebuilding,
+    ...(https && { https }),
+  };
 }
 
 export class ClusterRoutes {

@@ -36,7 +36,9 @@ async function start(advertise: (index: number) => string = urlOf, regions = ["e
     const platform = Object.assign(createFakePlatform(), { clock: cluster.clock, environment });
     for (const index of regions.keys()) platform.servers.set(urlOf(index), serverOf(index));
     platform.servers.set("https://gyre.example", serverOf(0));
-    platform.servers.set("https://new.example", () => Promise.reject(new Error("certificate has expired")));
+    platform.servers.set("https://new.example", () =>
+      Promise.reject(new Error("certificate has expired")),
+    );
     const code = await cluster.settle(platform.run("cluster", "can-stop", ...argv));
     return { code, text: platform.errText() + platform.outText() };
   };
@@ -134,7 +136,11 @@ test.each([
 });
 
 test("a member whose certificate is refused is not said to be silent", async () => {
-  const { run, rewrites } = await start((index) => (index === 1 ? "https://new.example" : urlOf(index)));
+  const { run, rewrites } = await start((index) =>
+    index === 1 ? "https://new.example" : urlOf(index),
+  );
   rewrites.set(0, asReleased);
-  expect((await run()).text).toContain("at https://new.example. The server's certificate has expired");
+  expect((await run()).text).toContain(
+    "at https://new.example. The server's certificate has expired",
+  );
 });
