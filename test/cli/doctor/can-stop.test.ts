@@ -139,7 +139,7 @@ test("a member whose certificate is refused is not said to be silent", async () 
   const { run, rewrites } = await start((index) =>
     index === 1 ? "https://new.example" : urlOf(index),
   );
-  rewrites.set(0, asReleased);
+  for (const index of [0, 2]) rewrites.set(index, asReleased);
   expect((await run()).text).toContain(
     "at https://new.example. The server's certificate has expired",
   );
