@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import {
   CLOCK_OFFSET_ALARM_MS,
   DECISION_TIMEOUT_MS,
+  FOUNDERS_MAX,
   SLOW_DISK_ALWAYS_MS,
   SLOW_DISK_FACTOR,
   SLOW_DISK_MIN_MS,
@@ -164,6 +165,7 @@ const FIGURES: Readonly<Record<string, string>> = {
     core.CLOCK_SKEW_TOLERATED_MS,
   ),
   "depth of a [partition key](../guides/designing-keys.md)": count(PARTITION_KEY_DEPTH_MAX),
+  "addresses in `--founders`": count(FOUNDERS_MAX),
   members: count(core.MEMBERS_MAX),
   namespaces: count(core.NAMESPACES_MAX),
   "window of a counters namespace": count(core.WINDOW_SECONDS_MAX / 86_400, "days"),
