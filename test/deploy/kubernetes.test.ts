@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import process from "node:process";
 import { Ajv } from "ajv";
 import { parse, parseAllDocuments } from "yaml";
 import { resolveServeConfig } from "../../src/config/config.ts";
@@ -60,21 +61,32 @@ function checkPods(parts: () => Part[]): void {
   });
 }
 
+/** The chart's pods look for options in this text. */
+const HELP = spawnSync(process.execPath, ["runtimes/bun.ts", "serve", "--help"], {
+  cwd: join(import.meta.dirname, "../.."),
+  encoding: "utf8",
+}).stdout;
+
 /** Runs each pod's script with a stand-in for the program, which prints one variable. */
 function variableAtStart(pods: readonly Pod[], name: string, more: Record<string, string> = {}) {
   const directory = mkdtempSync(join(tmpdir(), "gyre-pods-"));
   try {
     const scripts = {
       node: `echo "$${name}"`,
-      gyre: `[ "$1" = status ] && echo "\${STATUS:-Cannot reach}" >&2 || echo "$${name}"`,
+      gyre: `case "$*" in
+        status*) echo "\${STATUS:-Cannot reach}" >&2 ;;
+        *--help) echo "$HELP" ;;
+        *) echo "$${name}" ;;
+      esac`,
     };
     for (const [program, script] of Object.entries(scripts)) {
       writeFileSync(join(directory, program), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
     }
     return pods.map(({ container, environment }) => {
       const [shell = "", ...args] = [...container.command, ...container.args];
-      const env = { ...environment, ...more, PATH: `${directory}:/usr/bin:/bin` };
-      return spawnSync(shell, args, { env, encoding: "utf8" }).stdout.trim();
+      const env = { ...environment, HELP, ...more, PATH: `${directory}:/usr/bin:/bin` };
+      const { status, stdout, stderr } = spawnSync(shell, args, { env, encoding: "utf8" });
+      return status === 0 ? stdout.trim() : `failed: ${stderr}`;
     });
   } finally {
     rmSync(directory, { recursive: true });
@@ -178,13 +190,44 @@ describe.skipIf(!hasHelm)("the chart", () => {
     expect([isOpen(open)[0], renderChart(open).includes("gyre-client")]).toEqual([true, true]);
   });
 
-  test("lets only a first pod that is alone create a cluster", () => {
-    expect(variableAtStart(pods(), "GYRE_JOIN")).toEqual(["", SEEDS, SEEDS]);
-    expect(variableAtStart(pods(), "GYRE_JOIN", { STATUS: "A token is required" })[0]).toBe(SEEDS);
-    expect(variableAtStart(pods("createCluster=false"), "GYRE_JOIN")[0]).toBe(SEEDS);
-    expect(
-      variableAtStart(pods("join={http://a.eu:7071}", "advertiseDomain=us"), "GYRE_JOIN")[0],
-    ).toBe("http://gyre-0.us:7071,http://gyre-1.us:7071,http://a.eu:7071");
+  const START = "GYRE_FOUNDERS|$GYRE_JOIN";
+  const OLD_IMAGE = { HELP: "--join URLS --peer-cert FILE" };
+
+  test("gives all pods the same founders, whatever responds at the Service", () => {
+    // A sidecar's 503 once passed for an existing cluster.
+    expect(variableAtStart(pods(), START, { STATUS: "503" })).toEqual(
+      new Array(3).fill(`${SEEDS},http://gyre-2.gyre-nodes:7071|`),
+    );
+    expect(variableAtStart(pods("replicas=1"), START)).toEqual(["http://gyre-0.gyre-nodes:7071|"]);
+  });
+
+  test("restarts no pod when it grows beyond three", () => {
+    expect(pods("replicas=40")[0]).toEqual(pods()[0]);
+  });
+
+  test("lets no pod create a cluster with join, or without createCluster", () => {
+    expect(variableAtStart(pods("createCluster=false"), START)[0]).toBe(`|${SEEDS}`);
+    expect(variableAtStart(pods("join={http://a.eu:7071}", "advertiseDomain=us"), START)[0]).toBe(
+      "|http://gyre-0.us:7071,http://gyre-1.us:7071,http://a.eu:7071",
+    );
+  });
+
+  test("lets only a first pod that is alone create a cluster with the image of 0.3.0", () => {
+    const planned = pods();
+    expect(variableAtStart(planned, START, OLD_IMAGE)).toEqual(["|", `|${SEEDS}`, `|${SEEDS}`]);
+    const refused = { ...OLD_IMAGE, STATUS: "A token is required" };
+    expect(variableAtStart(planned, START, refused)[0]).toBe(`|${SEEDS}`);
+  });
+
+  test.each([
+    ["peerTls.auto=true", "--peer-tls", "GYRE_PEER_TLS", "auto"],
+    ["https.existingSecret=web", "--https-cert", "GYRE_HTTPS_CERT", "/https/tls.crt"],
+  ])("passes %s on, and starts no image that would ignore it", (value, flag, variable, wanted) => {
+    const planned = pods(value, "replicas=1,createCluster=false");
+    expect(variableAtStart(planned, variable)).toEqual([wanted]);
+    expect(variableAtStart(planned, variable, OLD_IMAGE)[0]).toContain(
+      `failed: This image has no ${flag},`,
+    );
   });
 
   test("takes the zone from the machine, and otherwise gives each pod its own", () => {
@@ -217,6 +260,12 @@ describe.skipIf(!hasHelm)("the chart", () => {
     ["monitoring.enabled=true", "/monitoring/tokenSecret"],
     ["env.GYRE_REGION=eu", "env.GYRE_REGION is set by the chart"],
     ["backup.deadlineSeconds=0", "/backup/deadlineSeconds"],
+    ["env.GYRE_FOUNDERS=http://a:7071", "env.GYRE_FOUNDERS is set by the chart"],
+    ["image.repository=r/g:1,image.tag=two", "has a tag or a digest"],
+    ["podLabels.app\\.kubernetes\\.io/name=shop", "is set by the chart"],
+    ["commonAnnotations.gyre/shrink-to=one", "use kubectl annotate"],
+    ["https.only=true", "https.existingSecret"],
+    ["service.ipFamilies={IPv6}", "set ipv6 to true"],
   ])("refuses %s", (value, message) => {
     expect(() => renderChart(value)).toThrow(message);
   });

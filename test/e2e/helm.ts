@@ -161,13 +161,11 @@ function checkSecret(secret: string): void {
   console.log("the secret survives upgrades and a reinstall, and a missing one is not replaced");
 }
 
-/** Starts a pod as the API server stores it. The Service leads to the pod `behindService`, or nowhere. */
-function startPod(local: LocalPods, index: number, behindService?: string): ServeNode {
+/** Starts a pod as the API server stores it. */
+function startPod(local: LocalPods, index: number): ServeNode {
   const parts = readParts(run(kubectl("get", "statefulset/gyre", "-o", "yaml")));
   const node = local.start(planPods(undefined, parts)[index] as Pod, {
     GYRE_CLUSTER_SECRET_FILE: at("secret"),
-    // Nothing listens at the ports of a fourth pod.
-    SERVICE_URL: `http://${behindService ?? "gyre-3"}:7070`,
   });
   stops.push(() => node.stop());
   return node;
@@ -183,7 +181,7 @@ function gyreIn(local: LocalPods, token: string, ...words: string[]) {
 async function checkLostVolume(local: LocalPods, first: ServeNode, admin: string): Promise<void> {
   await first.stop();
   rmSync(at("gyre-0"), { recursive: true });
-  const node = startPod(local, 0, "gyre-1");
+  const node = startPod(local, 0);
   const words = await until(
     "the advice to replace the first pod",
     () => /cluster replace \w+ \w+/.exec(gyreIn(local, admin, "doctor").stdout)?.[0].split(" "),
@@ -221,7 +219,7 @@ try {
     ),
   );
   installGyre(directory);
-  const local = await LocalPods.create(4, directory);
+  const local = await LocalPods.create(3, directory);
   const pods = [0, 1, 2].map((index) => startPod(local, index));
   for (const pod of pods) await pod.ready(120_000);
   const gyre = (token: string, ...words: string[]): string => {

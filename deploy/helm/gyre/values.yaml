@@ -1,7 +1,15 @@
 # docs/operations/kubernetes.md explains how to install, grow, shrink and join regions.
 
+# For `condition: gyre.enabled` in a parent chart. This chart does not read it.
+enabled: true
+# Never change these after the install: the pods would get new, empty volumes.
+# Replaces `gyre` in the objects' names and in the label app.kubernetes.io/name.
+nameOverride: ""
+# Replaces the objects' whole name, which is otherwise RELEASE-gyre, or RELEASE if that contains `gyre`.
+fullnameOverride: ""
+
 image:
-  # Required, because no image is published. Build one from the released files.
+  # Required, because no image is published. Build one from the released files. It may end with a tag or a digest.
   repository: ""
   # Default: the chart's version.
   tag: ""
@@ -13,7 +21,7 @@ image:
 replicas: 3
 region: main
 
-# Lets the first pod create a cluster if its volume is empty and no node responds. Set it to false once the cluster exists.
+# Lets the first three pods create a cluster if all their volumes are empty. Set it to false once the cluster exists.
 createCluster: true
 # Peer URLs of nodes in other Kubernetes clusters. With any, no pod creates a cluster.
 join: []
@@ -28,8 +36,29 @@ clusterSecret:
 allowAnonymous: false
 
 peerTls:
+  # TLS between nodes, with certificates derived from the cluster secret. A running cluster needs two upgrades.
+  auto: false
   # A Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager writes it. It turns on TLS between nodes.
   existingSecret: ""
+
+https:
+  # A Secret of the type kubernetes.io/tls. It turns on HTTPS for clients. A renewal needs no restart.
+  existingSecret: ""
+  servicePort: 443
+  # Takes plain HTTP out of the Service and the NetworkPolicy, except for the backup job.
+  only: false
+
+# Listens on IPv6 as well as IPv4. Needed where pods have only IPv6 addresses.
+ipv6: false
+
+service:
+  # ClusterIP, NodePort or LoadBalancer. Without `https.only`, the last two expose plain HTTP.
+  type: ClusterIP
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # These two also apply to the headless Service. Default: the primary family of the Kubernetes cluster.
+  ipFamilyPolicy: ""
+  ipFamilies: []
 
 # Further options of `gyre serve`, such as `GYRE_CACHE_BYTES: 512MiB`.
 env: {}
@@ -48,7 +77,30 @@ zoneSpread: preferred
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+
+# For the nodes' pods. The backup job has its own, under `backup`.
+affinity: {}
+podLabels: {}
 podAnnotations: {}
+extraVolumes: []
+extraVolumeMounts: []
+
+# For every object and pod, except the volume claims, whose template cannot change.
+commonLabels: {}
+commonAnnotations: {}
+
+# True leaves out user, group and fsGroup 1000, as OpenShift requires.
+platformAssignsIds: false
+# Each field replaces the chart's, which meet the Pod Security Standard `restricted`. They apply to the backup job too.
+podSecurityContext: {}
+securityContext: {}
+
+# The account of all pods. It needs no rights, and its token is not mounted.
+serviceAccountName: ""
+serviceAccount:
+  # Creates the account. Without serviceAccountName, it is named like the StatefulSet.
+  create: false
+  annotations: {}
 
 guard:
   # Rejects a change that would take nodes away. Needs Kubernetes 1.30, and the right to create cluster-wide objects.
@@ -90,6 +142,12 @@ backup:
   tokenSecret: ""
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and if needed AWS_REGION and AWS_ENDPOINT_URL.
   credentialsSecret: ""
+  affinity: {}
+  podLabels: {}
+  # Switch a mesh's sidecar off here if it would keep the job from ending.
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
   resources:
     requests: { cpu: 100m, memory: 512Mi }
     limits: { memory: 1Gi }

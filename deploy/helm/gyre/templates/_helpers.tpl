@@ -1,22 +1,72 @@
-{{/* It contains "gyre", by which the alert rules know the scrape job. The names of a CronJob's pods limit its length. */}}
+{{/* `helm upgrade --reuse-values` brings no new defaults, so values that 0.3.0 lacks may be missing: write (.Values.a).b */}}
+
+{{- define "gyre.app" -}}
+{{ .Values.nameOverride | default "gyre" }}
+{{- end }}
+
+{{/* The names of a CronJob's pods limit its length. */}}
 {{- define "gyre.name" -}}
-{{- $name := ternary .Release.Name (printf "%s-gyre" .Release.Name) (contains "gyre" .Release.Name) -}}
-{{- if gt (len $name) 45 }}{{ fail (printf "The name %s is too long: choose a release name of at most 40 characters" $name) }}{{ end -}}
-{{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) }}{{ fail (printf "The name %s cannot name a Service: choose a release name that starts with a letter and has no dot" $name) }}{{ end -}}
+{{- $app := include "gyre.app" . -}}
+{{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name $app) (contains $app .Release.Name)) -}}
+{{- if gt (len $name) 45 }}{{ fail (printf "The name %s has more than 45 characters: choose a shorter release name, or set fullnameOverride" $name) }}{{ end -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) }}{{ fail (printf "The name %s cannot name a Service: choose a release name that starts with a letter and has no dot, or set fullnameOverride" $name) }}{{ end -}}
 {{- $name -}}
 {{- end }}
 
 {{- define "gyre.selector" -}}
-app.kubernetes.io/name: gyre
+app.kubernetes.io/name: {{ include "gyre.app" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end }}
 
-{{- define "gyre.labels" -}}
-app.kubernetes.io/name: gyre
+{{- define "gyre.ownLabels" -}}
+app.kubernetes.io/name: {{ include "gyre.app" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{- define "gyre.labels" -}}
+{{ include "gyre.ownLabels" . }}
+{{- include "gyre.moreLabels" (list .Values.commonLabels) }}
+{{- end }}
+
+{{/* Takes a list of maps of the user's labels, of which later ones win. */}}
+{{- define "gyre.moreLabels" -}}
+{{- $labels := dict }}
+{{- range . }}{{ range $key, $value := . }}{{ $_ := set $labels $key $value }}{{ end }}{{ end }}
+{{- range $key, $value := $labels }}
+  {{- if regexMatch "^app.kubernetes.io/(name|instance|component|version|managed-by)$" $key }}
+    {{- fail (printf "The label %s is set by the chart: choose another one" $key) }}
+  {{- end }}
+{{ quote $key }}: {{ quote $value }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a list of maps, of which later ones win. */}}
+{{- define "gyre.annotations" -}}
+{{- $annotations := dict }}
+{{- range . }}{{ range $key, $value := . }}{{ $_ := set $annotations $key $value }}{{ end }}{{ end }}
+{{- if hasKey $annotations "gyre/shrink-to" }}
+  {{- fail "The annotation gyre/shrink-to cannot be a value, because a rollback would repeat it: use kubectl annotate" }}
+{{- end }}
+{{- with $annotations }}annotations: {{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* Takes the default fields and the user's. Sprig's `merge` would ignore a user's false or 0. */}}
+{{- define "gyre.securityContext" -}}
+{{- $context := first . }}
+{{- range $key, $value := last . }}{{ $_ := set $context $key $value }}{{ end -}}
+securityContext: {{ toJson $context }}
+{{- end }}
+
+{{- define "gyre.serviceAccountName" -}}
+{{ .Values.serviceAccountName | default ((.Values.serviceAccount).create | default false | ternary (include "gyre.name" .) "") }}
+{{- end }}
+
+{{/* Plain HTTP to the nodes that are ready. */}}
+{{- define "gyre.plainUrl" -}}
+http://{{ include "gyre.name" . }}{{ if (.Values.https).only }}-plain{{ end }}:7070
 {{- end }}
 
 {{- define "gyre.secretName" -}}
@@ -27,13 +77,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- define "gyre.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+{{- with include "gyre.serviceAccountName" . }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if not .Values.platformAssignsIds }}
+  {{- $context = merge $context (dict "runAsUser" 1000 "runAsGroup" 1000 "fsGroup" 1000) }}
+{{- end }}
+{{ include "gyre.securityContext" (list $context .Values.podSecurityContext) }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
@@ -48,12 +99,21 @@ tolerations: {{ toJson . }}
 {{- end }}
 {{- end }}
 
+{{- define "gyre.image" -}}
+{{- $repository := required "Set image.repository: no image is published, so build one from the released files" .repository -}}
+{{- /* A colon before the last slash is a registry's port. After NAME@sha256, the digest follows as the tag. */ -}}
+{{- if not (regexMatch "^[^@]*:[^@]*$|@.*:" (base $repository)) -}}
+  {{ $repository }}:{{ .tag | default .version }}
+{{- else if .tag -}}
+  {{ fail (printf "image.repository %s has a tag or a digest, and image.tag is %s: remove one of them" $repository .tag) }}
+{{- else -}}
+  {{ $repository }}
+{{- end }}
+{{- end }}
+
 {{- define "gyre.container" -}}
-{{- $repository := required "Set image.repository: no image is published, so build one from the released files" .Values.image.repository -}}
-image: {{ printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+image: {{ include "gyre.image" (merge (dict "version" .Chart.AppVersion) .Values.image) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{ include "gyre.securityContext" (list $context .Values.securityContext) }}
 {{- end }}

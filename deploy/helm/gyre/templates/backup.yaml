@@ -8,6 +8,7 @@ metadata:
   name: {{ $name }}-backup
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "gyre.labels" $ | nindent 4 }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   schedule: {{ quote .schedule }}
   concurrencyPolicy: Forbid
@@ -19,10 +20,15 @@ spec:
       template:
         metadata:
           labels:
-            {{- include "gyre.labels" $ | nindent 12 }}
+            {{- include "gyre.ownLabels" $ | nindent 12 }}
             app.kubernetes.io/component: backup
+            {{- include "gyre.moreLabels" (list $.Values.commonLabels .podLabels) | nindent 12 }}
+          {{- include "gyre.annotations" (list $.Values.commonAnnotations .podAnnotations) | nindent 10 }}
         spec:
           {{- include "gyre.pod" $ | nindent 10 }}
+          {{- with .affinity }}
+          affinity: {{ toJson . }}
+          {{- end }}
           restartPolicy: Never
           containers:
             - name: backup
@@ -39,7 +45,7 @@ spec:
                 - {{ printf "--encrypt-to=%s" (join "," .) | quote }}
                 {{- end }}
               env:
-                - { name: GYRE_URL, value: "http://{{ $name }}:7070" }
+                - { name: GYRE_URL, value: {{ include "gyre.plainUrl" $ | quote }} }
                 - name: GYRE_TOKEN
                   valueFrom:
                     secretKeyRef: { name: {{ quote .tokenSecret }}, key: token }
@@ -48,8 +54,14 @@ spec:
               resources: {{ toJson .resources }}
               volumeMounts:
                 - { name: tmp, mountPath: /tmp }
+                {{- range .extraVolumeMounts }}
+                - {{ toJson . }}
+                {{- end }}
           volumes:
             - name: tmp
               emptyDir: {}
+            {{- range .extraVolumes }}
+            - {{ toJson . }}
+            {{- end }}
 {{- end }}
 {{- end }}

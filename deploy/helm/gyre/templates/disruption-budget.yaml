@@ -5,6 +5,7 @@ metadata:
   name: {{ include "gyre.name" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "gyre.labels" . | nindent 4 }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

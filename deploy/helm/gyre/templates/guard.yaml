@@ -7,6 +7,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ $policy }}
   labels: {{- include "gyre.labels" . | nindent 4 }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   matchConstraints:
     namespaceSelector:
@@ -37,6 +38,7 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ $policy }}
   labels: {{- include "gyre.labels" . | nindent 4 }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   policyName: {{ $policy }}
   validationActions: [Deny]

@@ -8,6 +8,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{ toJson $labels }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "gyre.selector" $ | nindent 6 }}
@@ -19,7 +20,8 @@ spec:
       # Gyre's label `namespace` must not be replaced by that of Kubernetes.
       honorLabels: true
       relabelings:
-        - { targetLabel: job, replacement: {{ printf "%s/%s" $.Release.Namespace $name | quote }} }
+        {{- /* The alert rules know the job by the word "gyre". */}}
+        - { targetLabel: job, replacement: {{ printf "%s/%s%s" $.Release.Namespace $name (contains "gyre" $name | ternary "" "-gyre") | quote }} }
         # A restarted pod has a new address, but is the same node.
         - { targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
 {{- if .rules }}
@@ -30,6 +32,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{ toJson $labels }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   {{- /* Installations keep the default among their values, so only another number counts as a choice. */}}
   {{- $reported := "> on (job) gyre:backup_age_max:seconds" }}

@@ -21,9 +21,8 @@ metadata:
   name: {{ $name }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "gyre.labels" $ | nindent 4 }}
-  annotations:
-    # The volumes outlive `helm uninstall`, so their secret must too.
-    helm.sh/resource-policy: keep
+  # The volumes outlive `helm uninstall`, so their secret must too.
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 data:
   cluster-secret: {{ quote . }}
 {{- end }}

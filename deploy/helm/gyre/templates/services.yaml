@@ -1,14 +1,56 @@
-{{- $name := include "gyre.name" . -}}
+{{- $name := include "gyre.name" . }}
+{{- $service := .Values.service | default dict }}
+{{- $https := .Values.https | default dict }}
+{{- $families := dict }}
+{{- range $key, $value := pick $service "ipFamilyPolicy" "ipFamilies" }}
+  {{- if $value }}{{ $_ := set $families $key $value }}{{ end }}
+{{- end }}
+{{- if and (regexMatch "IPv6|DualStack" (toJson $families)) (not .Values.ipv6) }}
+  {{- fail "The Services would have IPv6 addresses, on which no pod listens: set ipv6 to true" }}
+{{- end }}
+{{- if and $https.only (not $https.existingSecret) }}
+  {{- fail "https.only would leave clients no port: name a certificate in https.existingSecret" }}
+{{- end -}}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "gyre.labels" . | nindent 4 }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations $service.annotations) | nindent 2 }}
 spec:
+  {{- /* The default is left out, so that an upgrade keeps a type that was set by hand. */}}
+  {{- if ne ($service.type | default "ClusterIP") "ClusterIP" }}
+  type: {{ $service.type }}
+  {{- end }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  {{- with $families }}{{ toYaml . | nindent 2 }}{{ end }}
+  selector: {{- include "gyre.selector" . | nindent 4 }}
+  ports:
+    {{- if not $https.only }}
+    - { name: clients, port: 7070 }
+    {{- end }}
+    {{- if $https.existingSecret }}
+    - { name: https, port: {{ $https.servicePort | default 443 | int }}, targetPort: https }
+    {{- end }}
+{{- if $https.only }}
+---
+# For the backup job, which could not verify a certificate for a public name.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-plain
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "gyre.labels" . | nindent 4 }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
+spec:
+  {{- with $families }}{{ toYaml . | nindent 2 }}{{ end }}
   selector: {{- include "gyre.selector" . | nindent 4 }}
   ports:
     - { name: clients, port: 7070 }
+{{- end }}
 ---
 # Gives each node a DNS name even before it is ready, because nodes must find each other to become ready.
 apiVersion: v1
@@ -19,8 +61,10 @@ metadata:
   labels:
     {{- include "gyre.labels" . | nindent 4 }}
     app.kubernetes.io/component: node
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   clusterIP: None
+  {{- with $families }}{{ toYaml . | nindent 2 }}{{ end }}
   publishNotReadyAddresses: true
   selector: {{- include "gyre.selector" . | nindent 4 }}
   ports:

@@ -1,15 +1,23 @@
 {{- $name := include "gyre.name" . }}
 {{- $domain := .Values.advertiseDomain | default (printf "%s-nodes" $name) }}
 {{- $seeds := list (printf "http://%s-0.%s:7071" $name $domain) (printf "http://%s-1.%s:7071" $name $domain) }}
+{{- /* No more than three, so that scaling above that neither changes the list nor restarts a pod. */}}
+{{- $founderCount := min 3 (int .Values.replicas) }}
+{{- $founders := list }}
+{{- if and .Values.createCluster (not .Values.join) }}
+  {{- range until (int $founderCount) }}{{ $founders = append $founders (printf "http://%s-%d.%s:7071" $name . $domain) }}{{ end }}
+{{- end }}
+{{- $host := .Values.ipv6 | default false | ternary "[::]" "0.0.0.0" }}
+{{- $httpsSecret := (.Values.https).existingSecret }}
 {{- $env := dict
   "GYRE_JOIN" (concat $seeds .Values.join | join ",")
-  "GYRE_BOOTSTRAP_EXPECT" (min 3 (int .Values.replicas))
+  "GYRE_BOOTSTRAP_EXPECT" $founderCount
   "GYRE_REGION" .Values.region
   "GYRE_DATA" "/data/gyre"
   "GYRE_CLUSTER_SECRET_FILE" "/secret/cluster-secret"
-  "GYRE_LISTEN" "0.0.0.0:7070"
-  "GYRE_PEER_LISTEN" "0.0.0.0:7071"
-  "GYRE_HEALTH_LISTEN" "0.0.0.0:7072"
+  "GYRE_LISTEN" (printf "%s:7070" $host)
+  "GYRE_PEER_LISTEN" (printf "%s:7071" $host)
+  "GYRE_HEALTH_LISTEN" (printf "%s:7072" $host)
   "GYRE_ADVERTISE" (printf "http://$(POD_NAME).%s:7070" $domain)
   "GYRE_ADVERTISE_PEER" (printf "http://$(POD_NAME).%s:7071" $domain)
   "GYRE_INSECURE_ALLOW_ANONYMOUS" .Values.allowAnonymous
@@ -17,8 +25,20 @@
 {{- if .Values.peerTls.existingSecret }}
   {{- $env = merge $env (dict "GYRE_PEER_CERT" "/tls/tls.crt" "GYRE_PEER_KEY" "/tls/tls.key" "GYRE_PEER_CA" "/tls/ca.crt") }}
 {{- end }}
+{{- $newFlags := list }}
+{{- if .Values.peerTls.auto }}
+  {{- $_ := set $env "GYRE_PEER_TLS" "auto" }}
+  {{- $newFlags = append $newFlags "--peer-tls" }}
+{{- end }}
+{{- if $httpsSecret }}
+  {{- $env = merge $env (dict "GYRE_HTTPS_CERT" "/https/tls.crt" "GYRE_HTTPS_KEY" "/https/tls.key" "GYRE_HTTPS_LISTEN" (printf "%s:7443" $host)) }}
+  {{- $newFlags = append $newFlags "--https-cert" }}
+{{- end }}
+{{- if $founders }}
+  {{- $env = merge $env (dict "FOUNDER_URLS" (join "," $founders) "SERVICE_URL" (include "gyre.plainUrl" .)) }}
+{{- end }}
 {{- range $key, $value := .Values.env }}
-  {{- if hasKey $env $key }}{{ fail (printf "env.%s is set by the chart: see values.yaml" $key) }}{{ end }}
+  {{- if or (hasKey $env $key) (eq $key "GYRE_FOUNDERS") }}{{ fail (printf "env.%s is set by the chart: see values.yaml" $key) }}{{ end }}
   {{- /* A large number would be printed with an exponent. */}}
   {{- $_ := set $env $key (ternary (int64 $value) $value (kindIs "float64" $value)) }}
 {{- end -}}
@@ -28,6 +48,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "gyre.labels" . | nindent 4 }}
+  {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ int .Values.replicas }}
@@ -39,14 +60,17 @@ spec:
     matchLabels: {{- include "gyre.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "gyre.selector" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
+      labels:
+        {{- include "gyre.selector" . | nindent 8 }}
+        {{- include "gyre.moreLabels" (list .Values.commonLabels .Values.podLabels) | nindent 8 }}
+      {{- include "gyre.annotations" (list .Values.commonAnnotations .Values.podAnnotations) | nindent 6 }}
     spec:
       {{- include "gyre.pod" . | nindent 6 }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
       {{- end }}
       # Longer than preStop and the 15 s that a node may take to drain its connections and commit.
       terminationGracePeriodSeconds: 30
@@ -68,9 +92,19 @@ spec:
           args:
             - |
               export GYRE_ZONE="${GYRE_ZONE:-`echo "${POD_ZONE:-$POD_NAME}" | tr 'A-Z._' 'a-z--'`}"
-              {{- if and .Values.createCluster (not .Values.join) }}
-              # If any node responds at the Service, even with a refusal, the cluster exists.
-              if [ "$POD_NAME" = {{ $name }}-0 ]; then
+              {{- if or $founders $newFlags }}
+              # The image may be 0.3.0, which only warns of variables that it does not know.
+              help=`gyre serve --help` || exit
+              knows() { case "$help" in *"$1 "*) ;; *) false ;; esac; }
+              {{- end }}
+              {{- range $newFlags }}
+              knows {{ . }} || { echo "This image has no {{ . }}, which the chart's values need: use one newer than 0.3.0" >&2; exit 1; }
+              {{- end }}
+              {{- if $founders }}
+              if knows --founders; then
+                export GYRE_FOUNDERS="$FOUNDER_URLS" GYRE_JOIN=
+              elif [ "$POD_NAME" = {{ $name }}-0 ]; then
+                # 0.3.0 creates a cluster unless it is told to join. If anything responds at the Service, one may exist.
                 case `gyre status --url "$SERVICE_URL" 2>&1` in
                   *"Cannot reach"*) export GYRE_JOIN= ;;
                 esac
@@ -85,7 +119,6 @@ spec:
             - name: POD_ZONE
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }
-            - { name: SERVICE_URL, value: "http://{{ $name }}:7070" }
             {{- range $key, $value := $env }}
             - { name: {{ $key }}, value: {{ quote $value }} }
             {{- end }}
@@ -93,6 +126,9 @@ spec:
             - { name: clients, containerPort: 7070 }
             - { name: peers, containerPort: 7071 }
             - { name: health, containerPort: 7072 }
+            {{- if $httpsSecret }}
+            - { name: https, containerPort: 7443 }
+            {{- end }}
           # Keep serving until every machine has removed the pod from the Service, which happens alongside the stop.
           lifecycle:
             preStop:
@@ -118,6 +154,13 @@ spec:
             {{- if .Values.peerTls.existingSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
+            {{- if $httpsSecret }}
+            # The whole Secret, because Kubernetes does not renew a file that is mounted with subPath.
+            - { name: https, mountPath: /https, readOnly: true }
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - name: secret
           secret: { secretName: {{ include "gyre.secretName" . | quote }}, defaultMode: 0440 }
@@ -126,6 +169,13 @@ spec:
         {{- with .Values.peerTls.existingSecret }}
         - name: tls
           secret: { secretName: {{ quote . }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with $httpsSecret }}
+        - name: https
+          secret: { secretName: {{ quote . }}, defaultMode: 0440 }
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
