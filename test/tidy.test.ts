@@ -111,6 +111,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     repository: ["kit"],
     backup: ["kit", "bulk", "operate", "repository"],
     bench: ["kit", "operate"],
+    setup: ["kit"],
     help: ["kit"],
   },
 };
@@ -123,7 +124,7 @@ const RUNTIME_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   "peer-transport": ["system", "tls", "http-server"],
   startup: ["system", "tls", "sqlite", "http-server", "peer-transport"],
   embedded: ["system", "http-server"],
-  cli: ["system", "startup"],
+  cli: ["system", "tls", "startup"],
 };
 /** Folders of the top layer. A test in any folder may cover their files. */
 const TOP_LAYER_FOLDERS = ["config", "node", "offline"];

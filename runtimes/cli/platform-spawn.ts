@@ -6,6 +6,7 @@ import { delimiter, join, relative } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { shellLine } from "../../src/cli/kit/command-line.ts";
+import type { StoredProgram } from "../../src/cli/kit/machine.ts";
 import type { ChildNode, RuntimeName, SpawnOptions } from "../../src/cli/kit/platform.ts";
 import { NODE_FLAGS } from "./node-flags.ts";
 
@@ -41,6 +42,12 @@ export function describeProgram(runtime: RuntimeName, entryUrl: string | undefin
       return { runtime, entries: { root, path } };
   }
   return { runtime, entries: null };
+}
+
+export function storedProgram(program: Program): StoredProgram {
+  if (program.entries === null) return { kind: "executable", path: process.execPath };
+  const command = commandLine(program, program.runtime);
+  return { kind: "package", root: program.entries.root, command };
 }
 
 /** @throws Error if the requested runtime cannot be started. */

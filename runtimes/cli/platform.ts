@@ -60,6 +60,7 @@ export function createPlatform(
     exitNow: (code) => process.exit(code),
     startNode,
     openDataWorld,
+    openMachine: async () => (await import("./machine.ts")).createMachine(program),
     spawnGyre: (options) => spawnGyre(program, options),
     isPortFree,
   };

@@ -49,6 +49,7 @@ const TOKEN: Table<CommandEntry> = {
 
 const CATALOG: Table<CommandEntry | GroupEntry> = {
   serve: async () => (await import("./nodes/serve.ts")).serveCommand,
+  setup: async () => (await import("./setup/setup.ts")).setupCommand,
   dev: async () => (await import("./nodes/dev.ts")).devCommand,
   get: async () => (await import("./keys/get.ts")).getCommand,
   "put|set": async () => (await import("./keys/put.ts")).putCommand,
@@ -85,6 +86,8 @@ const CATALOG: Table<CommandEntry | GroupEntry> = {
 const OTHER_WORDS: Readonly<Record<string, string>> = {
   start: "serve",
   server: "serve",
+  install: "setup",
+  init: "setup",
   info: "status",
   nodes: "status",
   ring: "cluster ring",

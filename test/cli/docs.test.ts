@@ -30,7 +30,7 @@ function namesIn(text: string): readonly string[] {
 
 test("docs/reference/cli.md has a heading for every command and names every flag", async () => {
   const commands = namesIn(await help("--help"));
-  expect(commands.length).toBe(25);
+  expect(commands.length).toBe(26);
   const headings = DOCUMENT.split("\n").filter((line) => line.startsWith("## "));
   for (const command of commands) {
     expect(headings.some((line) => line.slice(3).split(", ").includes(command))).toBe(true);

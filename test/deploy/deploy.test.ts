@@ -294,9 +294,9 @@ describe("gyre.service", () => {
   const oneACore = readFileSync(join(DEPLOY, "one-a-core.conf"), "utf8");
 
   test.each([
-    ["README.md", /^(GYRE_\w+)=(.*)$/gm],
+    ["../docs/operations/manual-setup.md", /^(GYRE_\w+)=(.*)$/gm],
     ["gyre.service", /^# +(GYRE_\w+)=(\S*)/gm],
-  ])("the settings in %s start a first node that other nodes can reach", (name, setting) => {
+  ])("the settings in %s start a founder that other nodes can reach", (name, setting) => {
     const found = readFileSync(join(DEPLOY, name), "utf8").matchAll(setting);
     const environment = Object.fromEntries([...found].map(([, key, value]) => [key, value]));
     expect(unit).toContain("\nEnvironment=GYRE_CLUSTER_SECRET_FILE=");
@@ -308,6 +308,7 @@ describe("gyre.service", () => {
     expect(isLoopback(config.peerListen.host)).toBe(false);
     expect(config.node.peerUrl).toBe(`http://${config.peerListen.host}:${config.peerListen.port}`);
     expect(config.node).toMatchObject({ region: "eu", bootstrapExpect: 3, join: [] });
+    expect(config.node.founders).toContain(config.node.peerUrl);
   });
 
   const verify = (directory: string, name: string) => {
@@ -368,6 +369,6 @@ describe("gyre.service", () => {
       "http://10.0.0.1:8101",
       "http://10.0.0.1:8102",
     ]);
-    expect(first.node.join).toContain(first.node.peerUrl);
+    expect(first.node.founders).toContain(first.node.peerUrl);
   });
 });

@@ -18,6 +18,7 @@ import { join, resolve } from "node:path";
 import { DevCluster, freeDevPort } from "./dev-cluster.ts";
 import { installGyre } from "./installed-gyre.ts";
 import { E2E_RUNTIME } from "./serve-cluster.ts";
+import { ON_MACHINES } from "./setup/page.ts";
 import { faultsOf, installStubs } from "./stubs.ts";
 
 setDefaultTimeout(180_000);
@@ -55,18 +56,16 @@ function blocksOf(page: string): readonly Block[] {
 }
 
 function textIn(page: string, ...languages: readonly string[]): string {
-  const blocks = blocksOf(page).filter(({ language }) => languages.includes(language));
+  const blocks = blocksOf(page)
+    .filter(({ language }) => languages.includes(language))
+    // `npm run e2e:setup` runs these, on machines of their own.
+    .filter(({ text }) => !ON_MACHINES.test(text));
   return blocks.map(({ text }) => text).join("");
 }
 
 /** Expected output of the last command, for pages whose examples build on each other. */
 const ENDINGS: Readonly<Record<string, string>> = {
   "docs/guides/conflicts.md": "milk, bread, eggs",
-};
-
-/** Undoes what a page leaves in the shared cluster, and would make another page fail. */
-const CLEANUPS: Readonly<Record<string, string>> = {
-  "docs/operations/production.md": "gyre namespace set shop --protected false\n",
 };
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-pages-"));
@@ -88,20 +87,12 @@ beforeAll(async () => {
   writeFileSync(join(directory, "photo.jpg"), "a photo");
   const folders = [
     ...["etc/bash_completion.d", "etc/systemd/system", "etc/nginx/conf.d", "etc/caddy"],
-    ...["usr/local/bin", "var/lib/gyre"],
+    ...["etc/gyre", "usr/local/bin", "var/lib/gyre"],
   ];
   for (const folder of folders) mkdirSync(join(system, folder), { recursive: true });
-  // Placeholders for the executables, and for the certificates of another page.
-  mkdirSync(join(directory, "dist"));
-  for (const name of [
-    "dist/gyre-node",
-    "gyre-0-node-linux-x64",
-    "ca.pem",
-    "node.pem",
-    "node.key",
-  ]) {
+  // Placeholders for the executable, and for the certificate of a block that does not run here.
+  for (const name of ["gyre-0-node-linux-x64", "fullchain.pem"])
     writeFileSync(join(directory, name), "");
-  }
 });
 afterAll(async () => {
   await cluster.stop();
@@ -146,6 +137,7 @@ function here(script: string): string {
     .replaceAll("https://gyre.example", urlOf(1))
     .replaceAll(/^gyre (?=serve|dev)/gm, "gyre-until-stopped ")
     .replaceAll(/^gyre (?=.* s3:\/\/)/gm, "gyre-with-a-bucket ")
+    .replaceAll(/^(?:\.\/)?gyre (?=setup)/gm, "gyre-as-root ")
     .replaceAll(/^gyre (?=token)/gm, "gyre-with-secrets ")
     .replaceAll(/^npx (.*)$/gm, `(cd '${ROOT}' && $1)`)
     .replaceAll(/(?<=\s)(?:deploy|runtimes)\//g, `${ROOT}/$&`)
@@ -173,10 +165,10 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
     // These need a source to import from, so moving-in.test.ts runs them.
     if (page.startsWith("docs/guides/moving-in/")) continue;
     // The steps for systemd use Linux-only options of install, chown and sed.
-    const needsLinux = ["deploy/README.md", "docs/operations/production.md"].includes(page);
+    const needsLinux = /^deploy\/|\/(?:production|manual-setup)\.md$/.test(page);
     test.skipIf(needsLinux && process.platform !== "linux")(page, () => {
       for (const file of [faults, calls]) rmSync(file, { force: true });
-      const script = here(textIn(page, "sh") + (CLEANUPS[page] ?? ""));
+      const script = here(textIn(page, "sh"));
       const { status, stdout, stderr } = run("bash", "-O", "expand_aliases", "-euc", script);
       const found = existsSync(faults) ? readFileSync(faults, "utf8") : "";
       expect({ status, found, stderr: status === 0 ? "" : stderr }).toEqual({

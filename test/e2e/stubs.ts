@@ -35,6 +35,7 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
   systemctl: {
     why: "needs systemd as the first process. test/deploy has systemd-analyze read the unit, where there is one",
     check: (words) => {
+      if (words[0] === "daemon-reload") return [];
       // These units come with the distribution.
       if (/^(?:nginx|caddy)$/.test(words.at(-1) ?? "")) return [];
       // gyre@01 also uses gyre.service.
@@ -56,6 +57,10 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
   },
   "gyre-with-a-bucket": {
     why: "needs an S3 server: `npm run e2e:s3` runs such commands against one",
+    check: commandOf,
+  },
+  "gyre-as-root": {
+    why: "`gyre setup` would change this machine: `npm run e2e:setup` runs it in namespaces",
     check: commandOf,
   },
   "age-keygen": { why: "may not be installed: `npm run e2e:s3` runs it", check: () => [] },

@@ -119,6 +119,7 @@ export function createFakePlatform(): FakePlatform {
     },
     startNode: () => Promise.reject(new Error("no node here")),
     openDataWorld: () => Promise.reject(new Error("no data directories here")),
+    openMachine: () => Promise.reject(new Error("no machine here")),
     spawnGyre: () => Promise.reject(new Error("no processes here")),
     isPortFree: () => Promise.resolve(true),
     stored,

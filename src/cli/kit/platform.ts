@@ -5,6 +5,7 @@ import type { Crypto } from "../../env/crypto.ts";
 import type { Random } from "../../env/random.ts";
 import type { DataWorld } from "../../offline/data-tools.ts";
 import type { BucketFetch } from "./bucket-fetch.ts";
+import type { Machine } from "./machine.ts";
 import type { SourceAccess } from "./source-access.ts";
 
 export type RuntimeName = "node" | "bun" | "deno";
@@ -137,6 +138,8 @@ export interface Platform extends Fetches {
   startNode(config: ServeConfig, isStopping: () => boolean): Promise<RunningNode>;
   /** For commands that read data directories. */
   openDataWorld(): Promise<DataWorld>;
+  /** For `gyre setup`. */
+  openMachine(): Promise<Machine>;
   /** The child stops by itself when this process exits. @throws Error if the runtime is not installed. */
   spawnGyre(options: SpawnOptions): Promise<ChildNode>;
   isPortFree(host: string, port: number): Promise<boolean>;

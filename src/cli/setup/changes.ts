@@ -1,0 +1,133 @@
+/** Lists the changes that take a machine to a plan. None of them touches the data directory. */
+import { shellLine } from "../kit/command-line.ts";
+import { CliError } from "../kit/errors.ts";
+import type { InstalledFile, Machine } from "../kit/machine.ts";
+import type { CliFiles } from "../kit/platform.ts";
+import { readVariables } from "./options-file.ts";
+import {
+  CERT_FILE,
+  EXECUTABLE,
+  HTTPS_DIRECTORY,
+  HTTPS_DROP_IN,
+  KEY_FILE,
+  OPTIONS_FILE,
+  SECRET_FILE,
+  UNIT_DIRECTORY,
+} from "./paths.ts";
+import type { Plan } from "./plan.ts";
+import { runOrFail } from "./service.ts";
+import { UNITS } from "./units.ts";
+
+export interface Change {
+  /** In the imperative. Never has a secret. */
+  readonly text: string;
+  /** A running node would not notice it. */
+  readonly needsRestart: boolean;
+  apply(): Promise<void>;
+}
+
+const HTTPS_GROUP = "gyre-https";
+/** The unit's ProtectHome and PrivateTmp hide these from the node. */
+const HIDDEN = /^\/(?:home|root|run\/user|tmp|var\/tmp)\//;
+
+/** In an order that is safe to interrupt: no file refers to a later one. @throws CliError */
+export async function changesFor(
+  files: CliFiles,
+  machine: Machine,
+  plan: Plan,
+  hasSystemd: boolean,
+): Promise<readonly Change[]> {
+  const content = plan.secrets.map((secret) => `${secret}\n`).join("");
+  const secret = { path: SECRET_FILE, content, mode: 0o600, isExclusive: true } as const;
+  const unit = (name: keyof typeof UNITS, path = `${UNIT_DIRECTORY}/${name}`) =>
+    hasSystemd ? unitChanges(files, machine, path, name) : [];
+  return [
+    ...(await programChanges(machine, hasSystemd)),
+    ...(plan.isSecretNew ? [writing(machine, secret)] : []),
+    ...(await certificateChanges(machine, plan, hasSystemd)),
+    ...(plan.certificate === null ? [] : await unit("gyre-https.conf", HTTPS_DROP_IN)),
+    ...(await optionChanges(files, machine, plan)),
+    ...(await unit("gyre.service")),
+    ...(await unit("gyre-backup.service")),
+  ];
+}
+
+function writing(machine: Machine, file: InstalledFile, needsRestart = true): Change {
+  return { text: `write ${file.path}`, needsRestart, apply: () => machine.install(file) };
+}
+
+async function programChanges(machine: Machine, hasSystemd: boolean): Promise<Change[]> {
+  const { program } = machine;
+  let content: InstalledFile["content"];
+  if (program.kind === "executable") content = { copyOf: program.path };
+  else {
+    if (!hasSystemd) return [];
+    const hidden = [program.root, ...program.command].find((path) => HIDDEN.test(path));
+    if (hidden !== undefined) {
+      throw new CliError(
+        `Cannot run a service from ${hidden}, because the unit hides home and temporary directories. ` +
+          "Use a released executable, or install the runtime and the package for the whole system (npm install --global)",
+      );
+    }
+    // npm's own link, which it needs for its next upgrade.
+    if ((await machine.realPath(EXECUTABLE))?.startsWith(program.root)) return [];
+    content = `#!/bin/sh\nexec ${shellLine(program.command)} "$@"\n`;
+  }
+  const file = { path: EXECUTABLE, content, mode: 0o755 };
+  return (await machine.isInstalled(file)) ? [] : [writing(machine, file)];
+}
+
+async function certificateChanges(
+  machine: Machine,
+  { certificate }: Plan,
+  hasSystemd: boolean,
+): Promise<Change[]> {
+  if (certificate === null) return [];
+  const changes: Change[] = [];
+  const group = hasSystemd ? { group: HTTPS_GROUP } : {};
+  if (hasSystemd && !(await machine.run(["getent", "group", HTTPS_GROUP])).isOk) {
+    const command = ["groupadd", "--system", HTTPS_GROUP];
+    const apply = () => runOrFail(machine, command);
+    changes.push({ text: `run ${shellLine(command)}`, needsRestart: true, apply });
+  }
+  const contents = { [CERT_FILE]: certificate.cert, [KEY_FILE]: certificate.key };
+  for (const [path, content] of Object.entries(contents)) {
+    const file = { path, content, mode: 0o640, ...group };
+    if (await machine.isInstalled(file)) continue;
+    const apply = async () => {
+      await machine.installDirectory(HTTPS_DIRECTORY, { mode: 0o750, ...group });
+      await machine.install(file);
+    };
+    // The node reloads these files.
+    changes.push({ ...writing(machine, file, false), apply });
+  }
+  return changes;
+}
+
+async function optionChanges(files: CliFiles, machine: Machine, plan: Plan): Promise<Change[]> {
+  const before = (await files.readText(OPTIONS_FILE)) ?? "";
+  if (before === plan.options) return [];
+  const present = readVariables(before);
+  const lines = Object.entries(readVariables(plan.options))
+    .filter(([name, value]) => present[name] !== value)
+    .map(([name, value]) => `\n    ${name}=${value}`);
+  const change = writing(machine, { path: OPTIONS_FILE, content: plan.options, mode: 0o644 });
+  return [{ ...change, text: change.text + lines.join("") }];
+}
+
+async function unitChanges(
+  files: CliFiles,
+  machine: Machine,
+  path: string,
+  name: keyof typeof UNITS,
+): Promise<Change[]> {
+  const before = await files.readText(path);
+  const content = UNITS[name];
+  if (before === content) return [];
+  const change = writing(machine, { path, content, mode: 0o644 }, name !== "gyre-backup.service");
+  if (before === undefined) return [change];
+  // It may have the operator's edits. systemd ignores a file with this ending.
+  const copy = writing(machine, { path: `${path}.old`, content: before, mode: 0o600 }, false);
+  const text = `keep the previous file as ${path}.old; move your own settings to a drop-in`;
+  return [{ ...copy, text }, change];
+}

@@ -1,0 +1,196 @@
+/** `gyre setup`: installs and starts this machine's node (docs/decisions/0099-setup.md). */
+import { refuseFlags } from "../kit/arguments.ts";
+import { type Command, makeCommand } from "../kit/command.ts";
+import { shellLine } from "../kit/command-line.ts";
+import { CliError, EXIT, usageError } from "../kit/errors.ts";
+import type { Machine } from "../kit/machine.ts";
+import type { Platform } from "../kit/platform.ts";
+import { changesFor } from "./changes.ts";
+import { formatJoinToken } from "./join-token.ts";
+import { EXECUTABLE, OPTIONS_FILE, SECRET_FILE, UNIT_DIRECTORY } from "./paths.ts";
+import { joinTokenOf, makePlan, type Plan, type SetupFlags } from "./plan.ts";
+import {
+  checkPortsFree,
+  followStart,
+  type Started,
+  startService,
+  systemdFault,
+} from "./service.ts";
+
+/** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
+const RESTART_DUE = "/run/gyre-restart-due";
+
+const ARGS = {
+  peers: {
+    type: "string",
+    valueHint: "ADDRESS,...",
+    description:
+      "On the first machine: the private addresses of the cluster's first machines, this one included. Prints the join token",
+  },
+  "join-token": {
+    type: "string",
+    valueHint: "FILE",
+    description: "On the other machines: file with the join token, or - for standard input",
+  },
+  region: {
+    type: "string",
+    valueHint: "NAME",
+    description: "Region of this machine (default: that in the join token)",
+  },
+  zone: {
+    type: "string",
+    valueHint: "NAME",
+    description: "Zone of this machine (default: its host name)",
+  },
+  address: {
+    type: "string",
+    valueHint: "ADDRESS",
+    description: "Where other nodes reach this machine (default: its address among the peers)",
+  },
+  "https-cert": {
+    type: "string",
+    valueHint: "FILE",
+    description: "PEM certificate and intermediates to install, for HTTPS on port 7443",
+  },
+  "https-key": { type: "string", valueHint: "FILE", description: "Private key of --https-cert" },
+  "dry-run": { type: "boolean", description: "Print what would change, and change nothing" },
+  "print-join-token": { type: "boolean", description: "Only print the join token again" },
+} as const;
+
+export function setupCommand(platform: Platform): Command {
+  return makeCommand({
+    name: "setup",
+    description: "Install and start this machine's node as a service",
+    details:
+      "Installs the program, the systemd units, the options and the cluster secret. Run it again to correct " +
+      "an option, renew the certificate or upgrade. It never overwrites a secret or data.",
+    args: ARGS,
+    examples: [
+      "gyre setup --peers 10.0.0.1,10.0.0.2,10.0.0.3 --region eu",
+      "gyre setup --join-token - --region us",
+    ],
+    run: async (args) => {
+      const isDryRun = args["dry-run"] === true;
+      const isPrintOnly = args["print-join-token"] === true;
+      const others = Object.keys(ARGS).filter((name) => name !== "print-join-token");
+      if (isPrintOnly) refuseFlags(args, others, "does not go with --print-join-token");
+      if (args.peers !== undefined)
+        refuseFlags(args, ["join-token"], "does not go with --peers: the token has the peers");
+      if ((args["https-cert"] === undefined) !== (args["https-key"] === undefined))
+        throw usageError("Give both --https-cert and --https-key, or neither");
+      const machine = await platform.openMachine();
+      await checkMachine(platform, machine, isDryRun);
+      if (isPrintOnly)
+        await printJoinToken(platform, await makePlan(platform, machine, args, true));
+      else await setUp(platform, machine, args, isDryRun);
+      return EXIT.done;
+    },
+  });
+}
+
+async function checkMachine(
+  platform: Platform,
+  machine: Machine,
+  isDryRun: boolean,
+): Promise<void> {
+  if (platform.runtime === "deno") {
+    throw new CliError(
+      "Cannot set up a node on Deno, which has no TLS between nodes: use Node, Bun or a released executable",
+    );
+  }
+  if (!machine.isRoot && !isDryRun) {
+    throw new CliError(
+      "Only root can set up a node: run this with sudo. With --dry-run it shows what it would change",
+    );
+  }
+  if ((await machine.realPath(`${UNIT_DIRECTORY}/gyre@.service`)) !== undefined) {
+    throw new CliError(
+      "This machine runs several nodes from gyre@.service, which this command does not manage (deploy/README.md)",
+    );
+  }
+}
+
+async function setUp(
+  platform: Platform,
+  machine: Machine,
+  flags: SetupFlags,
+  isDryRun: boolean,
+): Promise<void> {
+  const { files } = platform;
+  const say = (text: string) => (isDryRun ? platform.stdout : platform.stderr).write(`${text}\n`);
+  const noSystemd = await systemdFault(machine);
+  const hasSystemd = noSystemd === null;
+  const plan = await makePlan(platform, machine, flags, hasSystemd);
+  const changes = await changesFor(files, machine, plan, hasSystemd);
+  if (hasSystemd) await checkPortsFree(platform, machine, plan.config);
+  const needsRestart =
+    changes.some((change) => change.needsRestart) ||
+    (await files.sizeBytes(RESTART_DUE)) !== undefined;
+  const verb = needsRestart ? "restart" : "start";
+
+  await say(summaryOf(plan));
+  if (changes.length === 0) await say("All files are up to date.");
+  else await say(isDryRun ? "Without --dry-run, this would:" : "Changes:");
+  if (hasSystemd && needsRestart && !isDryRun) await files.writeText(RESTART_DUE, "");
+  for (const change of changes) {
+    await say(`  ${change.text}`);
+    if (!isDryRun) await change.apply();
+  }
+  if (flags.peers !== undefined && !isDryRun) await printJoinToken(platform, plan);
+  if (!hasSystemd) {
+    await say(`${noSystemd}. Have your service manager run:\n  ${serveLine(machine, plan)}`);
+    return;
+  }
+  if (needsRestart) await say("  enable gyre.service, and start or restart it");
+  if (isDryRun) return;
+  await startService(machine, verb);
+  await files.remove(RESTART_DUE);
+  await say(nextSteps(await followStart(platform, machine, plan.config), plan));
+}
+
+async function printJoinToken(platform: Platform, plan: Plan): Promise<void> {
+  const token = formatJoinToken(platform.crypto, joinTokenOf(plan));
+  await platform.stderr.write(
+    "The join token, on standard output, contains the cluster secret. Keep it out of logs.\n",
+  );
+  await platform.stdout.write(`${token}\n`);
+}
+
+function summaryOf({ config: { node }, certificate }: Plan): string {
+  const summary = `Node ${node.peerUrl} in region ${node.region}, zone ${node.zone}.`;
+  if (certificate === null || certificate.url !== null) return summary;
+  return (
+    `${summary}\nWarning: the certificate is for ${certificate.names}, so clients will refuse it at ${node.url}. ` +
+    `Give this machine's certificate, or set GYRE_ADVERTISE in ${OPTIONS_FILE} to an address that it is valid for.`
+  );
+}
+
+function serveLine({ program }: Machine, { environment }: Plan): string {
+  const variables = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
+  const command = program.kind === "executable" ? [EXECUTABLE] : program.command;
+  return shellLine(["env", ...variables, ...command, "serve"]);
+}
+
+function nextSteps(started: Started, { config, certificate }: Plan): string {
+  const secret = `--cluster-secret-file ${SECRET_FILE}`;
+  switch (started.kind) {
+    case "waiting":
+      return [
+        `The node runs, and is ${started.reason}`,
+        "On each of those machines, with its certificate if you use HTTPS, run:",
+        "  ./gyre setup --join-token -",
+        `If one is set up already, check its address, and that port ${config.peerListen.port} is open between the machines.`,
+      ].join("\n");
+    case "joining":
+      return `The node has found the cluster, which admits it within two minutes. To see that:\n  gyre status ${secret}`;
+    case "ready":
+      return [
+        config.https === null
+          ? "The node is ready. For HTTPS, run this again with --https-cert and --https-key."
+          : `The node is ready, and serves clients at ${certificate?.url ?? config.node.url}.`,
+        "If the cluster has no access token yet, create one, and then see what is left to do:",
+        `  gyre token create operator --allow admin ${secret}`,
+        `  gyre doctor ${secret}`,
+      ].join("\n");
+  }
+}
