@@ -134,6 +134,7 @@ function here(script: string): string {
     .replaceAll(/http:\/\/127\.0\.0\.1:710([123])/g, (_, number) => urlOf(Number(number)))
     .replaceAll("http://127.0.0.1:7070", urlOf(1))
     .replaceAll("npx gyre ", "gyre ")
+    .replaceAll("-g gyre-https", '-g "$(id -g)"')
     .replaceAll("https://gyre.example", urlOf(1))
     .replaceAll(/^gyre (?=serve|dev)/gm, "gyre-until-stopped ")
     .replaceAll(/^gyre (?=.* s3:\/\/)/gm, "gyre-with-a-bucket ")
@@ -165,7 +166,7 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
     // These need a source to import from, so moving-in.test.ts runs them.
     if (page.startsWith("docs/guides/moving-in/")) continue;
     // The steps for systemd use Linux-only options of install, chown and sed.
-    const needsLinux = /^deploy\/|\/(?:production|manual-setup)\.md$/.test(page);
+    const needsLinux = /^deploy\/|\/(?:production|manual-setup|https)\.md$/.test(page);
     test.skipIf(needsLinux && process.platform !== "linux")(page, () => {
       for (const file of [faults, calls]) rmSync(file, { force: true });
       const script = here(textIn(page, "sh"));
