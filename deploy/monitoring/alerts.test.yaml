@@ -440,34 +440,22 @@ tests:
   - name: GyreQuotaExceeded
     interval: 1m
     input_series:
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="shop"}',
-          values: 501x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="shop"}', values: 501x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="shop"}',
           values: 1000x40,
         }
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="shop"}',
-          values: 501x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="shop"}', values: 501x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="shop"}',
           values: 1000x40,
         }
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="calm"}',
-          values: 500x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="calm"}', values: 500x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="calm"}',
           values: 1000x40,
         }
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="calm"}',
-          values: 500x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="calm"}', values: 500x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="calm"}',
           values: 1000x40,
@@ -480,34 +468,22 @@ tests:
   - name: GyreQuotaNear
     interval: 1m
     input_series:
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="shop"}',
-          values: 400x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="shop"}', values: 400x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="shop"}',
           values: 1000x40,
         }
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="shop"}',
-          values: 400x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="shop"}', values: 400x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="shop"}',
           values: 1000x40,
         }
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="calm"}',
-          values: 399x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="a",namespace="calm"}', values: 399x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="a",namespace="calm"}',
           values: 1000x40,
         }
-      - {
-          series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="calm"}',
-          values: 399x40,
-        }
+      - { series: 'gyre_namespace_bytes{job="gyre",instance="b",namespace="calm"}', values: 399x40 }
       - {
           series: 'gyre_namespace_quota_bytes{job="gyre",instance="b",namespace="calm"}',
           values: 1000x40,
@@ -528,10 +504,7 @@ tests:
           series: 'gyre_log_lines_lost_total{job="gyre",instance="a",kind="write"}',
           values: 0x5 9x35,
         }
-      - {
-          series: 'gyre_log_lines_lost_total{job="gyre",instance="b",kind="write"}',
-          values: 9x40,
-        }
+      - { series: 'gyre_log_lines_lost_total{job="gyre",instance="b",kind="write"}', values: 9x40 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="GyreLogLinesLost",alertstate="firing"})
         eval_time: 10m

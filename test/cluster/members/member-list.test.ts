@@ -92,7 +92,7 @@ test("a report may have fields of a later version", () => {
       1,
       [300.5, null, true, 1024],
       5,
-      ["9.9.9", 8, 4, [7, true, false, 1], true, false, 1],
+      ["9.9.9", 8, 4, [7, true, false, 1], true, false, [6, true, 1], 1],
       [1, true, [[NODE], 9, [], 1], [true, 3, 1], 1],
       [4, 900, 1],
       1,
@@ -111,7 +111,11 @@ test("a report may have fields of a later version", () => {
       report: {
         ...reportOf(1),
         backupMs: 5,
-        process: { ...process, hasClients: false },
+        process: {
+          ...process,
+          hasClients: false,
+          https: { expiresAtMs: 6, isReloadRefused: true },
+        },
         serving,
         scheduledBackup: { atMs: 4, intervalMs: 900 },
       },
