@@ -12,8 +12,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { RUNTIMES } from "../test/e2e/dev-cluster.ts";
-import { measureCommand } from "../test/e2e/measured-command.ts";
+import { RUNTIMES } from "../test/harness/dev-cluster.ts";
+import { measureCommand } from "../test/harness/measured-command.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { row } from "./usual.ts";
 

@@ -4,7 +4,7 @@
  *
  *     npm run bench:disk [-- --stores node,released] [--only all-slow,one-slow] [--seconds 6]
  */
-import { RELEASE_KINDS } from "../test/e2e/released-program.ts";
+import { RELEASE_KINDS } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { Clients, type Sample } from "./overload/clients.ts";
 import { Cluster, findStore, STORES, type Store, USUAL_CLIENTS } from "./overload/cluster.ts";

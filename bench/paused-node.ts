@@ -7,10 +7,10 @@
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { ATOMIC, Scene } from "../test/chaos/atomic/scene.ts";
-import { gyreCommand } from "../test/e2e/dev-cluster.ts";
-import { takeReleased } from "../test/e2e/released-program.ts";
-import { ask } from "../test/e2e/requests.ts";
-import { ServeCluster } from "../test/e2e/serve-cluster.ts";
+import { gyreCommand } from "../test/harness/dev-cluster.ts";
+import { takeReleased } from "../test/harness/released-program.ts";
+import { ask } from "../test/harness/requests.ts";
+import { ServeCluster } from "../test/harness/serve-cluster.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { ms } from "./table.ts";
 import { row } from "./usual.ts";

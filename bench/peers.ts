@@ -10,7 +10,7 @@
  */
 import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";
-import { RELEASE_0_1 } from "../test/e2e/released-program.ts";
+import { RELEASE_0_1 } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
 import { Processors } from "../test/support/processors.ts";
 import { Load, type LoadOptions, type LoadResult } from "./load.ts";

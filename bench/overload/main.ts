@@ -3,7 +3,7 @@
  *
  *     npm run bench:overload [-- --stores node,released] [--only puts-3x,list-500] [--seconds 6]
  */
-import { RELEASE_KINDS } from "../../test/e2e/released-program.ts";
+import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { whole } from "../bulk/comparison.ts";
 import { acrossRegions, processorTime } from "./against-release.ts";

@@ -5,7 +5,7 @@
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
-import { RELEASE_KINDS } from "../../test/e2e/released-program.ts";
+import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { Processors } from "../../test/support/processors.ts";
 import { releasedRoot } from "../peers-stores.ts";

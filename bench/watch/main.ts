@@ -7,7 +7,7 @@
 import process from "node:process";
 import { CliError } from "../../src/cli/kit/errors.ts";
 import { createClient } from "../../src/client/client.ts";
-import { RELEASE_0_2, takeReleased } from "../../test/e2e/released-program.ts";
+import { RELEASE_0_2, takeReleased } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
 import { VALUE } from "../bulk/batches.ts";
 import { etcd, findProgram, gyre } from "../peers-stores.ts";

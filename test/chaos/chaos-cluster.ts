@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import type { Runtime } from "../e2e/dev-cluster.ts";
-import { until } from "../e2e/requests.ts";
+import type { Runtime } from "../harness/dev-cluster.ts";
+import { until } from "../harness/requests.ts";
 import { ChaosNode, removeStaleDisks } from "./chaos-node.ts";
 import { Network } from "./network.ts";
 

@@ -17,8 +17,8 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { gyreCommand, type Runtime } from "../e2e/dev-cluster.ts";
-import type { ReleasedProgram } from "../e2e/released-program.ts";
+import { gyreCommand, type Runtime } from "../harness/dev-cluster.ts";
+import type { ReleasedProgram } from "../harness/released-program.ts";
 
 const INJECT = new URL("inject.mjs", import.meta.url).pathname;
 const POLL_MS = 50;

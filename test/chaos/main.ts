@@ -16,7 +16,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { RELEASE_0_1, RELEASES, takeReleased } from "../e2e/released-program.ts";
+import { RELEASE_0_1, RELEASES, takeReleased } from "../harness/released-program.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { type KeptRun, keepRun, keptRuns } from "./kept-runs.ts";
 import { NEMESES, type Nemesis } from "./nemeses.ts";

@@ -1,6 +1,6 @@
 /** A node leaves the ring and rejoins empty under a new identity. A third node may be killed meanwhile. */
-import { until } from "../e2e/requests.ts";
-import { changeOf, orderRing } from "../e2e/ring-orders.ts";
+import { until } from "../harness/requests.ts";
+import { changeOf, orderRing } from "../harness/ring-orders.ts";
 import { NODES } from "./chaos-cluster.ts";
 import type { Strike } from "./strike.ts";
 

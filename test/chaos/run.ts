@@ -2,8 +2,8 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { gyreCommand, type Runtime } from "../e2e/dev-cluster.ts";
-import type { ReleasedProgram } from "../e2e/released-program.ts";
+import { gyreCommand, type Runtime } from "../harness/dev-cluster.ts";
+import type { ReleasedProgram } from "../harness/released-program.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import { checkRows } from "./checkers/convergence.ts";
 import { checkFinalState } from "./checkers/final-state.ts";

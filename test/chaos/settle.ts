@@ -1,6 +1,6 @@
 /** After healing, waits until all owners agree on every key and reads the final state. Uses only the public API. */
 
-import { changeOf } from "../e2e/ring-orders.ts";
+import { changeOf } from "../harness/ring-orders.ts";
 import { call } from "./call.ts";
 import type { ChaosCluster } from "./chaos-cluster.ts";
 import type { Ring } from "./checkers/convergence.ts";

@@ -3,7 +3,7 @@
  * Every node's view is polled, and the logs are searched for changes between polls.
  */
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
-import type { Runtime } from "../e2e/dev-cluster.ts";
+import type { Runtime } from "../harness/dev-cluster.ts";
 import { ChaosCluster, NODES } from "./chaos-cluster.ts";
 
 const STALL_MS = 2_000;

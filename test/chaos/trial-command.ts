@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import type { Runtime } from "../e2e/dev-cluster.ts";
+import type { Runtime } from "../harness/dev-cluster.ts";
 import { sleep } from "./atomic/scene.ts";
 import { ChaosCluster } from "./chaos-cluster.ts";
 import type { Violation } from "./checkers/violation.ts";

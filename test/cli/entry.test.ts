@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { gyreCommand } from "../e2e/dev-cluster.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const NODE = `${ROOT}node_modules/.bin/node`;

@@ -6,8 +6,8 @@ import { execFile } from "node:child_process";
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import type { Runtime } from "../e2e/dev-cluster.ts";
-import { ServeCluster } from "../e2e/serve-cluster.ts";
+import type { Runtime } from "../harness/dev-cluster.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
 
 const PROGRAM_TIMEOUT_MS = 600_000;

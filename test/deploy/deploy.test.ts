@@ -23,7 +23,7 @@ import { planRegions } from "../../deploy/regions/plan.ts";
 import { NODE_FLAGS } from "../../runtimes/cli/node-flags.ts";
 import { resolveServeConfig } from "../../src/config/config.ts";
 import { isLoopback } from "../../src/config/loopback.ts";
-import { freePortRange } from "../e2e/ports.ts";
+import { freePortRange } from "../harness/ports.ts";
 
 const DEPLOY = resolve(import.meta.dirname, "../../deploy");
 const PINNED = join(DEPLOY, "../node_modules/.bin");

@@ -3,8 +3,8 @@ import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { sleep } from "../chaos/atomic/scene.ts";
 import { runTrial } from "../chaos/atomic/trial.ts";
 import { Health } from "../chaos/health.ts";
-import { until } from "./requests.ts";
-import { ServeCluster } from "./serve-cluster.ts";
+import { until } from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

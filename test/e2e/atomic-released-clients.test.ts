@@ -2,8 +2,8 @@
 import { expect, test } from "bun:test";
 import { createRequire } from "node:module";
 import type { createClient } from "../../src/client/client.ts";
-import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "./released-program.ts";
-import { ServeCluster } from "./serve-cluster.ts";
+import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../harness/released-program.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 
 for (const commit of [RELEASE_0_1, RELEASE_0_2]) {
   const released = takeReleased(commit);

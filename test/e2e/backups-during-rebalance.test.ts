@@ -5,14 +5,21 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { checkRows } from "../chaos/checkers/convergence.ts";
-import { gyreCommand } from "./dev-cluster.ts";
-import { untilOwnersAgree } from "./owners-agree.ts";
-import { freePorts } from "./ports.ts";
-import { ask, jsonOf, until } from "./requests.ts";
-import { ResizeLoad } from "./resize-load.ts";
-import { changeOf, idOf, orderRing, ownersAt, setCopyRate, untilSettled } from "./ring-orders.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
-import { ServeNode } from "./serve-node.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { untilOwnersAgree } from "../harness/owners-agree.ts";
+import { freePorts } from "../harness/ports.ts";
+import { ask, jsonOf, until } from "../harness/requests.ts";
+import { ResizeLoad } from "../harness/resize-load.ts";
+import {
+  changeOf,
+  idOf,
+  orderRing,
+  ownersAt,
+  setCopyRate,
+  untilSettled,
+} from "../harness/ring-orders.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
+import { ServeNode } from "../harness/serve-node.ts";
 
 setDefaultTimeout(600_000);
 

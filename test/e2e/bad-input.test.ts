@@ -1,9 +1,9 @@
 /** Bad requests to a real node's client listener: each gets a clear error, and the node keeps serving. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { type Asked, ask as askAnonymously, jsonOf, type Problem } from "../harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 import { IS_HTTPS } from "../support/https.ts";
-import { rawHead as anonymousHead, type RawResponse, sendRaw } from "./raw-http.ts";
-import { type Asked, ask as askAnonymously, jsonOf, type Problem } from "./requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
+import { rawHead as anonymousHead, type RawResponse, sendRaw } from "./support/raw-http.ts";
 
 setDefaultTimeout(120_000);
 

@@ -15,8 +15,8 @@ import {
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { writeEmbeddedScript, writeEntryPoints } from "../../scripts/bundle.mjs";
-import { RUNTIMES } from "./dev-cluster.ts";
-import { freePorts } from "./ports.ts";
+import { RUNTIMES } from "../harness/dev-cluster.ts";
+import { freePorts } from "../harness/ports.ts";
 
 setDefaultTimeout(180_000);
 

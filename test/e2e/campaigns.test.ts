@@ -1,9 +1,9 @@
 /** Short runs of the storage campaigns; `npm run campaign:power` and `campaign:corrupt` are the long ones. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { corruptions } from "./corruptions.ts";
-import { powerCuts } from "./power-cuts.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
+import { corruptions } from "../campaigns/corruptions.ts";
+import { powerCuts } from "../campaigns/power-cuts.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -1,8 +1,8 @@
 /** A killed node catches up by anti-entropy alone, without fallbacks or read repair. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { ask, type ClusterView, jsonOf, parallel, until } from "./requests.ts";
-import { ServeCluster } from "./serve-cluster.ts";
-import type { ServeNode } from "./serve-node.ts";
+import { ask, type ClusterView, jsonOf, parallel, until } from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
+import type { ServeNode } from "../harness/serve-node.ts";
 
 setDefaultTimeout(240_000);
 

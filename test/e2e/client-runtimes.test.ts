@@ -2,14 +2,14 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { build } from "esbuild";
+import { freePorts } from "../harness/ports.ts";
+import { ask, until } from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
 import { ControlServer } from "./client-suite/control.ts";
 import { NAMESPACES } from "./client-suite/protocol.ts";
 import { RUNTIMES, type Runner } from "./client-suite/runtimes.ts";
 import { CASES } from "./client-suite/suite.ts";
-import { freePorts } from "./ports.ts";
-import { ask, until } from "./requests.ts";
-import { ServeCluster } from "./serve-cluster.ts";
 
 /** Selects the random faults. It does not repeat the timing of concurrent writers. */
 const SEED = Number(process.env["PROPERTY_SEED"] ?? 1);

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { gyreCommand } from "./dev-cluster.ts";
-import { RELEASE_0_2, takeReleased } from "./released-program.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { RELEASE_0_2, takeReleased } from "../harness/released-program.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(300_000);
 

@@ -1,7 +1,7 @@
 /** A short form of `npm run e2e:backup`. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { backUpAndRestore } from "./cluster-backup.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
+import { backUpAndRestore } from "../campaigns/cluster-backup.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

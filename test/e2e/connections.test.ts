@@ -5,10 +5,10 @@ import { Agent, request } from "node:http";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gyreCommand, RUNTIMES } from "./dev-cluster.ts";
-import { freePorts } from "./ports.ts";
-import { rawHead, sendRaw } from "./raw-http.ts";
-import { ServeNode } from "./serve-node.ts";
+import { gyreCommand, RUNTIMES } from "../harness/dev-cluster.ts";
+import { freePorts } from "../harness/ports.ts";
+import { ServeNode } from "../harness/serve-node.ts";
+import { rawHead, sendRaw } from "./support/raw-http.ts";
 
 setDefaultTimeout(120_000);
 

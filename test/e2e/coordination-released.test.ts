@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { getLockHolder } from "../../src/client/coordination/lock.ts";
 import { type Library, releasedLibrary, TODAYS_LIBRARY } from "../chaos/atomic/library.ts";
+import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
+import { until } from "../harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 import { warningsOf } from "../support/warnings.ts";
-import { RELEASE_KINDS, takeReleased } from "./released-program.ts";
-import { until } from "./requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
 
 const released = takeReleased(RELEASE_KINDS);
 afterAll(() => released?.remove());

@@ -5,11 +5,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { VERSION } from "../../src/node/node-config.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
+import { ask, until } from "../harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster, type ServeClusterOptions } from "../harness/serve-cluster.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
-import { gyreCommand } from "./dev-cluster.ts";
-import { RELEASE_KINDS, takeReleased } from "./released-program.ts";
-import { ask, until } from "./requests.ts";
-import { E2E_RUNTIME, ServeCluster, type ServeClusterOptions } from "./serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -6,13 +6,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { DevCluster, freeDevPort, isAlive } from "../harness/dev-cluster.ts";
+import { installGyre } from "../harness/installed-gyre.ts";
+import { freePorts } from "../harness/ports.ts";
+import { ask, type ClusterView, jsonOf, until } from "../harness/requests.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
-import { DevCluster, freeDevPort, isAlive } from "./dev-cluster.ts";
-import { type Example, examplesOf, patternOf } from "./examples.ts";
-import { installGyre } from "./installed-gyre.ts";
-import { freePorts } from "./ports.ts";
-import { ask, type ClusterView, jsonOf, until } from "./requests.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
+import { type Example, examplesOf, patternOf } from "./support/examples.ts";
 
 setDefaultTimeout(180_000);
 

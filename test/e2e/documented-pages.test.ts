@@ -15,11 +15,11 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { DevCluster, freeDevPort } from "./dev-cluster.ts";
-import { installGyre } from "./installed-gyre.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
-import { ON_MACHINES } from "./setup/page.ts";
-import { faultsOf, installStubs } from "./stubs.ts";
+import { DevCluster, freeDevPort } from "../harness/dev-cluster.ts";
+import { installGyre } from "../harness/installed-gyre.ts";
+import { ON_MACHINES } from "../harness/production-page.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { faultsOf, installStubs } from "./support/stubs.ts";
 
 setDefaultTimeout(180_000);
 

@@ -6,10 +6,10 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { freeDevPort } from "./dev-cluster.ts";
-import { type Example, examplesOf, patternOf } from "./examples.ts";
-import { installGyre } from "./installed-gyre.ts";
-import { ask, until } from "./requests.ts";
+import { freeDevPort } from "../harness/dev-cluster.ts";
+import { installGyre } from "../harness/installed-gyre.ts";
+import { ask, until } from "../harness/requests.ts";
+import { type Example, examplesOf, patternOf } from "./support/examples.ts";
 
 setDefaultTimeout(180_000);
 

@@ -1,7 +1,7 @@
 /** A short run of kill-loop.ts; `npm run e2e:kill` is the long one. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { killLoop } from "./kill-loop.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
+import { killLoop } from "../campaigns/kill-loop.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 

@@ -5,11 +5,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Pod, planPods } from "../deploy/kubernetes-pods.ts";
-import { gyreCommand } from "./dev-cluster.ts";
-import { LocalPods } from "./local-pods.ts";
-import { ask } from "./requests.ts";
-import { admitNewcomer } from "./ring-orders.ts";
-import type { ServeNode } from "./serve-node.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { LocalPods } from "../harness/local-pods.ts";
+import { ask } from "../harness/requests.ts";
+import { admitNewcomer } from "../harness/ring-orders.ts";
+import type { ServeNode } from "../harness/serve-node.ts";
 
 setDefaultTimeout(300_000);
 

@@ -19,8 +19,8 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
-import { DevCluster, freeDevPort, RUNTIMES } from "./dev-cluster.ts";
-import { freePorts } from "./ports.ts";
+import { DevCluster, freeDevPort, RUNTIMES } from "../harness/dev-cluster.ts";
+import { freePorts } from "../harness/ports.ts";
 import {
   expectBundledToBeListed,
   expectClusterOf,
@@ -28,7 +28,7 @@ import {
   expectNoNeedOfSource,
   expectSqliteFallback,
   TARBALL,
-} from "./released-files.ts";
+} from "./support/released-files.ts";
 
 setDefaultTimeout(600_000);
 

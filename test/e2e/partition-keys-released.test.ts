@@ -4,11 +4,11 @@ import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { RELEASE_0_3, RELEASES, takeReleased } from "../harness/released-program.ts";
+import { ask, jsonOf, until } from "../harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 import { runGyre } from "../released/operator.ts";
-import { gyreCommand } from "./dev-cluster.ts";
-import { RELEASE_0_3, RELEASES, takeReleased } from "./released-program.ts";
-import { ask, jsonOf, until } from "./requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
 
 setDefaultTimeout(120_000);
 

@@ -1,6 +1,6 @@
 /** A short form of `npm run e2e:partition-keys`. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { tryLargePartitionKey } from "./partition-keys.ts";
+import { tryLargePartitionKey } from "../campaigns/partition-keys.ts";
 
 setDefaultTimeout(240_000);
 

@@ -8,12 +8,12 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createEventParser } from "../../src/client/watch/event-parser.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { freePorts } from "../harness/ports.ts";
+import { until } from "../harness/requests.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { ServeNode } from "../harness/serve-node.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
-import { gyreCommand } from "./dev-cluster.ts";
-import { freePorts } from "./ports.ts";
-import { until } from "./requests.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
-import { ServeNode } from "./serve-node.ts";
 
 setDefaultTimeout(180_000);
 

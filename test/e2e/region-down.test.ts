@@ -9,9 +9,9 @@ import {
   parallel,
   type Reply,
   until,
-} from "./requests.ts";
-import { ServeCluster } from "./serve-cluster.ts";
-import type { ServeNode } from "./serve-node.ts";
+} from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
+import type { ServeNode } from "../harness/serve-node.ts";
 
 setDefaultTimeout(240_000);
 

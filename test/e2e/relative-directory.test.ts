@@ -4,11 +4,11 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import process from "node:process";
-import { gyreCommand } from "./dev-cluster.ts";
-import { freePorts } from "./ports.ts";
-import { ask, jsonOf } from "./requests.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
-import { ServeNode } from "./serve-node.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { freePorts } from "../harness/ports.ts";
+import { ask, jsonOf } from "../harness/requests.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { ServeNode } from "../harness/serve-node.ts";
 
 setDefaultTimeout(120_000);
 

@@ -1,7 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { ask } from "./requests.ts";
-import { admitNewcomer, idOf, orderRing, untilSettled } from "./ring-orders.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
+import { ask } from "../harness/requests.ts";
+import { admitNewcomer, idOf, orderRing, untilSettled } from "../harness/ring-orders.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(300_000);
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { servingOf, slowdownOf } from "./resize-demands.ts";
+import { servingOf, slowdownOf } from "../campaigns/resize-demands.ts";
 
 function isMet(stolenPercent: number, calmP99: number, p99: number): boolean {
   return slowdownOf({ p99: calmP99, stolenPercent }, { name: "growing", p99 }).isMet;

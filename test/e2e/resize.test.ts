@@ -1,7 +1,7 @@
 /** A short form of `npm run e2e:resize`. */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { resize } from "./resize.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
+import { resize } from "../campaigns/resize.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -3,9 +3,17 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { DevCluster, type DevNode, freeDevPort, isAlive } from "./dev-cluster.ts";
-import { ask, type ClusterView, jsonOf, listAll, parallel, type Reply, until } from "./requests.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
+import { DevCluster, type DevNode, freeDevPort, isAlive } from "../harness/dev-cluster.ts";
+import {
+  ask,
+  type ClusterView,
+  jsonOf,
+  listAll,
+  parallel,
+  type Reply,
+  until,
+} from "../harness/requests.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

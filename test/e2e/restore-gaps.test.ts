@@ -4,10 +4,10 @@ import { execFile } from "node:child_process";
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { gyreCommand } from "./dev-cluster.ts";
-import { ask, jsonOf, until } from "./requests.ts";
-import { idOf } from "./ring-orders.ts";
-import { ServeCluster } from "./serve-cluster.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { ask, jsonOf, until } from "../harness/requests.ts";
+import { idOf } from "../harness/ring-orders.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -5,10 +5,10 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { generateIdentity, identityToRecipient } from "age-encryption";
-import { gyreCommand } from "./dev-cluster.ts";
-import { takeReleased } from "./released-program.ts";
-import { askWhenReady, until } from "./requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { takeReleased } from "../harness/released-program.ts";
+import { askWhenReady, until } from "../harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 

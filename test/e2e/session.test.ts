@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createClient, type GyreSession } from "../../src/client/client.ts";
 import { GyreError } from "../../src/client/errors.ts";
-import { until } from "./requests.ts";
-import { ServeCluster } from "./serve-cluster.ts";
+import { until } from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 
 const TIMEOUT_MS = 180_000;
 const ONE = { consistency: "one" } as const;

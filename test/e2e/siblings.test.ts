@@ -1,9 +1,15 @@
 /** Concurrent writes: how siblings are stored, returned and resolved. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
-import { gyreCommand } from "./dev-cluster.ts";
-import { askWhenReady, type ClusterView, jsonOf, type Problem, type Reply } from "./requests.ts";
-import { E2E_RUNTIME, ServeCluster } from "./serve-cluster.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import {
+  askWhenReady,
+  type ClusterView,
+  jsonOf,
+  type Problem,
+  type Reply,
+} from "../harness/requests.ts";
+import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 
 // The rewrites take minutes on a saturated machine. Each request has its own timeout.
 setDefaultTimeout(900_000);
@@ -192,7 +198,7 @@ describe("two puts at two coordinators with the same stale context", () => {
 
 describe("a strict put that provably missed its quorum", () => {
   // Anti-entropy would race the read: once all owners hold the failed put, nothing proves that it failed.
-  const child = `${import.meta.dirname}/no-anti-entropy-child.ts`;
+  const child = `${import.meta.dirname}/support/no-anti-entropy-child.ts`;
   const program = () => gyreCommand(E2E_RUNTIME).toSpliced(-1, 0, child);
   const unrepaired = new ServeCluster({ ...OPTIONS, program });
   beforeAll(() => unrepaired.start());

@@ -1,14 +1,14 @@
 /** A short upgrade from each release, under load. `npm run e2e:upgrade` runs more steps. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { upgrade } from "../campaigns/upgrade/main.ts";
 import {
   RELEASE_0_1,
   RELEASE_0_2,
   RELEASE_0_3,
   RELEASE_KINDS,
   takeReleased,
-} from "./released-program.ts";
-import { E2E_RUNTIME } from "./serve-cluster.ts";
-import { upgrade } from "./upgrade.ts";
+} from "../harness/released-program.ts";
+import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(600_000);
 

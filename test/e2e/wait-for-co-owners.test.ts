@@ -1,8 +1,8 @@
 /** A cluster whose nodes all run with `--wait-for-co-owners`. The tests follow each other. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { ask, askWhenReady, jsonOf, type Problem, until } from "./requests.ts";
-import { idOf, orderRing } from "./ring-orders.ts";
-import { ServeCluster } from "./serve-cluster.ts";
+import { ask, askWhenReady, jsonOf, type Problem, until } from "../harness/requests.ts";
+import { idOf, orderRing } from "../harness/ring-orders.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(240_000);
 

@@ -11,11 +11,11 @@ import {
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { createEventParser, type EventFields } from "../../src/client/watch/event-parser.ts";
+import { ALLOW_ANONYMOUS } from "../campaigns/upgrade/tokens.ts";
+import { gyreCommand, RUNTIMES } from "../harness/dev-cluster.ts";
+import { ask, jsonOf, until } from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 import { createAdminToken } from "../released/operator.ts";
-import { gyreCommand, RUNTIMES } from "./dev-cluster.ts";
-import { ask, jsonOf, until } from "./requests.ts";
-import { ServeCluster } from "./serve-cluster.ts";
-import { ALLOW_ANONYMOUS } from "./upgrade-tokens.ts";
 
 setDefaultTimeout(180_000);
 

@@ -2,7 +2,7 @@
 import process from "node:process";
 import { inspect } from "node:util";
 import { Worker } from "node:worker_threads";
-import type { Edit } from "../simulation/mutation.ts";
+import type { Edit } from "../simulation/planted/mutation.ts";
 import type { TargetName } from "./targets.ts";
 
 export interface Job {

@@ -1,8 +1,8 @@
 /** The public names that a running cluster shows: its OpenAPI document, metrics, JSON fields, headers and files. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ask, jsonOf, until } from "../e2e/requests.ts";
-import { ServeCluster } from "../e2e/serve-cluster.ts";
+import { ask, jsonOf, until } from "../harness/requests.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
 import { createAdminToken } from "./operator.ts";
 
 /** With one copy, the second node waits until an operator adds it. */

@@ -12,7 +12,7 @@ import { fileURLToPath } from "node:url";
 import { encode } from "@msgpack/msgpack";
 import { decodeWire } from "../../src/cluster/peers/peer-codec.ts";
 import { bytesToHex, hexToBytes } from "../../src/core/base/bytes.ts";
-import { RELEASE_KINDS, takeReleased } from "../e2e/released-program.ts";
+import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
 import {
   declaredKinds,
   headingOf,

@@ -12,7 +12,7 @@ import {
   RELEASES,
   type ReleasedProgram,
   takeReleased,
-} from "../e2e/released-program.ts";
+} from "../harness/released-program.ts";
 import { NAMED_RELEASES, publicNames, writeReleasedNames } from "./public-names.ts";
 import { writeReleasedData } from "./released-data.ts";
 import { makeCluster, makeMemberAndRestored, makeSingleNode, type Release } from "./scenarios.ts";

@@ -1,7 +1,7 @@
 /** Operator commands for a test cluster, run with the CLI of a given program. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import type { ServeCluster } from "../e2e/serve-cluster.ts";
+import type { ServeCluster } from "../harness/serve-cluster.ts";
 
 /** Returns what the command printed on stdout. @throws Error if it exits with a code other than 0. */
 export async function runGyre(program: readonly string[], ...args: string[]): Promise<string> {

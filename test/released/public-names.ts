@@ -7,8 +7,8 @@ import { join } from "node:path";
 import type { loadAll } from "../../src/cli/catalog.ts";
 import type { Command } from "../../src/cli/kit/command.ts";
 import type { Platform } from "../../src/cli/kit/platform.ts";
-import { gyreCommand } from "../e2e/dev-cluster.ts";
-import { RELEASE_0_2, RELEASE_0_3, RELEASE_KINDS } from "../e2e/released-program.ts";
+import { gyreCommand } from "../harness/dev-cluster.ts";
+import { RELEASE_0_2, RELEASE_0_3, RELEASE_KINDS } from "../harness/released-program.ts";
 import { namesOfCluster } from "./cluster-names.ts";
 import { namesInSources } from "./source-names.ts";
 

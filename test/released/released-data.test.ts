@@ -12,8 +12,8 @@ import { restoreData, verifyData } from "../../src/offline/data-tools.ts";
 import { dotText } from "../../src/replication/get/explain.ts";
 import type { Store } from "../../src/storage/store.ts";
 import { HEADER_BYTES, readFileHeader } from "../../src/storage/values/piece-format.ts";
-import { RELEASES } from "../e2e/released-program.ts";
-import { until } from "../e2e/requests.ts";
+import { RELEASES } from "../harness/released-program.ts";
+import { until } from "../harness/requests.ts";
 import { openTestDirectory } from "../support/data-directories.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import {

@@ -1,5 +1,5 @@
 /** The keys, namespaces and access tokens that the generator stores with a released program. */
-import { type Asked, ask, jsonOf, until } from "../e2e/requests.ts";
+import { type Asked, ask, jsonOf, until } from "../harness/requests.ts";
 import type { AccessCheck } from "./released-data.ts";
 
 /** Written while one node is down, so that some of them are stored as hints for it. */

@@ -1,5 +1,5 @@
 /** The atomic keys and counters that the generator stores with a release of format 5. */
-import { until } from "../e2e/requests.ts";
+import { until } from "../harness/requests.ts";
 import { TEN_YEARS_SECONDS, type Writer } from "./sample-data.ts";
 
 /** Its ledger has a receipt of each sort. */

@@ -1,5 +1,5 @@
 /** The namespaces with a partition key and with limits that the generator stores with a release of format 6. */
-import { until } from "../e2e/requests.ts";
+import { until } from "../harness/requests.ts";
 import { largeValue, type Writer } from "./sample-data.ts";
 
 const USERS = 6;

@@ -1,12 +1,12 @@
 /** Runs a released program until it has left the data directories that released-data.ts describes. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { freePorts } from "../e2e/ports.ts";
-import type { ReleasedProgram } from "../e2e/released-program.ts";
-import { ask, type ClusterView, jsonOf, until } from "../e2e/requests.ts";
-import { orderRing, setCopyRate, untilSettled } from "../e2e/ring-orders.ts";
-import { ServeCluster } from "../e2e/serve-cluster.ts";
-import { ServeNode } from "../e2e/serve-node.ts";
+import { freePorts } from "../harness/ports.ts";
+import type { ReleasedProgram } from "../harness/released-program.ts";
+import { ask, type ClusterView, jsonOf, until } from "../harness/requests.ts";
+import { orderRing, setCopyRate, untilSettled } from "../harness/ring-orders.ts";
+import { ServeCluster } from "../harness/serve-cluster.ts";
+import { ServeNode } from "../harness/serve-node.ts";
 import { createAdminToken, runGyre } from "./operator.ts";
 import {
   type AccessCheck,

@@ -9,7 +9,7 @@ import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { type Transport, TransportError } from "../../src/env/transport.ts";
 import { createNode, type GyreNode } from "../../src/node.ts";
 import { openData } from "../../src/offline/open-data.ts";
-import type { Asked } from "../e2e/requests.ts";
+import type { Asked } from "../harness/requests.ts";
 import { recordingLogger } from "../support/store-bench.ts";
 import type { ReleasedNode } from "./released-data.ts";
 

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createNode } from "../../runtimes/embedded.ts";
 import type { ClientFetch } from "../../runtimes/http-server/listener.ts";
 import { respondPlainly } from "../../src/http/message/http-request.ts";
-import { freePorts } from "../e2e/ports.ts";
+import { freePorts } from "../harness/ports.ts";
 import { isBunServe, listenClient } from "../support/client-listener.ts";
 import { connectTo } from "../support/https.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";

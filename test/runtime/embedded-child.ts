@@ -1,7 +1,7 @@
 /** Starts and closes nodes in the directory given as argument. Nothing may keep the process alive afterwards. */
 import process from "node:process";
 import { createNode } from "../../runtimes/embedded.ts";
-import { freePorts } from "../e2e/ports.ts";
+import { freePorts } from "../harness/ports.ts";
 
 const [, , directory] = process.argv;
 const handlers = () => process.eventNames().filter((name) => !String(name).startsWith("new"));

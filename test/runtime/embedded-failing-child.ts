@@ -1,7 +1,7 @@
 /** A node whose process loses its ability to write after "ready". After a line on stdin it reopens the directory. */
 import process from "node:process";
 import { createNode } from "../../runtimes/embedded.ts";
-import { freePorts } from "../e2e/ports.ts";
+import { freePorts } from "../harness/ports.ts";
 
 const [, , data] = process.argv;
 const [port] = await freePorts(1);

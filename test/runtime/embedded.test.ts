@@ -9,7 +9,7 @@ import { mount } from "hono/mount";
 import { Life } from "../../runtimes/embedded/life.ts";
 import { RequestHandler } from "../../runtimes/embedded/request-handler.ts";
 import { createNode, type EmbeddedNode, type NodeOptions } from "../../runtimes/embedded.ts";
-import { freePorts } from "../e2e/ports.ts";
+import { freePorts } from "../harness/ports.ts";
 import { startChild } from "../support/child.ts";
 import { CHROMIUM, openPage } from "../support/chromium.ts";
 import { passagesDuring } from "../support/passages.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Flush } from "../../runtimes/sqlite/flush.ts";
-import { until } from "../e2e/requests.ts";
+import { until } from "../harness/requests.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 test("the last slice of a copy waits until the others are on the disk, and no other one does", async () => {

@@ -10,7 +10,7 @@ import { createNode } from "../../runtimes/embedded.ts";
 import { listenHttps } from "../../runtimes/http-server/listen-node.ts";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { HttpsCertificate } from "../../runtimes/tls/https-certificate.ts";
-import { freePorts } from "../e2e/ports.ts";
+import { freePorts } from "../harness/ports.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";

@@ -20,7 +20,7 @@ import { deriveCredentials } from "../../runtimes/tls/derived-credentials.ts";
 import { PeerTls } from "../../runtimes/tls/peer-tls.ts";
 import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
 import type { Logger } from "../../src/env/logger.ts";
-import { freePorts } from "../e2e/ports.ts";
+import { freePorts } from "../harness/ports.ts";
 import { makeAsDocumented, makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { RUNTIME, temporaryDirectory } from "../support/sqlite-drivers.ts";
 

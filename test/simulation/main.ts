@@ -17,7 +17,7 @@ import { readCommandLine } from "../support/command-line.ts";
 import { SCHEDULES } from "./directed/run-schedule.ts";
 import { addFigures, type Figures, figuresOf, tableOf } from "./figures.ts";
 import onceFailing from "./found-seeds.json" with { type: "json" };
-import { runCanary } from "./mutant-runs.ts";
+import { runCanary } from "./planted/mutant-runs.ts";
 import { flagsOf, PROFILES, type Profile, type Variant } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 import { runSchedulesInChildren, runSeeds, serveSeeds } from "./seed-jobs.ts";

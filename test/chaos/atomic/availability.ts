@@ -1,5 +1,5 @@
 /** While at most one node is impaired, every get and add at another node must succeed at its first attempt. */
-import { ask } from "../../e2e/requests.ts";
+import { ask } from "../../harness/requests.ts";
 import { ATOMIC, type Scene, type Workload } from "./scene.ts";
 
 const WORKERS = 2;

@@ -1,6 +1,6 @@
 /** Adds to atomic keys and to counters. */
 import { Agent } from "node:http";
-import { until } from "../../e2e/requests.ts";
+import { until } from "../../harness/requests.ts";
 import { isOutage, post } from "./post.ts";
 import { ATOMIC, COUNTERS, DAY_SECONDS, type Scene, sleep, type Workload } from "./scene.ts";
 import { judgeNumbers } from "./verdicts.ts";

@@ -1,6 +1,6 @@
 /** What the workloads on atomic keys, counters and watches share. Most use the real client, retries and failover included. */
 import type { GyreClient } from "../../../src/client/client.ts";
-import { until } from "../../e2e/requests.ts";
+import { until } from "../../harness/requests.ts";
 import type { ExcuseName } from "../../simulation/excuses.ts";
 import type { Violation } from "../checkers/violation.ts";
 import { Health } from "../health.ts";

@@ -1,5 +1,5 @@
 /** The writers and readers of one namespace. */
-import { parallel, until } from "../../e2e/requests.ts";
+import { parallel, until } from "../../harness/requests.ts";
 import type { Scene, Workload } from "../atomic/scene.ts";
 import type { Violation } from "../checkers/violation.ts";
 import { type Habit, Reader } from "./reader.ts";

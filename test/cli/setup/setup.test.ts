@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { readVariables } from "../../../src/cli/setup/options-file.ts";
-import { commandsUntilPut, pageBlocks } from "../../e2e/setup/page.ts";
+import { commandsUntilPut, pageBlocks } from "../../harness/production-page.ts";
 import { createFakeHost, type FakeHost } from "../../support/cli-machine.ts";
 
 const FIRST = ["--peers", "10.0.0.1,10.0.0.2,10.0.0.3", "--region", "eu"];

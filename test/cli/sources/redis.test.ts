@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { connectRedis } from "../../../runtimes/cli/redis-connection.ts";
 import { VALUE_BYTES_MAX } from "../../../src/core/base/limits.ts";
+import { freePorts } from "../../harness/ports.ts";
 import {
   fillRedis,
   HAS_REDIS,
   REDIS_PASSWORD,
   type RedisServer,
   startRedis,
-} from "../../e2e/moving-in/redis-server.ts";
-import { freePorts } from "../../e2e/ports.ts";
+} from "../../harness/redis-server.ts";
 import { createFakePlatform, type FakePlatform, serverOf } from "../../support/cli-platform.ts";
 import { writeEndlessly } from "../../support/endless-bytes.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../../support/http-world.ts";

@@ -9,7 +9,7 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 import { createClient } from "../../../src/client/client.ts";
 import { tryLock } from "../../../src/client/coordination/lock.ts";
-import { freePorts } from "../../e2e/ports.ts";
+import { freePorts } from "../../harness/ports.ts";
 import { check, cluster, finish } from "../harness.ts";
 import { cookieOf, until } from "./setup.ts";
 

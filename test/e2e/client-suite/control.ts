@@ -3,9 +3,9 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import { freePorts } from "../ports.ts";
-import { ask, until } from "../requests.ts";
-import type { ServeCluster } from "../serve-cluster.ts";
+import { freePorts } from "../../harness/ports.ts";
+import { ask, until } from "../../harness/requests.ts";
+import type { ServeCluster } from "../../harness/serve-cluster.ts";
 import {
   type Control,
   type Cut,

@@ -10,7 +10,7 @@ import { RING_POSITIONS } from "../../../src/core/base/key.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { verifyDirectory } from "../../../src/storage/directory/verify-directory.ts";
 import { RangeScan, TableScan } from "../../../src/storage/trees/tree-scan.ts";
-import { flipMany } from "../../e2e/damage.ts";
+import { flipMany } from "../../harness/damage.ts";
 import { builtOnce, openTestDirectory } from "../../support/data-directories.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import {

@@ -1,0 +1,262 @@
+/**
+ * Installs and upgrades the chart at a real Kubernetes API server, and runs the pods that it stores as local processes.
+ * No kubelet, scheduler or network plugin runs.
+ *
+ *     npm run e2e:helm [-- --chart FILE]
+ *
+ * Needs `helm`, `kube-apiserver`, `kubectl`, `etcd` and `weed` on the PATH:
+ * `micromamba create -p DIR -c conda-forge kubernetes-helm kubernetes-server kubernetes-client etcd seaweedfs`.
+ */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { generateKeyPairSync, randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+import { generateIdentity, identityToRecipient } from "age-encryption";
+import { CHART, type Pod, planPods, readParts } from "../deploy/kubernetes-pods.ts";
+import { installGyre } from "../harness/installed-gyre.ts";
+import { LocalPods } from "../harness/local-pods.ts";
+import { freePorts } from "../harness/ports.ts";
+import { ask, until } from "../harness/requests.ts";
+import type { ServeNode } from "../harness/serve-node.ts";
+import { readCommandLine } from "../support/command-line.ts";
+import { BUCKET, startS3Server } from "./s3-servers.ts";
+import { responds, startServer } from "./third-party.ts";
+
+const { chart = CHART } = await readCommandLine({
+  name: "npm run e2e:helm --",
+  description:
+    "Installs the chart at a Kubernetes API server, and runs its pods as local processes",
+  options: {
+    chart: {
+      type: "text",
+      hint: "FILE",
+      description: "A packaged chart, instead of deploy/helm/gyre",
+    },
+  },
+});
+
+const directory = mkdtempSync(join(tmpdir(), "gyre-helm-"));
+const at = (name: string): string => join(directory, name);
+const stops: (() => Promise<unknown>)[] = [];
+
+function attempt([program = "", ...args]: readonly string[], more: object = {}, input = "") {
+  const env = { ...process.env, KUBECONFIG: at("kubeconfig"), HOME: directory, ...more };
+  const { status, stdout, stderr } = spawnSync(program, args, { env, input, encoding: "utf8" });
+  return { status, stdout, stderr };
+}
+
+function run(command: readonly string[], more?: object, input?: string): string {
+  const { status, stdout, stderr } = attempt(command, more, input);
+  assert.equal(status, 0, `${command.join(" ")}: ${stdout}${stderr}`);
+  return stdout;
+}
+
+const kubectl = (...args: string[]): string[] => ["kubectl", "-n", "shop", ...args];
+
+const helm = (...values: string[]): string[] => [
+  ...["helm", "upgrade", "--install", "gyre", chart, "-n", "shop", "--create-namespace"],
+  ...["image.repository=gyre", ...values].flatMap((value) => ["--set", value]),
+];
+
+const readSecret = (): string =>
+  atob(
+    run(kubectl("get", "secret", "gyre-cluster-secret", "-o", "jsonpath={.data.cluster-secret}")),
+  );
+
+async function startKubernetes(): Promise<void> {
+  const [client, peer, port] = await freePorts(3);
+  const etcd = `http://127.0.0.1:${client}`;
+  const flags = [`--listen-client-urls=${etcd}`, `--advertise-client-urls=${etcd}`];
+  const etcdCommand = ["etcd", ...flags, `--listen-peer-urls=http://127.0.0.1:${peer}`];
+  stops.push(await startServer(etcdCommand, directory, () => responds(`${etcd}/health`)));
+  const token = randomBytes(16).toString("hex");
+  writeFileSync(at("tokens.csv"), `${token},operator,1,system:masters\n`);
+  const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
+  writeFileSync(at("key.pem"), privateKey.export({ type: "pkcs1", format: "pem" }));
+  const cluster = {
+    server: `https://127.0.0.1:${port}`,
+    "certificate-authority": at("apiserver.crt"),
+  };
+  const config = {
+    clusters: [{ name: "a", cluster }],
+    users: [{ name: "a", user: { token } }],
+    contexts: [{ name: "a", context: { cluster: "a", user: "a" } }],
+    "current-context": "a",
+  };
+  writeFileSync(at("kubeconfig"), JSON.stringify(config), { mode: 0o600 });
+  const server = [
+    ...["kube-apiserver", `--etcd-servers=${etcd}`, "--cert-dir=.", "--token-auth-file=tokens.csv"],
+    ...["--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", `--secure-port=${port}`],
+    ...["--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24"],
+    ...["--service-account-key-file=key.pem", "--service-account-signing-key-file=key.pem"],
+    "--service-account-issuer=https://127.0.0.1",
+  ];
+  const isReady = () => attempt(["kubectl", "get", "--raw", "/readyz"]).status === 0;
+  stops.push(await startServer(server, directory, isReady));
+}
+
+/** Stand-ins for the Prometheus Operator's definitions, which accept any fields. */
+function defineMonitoringKinds(): void {
+  for (const kind of ["ServiceMonitor", "PrometheusRule"]) {
+    const [plural, group] = [`${kind.toLowerCase()}s`, "monitoring.coreos.com"];
+    const schema = {
+      openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true },
+    };
+    const versions = [{ name: "v1", served: true, storage: true, schema }];
+    const definition = {
+      ...{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+      metadata: { name: `${plural}.${group}` },
+      spec: { group, scope: "Namespaced", names: { kind, plural }, versions },
+    };
+    run(kubectl("apply", "-f", "-"), {}, JSON.stringify(definition));
+  }
+}
+
+async function checkGuard(): Promise<void> {
+  const scale = kubectl("scale", "statefulset/gyre", "--replicas=0", "--dry-run=server");
+  await until(
+    "the guard to take effect",
+    () => attempt(scale).stderr.includes("Gyre runs 3 nodes") || undefined,
+  );
+  run(helm("replicas=5"));
+  assert.match(attempt(helm()).stderr, /Gyre runs 5 nodes, and this change would leave 3/);
+  const annotate = (text: string) => run(kubectl("annotate", "statefulset/gyre", text));
+  annotate("gyre/shrink-to=4");
+  assert.match(attempt(helm()).stderr, /Gyre runs 5 nodes/);
+  run(helm("replicas=4"));
+  const shrunk = JSON.parse(run(["helm", "status", "gyre", "-n", "shop", "-o", "json"])).version;
+  assert.match(attempt(helm("replicas=5")).stderr, /An earlier shrink is still confirmed/);
+  annotate("gyre/shrink-to-");
+  run(helm("replicas=5"));
+  const rollback = attempt(["helm", "rollback", "gyre", String(shrunk), "-n", "shop"]);
+  assert.match(rollback.stderr, /Gyre runs 5 nodes, and this change would leave 4/);
+  annotate("gyre/shrink-to=3");
+  run(helm());
+  annotate("gyre/shrink-to-");
+  console.log("the guard refuses to shrink, also in a rollback, unless an annotation confirms it");
+}
+
+function checkSecret(secret: string): void {
+  assert.match(secret, /^[0-9a-f]{64}\n$/);
+  assert.equal(readSecret(), secret);
+  run(["helm", "uninstall", "gyre", "-n", "shop"]);
+  run(helm());
+  assert.equal(readSecret(), secret);
+  run(kubectl("delete", "secret", "gyre-cluster-secret"));
+  assert.match(attempt(helm()).stderr, /The Secret gyre-cluster-secret is missing/);
+  run(
+    kubectl(
+      "create",
+      "secret",
+      "generic",
+      "gyre-cluster-secret",
+      `--from-file=cluster-secret=${at("secret")}`,
+    ),
+  );
+  run(helm());
+  assert.equal(readSecret(), secret);
+  console.log("the secret survives upgrades and a reinstall, and a missing one is not replaced");
+}
+
+/** Starts a pod as the API server stores it. */
+function startPod(local: LocalPods, index: number): ServeNode {
+  const parts = readParts(run(kubectl("get", "statefulset/gyre", "-o", "yaml")));
+  const node = local.start(planPods(undefined, parts)[index] as Pod, {
+    GYRE_CLUSTER_SECRET_FILE: at("secret"),
+  });
+  stops.push(() => node.stop());
+  return node;
+}
+
+/** Runs a command as `kubectl exec gyre-1` would. */
+function gyreIn(local: LocalPods, token: string, ...words: string[]) {
+  const url = `http://${local.here("gyre:7070", "gyre-1")}`;
+  return attempt([at("bin/gyre"), ...words], { GYRE_URL: url, GYRE_TOKEN: token });
+}
+
+/** The first pod must not create a second cluster, and the command of `gyre doctor` must mend it. */
+async function checkLostVolume(local: LocalPods, first: ServeNode, admin: string): Promise<void> {
+  await first.stop();
+  rmSync(at("gyre-0"), { recursive: true });
+  const node = startPod(local, 0);
+  const words = await until(
+    "the advice to replace the first pod",
+    () => /cluster replace \w+ \w+/.exec(gyreIn(local, admin, "doctor").stdout)?.[0].split(" "),
+    60_000,
+  );
+  assert.equal(gyreIn(local, admin, ...words, "--yes", "--wait").status, 0);
+  await node.ready(120_000);
+  assert.equal(gyreIn(local, admin, "get", "key", "--consistency", "all").stdout, "value");
+  console.log("a first pod that has lost its volume joins, and takes the old member's place");
+}
+
+async function runBackupJob(local: LocalPods, token: string): Promise<void> {
+  const seaweed = await startS3Server("seaweedfs", at("seaweed"));
+  stops.push(seaweed.stop);
+  const path = "jsonpath={.spec.jobTemplate.spec.template.spec.containers[0]}";
+  const { command, args, env } = JSON.parse(run(kubectl("get", "cronjob/gyre-backup", "-o", path)));
+  assert.deepEqual(env[1].valueFrom.secretKeyRef, { name: "backup-token", key: "token" });
+  const variables = { [env[0].name]: local.here(env[0].value, "gyre-1"), [env[1].name]: token };
+  run([...command, ...args], { ...variables, ...seaweed.environment("writer"), PATH: local.path });
+}
+
+try {
+  await startKubernetes();
+  defineMonitoringKinds();
+  console.log(run(helm()));
+  const secret = readSecret();
+  writeFileSync(at("secret"), secret);
+  await checkGuard();
+  checkSecret(secret);
+  run(
+    helm(
+      "monitoring.enabled=true,monitoring.tokenSecret=metrics-token",
+      `backup.enabled=true,backup.repository=s3://${BUCKET}/gyre,backup.tokenSecret=backup-token`,
+      `backup.credentialsSecret=aws,backup.encryptTo={${await identityToRecipient(await generateIdentity())}}`,
+    ),
+  );
+  installGyre(directory);
+  const local = await LocalPods.create(3, directory);
+  const pods = [0, 1, 2].map((index) => startPod(local, index));
+  for (const pod of pods) await pod.ready(120_000);
+  const gyre = (token: string, ...words: string[]): string => {
+    const { status, stdout, stderr } = gyreIn(local, token, ...words);
+    assert.equal(status, 0, stdout + stderr);
+    return stdout.trim();
+  };
+  const admin = gyre(
+    "",
+    "token",
+    "create",
+    "operator",
+    "--allow",
+    "admin",
+    "--cluster-secret-file",
+    at("secret"),
+  );
+  // Not before the first token, because these pods listen on loopback.
+  assert.equal(
+    (await ask(`http://${local.here("gyre-0:7070", "")}/v1/kv/default/key`)).status,
+    401,
+  );
+  gyre(admin, "put", "key", "value", "--consistency", "all");
+  const authorization = `Bearer ${gyre(admin, "token", "create", "prometheus", "--allow", "metrics")}`;
+  const scraped = await fetch(`http://${local.here("gyre-2:7072", "")}/metrics`, {
+    headers: { authorization },
+  });
+  assert.match(await scraped.text(), /^gyre_members\{state="up"\} 3$/m);
+  await runBackupJob(local, gyre(admin, "token", "create", "backups", "--allow", "backup"));
+  const examined = await until("the backup to be known", () => {
+    const text = gyre(admin, "doctor", "--ignore", "disk-space");
+    return text.includes("(backup)") ? undefined : text;
+  });
+  assert.equal(examined, "Examined 3 members: nothing to mend");
+  console.log("the pods form a cluster that needs tokens, and the backup job adds a restore point");
+  await checkLostVolume(local, pods[0] as ServeNode, admin);
+} finally {
+  for (const stop of stops.reverse()) await stop();
+  rmSync(directory, { recursive: true, force: true });
+}

@@ -1,0 +1,151 @@
+/**
+ * `npm run e2e:setup [-- --program FILE]`: runs the commands of "Going to production" on three machines, with the
+ * Node executable or with FILE. The machines are namespaces (machines.ts), and systemd is not run: a stand-in reads
+ * the installed units (systemctl-child.ts). `scp` is a local copy. It needs root on Linux, and python3 for the capture.
+ */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { copyFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import process from "node:process";
+import { commandsUntilPut, type PageBlock, pageBlocks } from "../../harness/production-page.ts";
+import { ADDRESSES, Machines } from "./machines.ts";
+
+const ROOT = resolve(import.meta.dirname, "../../..");
+const [FIRST, SECOND, THIRD] = ADDRESSES;
+const SECRET = "--cluster-secret-file /etc/gyre/cluster-secret";
+const PID = "cat /run/stand-in/gyre.pid";
+const [KEY, VALUE] = ["a-key-to-look-for", "a-value-to-look-for"];
+
+const [flag, program] = process.argv.slice(2);
+if (flag !== undefined && (flag !== "--program" || program === undefined)) {
+  console.log("Usage: npm run e2e:setup [-- --program FILE]");
+  process.exit(flag === "--help" ? 0 : 2);
+}
+if (spawnSync("unshare", ["--mount", "--net", "python3", "-c", ""]).status !== 0) {
+  console.log("skipped: this needs root on Linux, to create namespaces, and python3");
+  process.exit(0);
+}
+
+const machines = new Machines();
+/** All that commands wrote to stderr. */
+let messages = "";
+
+function must(address: string, script: string): string {
+  const { status, stdout, stderr } = machines.run(address, script);
+  console.log(`[${address}] ${script}\n${stderr}`);
+  messages += stderr;
+  assert.equal(status, 0, stdout);
+  return stdout;
+}
+
+function mustFail(address: string, script: string, cause: RegExp): void {
+  const { status, stderr } = machines.run(address, script);
+  console.log(`[${address}] ${script}\n${stderr}`);
+  messages += stderr;
+  assert.notEqual(status, 0);
+  assert.match(stderr, cause);
+}
+
+function runBlocks(blocks: readonly PageBlock[]): void {
+  for (const { addresses, lines } of blocks)
+    for (const address of addresses) must(address, lines.join("\n"));
+}
+
+function release(): void {
+  const file = join(machines.homeOf(FIRST), "gyre-0-node-linux-x64");
+  if (program !== undefined) copyFileSync(program, file);
+  else execFileSync(process.execPath, [join(ROOT, "scripts/build-node.ts"), file]);
+  // A download is not executable.
+  must(FIRST, "chmod 0644 gyre-*; sha256sum gyre-* > SHA256SUMS");
+}
+
+function followPage(): void {
+  const blocks = pageBlocks();
+  const count = commandsUntilPut(blocks).length;
+  assert.ok(count <= 10, `The page takes ${count} commands`);
+  const upgrade = blocks.findIndex(({ lines }) => lines.join().includes("can-stop"));
+  runBlocks(blocks.slice(0, upgrade));
+  assert.equal(must(FIRST, `gyre get greeting --url https://${THIRD}:7443`), "hello");
+  mustFail(FIRST, `GYRE_TOKEN= gyre get greeting --url https://${THIRD}:7443`, /access token/);
+  assert.match(
+    must(THIRD, `gyre doctor ${SECRET} --ignore disk-space,backup,disk-speed`),
+    /nothing to mend/,
+  );
+  assert.doesNotMatch(must(FIRST, `grep ^Uid: /proc/$(${PID})/status`), /\s0\s/);
+  const modes = "stat -c %a join-token operator-token /etc/gyre/{cluster-secret,https/privkey.pem}";
+  assert.equal(must(FIRST, modes), "600\n600\n600\n640\n");
+
+  const pid = must(SECOND, PID);
+  assert.equal(must(SECOND, `gyre setup; ${PID}`), pid, "Running it again restarted the node");
+  must(SECOND, "echo 'a new release' >> gyre");
+  runBlocks(blocks.slice(upgrade));
+  assert.notEqual(must(SECOND, `cmp gyre /usr/local/bin/gyre; ${PID}`), pid);
+  console.log(`${count} commands until the put\n`);
+}
+
+/** The third machine loses all its files, and the operator makes mistakes while setting it up again. */
+function makeMistakes(): void {
+  const wipe = "systemctl stop gyre; mv /etc/gyre /run/etc; mv /var/lib/private/gyre /run/data";
+  must(THIRD, `${wipe}; rm -r /var/lib/gyre /etc/systemd/system/*`);
+  const token = "../10.0.0.1/join-token";
+  mustFail(THIRD, `head -c 100 ${token} | ./gyre setup --join-token -`, /incomplete/);
+  mustFail(THIRD, "./gyre setup --peers 10.0.0.1,10.0.0.4 --region eu", /none of the peers/);
+  const wrongKey = "openssl genpkey -algorithm ed25519 -out other.key";
+  const https = "--https-cert fullchain.pem --https-key";
+  mustFail(
+    THIRD,
+    `${wrongKey}; ./gyre setup --join-token ${token} ${https} other.key`,
+    /does not belong/,
+  );
+  mustFail(
+    THIRD,
+    `./gyre setup --peers ${ADDRESSES.join()} --region eu`,
+    /not ready.*cluster secret/,
+  );
+  mustFail(THIRD, `./gyre setup --join-token ${token}`, /never overwritten/);
+  must(THIRD, "systemctl stop gyre; rm -r /etc/gyre/cluster-secret /var/lib/gyre/*");
+  must(THIRD, "cp -a /run/data/. /var/lib/gyre/; echo GYRE_DATA=/usr/data >> /etc/gyre/gyre.env");
+  const setup = `./gyre setup --join-token - ${https} privkey.pem < ${token}`;
+  mustFail(THIRD, setup, /did not start.*\/usr\/data/s);
+  must(THIRD, `sed -i /GYRE_DATA/d /etc/gyre/gyre.env; ${setup}`);
+}
+
+function capturePut(): Promise<Buffer> {
+  must(FIRST, "gyre status --wait");
+  return machines.capture(() => {
+    must(FIRST, `gyre put ${KEY} ${VALUE} --consistency all --url https://${SECOND}:7443`);
+    assert.equal(must(FIRST, `gyre get ${KEY} --consistency all`), VALUE);
+  });
+}
+
+async function checkTraffic(): Promise<void> {
+  const shown = (traffic: Buffer) => [KEY, VALUE].filter((text) => traffic.includes(text));
+  const encrypted = await capturePut();
+  assert.ok(encrypted.length > 1000, "The capture is empty");
+  assert.deepEqual(shown(encrypted), []);
+  for (const address of ADDRESSES) must(address, "systemctl stop gyre");
+  for (const address of ADDRESSES)
+    must(address, "sed -i /GYRE_PEER_TLS/d /etc/gyre/gyre.env; systemctl start gyre");
+  for (const address of ADDRESSES) must(address, "gyre setup");
+  assert.deepEqual(shown(await capturePut()), [KEY, VALUE]);
+  console.log(
+    `${encrypted.length} bytes of peer traffic show neither key nor value; without TLS, both`,
+  );
+}
+
+try {
+  await machines.start();
+  release();
+  followPage();
+  makeMistakes();
+  await checkTraffic();
+  const secret = machines.run(FIRST, "cat /etc/gyre/cluster-secret").stdout.trim();
+  const logs = ADDRESSES.map(
+    (address) => machines.run(address, "cat /run/stand-in/gyre.log").stdout,
+  );
+  assert.ok(![messages, ...logs].join().includes(secret), "The secret was logged");
+  console.log("passed");
+} finally {
+  machines.close();
+}

@@ -1,0 +1,271 @@
+/**
+ * Upgrades a cluster of a released program to today's, node by node, while clients put, get, delete, batch and list. No acknowledged
+ * write may be lost, and requests may fail only at the node that is being restarted. Some nodes are killed instead of stopped.
+ * If the release has access tokens, the clients use one, and more are created and revoked along the way. If it has atomic keys and
+ * counters, its client and today's use them throughout. Otherwise they are refused until the last node is upgraded, and then work,
+ * and the release must refuse the data directory. At the end a fourth node joins and takes its share of the data. Watches work
+ * from the time when a majority is upgraded. Partition keys and limits that the release has set hold at every node after each step.
+ *
+ *     npm run e2e:upgrade -- [--runtime node|bun|deno] [--from COMMIT]
+ */
+import process from "node:process";
+import { releasedLibrary } from "../../chaos/atomic/library.ts";
+import { checkRows } from "../../chaos/checkers/convergence.ts";
+import { gyreCommand, RUNTIMES, type Runtime } from "../../harness/dev-cluster.ts";
+import { hintsAt } from "../../harness/hints-kept.ts";
+import { untilOwnersAgree } from "../../harness/owners-agree.ts";
+import { RELEASES, type ReleasedProgram, takeReleased } from "../../harness/released-program.ts";
+import { until } from "../../harness/requests.ts";
+import {
+  changeOf,
+  idOf,
+  orderRing,
+  ownersAt,
+  setCopyRate,
+  untilSettled,
+} from "../../harness/ring-orders.ts";
+import { ServeCluster } from "../../harness/serve-cluster.ts";
+import { readCommandLine } from "../../support/command-line.ts";
+import { UpgradeAtomic } from "./atomic.ts";
+import { checkKinds, checkKindsRefused, checkOldProgramRefuses, hasKinds } from "./kinds.ts";
+import { UpgradeLoad } from "./load.ts";
+import { hasPartitionKeys, UpgradeSettings } from "./settings.ts";
+import { ALLOW_ANONYMOUS, hasTokens, UpgradeTokens } from "./tokens.ts";
+import { UpgradeWatch } from "./watch.ts";
+
+const NODES = 3;
+const RESPONSES_BETWEEN = 500;
+const FAULTS_SHOWN = 10;
+const READY_MS = 120_000;
+/** The load saturates the machine. At the default rate the rebalance would yield to it for minutes. */
+const COPY_BYTES_PER_SECOND = 2 ** 30;
+/** Large values yield to small requests, so whether one meets the default 5 s under this load depends on the machine. */
+const LONG_DEADLINE = ["--request-timeout-ms", "30000"];
+
+interface Step {
+  readonly node: number;
+  readonly by: "SIGTERM" | "SIGKILL";
+}
+
+const STEPS: readonly Step[] = [
+  { node: 0, by: "SIGTERM" },
+  { node: 0, by: "SIGKILL" },
+  { node: 1, by: "SIGKILL" },
+  { node: 1, by: "SIGTERM" },
+  { node: 2, by: "SIGTERM" },
+];
+
+export interface UpgradeOptions {
+  readonly released: ReleasedProgram;
+  readonly runtime: Runtime;
+  /** REQUIRES: they upgrade every node. */
+  readonly steps?: readonly Step[];
+  /** Adds a fourth node at the end. */
+  readonly grows?: boolean;
+  readonly say?: (line: string) => void;
+}
+
+export interface UpgradeFigures {
+  readonly steps: number;
+  readonly acknowledged: number;
+  readonly faults: readonly string[];
+}
+
+/** @throws Error when a node does not start. */
+export async function upgrade(options: UpgradeOptions): Promise<UpgradeFigures> {
+  const command = options.released.command(options.runtime);
+  const run = new Upgrade(options, await hasTokens(command), await hasKinds(command));
+  try {
+    return await run.whole();
+  } finally {
+    await run.close();
+  }
+}
+
+class Upgrade {
+  readonly #options: UpgradeOptions;
+  readonly #hasTokens: boolean;
+  readonly #hasKinds: boolean;
+  readonly #cluster: ServeCluster;
+  /** The nodes that start with today's program. */
+  readonly #upgraded = new Set<number>();
+  readonly #load = new UpgradeLoad();
+  readonly #faults: string[] = [];
+  #tokens: UpgradeTokens | undefined;
+  #watch: UpgradeWatch | undefined;
+  #atomic: UpgradeAtomic | undefined;
+  #settings: UpgradeSettings | undefined;
+
+  constructor(options: UpgradeOptions, withTokens: boolean, withKinds: boolean) {
+    const { released, runtime } = options;
+    this.#options = options;
+    this.#hasTokens = withTokens;
+    this.#hasKinds = withKinds;
+    this.#cluster = new ServeCluster({
+      ...{ nodes: NODES + 1, founders: NODES, regions: ["eu", "us", "ap"] },
+      program: (node) =>
+        node === NODES || this.#upgraded.has(node)
+          ? gyreCommand(runtime)
+          : released.command(runtime),
+      flags: withTokens ? [...LONG_DEADLINE, ALLOW_ANONYMOUS] : LONG_DEADLINE,
+    });
+  }
+
+  async whole(): Promise<UpgradeFigures> {
+    const { released, runtime, steps = STEPS, grows } = this.#options;
+    const [cluster, load] = [this.#cluster, this.#load];
+    await cluster.start();
+    const urls = cluster.nodes.map(({ url }) => url);
+    for (const url of urls) load.add(url);
+    this.#watch = await UpgradeWatch.start(urls);
+    if (this.#hasKinds)
+      this.#atomic = await UpgradeAtomic.start(urls, releasedLibrary(released.root));
+    if (this.#hasTokens)
+      this.#tokens = await UpgradeTokens.create(released.command(runtime), cluster);
+    if (await hasPartitionKeys(released.command(runtime)))
+      this.#settings = await UpgradeSettings.create(cluster, this.#tokens?.admin);
+    await load.start(await this.#tokens?.issue(0));
+    for (const step of steps) await this.#step(step);
+    this.#faults.push(...(await checkKinds(cluster, this.#tokens?.admin, 0)));
+    this.#atomic ??= await UpgradeAtomic.start(urls, null);
+    this.#atomic.noteAllUpgraded();
+    if (grows === true) await this.#grow();
+    await load.untilAnswered(RESPONSES_BETWEEN);
+    await this.#verify();
+    return { steps: steps.length, acknowledged: load.acknowledged, faults: this.#faults };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#load.stop(), this.#atomic?.stop(), this.#watch?.close()]);
+    await this.#cluster.close();
+  }
+
+  async #step({ node, by }: Step): Promise<void> {
+    const [cluster, load, tokens] = [this.#cluster, this.#load, this.#tokens];
+    const faultsBefore = load.faults.length;
+    await load.untilAnswered(RESPONSES_BETWEEN);
+    this.#upgraded.add(node);
+    const restart = async (): Promise<void> => {
+      await load.whileRestarting(node, async () => {
+        cluster.node(node).signal(by);
+        await cluster.restart(node);
+      });
+      await cluster.untilAllUp();
+    };
+    await (this.#atomic?.whileRestarting(node, restart) ?? restart());
+    if (!this.#hasKinds && this.#upgraded.size < NODES)
+      this.#faults.push(...(await checkKindsRefused(cluster, node, tokens?.admin)));
+    if (this.#upgraded.size === NODES - 1) await this.#watch?.checkProgress();
+    await tokens?.exchange(node, (node + 1) % NODES);
+    await tokens?.check();
+    await this.#settings?.check();
+    await load.untilAnswered(RESPONSES_BETWEEN);
+    this.#options.say?.(
+      `node ${node} runs today's program after ${by}: ${load.answered} responses, ${load.batched} items of batches and ${load.excused} failures at nodes ` +
+        `being restarted so far, ${load.faults.length - faultsBefore} faults`,
+    );
+  }
+
+  async #grow(): Promise<void> {
+    const load = this.#load;
+    const faultsBefore = load.faults.length;
+    await grow(this.#cluster, load);
+    this.#faults.push(...(await checkKinds(this.#cluster, this.#tokens?.admin, NODES)));
+    await this.#settings?.check();
+    this.#options.say?.(
+      `${NODES + 1} nodes share the data: ${load.answered} responses so far, fallbacks counted for ` +
+        `${load.fallbackPuts} puts, ${load.faults.length - faultsBefore} faults`,
+    );
+  }
+
+  async #verify(): Promise<void> {
+    const { released, runtime, grows, say } = this.#options;
+    const [cluster, load, faults] = [this.#cluster, this.#load, this.#faults];
+    await load.stop();
+    faults.push(...((await this.#atomic?.finish(say)) ?? []));
+    faults.push(...((await this.#watch?.finish()) ?? []));
+    await until("all hints to be handed over", async () =>
+      (await hintsAt(cluster.nodes)) === 0 ? true : undefined,
+    );
+    await load.verify();
+    await this.#tokens?.check();
+    faults.push(...load.faults, ...(this.#tokens?.faults ?? []), ...(this.#settings?.faults ?? []));
+    if (load.batched === 0) faults.push("no item of a batch succeeded");
+    if (grows === true) faults.push(...(await faultsInFiles(cluster)));
+    if (!this.#hasKinds)
+      faults.push(...(await checkOldProgramRefuses(cluster, released.command(runtime))));
+  }
+}
+
+/** REQUIRES: every node runs today's program. */
+async function grow(cluster: ServeCluster, load: UpgradeLoad): Promise<void> {
+  const { url } = cluster.node(0);
+  const joiner = cluster.add();
+  await until("the new node to wait", async () =>
+    (await changeOf(url)).newcomers.length === 1 ? true : undefined,
+  );
+  await orderRing(url, { join: true });
+  await joiner.ready(READY_MS);
+  load.add(joiner.url);
+  await setCopyRate(url, COPY_BYTES_PER_SECOND);
+  await untilSettled(url, NODES + 1);
+}
+
+/** Stops the nodes and checks that each row is stored at exactly its owners. Gets cannot show this: they find a row at an old owner too. */
+async function faultsInFiles(cluster: ServeCluster): Promise<readonly string[]> {
+  await untilOwnersAgree(cluster.nodes);
+  const ids = await Promise.all(cluster.nodes.map(({ url }) => idOf(url)));
+  const ring = await ownersAt(cluster.node(0).url, ids);
+  for (const node of cluster.nodes) await node.stop();
+  const directories = cluster.nodes.map((_, index) => cluster.dataOf(index));
+  const faults = checkRows(ring, directories).map(({ key, text }) => `${key}: ${text}`);
+  if (!ring.owners.flat().includes(NODES)) faults.push("the new node owns nothing");
+  return faults;
+}
+
+async function main(): Promise<number> {
+  const { runtime, from } = await readCommandLine({
+    name: "npm run e2e:upgrade --",
+    description: "Upgrade from each release to today's program, node by node under load",
+    options: {
+      runtime: {
+        type: "choice",
+        of: RUNTIMES,
+        default: "node",
+        description: "Runtime of the nodes",
+      },
+      from: {
+        type: "text",
+        hint: "COMMIT",
+        description: `Instead of ${RELEASES.join(", ")}`,
+      },
+    },
+  });
+  let passed = 0;
+  let failed = 0;
+  for (const commit of from === undefined ? RELEASES : [from]) {
+    const released = takeReleased(commit);
+    if (released === null) {
+      console.error(
+        `Cannot upgrade from ${commit}: git or this commit is missing. Run it in a clone with history.`,
+      );
+      return 1;
+    }
+    try {
+      console.log(`Upgrading from ${commit}`);
+      const { steps, acknowledged, faults } = await upgrade({
+        ...{ released, runtime, grows: true, say: (line) => console.log(line) },
+      });
+      for (const fault of faults.slice(0, FAULTS_SHOWN)) console.log(`FAULT ${fault}`);
+      console.log(`${acknowledged} acknowledged writes read at every node`);
+      passed += steps;
+      failed += faults.length;
+    } finally {
+      released.remove();
+    }
+  }
+  console.log(`${passed} passed, ${failed} failed`);
+  return failed === 0 ? 0 : 1;
+}
+
+if (import.meta.main) process.exitCode = await main();

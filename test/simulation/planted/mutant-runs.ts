@@ -1,0 +1,196 @@
+/** Plants one bug at a time in a copy of the tree. Runs its schedule there, or seeds until a checker reports it. */
+import { execFile } from "node:child_process";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import type { Violation } from "../checkers/report.ts";
+import { runtimeFlagsOfChild, SEED_LIMIT_MS, startChild } from "../seed-jobs.ts";
+import { editsOf, type Mutation } from "./mutation.ts";
+import { MUTATIONS } from "./mutations.ts";
+
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+const SEEDS_MAIN = "test/simulation/main.ts";
+const SCHEDULES_MAIN = "test/simulation/directed/main.ts";
+const FOUNDING_MAIN = "test/simulation/founding/main.ts";
+
+export interface MutantVerdict {
+  readonly mutation: Mutation;
+  /** The seed that caught it; null when none did. */
+  readonly seeds: number | null;
+  readonly checker: string;
+  /** The checker's message, or why the bug was not caught. */
+  readonly text: string;
+}
+
+/** A copy of what a run needs; packages are linked, not copied. */
+class TreeCopy {
+  readonly #root: string;
+
+  constructor() {
+    this.#root = mkdtempSync(join(tmpdir(), "gyre-mutant-"));
+    for (const folder of ["src", "runtimes", "test/simulation", "test/support"]) {
+      mkdirSync(join(this.#root, folder), { recursive: true });
+      cpSync(join(ROOT, folder), join(this.#root, folder), { recursive: true });
+    }
+    cpSync(join(ROOT, "package.json"), join(this.#root, "package.json"));
+    symlinkSync(join(ROOT, "node_modules"), join(this.#root, "node_modules"));
+  }
+
+  /** @throws Error when the text to be replaced is not there exactly once. */
+  async with<T>(mutation: Mutation, run: (root: string) => Promise<T>): Promise<T> {
+    const sources = new Map<string, string>();
+    try {
+      for (const { file, find, replace } of editsOf(mutation)) {
+        const path = join(this.#root, file);
+        const source = readFileSync(path, "utf8");
+        if (!sources.has(path)) sources.set(path, source);
+        const parts = source.split(find);
+        if (parts.length !== 2) {
+          throw new Error(
+            `Cannot plant "${mutation.name}": its text occurs ${parts.length - 1} times in ${file}`,
+          );
+        }
+        writeFileSync(path, parts.join(replace));
+      }
+      return await run(this.#root);
+    } finally {
+      for (const [path, source] of sources) writeFileSync(path, source);
+    }
+  }
+
+  remove(): void {
+    rmSync(this.#root, { recursive: true, force: true });
+  }
+}
+
+/** The first violation, and the seed of its world. */
+type Finding = Pick<Violation, "checker" | "text"> & { readonly seed: number };
+
+/** These failures are not catches: a schedule could not be completed, or a process exited or hung. */
+const NO_CHECKERS = new Set(["schedule", "process"]);
+
+async function play(
+  main: string,
+  flags: readonly string[],
+  hangs = false,
+): Promise<Finding | null> {
+  const args = [...runtimeFlagsOfChild(), main, "--json", ...flags];
+  try {
+    const { stdout } = await promisify(execFile)(process.execPath, args, {
+      timeout: SEED_LIMIT_MS,
+    });
+    const [first] = JSON.parse(stdout) as Violation[];
+    return first === undefined ? null : { seed: 1, ...first };
+  } catch (error) {
+    // On a fast machine, an endless loop fills the heap before its time is up.
+    const isEndless =
+      (error as { readonly killed?: boolean }).killed === true ||
+      String(error).includes("heap out of memory");
+    const isHung = hangs && isEndless;
+    return {
+      checker: isHung ? "the schedule never ends" : "process",
+      text: String(error),
+      seed: 1,
+    };
+  }
+}
+
+async function search(
+  root: string,
+  { schedule, founding, profile = "full", partitionKeys, hangs }: Mutation,
+  from: number,
+  to: number,
+): Promise<Finding | null> {
+  if (schedule !== undefined) return play(join(root, SCHEDULES_MAIN), ["--only", schedule], hangs);
+  if (founding !== undefined) {
+    const seeds = founding === "random" ? to - from + 1 : 1;
+    const flags = ["--only", founding, "--first", String(from), "--seeds", String(seeds)];
+    return play(join(root, FOUNDING_MAIN), flags);
+  }
+  const child = startChild(join(root, SEEDS_MAIN), {
+    profile,
+    partitionKeys: partitionKeys === true,
+  });
+  let seed = from;
+  try {
+    for (; seed <= to; seed++) {
+      const [first] = (await child.run(seed)).violations;
+      if (first !== undefined) return { ...first, seed };
+    }
+    return null;
+  } catch (error) {
+    return { checker: hangs ? "the seed never ends" : "process", text: String(error), seed };
+  } finally {
+    child.end();
+  }
+}
+
+/** Caches each world's result without a planted bug, because many bugs are caught in the same world. */
+const controls = new Map<string, Promise<Finding | null>>();
+
+/** A catch counts only if the same world passes without the bug. */
+async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Promise<MutantVerdict> {
+  const missed = (text: string): MutantVerdict => ({ mutation, seeds: null, checker: "", text });
+  const found = await tree.with(mutation, async (root) => {
+    const { seed } = mutation;
+    const recorded = seed === undefined ? null : await search(root, mutation, seed, seed);
+    return recorded ?? search(root, mutation, 1, seedsMax);
+  });
+  if (found === null) return missed("no checker reported a violation");
+  const { seed, checker, text } = found;
+  if (NO_CHECKERS.has(checker)) return missed(text);
+  const rule = mutation.partitionKeys ? " with partition keys" : "";
+  const world = `${mutation.schedule ?? mutation.founding ?? mutation.profile ?? "full"} ${seed}${rule}`;
+  const control = controls.get(world) ?? search(ROOT, mutation, seed, seed);
+  controls.set(world, control);
+  const without = await control;
+  if (without !== null) return missed(`${world} fails without the bug, too: ${without.text}`);
+  return { mutation, seeds: seed, checker, text };
+}
+
+/** Tries each mutation, and calls `onVerdict` as each one finishes. */
+export async function runMutants(
+  mutations: readonly Mutation[],
+  seedsMax: number,
+  jobs: number,
+  onVerdict: (verdict: MutantVerdict) => void,
+): Promise<void> {
+  let next = 0;
+  const task = async (): Promise<void> => {
+    const tree = new TreeCopy();
+    try {
+      for (let at = next++; at < mutations.length; at = next++) {
+        onVerdict(await judge(tree, mutations[at] as Mutation, seedsMax));
+      }
+    } finally {
+      tree.remove();
+    }
+  };
+  await Promise.all(Array.from({ length: jobs }, task));
+}
+
+const CANARY_SEEDS = 40;
+
+/** Plants one bug that every smoke run must catch, to show that the checkers still work. */
+export async function runCanary(): Promise<{ readonly caught: boolean; readonly text: string }> {
+  const canary = MUTATIONS.filter((mutation) => mutation.name.startsWith("every put's response"));
+  let text = "canary: not planted";
+  let caught = false;
+  await runMutants(canary, CANARY_SEEDS, 1, (verdict) => {
+    caught = verdict.seeds !== null;
+    text = caught
+      ? `canary caught after ${verdict.seeds} seeds by ${verdict.checker}`
+      : `canary NOT caught in ${CANARY_SEEDS} seeds: ${verdict.mutation.name}: ${verdict.text}`;
+  });
+  return { caught, text };
+}

@@ -1,0 +1,27 @@
+/** npm run sim:mutants [-- --seeds MAX] [--jobs J] [--only TEXT]: exit code 1 unless every planted bug is caught. */
+import { readCommandLine } from "../../support/command-line.ts";
+import { type MutantVerdict, runMutants } from "./mutant-runs.ts";
+import { MUTATIONS } from "./mutations.ts";
+
+const values = await readCommandLine({
+  name: "npm run sim:mutants --",
+  description:
+    "Plants one bug at a time, and reports how many seeds the simulator needs to catch it",
+  options: {
+    seeds: { type: "count", default: 1000, description: "The most seeds to try for each bug" },
+    jobs: { type: "count", default: 2, description: "Child processes" },
+    only: { type: "text", hint: "TEXT", default: "", description: "Bugs with this in their name" },
+  },
+});
+const chosen = MUTATIONS.filter((mutation) => mutation.name.includes(values.only));
+const verdicts: MutantVerdict[] = [];
+await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
+  verdicts.push(verdict);
+  const { mutation, seeds, checker, text } = verdict;
+  const where = mutation.schedule ?? mutation.founding ?? `seed ${seeds}`;
+  const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(23)} ${checker}`;
+  process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
+});
+const missed = verdicts.filter((verdict) => verdict.seeds === null).length;
+process.stdout.write(`${verdicts.length - missed} caught, ${missed} not caught\n`);
+process.exitCode = missed === 0 ? 0 : 1;

@@ -1,0 +1,25 @@
+/** Detects a bug that can no longer be planted, without running the hour-long campaign. */
+import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { editsOf } from "./mutation.ts";
+import { MUTATIONS } from "./mutations.ts";
+
+const textOf = (file: string) => readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8");
+
+describe("the planted bugs", () => {
+  for (const mutation of MUTATIONS) {
+    test(`each edit of "${mutation.name}" matches exactly once`, () => {
+      for (const { file, find } of editsOf(mutation)) {
+        expect(textOf(file).split(find)).toHaveLength(2);
+      }
+    });
+  }
+
+  test("that have a schedule are listed in the docs with it", () => {
+    const page = textOf("docs/development/planted-bugs.md");
+    const rows = MUTATIONS.flatMap(({ name, founding, schedule = founding }) =>
+      schedule === undefined ? [] : `| ${name.replace("ring: ", "")} | \`${schedule}\` |`,
+    );
+    expect(rows.filter((row) => !page.includes(row))).toEqual([]);
+  });
+});
