@@ -14,7 +14,7 @@ export interface Excuse {
   readonly isAvoided?: true;
 }
 
-const ATOMIC = "docs/guides/atomic.md";
+const ATOMIC = "docs/reference/atomic.md";
 const PROMISES = "docs/internals/promises.md";
 
 export const EXCUSES = {
@@ -73,7 +73,7 @@ export const EXCUSES = {
   "receipts from a clock that was ahead": {
     page: ATOMIC,
     sentence:
-      "Receipts that start late also end late, so a key that is full of them refuses undated writes for that long.",
+      "A key has room for a limited number of receipts, and a receipt that was made while the clocks were ahead is kept longer by that error. A key that is full of such receipts refuses undated writes until they expire.",
     accepts: "a 503 `overloaded` after healing, in worlds whose ledgers hold only a few receipts",
   },
   "owner not upgraded": {
@@ -85,7 +85,7 @@ export const EXCUSES = {
   "undetectable loss, atomic key or counter": {
     page: ATOMIC,
     sentence:
-      "**Anything after a loss that no reachable node knows of:** a machine that is rolled back to a snapshot unnoticed, or a power cut with",
+      "**Data was lost, and no reachable node knows it.** That happens if a machine is rolled back to a snapshot unnoticed, or after a power cut with",
     accepts:
       "any result of an atomic key until all its owners hold one value of a new term, and a stale total of a counter",
   },
@@ -145,7 +145,7 @@ export const EXCUSES = {
   },
   "majority of the copies lost": {
     page: ATOMIC,
-    sentence: "**Anything after a majority of a key's owners has lost its data**",
+    sentence: "**A majority of a key's owners has lost its data**",
     accepts: "only a minority of a key's copies is damaged, and never the last one of a write",
     isAvoided: true,
   },
