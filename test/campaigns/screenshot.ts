@@ -11,7 +11,7 @@ import { parseArgs } from "node:util";
 import { createClient, type GyreClient } from "../../src/client/client.ts";
 import { DevCluster, freeDevPort, gyreCommand } from "../harness/dev-cluster.ts";
 import { type BrowserPage, CHROMIUM, openPage } from "../support/chromium.ts";
-import { userOf } from "../support/page-user.ts";
+import { one, userOf } from "../support/page-user.ts";
 
 const MANUAL = resolve(import.meta.dirname, "../../docs/operations");
 const NODES = 6;
@@ -111,6 +111,15 @@ async function capture(page: BrowserPage, client: GyreClient, adminToken: string
   if (page.complaints.length > 0) throw new Error(page.complaints.join("\n"));
 }
 
+/** The README's picture. REQUIRES: the page is served by a node outside `eu`. */
+async function captureRegionDown(page: BrowserPage, cluster: DevCluster): Promise<void> {
+  const user = userOf(() => page);
+  for (const { number, region } of cluster.nodes) if (region === "eu") cluster.kill(number);
+  await user.go("#/cluster");
+  await user.until(`${one("#regions")}?.innerText.match(/^down$/gm)?.length === 2`);
+  writeFileSync(join(MANUAL, "dashboard-region-down.png"), await page.screenshot(1, "#regions"));
+}
+
 if (CHROMIUM === undefined) throw new Error("Cannot take a screenshot: install Chromium or Chrome");
 const data = mkdtempSync(join(tmpdir(), "gyre-screenshot-"));
 const port = await freeDevPort(NODES);
@@ -123,7 +132,7 @@ const cluster = new DevCluster({
 });
 try {
   await cluster.start();
-  const { url } = cluster.node(1);
+  const { url } = cluster.node(2);
   const [program, ...args] = [
     ...gyreCommand("bun"),
     "token",
@@ -140,7 +149,9 @@ try {
   const client = createClient({ endpoints: url, token, timeoutMs: 60_000 });
   await putSampleData(client);
   const page = await openPage(`${url}/#/tokens`);
-  await capture(page, client, token).finally(page.close);
+  await capture(page, client, token)
+    .then(() => captureRegionDown(page, cluster))
+    .finally(page.close);
 } finally {
   await cluster.stop();
   rmSync(data, { recursive: true, force: true });

@@ -29,6 +29,8 @@ const KEYS: Readonly<Record<string, object>> = {
   Enter: { text: "\r", windowsVirtualKeyCode: 13 },
   Escape: { windowsVirtualKeyCode: 27 },
 };
+/** Above and below an element in its picture. */
+const MARGIN_PX = 12;
 const POLL_MS = 50;
 const PATIENCE_MS = 30_000;
 
@@ -48,8 +50,8 @@ export interface BrowserPage {
   whileHidden(act: () => Promise<unknown>): Promise<void>;
   /** Makes the window this large, in CSS pixels. */
   resize(width: number, height: number): Promise<void>;
-  /** A PNG of the whole page. `scale` is the number of image pixels per CSS pixel. */
-  screenshot(scale: number): Promise<Uint8Array>;
+  /** A PNG of the whole page, or of the strip around `selector`. `scale` is image pixels per CSS pixel. */
+  screenshot(scale: number, selector?: string): Promise<Uint8Array>;
   /** Errors of scripts and refusals of the Content-Security-Policy so far. */
   readonly complaints: readonly string[];
   /** The types of the browser's own prompts so far, such as `beforeunload`. Each was accepted. */
@@ -161,12 +163,13 @@ export async function openPage(url: string): Promise<BrowserPage> {
     const metrics = { width, height, deviceScaleFactor: 1, mobile: false };
     await connection.send("Emulation.setDeviceMetricsOverride", metrics, session);
   };
-  const screenshot = async (scale: number): Promise<Uint8Array> => {
+  const screenshot = async (scale: number, selector?: string): Promise<Uint8Array> => {
+    const strip = `(({ top, height }) => ({ y: top + scrollY - ${MARGIN_PX}, height: height + ${2 * MARGIN_PX} }))(
+      document.querySelector(${JSON.stringify(selector)}).getBoundingClientRect())`;
+    const whole = "{ y: 0, height: document.documentElement.scrollHeight }";
     // The capture has no scrollbar, so the page fills all of innerWidth.
-    const size = await run(
-      "({ width: innerWidth, height: document.documentElement.scrollHeight })",
-    );
-    const clip = { x: 0, y: 0, ...(size as object), scale };
+    const size = await run(`({ width: innerWidth, ...${selector === undefined ? whole : strip} })`);
+    const clip = { x: 0, ...(size as object), scale };
     const params = { clip, captureBeyondViewport: true };
     const { data } = await connection.send("Page.captureScreenshot", params, session);
     return Buffer.from(String(data), "base64");
