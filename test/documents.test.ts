@@ -311,6 +311,13 @@ function sectionsOf(page: string): ReadonlyMap<string, string> {
   );
 }
 
+test.each([
+  ["README.md", 1_000],
+  ["docs/development/benchmarks.md", 3_000],
+])("%s has fewer than %d words", (page, wordsMax) => {
+  expect(text(page).split(/\s+/).length).toBeLessThan(wordsMax);
+});
+
 describe("two clicks from the README", () => {
   test.each(Object.entries(QUESTIONS))("%s", (_, path) => {
     const steps = path.slice(0, -1);

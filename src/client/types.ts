@@ -80,7 +80,8 @@ export interface GyreClient {
   delete(key: string, options?: WriteOptions): Promise<WriteResult>;
   /**
    * Adds a whole number (default: 1) to an atomic key or a counter. A missing key counts as 0. On an atomic key the add
-   * is retried and takes effect once. On a counter it is never repeated, so after an error it may or may not count.
+   * is retried and takes effect once. With your own `idempotencyKey`, that holds beyond a minute only with `issuedMs`.
+   * On a counter it is never repeated, so after an error it may or may not count.
    */
   add(key: string, by?: number, options?: AddOptions): Promise<AddResult>;
   /** Gives an atomic key a new expiry, and with it a new revision and ETag. Undefined if the key is missing. */

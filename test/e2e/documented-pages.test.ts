@@ -19,6 +19,7 @@ import { DevCluster, freeDevPort } from "../harness/dev-cluster.ts";
 import { installGyre } from "../harness/installed-gyre.ts";
 import { ON_MACHINES } from "../harness/production-page.ts";
 import { E2E_RUNTIME } from "../harness/serve-cluster.ts";
+import { examplesOf } from "./support/examples.ts";
 import { faultsOf, installStubs } from "./support/stubs.ts";
 
 setDefaultTimeout(180_000);
@@ -234,8 +235,21 @@ describe.skipIf(TOOLS.length < 3)("the JavaScript of", () => {
   });
 });
 
-/** documented-commands.test.ts and documented-ring.test.ts run the examples that have a `$` prompt. */
-const TYPED = ["docs/reference/cli.md", "docs/operations/rebalancing.md"];
+// This kills a node of the shared cluster, so it must come after the other examples.
+test.skipIf(TOOLS.length < 3)("the README's example prints what it shows, with eu killed", () => {
+  rmSync(faults, { force: true });
+  const examples = examplesOf(readFileSync(join(ROOT, "README.md"), "utf8"));
+  expect(examples.length).toBeGreaterThan(2);
+  for (const { command, shown } of examples) {
+    // The page's pids are not this cluster's. Here node 1 is all of eu.
+    if (command.startsWith("kill ")) cluster.kill(1);
+    else expect(run("bash", "-euc", here(command)).stdout).toBe(shown.join("\n"));
+  }
+  expect(existsSync(faults) ? readFileSync(faults, "utf8") : "").toBe("");
+});
+
+/** The test above, documented-commands.test.ts and documented-ring.test.ts run the examples with a `$` prompt. */
+const TYPED = ["README.md", "docs/reference/cli.md", "docs/operations/rebalancing.md"];
 
 test("every documented command is in a block that a test runs", () => {
   const command = /^ *(?:\$ )?(?:curl|gyre|npx|npm|node|bun|deno|docker|kubectl|helm|systemctl) /m;
