@@ -1,8 +1,15 @@
 /**
  * Atomic keys and counters, beside etcd's compare-and-swap transactions over gRPC. Prints a Markdown table.
- * docs/development/benchmarks.md says what each row measures.
  *
  *     npm run bench:atomic [-- --only regions,hot,many,counter] [--stores gyre] [--runtime bun]
+ *
+ * - `regions`: the median duration of one client's requests, divided by `--rtt`, in the setup of regions/main.ts. etcd
+ *   is asked at a follower. The write and the get use one key, and the first write a new key each time.
+ * - `counter`: the same for an add to a counter at `consistency=one`.
+ * - `hot`: successful increments of one key by 64 clients. Gyre gets `add=1`. etcd has no such operation, so each
+ *   client repeats a compare-and-swap, and its failures are the lost races.
+ * - `many`: puts by 64 clients to 10,000 keys, through any node, so most atomic puts need a new term. Plain puts
+ *   alternate with them on the same nodes. etcd's comparison always holds.
  */
 import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";

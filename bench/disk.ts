@@ -3,6 +3,11 @@
  * goals.
  *
  *     npm run bench:disk [-- --stores node,released] [--only all-slow,one-slow] [--seconds 6]
+ *
+ * Each store gets 90 gets and 90 puts a second, spread over its nodes, and clients wait five seconds. `all-slow` adds
+ * 20 ms on all nodes, and `one-slow` 300 ms on one. The fast disk is measured under strace too. The delay adds to the
+ * time of the real fsync, which is nothing with TMPDIR=/dev/shm. Reads and writes are not slowed, and concurrent fsyncs
+ * do not queue as on a throttled disk.
  */
 import { RELEASE_KINDS } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";

@@ -1,5 +1,5 @@
 /**
- * The README's figures: throughput of one node and of three. Each is compared with a bare Hono route, measured in the
+ * Measures the throughput of one node and of three. Each is compared with a bare Hono route, measured in the
  * same run with the same client, so that the ratio holds on a noisy machine. 64 connections, 100-byte values, fsync on.
  * The minimal store (least.ts) is measured too, as an upper bound.
  *

@@ -1,4 +1,9 @@
-/** Compares a node with many keys to one with few: memory, restart time, uncached gets, puts and stalls. */
+/**
+ * Compares a node with many keys to one with few: memory, restart time, uncached gets, puts and stalls.
+ *
+ * The cache holds 100,000 keys, so the large node reads from the database where the small one hits its cache. Only the
+ * large node is monitored for stalls, which adds slightly to its figures.
+ */
 import { join } from "node:path";
 import { Load } from "./load.ts";
 import type { LoopStall, Runtime, Server, Workspace } from "./servers.ts";

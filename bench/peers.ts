@@ -7,6 +7,16 @@
  * First measures peak throughput with 64 connections in a closed loop. Then measures latency, from each request's due
  * time, at half of the slowest store's peak. Gyre also runs at a fifth of that peak, to show how much of its p99 is due
  * to load. Values are 100 bytes. Prints Markdown tables.
+ *
+ * A put is acknowledged when two of three nodes have fsynced it. NATS by default fsyncs only every two minutes, so from
+ * 2.10 on it also runs with `sync_interval: always`. A get is served by two nodes of Gyre, by one of etcd after a
+ * majority has confirmed the leader, and by one of NATS, which may be stale.
+ *
+ * One client on raw sockets drives each store in its own protocol, so that no client library is measured. etcd is asked
+ * over gRPC and through its JSON gateway. Throughput is the median of the rounds. The p99 is taken over all rounds, so
+ * one stall of the machine shifts it. `--stores node,released --commit COMMIT` compares two versions of Gyre.
+ *
+ * Debian has the other stores as `etcd-server` and `nats-server`. With all stores, a run takes ten minutes.
  */
 import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";

@@ -3,6 +3,14 @@
  * rates do not carry over between machines. Prints a Markdown table.
  *
  *     npm run bench:bulk [-- --runtime bun] [--only puts,gets]
+ *
+ * - `puts`, `gets`: keys a second in JSON batches of 1,000, two in flight for each node, to single requests on 64
+ *   connections. Both use the same 10,000 keys, and alternate.
+ * - `coalescing`: calls a second of 256 callers that share one client, with coalescing to without. The client runs in
+ *   this process, and uses the first node.
+ * - `import`: the p99 of 300 small requests a second while `gyre import` runs, to the p99 before it.
+ * - `copy`: the rate at which a fourth node receives rows, from the order to join until the cluster has settled, to the
+ *   rate at which batches wrote them.
  */
 import process from "node:process";
 import { readCommandLine } from "../../test/support/command-line.ts";

@@ -9,6 +9,15 @@
  * ended, and those that were under way when it began count too. Each fault meets a new cluster.
  *
  * The ideal is one round trip from a to its nearest healthy peer. etcd runs twice, with its leader in a and in b.
+ *
+ * Round trips take 30 ms between a and b, 80 ms between a and c, and 150 ms between b and c. The client sends 50 gets
+ * and 50 puts a second, and gives up after 5 s. The median counts a failed request as infinitely slow, and the maximum
+ * is that of the successful ones. etcd is asked over gRPC, with a heartbeat of 150 ms and an election timeout of 1,500
+ * ms.
+ *
+ * - `frozen`: the node in b is stopped with SIGSTOP.
+ * - `cut`: nothing passes between a and b. Connections open and stay open, as through a proxy, and both still reach c.
+ * - `flapping`: the node in b is stopped for 1.5 s and runs for 1 s, again and again.
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";

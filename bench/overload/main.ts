@@ -2,6 +2,32 @@
  * Gyre and etcd under more load than they can serve, three nodes each. Prints a Markdown table of the goals.
  *
  *     npm run bench:overload [-- --stores node,released] [--only puts-3x,list-500] [--seconds 6]
+ *
+ * The stores run one after the other. `released` is by default 0.2.0+watch, which has no admission control. A run needs
+ * Linux, an idle machine and a limit of 20,000 open files. Latency counts from the time that a request was due, and a
+ * failed request counts as infinitely slow.
+ *
+ * - `puts-2x`, `puts-3x`, `gets-2x`, `gets-3x`: the peak is the best two seconds of 64 connections in a closed loop,
+ *   after a warm-up. Then requests fall due at two or three times that rate, at all nodes. A client closes its
+ *   connection one second after the due time. Useful requests are those that succeed in time. Afterwards the rate falls
+ *   to half the peak. Service is normal from the first second in which 99 % of requests succeed within 100 ms.
+ * - `put-64`, `put-3000`, `put-6000`, `connect-3000`, `list-48`, `list-500`, `batches`: that many connections flood one
+ *   namespace at one node, and ignore Retry-After. A list asks for 1,000 keys, and `batches` has 16 connections that
+ *   send 1,000 puts at a time. `connect-3000` opens a connection for each put. Meanwhile another thread sends 25
+ *   requests a second to a quiet namespace. Its p99 has only 150 samples, so give more `--seconds` for a close result.
+ * - `cpu`: the processor time of all nodes for a request, relative to `--commit`. Both clusters stay up and take short
+ *   turns, so that both see the same machine. The figure is the median of the rounds. `--commit HEAD` shows the noise.
+ * - `regions`: the throughput of 256 connections at one of three regions, relative to `--commit`. It is measured again
+ *   for three seconds after another region is stopped with SIGSTOP. That figure varies widely, because chance decides
+ *   which of two equally distant nodes a get asks first.
+ *
+ * The generator shares the cores, and each client that gives up costs it a new connection. As root it raises its
+ * priority. It drops a request that it cannot send within 250 ms, or while 16,000 are in flight. If it sends less than
+ * 95 % of the load, the result does not count. The store that runs first does worse, because the generator is still
+ * cold.
+ *
+ * etcd is asked over gRPC, and through its JSON gateway for lists and batches. Its namespaces are key prefixes. It too
+ * gets one connection for each request in flight, which costs it more than the shared connections of its own clients.
  */
 import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";

@@ -3,6 +3,15 @@
  * in three regions, and etcd one member in each, behind the same relays. Prints a Markdown table.
  *
  *     npm run bench:regions [-- --rtt 200] [--only batch,large] [--stores gyre] [--runtime bun]
+ *
+ * Both stores keep three copies. A relay in front of each peer port delays what other regions send by half of `--rtt`
+ * each way, and a new connection by one more round trip. It models no bandwidth limit, packet loss, jitter or TCP slow
+ * start, and needs Linux. The client is in the region of the node that it asks. A figure is the median of up to seven
+ * requests after a warm-up, and includes processor time and fsyncs.
+ *
+ * etcd is asked through its JSON gateway. Its batch is one transaction, and its list and stale get are serializable
+ * reads. Its limits on transactions and requests are raised, because the defaults refuse the batch and the largest
+ * value.
  */
 import { randomBytes } from "node:crypto";
 import process from "node:process";

@@ -2,6 +2,17 @@
  * What requests cost as a cluster grows, and which still work with two nodes down. Prints two Markdown tables.
  *
  *     npm run bench:scale [-- --sizes 3,6] [--runtime bun]
+ *
+ * The nodes are spread over three regions without delay. Two namespaces hold the same 5,000 keys, ten for each of 500
+ * users, and in one the user is the partition key. One node of each region coordinates, one request at a time. Each
+ * node of a large cluster serves less of the warm-up, so its code is less optimized. A run takes four minutes.
+ *
+ * - Processor time is that of all threads of all nodes, from /proc, and messages are counted in the metrics. The kinds
+ *   of request take turns with an idle second, whose rates are subtracted. The median of the rounds counts.
+ * - Scans and rows are counted around each of 21 lists. The mean shows what hedges and continuations add to the median.
+ * - Three nodes of `--commit` take turns with three of the working tree at lists of 1,000 keys.
+ * - Two nodes of different regions are killed. For each of 100 users whose strict get still works, a list must return
+ *   all ten keys, and a watch must reach its first `sync`.
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";

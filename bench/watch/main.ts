@@ -1,8 +1,18 @@
 /**
- * Watch and mirror, beside etcd's watch over gRPC. Prints a Markdown table. docs/development/benchmarks.md says what
- * each row measures.
+ * Watch and mirror, beside etcd's watch over gRPC. Prints a Markdown table.
  *
  *     npm run bench:watch [-- --only latency,regions,watchers,puts,mirror] [--stores gyre] [--runtime bun]
+ *
+ * Writers and watchers use bare sockets, and events carry values of 100 bytes. A row takes about half a minute, and
+ * `watchers` three minutes for each store.
+ *
+ * - `latency`: from the start of a put until a watcher at another node has the event, one put at a time. The stores
+ *   alternate, and the roles rotate, so that etcd's leader has each of them.
+ * - `regions`: the same with the watcher in another region, divided by `--rtt`.
+ * - `watchers`: 10,000 connections to one node watch one prefix, and get an event a second. Measures the time until the
+ *   last has it, the node's added memory, and the p99 of 300 gets a second. Needs `ulimit -n` above 10,000.
+ * - `puts`: plain puts and gets of 64 clients, in alternation with a cluster of `--before`.
+ * - `mirror`: the mean time of a read from a mirror of 1,000 keys, relative to the median `client.get`.
  */
 import process from "node:process";
 import { CliError } from "../../src/cli/kit/errors.ts";

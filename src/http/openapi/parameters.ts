@@ -139,7 +139,10 @@ export const PARAMETERS: Json = {
     "One byte range, such as `bytes=0-99`, `bytes=100-` or `bytes=-100`. Several ranges return the whole value.",
   ),
   ifRange: header("If-Range", "Return the range if the value has this ETag, else the whole value."),
-  idempotencyKey: header("Idempotency-Key", "1 to 64 bytes. Marks a retry. An atomic key applies it once if it arrives within a minute or has Gyre-Issued."),
+  idempotencyKey: header(
+    "Idempotency-Key",
+    "1 to 64 bytes. Marks a retry. An atomic key applies it once if it arrives within a minute or has Gyre-Issued.",
+  ),
   sequence: header(
     "Gyre-Sequence",
     "Atomic keys: a number that rises with each new write under one Idempotency-Key.",
