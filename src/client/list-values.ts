@@ -107,7 +107,8 @@ async function listAndBatch(
   let next = 0;
   const keys = page.keys.flatMap((key) => {
     const result = key === small[next] ? results[next++] : undefined;
-    if (!result) return key;
+    // Siblings can overflow the response.
+    if (!result || result.status === 413) return key;
     if (result.error?.["code"] === "not_found") return [];
     // Reading a failed result throws its GyreError.
     if (result.error) result.text();

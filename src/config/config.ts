@@ -113,7 +113,8 @@ export function resolveServeConfig(sources: ConfigSources): ServeConfig {
       gossipIntervalMs: values.gossipIntervalMs,
       open: values.insecureAllowAnonymous,
       loopbackOnly: isLoopback(values.listen.host),
-      ...(https !== null && listen !== null && { checksHost: isLoopback(listen.host) }),
+      // The certificate's name is not local, but says nothing of who reaches --listen.
+      ...(https?.choosesUrl === true && listen !== null && { checksHost: isLoopback(listen.host) }),
     },
     dataDirectory: values.data,
     backupDirectory: values.backups ?? null,

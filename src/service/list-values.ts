@@ -16,7 +16,7 @@ export interface ValueRenderer<Item> {
   key(key: ListedKey): Item;
   /** Called as each read ends, so that its value can be opened in time. The read has found a value. */
   value(key: ListedKey, read: Read): Item;
-  /** The page has failed, so these will not be sent. */
+  /** These will not be sent, because the page has failed or ends before them. */
   discard(items: readonly Item[]): void;
 }
 
@@ -44,6 +44,7 @@ export async function listValues<Item>(
   const operations = keys
     .filter((key) => key !== tooLarge)
     .map(({ name }) => ({ kind: "get", key: name }) as const);
+  const leftOut = new Set<string>();
   const source = {
     // A weaker read than the list could miss a listed key.
     reads: {
@@ -53,7 +54,7 @@ export async function listValues<Item>(
     },
     receive: () => Promise.resolve({ operations, bytes: 0 }),
     valueCost: () => 0,
-    render: renderWithin(renderer),
+    render: renderWithin(renderer, leftOut),
   };
   const { namespace, permit, client } = running.operation;
   const batch = {
@@ -63,24 +64,25 @@ export async function listValues<Item>(
     open: () => source,
   };
   const waitedMs = Math.ceil(clock.monotonicMs() - startMs);
-  const { results, session } = await runBatch(parts, running, permit, batch, waitedMs);
-  const items = results.filter((one): one is Item => one !== null && !(one instanceof Refusal));
+  const done = await runBatch(parts, running, permit, batch, waitedMs);
+  const { session } = done;
+  const results = [...done.results];
+  const isItem = (one: Item | Refusal | null): one is Item =>
+    one !== null && !(one instanceof Refusal);
   const refusal = results.find((one) => one instanceof Refusal);
   if (refusal !== undefined) {
-    renderer.discard(items);
+    renderer.discard(results.filter(isItem));
     throw refusal;
   }
-  if (tooLarge !== null) items.push(renderer.key(tooLarge));
-  const isCut = last !== undefined && keys.length < page.keys.length;
-  return {
-    kind: "page",
-    items,
-    cursor: isCut ? page.cursorAfter(last.name) : page.cursor,
-    session,
-  };
+  if (tooLarge !== null) results.push(renderer.key(tooLarge));
+  const count = keys.findIndex(({ name }) => leftOut.has(name)) + 1 || keys.length;
+  renderer.discard(results.splice(count).filter(isItem));
+  const end = count < page.keys.length ? keys[count - 1] : undefined;
+  const cursor = end === undefined ? page.cursor : page.cursorAfter(end.name);
+  return { kind: "page", items: results.filter(isItem), cursor, session };
 }
 
-/** A value that fits no page ends its page, so that a client that fetches it holds only one such value at a time. */
+/** A key without its value ends its page, so that a client that fetches the value holds only one such at a time. */
 function countThatFits(keys: readonly ListedKey[]): number {
   let bytes = 0;
   for (const [index, { valueBytes }] of keys.entries()) {
@@ -94,6 +96,7 @@ function countThatFits(keys: readonly ListedKey[]): number {
 /** Null stands for a key that has gone since the list. Values may also have grown since, or have siblings. */
 function renderWithin<Item>(
   renderer: ValueRenderer<Item>,
+  leftOut: Set<string>,
 ): (outcome: ItemOutcome) => Item | Refusal | null {
   let bytesLeft = VALUES_PAGE_BYTES;
   return (outcome) => {
@@ -106,7 +109,10 @@ function renderWithin<Item>(
     );
     const key = { name: read.target.key.text, expiresAtMs, metadata, valueBytes };
     const bytes = chosen.reduce((sum, sibling) => sum + sibling.valueBytes, 0);
-    if (bytes > bytesLeft) return renderer.key(key);
+    if (bytes > bytesLeft) {
+      leftOut.add(key.name);
+      return renderer.key(key);
+    }
     bytesLeft -= bytes;
     return renderer.value(key, read);
   };

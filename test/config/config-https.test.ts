@@ -25,6 +25,8 @@ test.each([
 ])("with %j the node advertises %s", (flags, url) => {
   const { node, https } = resolve({ ...FILES, ...flags });
   expect([node.url, https?.choosesUrl]).toEqual([url, !("advertise" in flags)]);
+  // A proxy in front of --listen must keep working when the node gets a certificate.
+  expect("checksHost" in node).toBe(!("advertise" in flags));
 });
 
 test.each([

@@ -111,7 +111,10 @@ async function optionChanges(files: CliFiles, machine: Machine, plan: Plan): Pro
   const lines = Object.entries(readVariables(plan.options))
     .filter(([name, value]) => present[name] !== value)
     .map(([name, value]) => `\n    ${name}=${value}`);
-  const change = writing(machine, { path: OPTIONS_FILE, content: plan.options, mode: 0o644 });
+  const file = { path: OPTIONS_FILE, content: before, mode: 0o644 };
+  // The operator may have hidden the file for lines of their own.
+  const mode = before === "" || (await machine.isInstalled(file)) ? file.mode : 0o600;
+  const change = writing(machine, { ...file, content: plan.options, mode });
   return [{ ...change, text: change.text + lines.join("") }];
 }
 
@@ -126,8 +129,26 @@ async function unitChanges(
   if (before === content) return [];
   const change = writing(machine, { path, content, mode: 0o644 }, name !== "gyre-backup.service");
   if (before === undefined) return [change];
-  // It may have the operator's edits. systemd ignores a file with this ending.
+  refuseEdits(path, before, content);
+  // The operator may have removed lines, or added comments. systemd ignores a file with this ending.
   const copy = writing(machine, { path: `${path}.old`, content: before, mode: 0o600 }, false);
-  const text = `keep the previous file as ${path}.old; move your own settings to a drop-in`;
-  return [{ ...copy, text }, change];
+  return [{ ...copy, text: `keep the previous file as ${path}.old` }, change];
+}
+
+/**
+ * Without a setting such as GYRE_DATA, the node would start on an empty directory. Today's units have every line of
+ * those of earlier versions, so any other line is the operator's. @throws CliError
+ */
+function refuseEdits(path: string, before: string, content: string): void {
+  const linesOf = (unit: string): string[] => unit.split("\n").map((line) => line.trim());
+  const known = new Set(linesOf(content));
+  const numbers = linesOf(before).flatMap((line, index) =>
+    known.has(line) || /^(?:[#;]|$)/.test(line) ? [] : [index + 1],
+  );
+  if (numbers.length === 0) return;
+  // The lines themselves may hold secrets.
+  throw new CliError(
+    `Cannot replace ${path}: it has settings of your own, in line ${numbers.join(", ")}. ` +
+      "Move them to a drop-in (systemctl edit), and run this again. Nothing was changed",
+  );
 }

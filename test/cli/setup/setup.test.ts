@@ -235,12 +235,14 @@ describe("running again", () => {
     const options = "GYRE_PEER_LISTEN=10.0.0.1:7071\nGYRE_JOIN=http://10.0.0.2:7071\n";
     host.write(OPTIONS_FILE, options);
     host.write(SECRET_FILE, SECRET);
-    host.write(UNIT, "edited");
+    host.write(UNIT, "[Service]\nEnvironment=GYRE_DATA=/mnt/gyre\n");
+    await expectRefusal(host, () => host.setup(), "settings of your own, in line 2");
+    host.write(UNIT, "# edited");
     await expectRefusal(host, () => host.setup(...FIRST), "lacks GYRE_PEER_TLS=auto");
     await expectRefusal(host, () => host.setup("--print-join-token"), "Cannot make a join token");
     expect(await host.setup()).toBe(0);
     const texts = [OPTIONS_FILE, `${UNIT}.old`, PROGRAM].map(host.text);
-    expect(texts).toEqual([options, "edited", "version 1"]);
+    expect(texts).toEqual([options, "# edited", "version 1"]);
   });
 
   test("never overwrites a secret, and makes none for existing data", async () => {

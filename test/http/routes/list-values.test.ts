@@ -46,6 +46,21 @@ test("a key that is deleted after the list is left out, and one that is replaced
   });
 });
 
+test("a value that no longer fits is left out, and ends its page", async () => {
+  const get = world.store.get.bind(world.store);
+  world.store.get = async (request) => {
+    const found = await get(request);
+    if (found.status !== "ok" || request.key.text !== "a2") return found;
+    return { ...found, chosen: found.chosen.map((one) => ({ ...one, valueBytes: 5_000_000 })) };
+  };
+  const page = (await (await world.call("GET", LIST)).json()) as { keys: object[]; cursor: string };
+  expect(page.keys.slice(1)).toEqual([{ name: "a2", size: 5_000_000 }]);
+  expect(await (await world.call("GET", `${LIST}&cursor=${page.cursor}`)).json()).toMatchObject({
+    keys: [{ name: "b" }],
+    complete: true,
+  });
+});
+
 test("the gets are at least as strong as the list, whatever the namespace's level is", async () => {
   const settings = {
     headers: { "content-type": "application/json" },
