@@ -77,7 +77,7 @@ export const EXCUSES = {
     accepts: "a 503 `overloaded` after healing, in worlds whose ledgers hold only a few receipts",
   },
   "owner not upgraded": {
-    page: "docs/operations/upgrading.md",
+    page: "docs/reference/version-differences.md",
     sentence:
       "Until all owners of a key are upgraded, an old one may apply a late copy again, start a TTL on arrival, and expire values by its own clock.",
     accepts: "a TTL that starts when the request begins, during a rolling upgrade",
