@@ -1,7 +1,7 @@
 /** The composition root: builds one node from its configuration, its environment and its opened data directory. */
 
 import { Cluster } from "./cluster/cluster.ts";
-import type { ClockMonitor } from "./cluster/members/clock-monitor.ts";
+import type { ClockMonitor } from "./cluster/time/clock-monitor.ts";
 import type { ProcessReport } from "./cluster/members/member-report.ts";
 import { Keyring } from "./cluster/peers/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
@@ -402,7 +402,7 @@ function createService(
     tokenName: (id) => cluster.access.find(id)?.name,
     staleCacheBytes: config.staleCacheBytes ?? STALE_CACHE_BYTES_DEFAULT,
     requestTimeoutMs: config.requestTimeoutMs,
-    windowUnits: config.windowUnits,
+    limitUnits: config.limitUnits,
     signals: admissionSignals(base, store, plane),
     confirmedWallMs: () => cluster.clocks.confirmedWallMs(),
     nowForStartMs: (seen) => plane.replication.clock.nowForStartMs(seen),

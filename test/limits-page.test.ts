@@ -1,14 +1,8 @@
 /** docs/reference/limits.md must match the constants in the code. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import {
-  CLOCK_OFFSET_ALARM_MS,
-  DECISION_TIMEOUT_MS,
-  FOUNDERS_MAX,
-  SLOW_DISK_ALWAYS_MS,
-  SLOW_DISK_FACTOR,
-  SLOW_DISK_MIN_MS,
-} from "../src/cluster/members/cluster-limits.ts";
+import { DECISION_TIMEOUT_MS, FOUNDERS_MAX, SLOW_DISK_ALWAYS_MS, SLOW_DISK_FACTOR, SLOW_DISK_MIN_MS } from "../src/cluster/members/cluster-limits.ts";
+import { CLOCK_OFFSET_ALARM_MS } from "../src/cluster/time/time-limits.ts";
 import * as core from "../src/core/base/limits.ts";
 import { PARTITION_KEY_DEPTH_MAX } from "../src/core/base/partition-key.ts";
 import { TTL_SECONDS_MAX } from "../src/http/openapi/admin-bodies.ts";
@@ -114,7 +108,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "an unused key in a session": time(core.SESSION_LIFE_MS),
   "keys in a session": count(core.SESSION_ENTRIES_MAX),
   "minimum retention of tombstones and expired values": time(core.GRACE_DEFAULT_MS),
-  "work of one kind in flight, in small puts": count(core.ADMISSION_WINDOW_UNITS),
+  "work of one kind in flight, in small puts": count(core.ADMISSION_LIMIT_UNITS),
   "share of its timeout that a request may queue": count(100 - core.ADMISSION_FINISH_PERCENT, "%"),
   "queued requests of one kind": count(core.ADMISSION_WAITING_MAX),
   "namespaces with their own label in a metric": count(core.NAMESPACE_LABELS_MAX),

@@ -52,6 +52,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
   "src/cluster": {
     peers: [],
     members: ["peers"],
+    time: ["members"],
     layout: ["peers", "members"],
     settings: ["peers", "members", "layout"],
     rebalance: ["peers", "members", "layout"],
@@ -64,6 +65,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     routing: ["replica"],
     values: ["replica", "messages", "routing"],
     get: DATA_PATH,
+    list: DATA_PATH,
     atomic: DATA_PATH,
     handoff: DATA_PATH,
     transfer: DATA_PATH,
@@ -110,6 +112,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     operate: ["kit", "bulk"],
     repository: ["kit"],
     backup: ["kit", "bulk", "operate", "repository"],
+    restore: ["kit", "bulk", "repository", "backup"],
     bench: ["kit", "operate"],
     setup: ["kit"],
     help: ["kit"],

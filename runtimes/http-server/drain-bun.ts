@@ -10,7 +10,7 @@ import { NOT_READY, problemResponse } from "./refusals.ts";
 /** Clients that ignore the 503 may never pause. */
 const DRAIN_MAX_MS = 4 * DRAIN_IDLE_MS;
 
-export class Drain {
+export class BunDrain {
   isDraining = false;
   /** Both count polls and not time, so that a stall of this process does not look like silence. */
   #drainedMs = 0;

@@ -13,7 +13,7 @@ type HttpSocket = Socket & { readonly _httpMessage?: ServerResponse | null };
 /** The size of the kernel's accept queue. */
 const QUEUED_MAX = 511;
 
-export class Drain {
+export class NodeDrain {
   /** From now on, each response must be the last of its connection. */
   isDraining = false;
   readonly #acceptor: Acceptor;

@@ -1,6 +1,6 @@
 /** The client listener over Bun.serve. */
 import { BODY_TIMES } from "../../src/node/node-config.ts";
-import { asLast, Drain } from "./drain-bun.ts";
+import { asLast, BunDrain } from "./drain-bun.ts";
 import { CLOSE_GRACE_MS, type ClientListenOptions, type Listener, urlOf } from "./listener.ts";
 import { respondLive } from "./live-body-bun.ts";
 import { respondToLong } from "./long-body-bun.ts";
@@ -34,7 +34,7 @@ const IDLE_SECONDS = 120;
 export function listenClient(options: ClientListenOptions): Promise<Listener> {
   const addressOf = (request: Request): string | undefined => server.requestIP(request)?.address;
   const info = { respond: createResponder(), respondLive, addressOf, isBodyOurs: true } as const;
-  const drain = new Drain();
+  const drain = new BunDrain();
   const finish = (response: Response): Promise<Response> | Response =>
     drain.isDraining ? drain.hold(toNative(response)) : toNative(response);
   const handle = (request: Request): Promise<Response> | Response => {

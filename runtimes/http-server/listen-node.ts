@@ -13,7 +13,7 @@ import {
 } from "../system/open-files.ts";
 import { continueWhenRead, endLate, finishBody } from "./arriving-body.ts";
 import { bindServer } from "./bind-server.ts";
-import { Drain } from "./drain-node.ts";
+import { NodeDrain } from "./drain-node.ts";
 import { FastPath } from "./fast-path/fast-path.ts";
 import {
   CLOSE_GRACE_MS,
@@ -162,7 +162,7 @@ async function listen(
   const fastPath = fastPathOf(server, options, () => drain.isDraining);
   if (IS_BUN) timeHeads(server, limits.connectionsCheckingInterval);
   const front = secure(server);
-  const drain: Drain = new Drain(server, (socket) => fastPath?.isBusy(socket) === true, front);
+  const drain: NodeDrain = new NodeDrain(server, (socket) => fastPath?.isBusy(socket) === true, front);
   const url = await bindWithLimit(
     front?.acceptor ?? server,
     options,

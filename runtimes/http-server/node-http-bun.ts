@@ -19,7 +19,7 @@ export function pauseWhenFull(incoming: IncomingMessage): void {
   const { socket, push } = incoming;
   incoming.push = (chunk: unknown): boolean => {
     const hasSpace = push.call(incoming, chunk);
-    // Nobody asks for more after the end, but the next request must be read.
+    // The application stops reading at the end of the body, but the socket must resume for the next request.
     if (chunk === null) socket.resume();
     else if (!hasSpace) socket.pause();
     return hasSpace;

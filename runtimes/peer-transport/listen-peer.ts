@@ -65,9 +65,9 @@ export async function listenPeer(options: PeerListenOptions): Promise<Listener> 
 /** All sockets of the listener, and their shared limits. */
 class Connections {
   readonly options: PeerListenOptions;
-  readonly all = new Set<Connection>();
+  readonly all = new Set<IncomingConnection>();
   /** Unauthenticated connections, oldest first. They are evicted, so that idle ones cannot lock peers out. */
-  readonly #strangers = new Set<Connection>();
+  readonly #strangers = new Set<IncomingConnection>();
   /** The announced size of all bodies being received. */
   arrivingBytes = 0;
 
@@ -87,23 +87,23 @@ class Connections {
       oldest.destroy();
       this.forget(oldest);
     }
-    const connection = new Connection(socket, this, isSecure);
+    const connection = new IncomingConnection(socket, this, isSecure);
     this.all.add(connection);
     this.#strangers.add(connection);
   }
 
   /** Marks the connection as authenticated, which exempts it from eviction. */
-  isProven(connection: Connection): void {
+  isProven(connection: IncomingConnection): void {
     this.#strangers.delete(connection);
   }
 
-  forget(connection: Connection): void {
+  forget(connection: IncomingConnection): void {
     this.all.delete(connection);
     this.#strangers.delete(connection);
   }
 }
 
-class Connection {
+class IncomingConnection {
   readonly #socket: Socket;
   readonly #listener: Connections;
   readonly #isSecure: boolean;

@@ -89,7 +89,7 @@ interface PendingRequest {
   readonly resolve: (response: UpgradeResponse) => void;
   readonly reject: (error: TransportError) => void;
   timer: ReturnType<typeof setTimeout>;
-  connection: Connection | null;
+  connection: OutgoingConnection | null;
 }
 
 /** The connections to one peer. */
@@ -100,9 +100,9 @@ class Pool {
   /** Whether the next connection begins with TLS. */
   speaksTls: boolean;
   readonly #connectionsMax: number;
-  readonly #open = new Set<Connection>();
+  readonly #open = new Set<OutgoingConnection>();
   /** Used as a stack, so that surplus connections stay idle and get closed. */
-  readonly #idle: Connection[] = [];
+  readonly #idle: OutgoingConnection[] = [];
   #waiting: PendingRequest[] = [];
 
   constructor(address: Address, options: NetTransportOptions) {
@@ -140,13 +140,13 @@ class Pool {
     else fail(pending, "Cannot call peer: too many requests are waiting for a connection", false);
   }
 
-  release(connection: Connection): void {
+  release(connection: OutgoingConnection): void {
     const next = this.#waiting.shift();
     if (next !== undefined) connection.start(next);
     else this.#idle.push(connection);
   }
 
-  forget(connection: Connection): void {
+  forget(connection: OutgoingConnection): void {
     this.#open.delete(connection);
     const at = this.#idle.indexOf(connection);
     if (at >= 0) this.#idle.splice(at, 1);
@@ -171,7 +171,7 @@ class Pool {
   }
 
   #connect(pending: PendingRequest): void {
-    const connection = new Connection(this);
+    const connection = new OutgoingConnection(this);
     this.#open.add(connection);
     connection.start(pending);
   }
@@ -198,7 +198,7 @@ function fail(
 }
 
 /** One socket, with one request at a time until it is upgraded. */
-class Connection {
+class OutgoingConnection {
   lastUsedMs = 0;
   readonly #pool: Pool;
   #socket: Socket;

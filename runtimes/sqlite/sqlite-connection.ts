@@ -37,10 +37,10 @@ export function openSqlite(
   open: () => LibraryDatabase,
 ): SqliteDatabase {
   if (!readOnly && path !== IN_MEMORY) makeOwnersFile(path);
-  return new Connection(open, () => hasSpaceBeside(path));
+  return new SqliteConnection(open, () => hasSpaceBeside(path));
 }
 
-class Connection implements SqliteDatabase {
+class SqliteConnection implements SqliteDatabase {
   readonly #database: LibraryDatabase;
   readonly #hasSpace: () => boolean;
 

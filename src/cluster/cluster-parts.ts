@@ -9,7 +9,7 @@ import { AccessStore } from "./access/access-store.ts";
 import { AccessTokens } from "./access/access-tokens.ts";
 import { gossipSync } from "./gossip-sync.ts";
 import { Acceptor } from "./layout/acceptor.ts";
-import { Admission, type Waiting } from "./layout/admission.ts";
+import { JoinAdmission, type Waiting } from "./layout/join-admission.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
 import { Founding } from "./layout/founding.ts";
@@ -24,7 +24,7 @@ import { Recovery } from "./layout/recovery.ts";
 import { Serial } from "./layout/serial.ts";
 import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
-import { ClockMonitor } from "./members/clock-monitor.ts";
+import { ClockMonitor } from "./time/clock-monitor.ts";
 import { VOTER_REQUEST } from "./members/cluster-limits.ts";
 import { DiskMonitor } from "./members/disk-monitor.ts";
 import { FirstContact } from "./members/first-contact.ts";
@@ -38,7 +38,7 @@ import type { MemberReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
-import { SampledTime, type TimeSource } from "./members/time-source.ts";
+import { SampledTime, type TimeSource } from "./time/time-source.ts";
 import { Rebalancer } from "./rebalance/rebalancer.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import { Namespaces } from "./settings/namespaces.ts";
@@ -70,7 +70,7 @@ export class ClusterParts {
   readonly recovery: Recovery;
   readonly joining: Joining;
   readonly founding: Founding;
-  readonly admission: Admission;
+  readonly admission: JoinAdmission;
   readonly rebalancer: Rebalancer;
   readonly namespaces: Namespaces;
   readonly settings: SettingsStore;
@@ -115,7 +115,7 @@ export class ClusterParts {
     this.finisher = new VersionFinisher(this.#consensus());
     this.freezer = new Freezer({ ...this.#consensus(), hasRows });
     const newcomers = new Newcomers({ self, members, holdsData: () => this.holdsData() });
-    this.admission = new Admission({
+    this.admission = new JoinAdmission({
       ...this.#consensus(),
       freezer: this.freezer,
       newcomers,

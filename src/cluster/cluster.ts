@@ -15,7 +15,7 @@ import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { newClusterId } from "./layout/founding.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
-import type { ClockMonitor } from "./members/clock-monitor.ts";
+import type { ClockMonitor } from "./time/clock-monitor.ts";
 import type { LastBackup } from "./members/last-backup.ts";
 import type { DiskReport } from "./members/member-report.ts";
 import type {
@@ -27,7 +27,7 @@ import type {
 } from "./members/membership.ts";
 import { PauseDetector } from "./members/pause-detector.ts";
 import { guessedRoundTripMs } from "./members/round-trips.ts";
-import type { TimeSource } from "./members/time-source.ts";
+import type { TimeSource } from "./time/time-source.ts";
 import type { MessageHandlers, WireFields } from "./peers/peer-channel.ts";
 import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";

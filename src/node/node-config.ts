@@ -53,8 +53,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly diskBytes?: number;
   /** Replaces some of WATCH_LIMITS. Only tests and the simulator lower them. */
   readonly watch?: Partial<WatchLimits>;
-  /** Replaces ADMISSION_WINDOW_UNITS. Only the simulator lowers it, for as long as its faults last. */
-  readonly windowUnits?: () => number;
+  /** Replaces ADMISSION_LIMIT_UNITS. Only the simulator lowers it, for as long as its faults last. */
+  readonly limitUnits?: () => number;
   /** Lowers WATCHERS_MAX, where the process may open few files. */
   readonly longConnectionsMax?: number;
   /** How long hints wait for their targets: HINT_AGE_MAX_MS unless given. Only the simulator shortens it. */

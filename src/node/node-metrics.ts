@@ -1,6 +1,6 @@
 /** The figures of one node, as `/metrics` shows them. */
 
-import type { ClockMonitor } from "../cluster/members/clock-monitor.ts";
+import type { ClockMonitor } from "../cluster/time/clock-monitor.ts";
 import type { DiskReport } from "../cluster/members/member-report.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import type { RebalanceWork, RebalanceWorker } from "../cluster/rebalance/work.ts";

@@ -34,7 +34,7 @@ export class NodeUsage implements Worker {
     const { client, cluster, service } = parts;
     const local = {
       usage: (request: UsageRequest) => this.#own(request),
-      hotSpots: () => service.get().meter.hotSpots(),
+      hotSpots: () => service.get().limiter.hotSpots(),
     };
     this.poll = new UsagePoll({ channel: client, membership: cluster, local });
   }
@@ -53,7 +53,7 @@ export class NodeUsage implements Worker {
 
   async step(): Promise<number> {
     const { cluster, service } = this.#parts;
-    service.get().meter.tick();
+    service.get().limiter.tick();
     service.get().audit.tick();
     this.#expire();
     const layout = cluster.layout();
@@ -74,7 +74,7 @@ export class NodeUsage implements Worker {
     const sizes = new Map(rows.map((row) => [row.namespace, row]));
     return this.#metrics.collect(
       namespaces.map(({ id, name }) => ({
-        ...{ id, name, size: sizes.get(id), totals: service.get().meter.totals(id) },
+        id, name, size: sizes.get(id), totals: service.get().limiter.totals(id),
         bytesMax: cluster.settings.get(id).bytesMax,
       })),
     );
@@ -95,7 +95,7 @@ export class NodeUsage implements Worker {
         entry.id,
         (partition) => hasSizes && counterOf(layout, entry, partition, excluded) === cluster.self,
       );
-      const perSecond = service.get().meter.perSecond(entry.id);
+      const perSecond = service.get().limiter.perSecond(entry.id);
       const isIdle = Object.values({ ...size, ...perSecond }).every((figure) => figure === 0);
       return isIdle ? [] : [{ namespace: entry.id, ...size, perSecond }];
     });

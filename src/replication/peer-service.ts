@@ -20,7 +20,7 @@ import type { Coordinator } from "./coordinator.ts";
 import { type DataGuard, notOwner } from "./data-guard.ts";
 import { fallbackRead, localRead } from "./get/local-read.ts";
 import { handleReadSlice, READ_SLICE } from "./get/read-slice-message.ts";
-import { scanLocal } from "./get/scan-local.ts";
+import { scanLocal } from "./list/scan-local.ts";
 import { HELD } from "./handoff/held.ts";
 import {
   encodeAck,

@@ -1,15 +1,15 @@
 /** What each operation asks of admission control. */
-import type { Demand } from "./admission/admission.ts";
-import { batchCost, batchLane, keyCost, type Lane, scanCost } from "./admission/lanes.ts";
+import type { AdmissionDemand } from "./admission/admission.ts";
+import { batchCost, batchWorkClass, keyCost, type WorkClass, scanCost } from "./admission/work-classes.ts";
 import type { ClientOperation } from "./operation.ts";
 
-export function demandOf(operation: ClientOperation, isPart: boolean): Demand {
+export function admissionDemandOf(operation: ClientOperation, isContinuation: boolean): AdmissionDemand {
   const { namespace, permit, client } = operation;
-  const cost = costOf(operation, isPart);
-  return { lane: laneOf(operation), cost, namespace, tokenId: permit.id, isPart, client };
+  const cost = costOf(operation, isContinuation);
+  return { workClass: workClassOf(operation), cost, namespace, tokenId: permit.id, isContinuation, client };
 }
 
-function laneOf(operation: ClientOperation): Lane {
+function workClassOf(operation: ClientOperation): WorkClass {
   switch (operation.kind) {
     case "get":
     case "explain":
@@ -25,13 +25,13 @@ function laneOf(operation: ClientOperation): Lane {
     case "watch":
       return "scan";
     case "batch":
-      return batchLane(operation.bodyBytes);
+      return batchWorkClass(operation.bodyBytes);
   }
 }
 
-function costOf(operation: ClientOperation, isPart: boolean): number {
+function costOf(operation: ClientOperation, isContinuation: boolean): number {
   if (operation.kind === "list") return scanCost(operation.limit);
   if (operation.kind === "batch") return batchCost(operation.bodyBytes);
   // The pages of a watch pay for themselves.
-  return operation.kind === "watch" ? 1 : keyCost(operation.valueBytes, isPart);
+  return operation.kind === "watch" ? 1 : keyCost(operation.valueBytes, isContinuation);
 }

@@ -24,8 +24,8 @@ export interface ServiceDeps {
   readonly keyring: TokenKeys;
   readonly requestTimeoutMs: number;
   readonly signals: AdmissionSignals;
-  /** Replaces ADMISSION_WINDOW_UNITS. */
-  readonly windowUnits?: (() => number) | undefined;
+  /** Replaces ADMISSION_LIMIT_UNITS. */
+  readonly limitUnits?: (() => number) | undefined;
   readonly staleCacheBytes: number;
   /** This node's wall clock; null until it is known to be close to the clocks of its peers. */
   readonly confirmedWallMs: () => number | null;

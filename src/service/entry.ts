@@ -3,17 +3,17 @@
  * here (docs/decisions/0079-one-entry.md).
  */
 import { assert } from "../core/base/assert.ts";
-import type { Admission, Demand } from "./admission/admission.ts";
-import type { Ticket } from "./admission/window.ts";
-import { demandOf } from "./demand.ts";
-import type { Meter, Usage } from "./meter.ts";
+import type { Admission, AdmissionDemand } from "./admission/admission.ts";
+import type { Ticket } from "./admission/concurrency-limit.ts";
+import { admissionDemandOf } from "./demand.ts";
+import type { NamespaceLimiter, Usage } from "./namespace-limiter.ts";
 import type { ListOperation, Operation } from "./operation.ts";
 import { authorize } from "./permissions.ts";
 import { NOT_ADMITTED, Refusal, refusalOf, refused } from "./refusal.ts";
 
 interface Parts {
   readonly admission: Pick<Admission, "enter" | "noteRefused">;
-  readonly meter: Pick<Meter, "enter" | "chargeBatch" | "chargeUpTo" | "noteOverloaded">;
+  readonly limiter: Pick<NamespaceLimiter, "enter" | "chargeBatch" | "chargeUpTo" | "noteOverloaded">;
 }
 
 interface Resource {
@@ -75,13 +75,13 @@ class Running<Op extends Operation = Operation> {
     if (operation.kind !== "batch" || this.#usage === null) return;
     // From here on the items are counted, and not the batch.
     this.#usage = null;
-    const refusal = this.#parts.meter.chargeBatch(operation, count);
+    const refusal = this.#parts.limiter.chargeBatch(operation, count);
     if (refusal !== null) throw refusal;
   }
 
   /** For a list, before the gets of its values: charges as many as the rate limit allows now, and returns how many. */
   chargeUpTo(this: Running<ListOperation>, count: number): number {
-    return this.#parts.meter.chargeUpTo(this.operation, count);
+    return this.#parts.limiter.chargeUpTo(this.operation, count);
   }
 
   assertRunning(): void {
@@ -113,8 +113,8 @@ export type { Running };
 export class Entry {
   readonly #parts: Parts;
 
-  constructor(admission: Parts["admission"], meter: Parts["meter"]) {
-    this.#parts = { admission, meter };
+  constructor(admission: Parts["admission"], limiter: Parts["limiter"]) {
+    this.#parts = { admission, limiter };
   }
 
   /**
@@ -142,9 +142,9 @@ export class Entry {
     if (given.kind === "admin" || parent?.operation.kind === "admin") {
       return begin(new Running(parts, operation, null, null), work);
     }
-    const usage = parts.meter.enter(given, parent !== null);
+    const usage = parts.limiter.enter(given, parent !== null);
     if (usage instanceof Refusal) return usage;
-    const ticket = parts.admission.enter(demandOf(given, parent !== null));
+    const ticket = parts.admission.enter(admissionDemandOf(given, parent !== null));
     if (!(ticket instanceof Promise))
       return begin(new Running(parts, operation, ticket, usage), work);
     const later = ticket.then((late) => {
@@ -157,7 +157,7 @@ export class Entry {
 
   /** Counts a refusal for overload that came before an item of a batch began, or after the checks of a watch. */
   noteOverloaded(namespace: string): void {
-    this.#parts.meter.noteOverloaded(namespace);
+    this.#parts.limiter.noteOverloaded(namespace);
     this.#parts.admission.noteRefused(namespace);
   }
 
@@ -166,12 +166,12 @@ export class Entry {
    * cannot be refused: if its client has gone or the node stops, it runs without a ticket and finds that out itself.
    */
   async pace<Result>(
-    demand: Omit<Demand, "isPart" | "client">,
+    demand: Omit<AdmissionDemand, "isContinuation" | "client">,
     isGone: () => boolean,
     step: (ticket: Ticket | null) => Promise<Result>,
   ): Promise<Result> {
     const client = { isGone, waitMaxMs: () => Number.POSITIVE_INFINITY };
-    const entered = this.#parts.admission.enter({ ...demand, isPart: true, client });
+    const entered = this.#parts.admission.enter({ ...demand, isContinuation: true, client });
     const ticket = entered instanceof Promise ? await entered : entered;
     try {
       return await step(ticket);

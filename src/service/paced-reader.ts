@@ -1,5 +1,5 @@
 import { ValueLostError, type ValueReader } from "../replication/replica/requests.ts";
-import { PIECE_COST } from "./admission/lanes.ts";
+import { PIECE_COST } from "./admission/work-classes.ts";
 import type { Entry } from "./entry.ts";
 import type { KeyOperation } from "./operation.ts";
 
@@ -9,7 +9,7 @@ export function pacedReader(
   { namespace, permit }: KeyOperation,
   reader: ValueReader,
 ): ValueReader {
-  const demand = { lane: "stream", cost: PIECE_COST, namespace, tokenId: permit.id } as const;
+  const demand = { workClass: "stream", cost: PIECE_COST, namespace, tokenId: permit.id } as const;
   let isClosed = false;
   return {
     read: (at, length, end) =>

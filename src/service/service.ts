@@ -33,7 +33,7 @@ import type {
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
 import { listValues, type ValuePage, type ValueRenderer } from "./list-values.ts";
-import { Meter } from "./meter.ts";
+import { NamespaceLimiter } from "./namespace-limiter.ts";
 import { OperationMetrics } from "./metrics.ts";
 import {
   type AdminOperation,
@@ -99,7 +99,7 @@ export class Service {
   /** The node must clear it before it stops. */
   readonly admission: Pick<Admission, "clear" | "collect">;
   /** The node must call `tick` of both. */
-  readonly meter: Meter;
+  readonly limiter: NamespaceLimiter;
   readonly audit: AuditLog;
 
   /** Waits for this node's tokens, settings and layout to be durable. False if a request's timeout passes first. */
@@ -115,12 +115,12 @@ export class Service {
       clock: new WakefulClock(deps.env.clock),
       requestTimeoutMs: deps.requestTimeoutMs,
       hasNamespace: (name) => deps.membership.layout()?.namespaceByName(name) !== undefined,
-      windowUnits: deps.windowUnits,
+      limitUnits: deps.limitUnits,
     });
     this.admission = admission;
-    this.meter = new Meter(deps);
+    this.limiter = new NamespaceLimiter(deps);
     this.audit = new AuditLog(deps);
-    const entry = new Entry(admission, this.meter);
+    const entry = new Entry(admission, this.limiter);
     this.#parts = { ...deps, entry, audit: this.audit, sealer, staleCache, resentAdds };
     this.sealer = sealer;
     this.staleCache = staleCache;

@@ -9,7 +9,7 @@ import {
 } from "../core/base/limits.ts";
 import type { WatchEnd, WatchHandle, WatchRequest } from "../replication/watch/events.ts";
 import { decodeId, type WatchId } from "../replication/watch/position.ts";
-import { scanCost } from "./admission/lanes.ts";
+import { scanCost } from "./admission/work-classes.ts";
 import type { Running } from "./entry.ts";
 import { visibleEvent } from "./hidden-totals.ts";
 import type { WatchInput } from "./inputs.ts";
@@ -86,7 +86,7 @@ function pacerOf(
   { namespace, permit, key }: WatchOperation,
 ): NonNullable<WatchRequest["pace"]> {
   const rows = key === null ? CHANGES_PAGE_ROWS_MAX : 1;
-  const demand = { lane: "scan", cost: scanCost(rows), namespace, tokenId: permit.id } as const;
+  const demand = { workClass: "scan", cost: scanCost(rows), namespace, tokenId: permit.id } as const;
   return (isVoid, page) =>
     entry.pace(demand, isVoid, async (ticket) => {
       const keys = await page();

@@ -11,10 +11,10 @@ const JSON_TYPE = { "content-type": "application/json" };
 const BATCH = JSON.stringify({ ops: [{ op: "delete", key: "k" }] });
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-/** Nothing is admitted while `window.units` is 0. */
-async function closedWorld(): Promise<{ world: HttpWorld; window: { units: number } }> {
-  const window = { units: 0 };
-  return { world: await createHttpWorld({ windowUnits: () => window.units }), window };
+/** Nothing is admitted while `limit.units` is 0. */
+async function closedWorld(): Promise<{ world: HttpWorld; limit: { units: number } }> {
+  const limit = { units: 0 };
+  return { world: await createHttpWorld({ limitUnits: () => limit.units }), limit };
 }
 
 describe("a node that admits nothing", () => {
@@ -51,12 +51,12 @@ describe("a node that admits nothing", () => {
   });
 
   test("drops a request whose signal has aborted", async () => {
-    const { world, window } = await closedWorld();
+    const { world, limit } = await closedWorld();
     const client = new AbortController();
     const init = { method: "DELETE", signal: client.signal };
     const pending = world.app.fetch(new Request("http://localhost/v1/kv/default/k", init));
     client.abort();
-    window.units = 1;
+    limit.units = 1;
     world.advance(20);
     expect(await problemOf(await pending)).toMatchObject({ indeterminate: false });
     expect(world.store.puts).toEqual([]);
@@ -64,7 +64,7 @@ describe("a node that admits nothing", () => {
 });
 
 test("the time in the queue counts against the timeout", async () => {
-  const { world, window } = await closedWorld();
+  const { world, limit } = await closedWorld();
   const pending = [
     world.call("GET", "/v1/kv/default/k"),
     world.call("PUT", "/v1/kv/default/k", { body: "value" }),
@@ -72,7 +72,7 @@ test("the time in the queue counts against the timeout", async () => {
     world.call("POST", "/v1/batch/default", { headers: JSON_TYPE, body: BATCH }),
   ];
   await turn();
-  window.units = 1_000;
+  limit.units = 1_000;
   world.advance(1_000);
   await Promise.all(pending);
   const { gets, puts, lists } = world.store;
@@ -81,19 +81,19 @@ test("the time in the queue counts against the timeout", async () => {
 });
 
 test("a large value streams only as its pieces are admitted", async () => {
-  const { world, window } = await closedWorld();
-  window.units = 1_000;
+  const { world, limit } = await closedWorld();
+  limit.units = 1_000;
   const body = new Uint8Array(4 * LARGE_VALUE_BYTES);
   await world.call("PUT", "/v1/kv/default/k", { body });
   const response = await world.call("GET", "/v1/kv/default/k");
-  window.units = 0;
+  limit.units = 0;
   let bytes = 0;
   const read = response.arrayBuffer().then(({ byteLength }) => {
     bytes = byteLength;
   });
   await turn();
   expect(bytes).toBe(0);
-  window.units = 1_000;
+  limit.units = 1_000;
   world.advance(20);
   await read;
   expect(bytes).toBe(body.length);

@@ -229,7 +229,7 @@ export interface SimOptions {
   /** By default an fsync ends in the next turn. */
   readonly syncs?: SyncOptions;
   /** During the faults: the size of the windows of admission control, and the share of clients that leave. */
-  readonly overload?: { readonly windowUnits: number; readonly leaving: number };
+  readonly overload?: { readonly limitUnits: number; readonly leaving: number };
   /** Null: no tombstone is reaped during the run. */
   readonly reaping: ReapingOptions | null;
   /** Values are freed `keptMs` after their expiry, as above a quota. The TTLs of plain keys are at most `ttlMaxMs`. */

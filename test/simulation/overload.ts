@@ -3,7 +3,7 @@
  * bursts, and some clients leave. A client that has left still shows its response to the checkers, which hold every
  * refusal to having had no effect.
  */
-import { ADMISSION_WINDOW_UNITS } from "../../src/core/base/limits.ts";
+import { ADMISSION_LIMIT_UNITS } from "../../src/core/base/limits.ts";
 import type { Clock } from "../../src/env/clock.ts";
 import type { RequestInfo } from "../../src/http/message/http-request.ts";
 import type { SimOptions } from "./options.ts";
@@ -18,14 +18,14 @@ export function withOverload(drawn: SimOptions): SimOptions {
   const random = streamOf(drawn.seed, "options of overload");
   if (!random.chance(SHARE)) return drawn;
   // The growth with distance is in proportion, so only a fraction keeps the window small between regions.
-  const windowUnits = random.pick([1 / 64, 1 / 64, 1 / 8, 2]);
-  const overload = { windowUnits, leaving: random.pick([0, 0.2, 0.4]) };
+  const limitUnits = random.pick([1 / 64, 1 / 64, 1 / 8, 2]);
+  const overload = { limitUnits, leaving: random.pick([0, 0.2, 0.4]) };
   return { ...drawn, overload, workload: { ...drawn.workload, burst: random.pick([8, 24, 48]) } };
 }
 
 export class Overload {
   /** The size of the windows of all nodes. A schedule may set it. */
-  windowUnits: number = ADMISSION_WINDOW_UNITS;
+  limitUnits: number = ADMISSION_LIMIT_UNITS;
   readonly #options: SimOptions["overload"];
   readonly #clock: Clock;
   readonly #count: (event: string) => void;
@@ -42,12 +42,12 @@ export class Overload {
   start(): void {
     if (this.#options === undefined) return;
     this.#count("overload");
-    this.windowUnits = this.#options.windowUnits;
+    this.limitUnits = this.#options.limitUnits;
     this.#leaving = this.#options.leaving;
   }
 
   stop(): void {
-    this.windowUnits = ADMISSION_WINDOW_UNITS;
+    this.limitUnits = ADMISSION_LIMIT_UNITS;
     this.#leaving = 0;
   }
 

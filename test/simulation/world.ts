@@ -399,7 +399,7 @@ export class World {
       gossipIntervalMs: options.gossipIntervalMs,
       open: options.watch?.hasToken === true,
       loopbackOnly: true,
-      windowUnits: () => this.overload.windowUnits,
+      limitUnits: () => this.overload.limitUnits,
       antiEntropyIntervalMs: options.antiEntropyIntervalMs,
       ...(options.scrubIntervalMs > 0 ? { scrubIntervalMs: options.scrubIntervalMs } : {}),
       ...options.reaping,

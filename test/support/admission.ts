@@ -3,9 +3,9 @@ import {
   Admission,
   type AdmissionOptions,
   type AdmissionSignals,
-  type Demand,
+  type AdmissionDemand,
 } from "../../src/service/admission/admission.ts";
-import type { Ticket } from "../../src/service/admission/window.ts";
+import type { Ticket } from "../../src/service/admission/concurrency-limit.ts";
 
 /** Nearby peers, and a fast disk. */
 export const NO_WAITS: AdmissionSignals = {
@@ -25,7 +25,7 @@ export function createAdmission(clock: Clock, options: Partial<AdmissionOptions>
 }
 
 export interface Job {
-  readonly demand: Omit<Demand, "client">;
+  readonly demand: Omit<AdmissionDemand, "client">;
   /** Null until it has started. */
   ticket: Ticket | null;
   isRefused: boolean;
@@ -34,7 +34,7 @@ export interface Job {
   waitedMs: number;
 }
 
-const PUT = { lane: "write", cost: 1, namespace: "default", tokenId: null, isPart: false } as const;
+const PUT = { workClass: "write", cost: 1, namespace: "default", tokenId: null, isContinuation: false } as const;
 /** By default time passes in steps of this length, at which no timer is late. */
 const TICK_MS = 20;
 

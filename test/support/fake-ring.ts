@@ -29,9 +29,9 @@ export const SETTLED: RebalanceView = {
   newcomers: [],
   members: [A, B].map((id, index) => ({
     peerUrl: `http://10.0.0.${index + 1}:7071`,
-    ...{ id, url: index === 0 ? "http://eu.test" : "http://us.test", role: "stays" as const },
-    ...{ units: 32, unitsToCopy: 0, unitsCopied: 0, keysCopied: 0, bytesCopied: 0 },
-    ...{ bytesPerSecond: 0, leftOvers: 0, isHeard: true },
+    id, url: index === 0 ? "http://eu.test" : "http://us.test", role: "stays" as const,
+    units: 32, unitsToCopy: 0, unitsCopied: 0, keysCopied: 0, bytesCopied: 0,
+    bytesPerSecond: 0, leftOvers: 0, isHeard: true,
   })),
   copyBytesPerSecond: 8 * 1024 * 1024,
 };
@@ -42,11 +42,11 @@ export const PLAN: RebalancePlan = {
   policies: [],
   members: [A, B].map((id, index) => ({
     peerUrl: `http://10.0.0.${index + 1}:7071`,
-    ...{ id, url: index === 0 ? "http://eu.test" : "http://us.test" },
-    ...{ region: index === 0 ? "eu" : "us", zone: "z1", weight: 1 },
+    id, url: index === 0 ? "http://eu.test" : "http://us.test",
+    region: index === 0 ? "eu" : "us", zone: "z1", weight: 1,
     change: index === 0 ? null : ("leaves" as const),
-    ...{ unitsBefore: 16, unitsAfter: index === 0 ? 32 : 0 },
-    ...{ bytesBefore: 1_048_576, bytesAfter: index === 0 ? 2_097_152 : 0 },
+    unitsBefore: 16, unitsAfter: index === 0 ? 32 : 0,
+    bytesBefore: 1_048_576, bytesAfter: index === 0 ? 2_097_152 : 0,
   })),
   moves: [{ from: B, to: A, units: 16, bytes: 1_048_576 }],
   units: 16,

@@ -37,7 +37,7 @@ import type { Env } from "../../src/env/env.ts";
 import type { LogFields } from "../../src/env/logger.ts";
 import { createApp, type HttpApp } from "../../src/http/app.ts";
 import type { RequestInfo } from "../../src/http/message/http-request.ts";
-import type { BackupPage } from "../../src/replication/backup/merge-window.ts";
+import type { BackupPage } from "../../src/replication/backup/merge-page.ts";
 import type { QuarantinedRow } from "../../src/replication/reaping/quarantine.ts";
 import { Service } from "../../src/service/service.ts";
 import { NO_WAITS } from "./admission.ts";
@@ -102,8 +102,8 @@ const QUARANTINED: QuarantinedRow = {
   key: "k",
   siblings: [
     {
-      ...{ stamp: 1, deleted: false, value: utf8Encode("a value"), valueBytes: 7 },
-      ...{ contentType: "text/plain", metadata: "", expiresAtMs: 0 },
+      stamp: 1, deleted: false, value: utf8Encode("a value"), valueBytes: 7,
+      contentType: "text/plain", metadata: "", expiresAtMs: 0,
     },
   ],
 };
@@ -121,7 +121,7 @@ export interface WorldOptions {
   readonly url?: string;
   readonly corsOrigins?: readonly string[];
   readonly staleCacheBytes?: number;
-  readonly windowUnits?: () => number;
+  readonly limitUnits?: () => number;
   readonly durability?: "power" | "process";
   readonly backup?: () => Promise<{ readonly path: string; readonly manifest: object }>;
 }
@@ -219,7 +219,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
   const ignore = (): void => undefined;
   const watches = { open: () => ({ whenReady: ignore, take: () => [], close: ignore }) };
   // This clock stands still and has no turns, so by default nothing queues.
-  const { windowUnits = () => 2 ** 40 } = options;
+  const { limitUnits = () => 2 ** 40 } = options;
   const service = new Service({
     ...shared,
     store,
@@ -229,7 +229,7 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
     signals: NO_WAITS,
     usedBytes: () => world.usedBytes,
     tokenName: (id) => world.access.find(id)?.name,
-    windowUnits,
+    limitUnits,
   });
   const app = createApp({
     ...shared,
@@ -289,10 +289,10 @@ export async function createHttpWorld(options: WorldOptions = {}): Promise<HttpW
             namespace: id,
             keys: 10,
             bytes: world.usedBytes,
-            perSecond: service.meter.perSecond(id),
+            perSecond: service.limiter.perSecond(id),
           })),
         }),
-        hotSpots: () => service.meter.hotSpots(),
+        hotSpots: () => service.limiter.hotSpots(),
       },
     }),
     backup: options.backup ?? null,
@@ -470,7 +470,7 @@ function emptyPage(): Promise<BackupPage> {
 const POSITIONS: BackupPositions = {
   starts: ["e".repeat(32)],
   members: { [NODE_A]: { database: "d".repeat(32), sequence: 7 }, [NODE_B]: null },
-  ...{ tooOld: [], fromMs: 1, toMs: 2, graceMs: 86_400_000, writeLifeMs: 120_000, forced: 0 },
+  tooOld: [], fromMs: 1, toMs: 2, graceMs: 86_400_000, writeLifeMs: 120_000, forced: 0,
 };
 
 function noPeers(): Promise<never> {

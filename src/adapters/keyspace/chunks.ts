@@ -10,7 +10,7 @@
  *   chunk value    = LF, and up to 65,535 bytes
  *
  * "gyre-chunks-replaced" is optional. It names the latest earlier writes, newest first, whose chunks may still exist.
- * To a released adapter a chunk is a hashed name without a key, which its listings skip.
+ * To an adapter before 0.3.0, a chunk is a hashed name without a key, which its listings skip.
  */
 import type { BatchOperation, ListedKey } from "../../client/types.ts";
 import { type Bytes, fromBase64 } from "../../client/wire.ts";

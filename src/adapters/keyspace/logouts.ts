@@ -109,7 +109,7 @@ export class Logouts {
     const { client, namespace } = this.#keys.connection;
     const name = await this.#markName(id);
     await client.put(name, "", { namespace, ttl: MARK_TTL_SECONDS }).catch(async (error) => {
-      // Above the quota there can be no mark, but a session that was saved meanwhile can still be ended.
+      // Above the quota the mark cannot be written. A session that was saved meanwhile can still be ended.
       if (isAboveQuota(error)) await this.#keys.discard(id);
       throw error;
     });

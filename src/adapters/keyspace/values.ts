@@ -32,7 +32,7 @@ export interface Write {
   readonly key: string;
   readonly content: Bytes;
   readonly options: { readonly ttl?: number; readonly contentType?: string };
-  /** What a released adapter reads instead of a large value. Default: nothing. */
+  /** What an adapter before 0.3.0 reads instead of a large value. Default: nothing. */
   readonly placeholder?: string | undefined;
   /** A missing key stays missing. */
   readonly onlyIfPresent?: boolean;
@@ -120,7 +120,8 @@ export class Values {
     const value = wrap(name, key, content);
     if (await this.needsChunks(value)) return await this.#writeChunked(write);
     const seen = this.#seen.get(name);
-    // The condition proves that no take has the manifest. A reader that misses a chunk finds the small value.
+    // The write's condition proves that no `take` has received the manifest. A reader that misses a chunk starts again,
+    // and finds the small value.
     if (seen?.manifest && (await this.#put(name, value, { ...options, ifMatch: seen.etag }))) {
       await this.#deleteChunks(name, seen.writes);
       return true;

@@ -5,7 +5,7 @@ import { counted, isoTime } from "../kit/output.ts";
 import { type Progress, startProgress } from "../kit/progress.ts";
 import { findParent, type Past, refuseOtherCluster } from "../repository/find-parent.ts";
 import { newPointId, type Point } from "../repository/point.ts";
-import { type PointSource, readPoint } from "../repository/read-point.ts";
+import { type PointSource, takePoint } from "../repository/take-point.ts";
 import type { Repository } from "../repository/repository.ts";
 import { type Namespace, withGaps } from "./backup-files.ts";
 import type { Catalog, Session } from "./backup-session.ts";
@@ -46,7 +46,7 @@ export async function addPoint(
   if (owner === undefined) await repository.mark(catalog.clusterId);
   const source = new ClusterSource(session, reads, repository, past, options);
   try {
-    const { start, whyFull, positions } = await readPoint(source, past.parent);
+    const { start, whyFull, positions } = await takePoint(source, past.parent);
     const last = await reads.catalog();
     const tokens = await reads.tokens(last.value);
     const { writer, namespaces, startedAtMs, ...begun } = source.begun;
@@ -155,8 +155,8 @@ class ClusterSource implements PointSource {
     const startedAtMs = this.#asked.wallMs;
     const id = newPointId(this.#session.platform, Math.max(startedAtMs, idAfterMs + 1));
     const writer = new PointWriter(this.#repository, {
-      ...{ cluster: catalog.clusterId, id, generation: parent?.generation ?? id },
-      ...{ parent: parent?.id ?? null, recipients: this.#recipients },
+      cluster: catalog.clusterId, id, generation: parent?.generation ?? id,
+      parent: parent?.id ?? null, recipients: this.#recipients,
       ...(parent !== null && inventory !== undefined && { inventory }),
     });
     this.begun = { writer, parent, namespaces: catalog.namespaces, startedAtMs, gaps };

@@ -14,7 +14,7 @@ import { type Backoff, createBackoff } from "../kit/backoff.ts";
 import { connect, getJson, givenToken, jsonOf, timeOf, urlsOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
-import { Throttle } from "../kit/throttle.ts";
+import { OverloadThrottle } from "../kit/throttle.ts";
 import type { Namespace } from "./backup-files.ts";
 
 export const BACKUP_PATH = "/v1/cluster/backup";
@@ -94,7 +94,7 @@ export async function inSession<T>(
   const budgetMs = retryBudgetMsOf(given);
   let client = await connect(platform, flags());
   const stop = watchForStop(platform);
-  const throttle = new Throttle(platform.clock, REQUESTS_AT_ONCE);
+  const throttle = new OverloadThrottle(platform.clock, REQUESTS_AT_ONCE);
   let latest: Catalog | undefined;
   const guard = (named?: string | null): TargetGuard => {
     assert(latest !== undefined, "a session must read the catalog first");

@@ -102,8 +102,8 @@ export function storedBytes(point: Point): number {
 export function pointJson(point: Point): object {
   const { id, generation, parent, startedAtMs, finishedAtMs, entries: keys, recipients } = point;
   return {
-    ...{ id, generation, parent, startedAtMs, finishedAtMs, complete: point.gaps === 0 },
-    ...{ keys, bytes: storedBytes(point), recipients },
+    id, generation, parent, startedAtMs, finishedAtMs, complete: point.gaps === 0,
+    keys, bytes: storedBytes(point), recipients,
   };
 }
 
@@ -112,7 +112,7 @@ export interface Choice {
   readonly chain: readonly Point[];
   /** The ids of all newer points, newest first. */
   readonly newer: readonly string[];
-  /** Those of them that would have been chosen but for their gaps. */
+  /** The skipped points that would have been chosen if they had no gaps. */
   readonly withGaps: readonly string[];
 }
 

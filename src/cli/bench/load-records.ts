@@ -5,11 +5,11 @@ import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { startProgress } from "../kit/progress.ts";
-import { Throttle } from "../kit/throttle.ts";
+import { OverloadThrottle } from "../kit/throttle.ts";
 import type { Run } from "./measure.ts";
 import { keyOf } from "./workloads.ts";
 
-/** Few enough that released versions finish a batch across regions within their timeout. */
+/** Few enough that a node of 0.2.0 finishes a batch across regions within its timeout. */
 const BATCH_ITEMS = 250;
 const BATCHES_IN_FLIGHT = 4;
 const RETRY_MS = 30_000;
@@ -19,7 +19,7 @@ export async function loadRecords(run: Run, client: GyreClient): Promise<void> {
   const { records, valueBytes } = run.workload.options;
   const items = Math.min(BATCH_ITEMS, Math.ceil(LARGE_VALUE_BYTES / valueBytes));
   const progress = startProgress(run.platform, "loading", records, run.isQuiet);
-  const throttle = new Throttle(run.platform.clock, BATCHES_IN_FLIGHT);
+  const throttle = new OverloadThrottle(run.platform.clock, BATCHES_IN_FLIGHT);
   const errors: unknown[] = [];
   const isOver = (): boolean => run.stop.aborted || errors.length > 0;
   let next = 0;
@@ -44,7 +44,7 @@ export async function loadRecords(run: Run, client: GyreClient): Promise<void> {
 async function putAll(
   run: Run,
   client: GyreClient,
-  throttle: Throttle,
+  throttle: OverloadThrottle,
   keys: readonly string[],
   isOver: () => boolean,
 ): Promise<boolean> {
@@ -69,7 +69,7 @@ interface Failed {
 async function putOnce(
   { workload }: Run,
   client: GyreClient,
-  throttle: Throttle,
+  throttle: OverloadThrottle,
   keys: readonly string[],
 ): Promise<Failed | null> {
   const puts = keys.map((key) => ({ op: "put", key, value: workload.value() }) as const);

@@ -24,7 +24,7 @@ export interface Run {
   readonly stop: AbortSignal;
 }
 
-export class Tally {
+export class BenchTally {
   /** Of the operations that succeeded. */
   readonly latencies = new Histogram();
   /** Those of them that ended before the run did. Only they count as throughput. */
@@ -40,8 +40,8 @@ export interface Failure {
 }
 
 export class Counts {
-  readonly all = new Tally();
-  readonly byName = new Map<OperationName, Tally>();
+  readonly all = new BenchTally();
+  readonly byName = new Map<OperationName, BenchTally>();
   readonly failures = new Map<string, Failure>();
   notFound = 0;
 
@@ -60,8 +60,8 @@ export class Counts {
     this.failures.set(code, { ...before, count: before.count + 1 });
   }
 
-  #talliesOf(name: OperationName): readonly Tally[] {
-    const tally = this.byName.get(name) ?? new Tally();
+  #talliesOf(name: OperationName): readonly BenchTally[] {
+    const tally = this.byName.get(name) ?? new BenchTally();
     this.byName.set(name, tally);
     return [this.all, tally];
   }

@@ -4,7 +4,7 @@ import { counted, humanBytes, table, terminalName } from "../kit/output.ts";
 import type { NamespaceView } from "../kit/views.ts";
 import { policyText } from "../operate/namespace-settings.ts";
 import type { Bin } from "./histogram.ts";
-import type { Failure, Measured, Pace, Tally } from "./measure.ts";
+import type { Failure, Measured, Pace, BenchTally } from "./measure.ts";
 import { MIXES, type WorkloadName, type WorkloadOptions } from "./workloads.ts";
 
 const QUANTILES = { p50: 500, p90: 900, p99: 990, p999: 999, max: 1000 } as const;
@@ -68,7 +68,7 @@ export function reportOf({ options, pace, namespace, servers }: Setup, measured:
   };
 }
 
-function figuresOf({ latencies, inTime, failed }: Tally, durationMs: number): Figures {
+function figuresOf({ latencies, inTime, failed }: BenchTally, durationMs: number): Figures {
   const quantiles = () =>
     Object.entries(QUANTILES).map(([name, permille]) => [name, latencies.quantileMs(permille)]);
   return {

@@ -13,7 +13,7 @@ import type {
 import { type Backoff, createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
-import { Throttle } from "../kit/throttle.ts";
+import { OverloadThrottle } from "../kit/throttle.ts";
 import { getInParts } from "../kit/value-parts.ts";
 import type { ExportedValue } from "./bulk-write.ts";
 import { withRetries } from "./resume.ts";
@@ -85,7 +85,7 @@ export async function runExport(
     start: from.lastKey,
     conflict: options.conflict,
   };
-  const throttle = new Throttle(world.clock, BATCHES_AHEAD + 1);
+  const throttle = new OverloadThrottle(world.clock, BATCHES_AHEAD + 1);
   const batchKeys = () => options.guard.pace.size(BATCH_KEYS);
   let isFirst = true;
   const pages = pagesOf(wanted, async (page) => {
@@ -143,7 +143,7 @@ function read<T>(backoff: Backoff, options: ExportOptions, request: () => Promis
 /** Starts a batch now, but a large value only on demand, so that at most one large value is in memory. */
 function fetch(
   world: World,
-  throttle: Throttle,
+  throttle: OverloadThrottle,
   options: ExportOptions,
   keys: readonly ListedKey[],
 ): () => Promise<Fetched> {
@@ -201,7 +201,7 @@ function cut(keys: readonly ListedKey[], keysMax: number): ListedKey[][] {
 /** Skips keys that were deleted or expired after they were listed. */
 async function fetchBatch(
   world: World,
-  throttle: Throttle,
+  throttle: OverloadThrottle,
   options: ExportOptions,
   keys: readonly ListedKey[],
 ): Promise<Fetched> {

@@ -83,7 +83,7 @@ function restore({ cluster, commandLine }: Examined): Finding | null {
 }
 
 function open({ cluster, members, change, hasToken, commandLine }: Examined): Finding | null {
-  // A released node does not say so, but it has just served this command.
+  // A node before 0.3.0 does not report that it is open, but it has just served this command.
   const self = members.find(({ id }) => id === cluster.self);
   if (!(cluster.isOpen ?? (!hasToken && self?.openAnyway !== true))) return null;
   // Only version 0.1.0 has formed a cluster and cannot rebalance.
@@ -166,7 +166,8 @@ function encryption({ members }: Examined): Finding | null {
   const plain = members.filter(({ peerTls }) => peerTls === null);
   const lenient = members.filter(({ peerTls }) => peerTls?.allowsPlain === true);
   if (plain.length + lenient.length === 0) return null;
-  // A switch that began with files must go on with them. Versions up to 0.3.0, which report no links, need them too.
+  // A switch to TLS that began with certificate files must continue with files. Versions up to 0.3.0, which report no
+  // links, need files too.
   const needsFiles =
     members.some(({ peerTls }) => peerTls && peerTls.expiresAtMs < NO_EXPIRY_MS) ||
     (members.every(({ peerTls }) => !peerTls) && plain.some(({ links }) => !links));

@@ -22,7 +22,7 @@ export function judgeStop(
   allowsUnchecked: boolean,
 ): Verdict {
   const others = state.members.filter(({ id }) => id !== node.id);
-  // Any view may object: an older node knows no links, and counts a member that is refused as up.
+  // An obstacle in any member's view counts, because an older node reports no links, and shows a refused member as up.
   const views = [state.cluster, ...Array.from(answers.values(), ({ view }) => view)];
   const reporting = new Set(
     views.flatMap(({ nodes }) => nodes.filter(({ links }) => links).map(({ id }) => id)),

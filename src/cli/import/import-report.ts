@@ -4,7 +4,7 @@ import { shellWord } from "../../core/base/shell-word.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
 import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { SourceNotes, Tally } from "../sources/source-notes.ts";
+import type { SourceNotes, NoteTally } from "../sources/source-notes.ts";
 import type { ImportCounts } from "./import-run.ts";
 import type { Input } from "./input.ts";
 
@@ -107,7 +107,7 @@ export async function summarize(
 
 /** Such as `skipped 2 (type hash): "user:1", "user:2"`. */
 function linesOf({ skipped, converted, warnings }: SourceNotes): string[] {
-  const describe = (verb: string, tallies: ReadonlyMap<string, Tally>) =>
+  const describe = (verb: string, tallies: ReadonlyMap<string, NoteTally>) =>
     [...tallies].map(([reason, { count, examples }]) => {
       const keys = examples.map((key) => JSON.stringify(key)).join(", ");
       return `${verb} ${count} (${reason}): ${keys}${count > examples.length ? ", ..." : ""}`;

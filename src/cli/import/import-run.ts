@@ -7,7 +7,7 @@ import type { PacedGuard } from "../bulk/target-guard.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
-import { Throttle } from "../kit/throttle.ts";
+import { OverloadThrottle } from "../kit/throttle.ts";
 import type { KeySample } from "./import-check.ts";
 import { findStored } from "./import-compare.ts";
 import type { ImportJournal } from "./import-journal.ts";
@@ -71,7 +71,7 @@ export async function runImport(
 class ImportRun {
   readonly #world: World;
   readonly #options: ImportOptions;
-  readonly #throttle: Throttle;
+  readonly #throttle: OverloadThrottle;
   readonly #counts: ImportCounts = { imported: 0, resumed: 0, expired: 0, failed: 0 };
   readonly #inFlight = new Set<Promise<void>>();
   readonly #keysInFlight = new Set<string>();
@@ -92,7 +92,7 @@ class ImportRun {
   constructor(world: World, options: ImportOptions) {
     this.#world = world;
     this.#options = options;
-    this.#throttle = new Throttle(world.clock, options.concurrency);
+    this.#throttle = new OverloadThrottle(world.clock, options.concurrency);
   }
 
   async run(items: AsyncIterable<ParsedItem>): Promise<ImportCounts> {

@@ -2,7 +2,7 @@
 import { isClientError, isRateLimited, retryAfterMs } from "../../client/errors.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Platform } from "./platform.ts";
-import { isOverload, type Throttle } from "./throttle.ts";
+import { isOverload, type OverloadThrottle } from "./throttle.ts";
 
 const BASE_MS = 100;
 const CAP_MS = 5_000;
@@ -27,7 +27,7 @@ export interface Backoff {
 export function createBackoff(
   { clock, random }: Pick<Platform, "clock" | "random">,
   budgetMs: number,
-  throttle?: Throttle,
+  throttle?: OverloadThrottle,
 ): Backoff {
   let attempt = 0;
   let startMs: number | null = null;

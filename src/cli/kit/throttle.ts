@@ -16,7 +16,7 @@ function isRefused({ error }: Item): boolean {
   return error?.["code"] === "overloaded";
 }
 
-export class Throttle {
+export class OverloadThrottle {
   readonly #clock: Clock;
   readonly #limitMax: number;
   readonly #waiting: (() => void)[] = [];

@@ -15,7 +15,7 @@ export type ClusterView = Optional<
   "antiEntropy" | "reaping" | "restore" | "lastBackupMs" | "backupIntervalMs" | "isOpen"
 > & { readonly nodes: readonly NodeView[] };
 
-/** A released node reports no member's version, so all that is known is that it is old itself. */
+/** A node before 0.3.0 reports no member's version, so all that is known is that it is old itself. */
 export function versionOf({ self, isOpen }: ClusterView, node: NodeView): string {
   return versionText(isOpen === undefined && node.id === self ? null : node.version);
 }

@@ -3,7 +3,7 @@
 const EXAMPLES_MAX = 5;
 const EXAMPLE_CHARS_MAX = 100;
 
-export interface Tally {
+export interface NoteTally {
   count: number;
   /** The first few keys. */
   readonly examples: string[];
@@ -11,9 +11,9 @@ export interface Tally {
 
 export class SourceNotes {
   /** Keys that were not imported, by reason. */
-  readonly skipped = new Map<string, Tally>();
+  readonly skipped = new Map<string, NoteTally>();
   /** Keys that were imported in another form, by conversion. */
-  readonly converted = new Map<string, Tally>();
+  readonly converted = new Map<string, NoteTally>();
   /** About the source as a whole. */
   readonly warnings = new Set<string>();
 
@@ -30,7 +30,7 @@ export class SourceNotes {
   }
 }
 
-function add(tallies: Map<string, Tally>, name: string, key: string): void {
+function add(tallies: Map<string, NoteTally>, name: string, key: string): void {
   const tally = tallies.get(name) ?? { count: 0, examples: [] };
   tallies.set(name, tally);
   tally.count += 1;

@@ -157,8 +157,8 @@ export class AccessStore {
     this.#store(this.#parts.loopbackOnly ? "open" : "closed", false);
   }
 
-  /** The responding members do not support tokens, so this cluster runs the released version and is open. */
-  foundReleased(): void {
+  /** The responding members do not support tokens, so this cluster runs version 0.1.0 and is open. */
+  foundNoTokenSupport(): void {
     if (this.#openness === "unknown") this.#store("open", false);
   }
 

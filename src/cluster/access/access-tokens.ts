@@ -111,12 +111,12 @@ export class AccessTokens implements ClientAccess {
     return (await this.#parts.gossip().ask(node)).accessDigest;
   }
 
-  /** In a cluster of the released version no member can report that it is open, so a joining node infers that. */
+  /** In a cluster of version 0.1.0 no member can report that it is open, so a joining node infers that. */
   #foundOld(node: NodeId): void {
     const { store, layouts } = this.#parts;
     this.#tooOld.add(node);
     const voters = layouts.known()?.document.voters ?? [];
     const count = voters.filter((id) => this.#tooOld.has(id)).length;
-    if (voters.length > 0 && count >= majorityOf(voters.length)) store.foundReleased();
+    if (voters.length > 0 && count >= majorityOf(voters.length)) store.foundNoTokenSupport();
   }
 }

@@ -31,7 +31,7 @@ import {
   wireStruct,
 } from "../peers/wire-struct.ts";
 import { refusal } from "./acceptor.ts";
-import { WAITS_FOR_MORE, type Waiting } from "./admission.ts";
+import { WAITS_FOR_MORE, type Waiting } from "./join-admission.ts";
 import type { Uses } from "./consensus-parts.ts";
 import { layoutBytes } from "./layout-codec.ts";
 import { type Newcomers, versionObstacle } from "./newcomers.ts";

@@ -63,7 +63,7 @@ export const DECIDED = controlMessage({
   response: single("version", unusedNumber),
 });
 
-/** For a cluster that has never rebalanced. Released nodes know only this format. */
+/** For a cluster that has never rebalanced. Version 0.1.0 knows only this format. */
 const FORMAT = 1;
 /** Format 1 with the rebalance appended. */
 const FORMAT_WITH_CHANGE = 2;

@@ -16,7 +16,6 @@ import {
   unusedNumber,
   wireStruct,
 } from "../peers/wire-struct.ts";
-import type { ClockMonitor } from "./clock-monitor.ts";
 import {
   ACCESS_DIGEST_BYTES,
   DEAD_CALL_ONE_IN,
@@ -105,7 +104,8 @@ export interface GossipParts {
   readonly suspicion: Suspicion;
   readonly reachability: Reachability;
   readonly links: LinkMonitor;
-  readonly clocks: ClockMonitor;
+  /** The ClockMonitor, which samples the clocks of the peers from their responses. */
+  readonly clocks: { wallMs(): number; observe(peer: NodeId, wallMs: number, sentMs: number): void };
   readonly self: NodeId;
   readonly intervalMs: number;
   /** This node's entry; `bump` increments its counter first. */

@@ -128,7 +128,7 @@ export class LinkMonitor {
     const { id } = member.entry;
     const sentMs = env.clock.monotonicMs();
     const stallsBefore = stalls();
-    // The sign of life must precede the probe: a member that has just woken up has not refused anything yet.
+    // A failed probe counts only if the member showed a sign of life before it was sent: it may just have woken up.
     const isAlive = member.roseMs > link.suspectedMs;
     link.probeAtMs = Number.POSITIVE_INFINITY;
     let failure: Error | null = null;

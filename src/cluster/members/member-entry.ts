@@ -56,8 +56,8 @@ export interface Abilities {
   /** Takes the writes of several puts, and any reads of several gets, in one message. */
   readonly takesSlices: boolean;
   /**
-   * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a released voter would add
-   * it.
+   * Asks to join, but not to be added automatically. It leaves `wantsToJoin` false, because a voter of 0.2.0 would
+   * add it.
    */
   readonly joinsOnOrder: boolean;
   /** With `joinsOnOrder`: the operator's name for the member whose place it takes, or "". */
@@ -99,7 +99,7 @@ export function compareLiveliness(a: Liveliness, b: Liveliness): number {
 const WANTS_TO_JOIN = 1;
 const LEAVING = 2;
 const CLOCK_IS_OFF = 4;
-/** Released nodes refuse unknown flags, so append a field instead of adding one. */
+/** Every version since 0.1.0 refuses unknown flags, so append a field instead of adding one. */
 const FLAGS_MAX = 7;
 const TAKES_PIECES = 1;
 const KNOWS_TOKENS = 2;
@@ -156,7 +156,7 @@ export function withNewestReport(entry: MemberEntry, { report }: MemberEntry): M
 }
 
 /**
- * Adds the abilities that `other` reports for the same process: released nodes drop unknown fields when they relay an
+ * Adds the abilities that `other` reports for the same process: version 0.1.0 drops them when it relays an
  * entry, and a process never loses an ability. Returns `entry` itself if nothing is added.
  */
 export function withAbilities(entry: MemberEntry, other: Abilities): MemberEntry {

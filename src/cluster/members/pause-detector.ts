@@ -14,7 +14,7 @@ export const CATCH_UP_MAX_MS = 1_500;
  * Shorter pauses do not set `isBehind`. A revocation takes up to two seconds to reach all nodes anyway, and a busy
  * machine would otherwise reject requests at every stall.
  */
-const LONG_PAUSE_MS = 1_000;
+const BEHIND_AFTER_PAUSE_MS = 1_000;
 
 /**
  * Requests show that the process runs although its timers are late. That counts for this long after the last timer: a
@@ -74,7 +74,7 @@ export class PauseDetector implements Worker {
     this.#dueMs = nowMs + SUSPICION_TICK_MS;
     if (lateMs > 0 || isDeaf) {
       this.#steppedMs = nowMs;
-      const isLong = lateMs > LONG_PAUSE_MS || isDeaf;
+      const isLong = lateMs > BEHIND_AFTER_PAUSE_MS || isDeaf;
       if (isLong) this.#refreshes++;
       const refreshing = this.#refresh(lateMs === Number.POSITIVE_INFINITY).then(() => {
         if (isLong) this.#refreshes--;

@@ -212,7 +212,8 @@ export class PeerCaller {
     const deadlineMs = sentMs + timeoutMs;
     const fits = mayStream === true && body.length <= FRAME_BODY_BYTES_MAX;
     const send: SendCopy = (use) => {
-      // The stream may be dead too. All its requests are then older than this trial, and are resent if that wins.
+      // The stream may be dead too. All its requests are then older than this resent one, and are resent if it gets the
+      // first response.
       if (use.deadForMs !== undefined) this.#streams?.drain();
       const isFramed = fits && use.onHeard !== undefined && this.hasSession;
       const stream = isFramed ? this.#streams?.take(addressOf(), this.distanceMs, sentMs) : null;

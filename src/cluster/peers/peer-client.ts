@@ -21,7 +21,7 @@ import { PROBE } from "./probe-message.ts";
 /** Sessions with addresses whose node id is not known yet. The oldest is evicted. */
 const ADDRESSES_MAX = 64;
 const PING_TIMEOUT_MS = 2_000;
-/** A peer that has owed a response for this long may be getting no more requests that could clear the debt. */
+/** A peer that has not responded for this long may be getting no more requests, and so cannot show that it is back. */
 const AVOIDED_MS = 1_000;
 
 export interface PeerClientOptions {

@@ -28,7 +28,10 @@ const HTTP_EVERY_MS = 1_000;
  * gets only one connection's share, and a lost packet holds up all that follows.
  */
 const LATE_MS = 40;
-/** They go on doing so for this many round trips, up to BYPASS_MS. A nearby peer that is late is usually just busy. */
+/**
+ * New requests keep using HTTP for this many round trips, up to BYPASS_MS. A nearby peer that is late is usually just
+ * busy.
+ */
 const LATE_BYPASS_TRIPS = 100;
 const EMPTY = new Uint8Array(0);
 

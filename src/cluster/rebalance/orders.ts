@@ -4,7 +4,7 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { forcedLayout } from "../../core/rebalance/forced-layout.ts";
-import type { Admission } from "../layout/admission.ts";
+import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import {
   DECISION_TIMEOUT_MS,
@@ -32,7 +32,7 @@ import type { RebalanceReports } from "./report.ts";
 import { viewRebalance } from "./view.ts";
 
 export interface RebalanceOrdersParts extends RebalanceMonitorParts {
-  readonly admission: Admission;
+  readonly admission: JoinAdmission;
   readonly decided: RebalanceDecisions;
   readonly monitor: RebalanceMonitor;
   readonly driver: RebalanceDriver;

@@ -23,7 +23,7 @@ const POLICY_NAME_CHARACTERS_MAX = 63;
 
 export type RebalanceProposal =
   | {
-      /** Sets the target layout. The name is released: the log event `ring-ordered` shows it. */
+      /** Sets the target layout. The name must stay: the log event `ring-ordered` has shown it since 0.2.0. */
       readonly act: "wish";
       readonly targetLayout: TargetLayout;
       /** Apply only if the cluster has not changed since this plan. Null: apply unconditionally. */

@@ -1,5 +1,5 @@
 /** Wires up rebalancing: the driver, operators' orders, and the peer message `ring`. */
-import type { Admission } from "../layout/admission.ts";
+import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { ClusterConfig } from "../layout/cluster-options.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
@@ -17,7 +17,7 @@ export interface RebalanceParts
     Pick<RebalanceDriverParts, "takeSettings">,
     Omit<RebalanceMonitorParts, "awayMs" | "tracker"> {
   readonly config: ClusterConfig;
-  readonly admission: Admission;
+  readonly admission: JoinAdmission;
   readonly own: () => MemberEntry;
   readonly announce: (adopted: AdoptedLayout) => void;
 }

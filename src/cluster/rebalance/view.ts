@@ -2,7 +2,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { RebalanceAct } from "../../core/rebalance/next-step.ts";
 import { forecast } from "../../core/rebalance/plan.ts";
-import type { Waiting } from "../layout/admission.ts";
+import type { Waiting } from "../layout/join-admission.ts";
 import type { RebalanceMemberView, RebalanceView } from "./control.ts";
 import { copiedBytes, departureOf, shardBytes } from "./forecast.ts";
 import { type Poll, progressOf, shardsInRound, shardsToCopy, workLeft } from "./progress.ts";

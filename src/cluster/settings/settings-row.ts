@@ -45,7 +45,7 @@ export function mergeRows(a: SettingsRow, b: SettingsRow): SettingsRow {
 
 /**
  * `row` with the named settings taken from `settings`, stamped above all stamps that it has. A limit that was never set
- * is not stamped for its default, so that a cluster without limits keeps the rows that released nodes have.
+ * is not stamped for its default, so that a cluster without limits keeps the rows that nodes before 0.3.0 have.
  */
 export function stampSettings(
   row: SettingsRow,
@@ -94,7 +94,7 @@ function stampsOf(
   return Object.fromEntries(stamps);
 }
 
-/** The limits of a row. They travel and are stored beside it, where released nodes do not look. */
+/** The limits of a row. They travel and are stored beside it, where nodes before 0.3.0 do not look. */
 export interface LimitsRow {
   readonly namespace: number;
   readonly stamps: readonly number[];
@@ -125,7 +125,7 @@ export function withLimits(row: SettingsRow, given: LimitsRow | undefined): Sett
   return withSettings(row, { ...row, settings, stamps }, LIMIT_NAMES);
 }
 
-/** Without the limits, which released nodes would refuse. */
+/** Without the limits, which nodes before 0.3.0 would refuse. */
 export function encodeRow({ namespace, settings, stamps }: SettingsRow): WireFields {
   return [
     FORMAT,

@@ -120,7 +120,7 @@ export class SettingsStore implements NamespaceSettingsStore {
 
   /**
    * 16 bytes. Two nodes have the same digest if, and only if, they have the same rows. Limits count only while they are
-   * in effect, so that a released node agrees again once they are lifted.
+   * in effect, so that a node before 0.3.0 agrees again once they are lifted.
    */
   digest(): Uint8Array {
     if (this.#digest !== undefined) return this.#digest;

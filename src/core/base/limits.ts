@@ -379,7 +379,7 @@ export const BUSY_VALUE_BYTES_PER_SECOND = 32 * MIB;
 export const SHARD_RESPONSE_MS = 500;
 /** Shards requested from an owner at once. Otherwise message overhead would dominate for small shards. */
 export const SHARDS_PER_MESSAGE = 32;
-/** Rows in one shard response. Released versions accept no more. */
+/** Rows in one shard response. Version 0.2.0 accepts no more. */
 export const SHARD_ROWS_PER_MESSAGE = 1024;
 /** Rows of other policies that one shard response may skip over. The requester then asks for the rest. */
 export const SHARD_ROWS_SCANNED_MAX = 8192;
@@ -405,7 +405,7 @@ export const FALLBACK_READS_MAX = 8;
 // ---- admission control -------------------------------------------------------------------------------------------
 
 /** Work of one kind that is in flight between nearby nodes, or starts in one turn, in small puts. More: it queues. */
-export const ADMISSION_WINDOW_UNITS = 128;
+export const ADMISSION_LIMIT_UNITS = 128;
 /** A queue whose oldest request has waited longer is served newest first. */
 export const ADMISSION_FIFO_MS = 100;
 /** The share of its timeout that a request keeps for its work, besides three round trips. Then: 503 overloaded. */
@@ -423,8 +423,8 @@ export const NAMESPACE_LABELS_MAX = 100;
 export const QUOTA_POLL_MS = 2_000;
 /** Above its quota, a namespace loses the values that have been expired for this long. It covers wrong clocks. */
 export const EXPIRED_KEPT_MS = 600_000;
-/** Rates and hot spots cover the current window and the one before. */
-export const RATE_WINDOW_MS = 5_000;
+/** Rates and hot spots cover the current period and the one before. */
+export const RATE_PERIOD_MS = 5_000;
 /** Keys, namespaces or tokens that a node counts at once. Rarer ones drop out. */
 export const HOT_TRACKED_MAX = 1_024;
 /** The busiest of each kind that a member reports. */

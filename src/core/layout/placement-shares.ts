@@ -16,20 +16,20 @@ const BISECTIONS_MAX = 2_200;
 const NOISE = 1e-6;
 
 /** A node, zone or region. `loadAt` gives its slots if each of its nodes carries `perWeight` per unit of weight. */
-interface Part {
+interface Domain {
   readonly loadAt: (perWeight: number) => number;
-  readonly children: readonly Part[];
+  readonly children: readonly Domain[];
   /** Index of the member; -1 for a group. */
   readonly node: number;
 }
 
-function nodePart(members: readonly LayoutMember[], node: number, partitions: number): Part {
+function nodeDomain(members: readonly LayoutMember[], node: number, partitions: number): Domain {
   const weight = members[node]?.weight ?? 0;
   // A node owns a partition once at most.
   return { loadAt: (perWeight) => Math.min(perWeight * weight, partitions), children: [], node };
 }
 
-function groupPart(children: readonly Part[], least: number, most: number): Part {
+function groupDomain(children: readonly Domain[], least: number, most: number): Domain {
   const loadAt = (perWeight: number) => {
     let sum = 0;
     for (const child of children) sum += child.loadAt(perWeight);
@@ -38,37 +38,37 @@ function groupPart(children: readonly Part[], least: number, most: number): Part
   return { loadAt, children, node: -1 };
 }
 
-function tree(shape: Shape, partitions: number): Part {
-  const zonePart = (zone: ShapeZone) =>
-    groupPart(
-      zone.nodes.map((node) => nodePart(shape.members, node, partitions)),
+function tree(shape: Shape, partitions: number): Domain {
+  const zoneDomain = (zone: ShapeZone) =>
+    groupDomain(
+      zone.nodes.map((node) => nodeDomain(shape.members, node, partitions)),
       zone.low * partitions,
       zone.high * partitions,
     );
   const regions = shape.regions.map((region) =>
-    groupPart(
-      region.zones.map((zone) => zonePart(shape.zones[zone] as ShapeZone)),
+    groupDomain(
+      region.zones.map((zone) => zoneDomain(shape.zones[zone] as ShapeZone)),
       region.low * partitions,
       region.high * partitions,
     ),
   );
   const slots = shape.copies * partitions;
-  return groupPart(regions, slots, slots);
+  return groupDomain(regions, slots, slots);
 }
 
 /** Splits a load among parts by finding the lowest load per unit of weight at which they carry all of it. */
-function split(parts: readonly Part[], total: number, perWeightMax: number): number[] {
+function split(domains: readonly Domain[], total: number, perWeightMax: number): number[] {
   let low = 0;
   let high = perWeightMax;
   for (let i = 0; i < BISECTIONS_MAX; i++) {
     const middle = (low + high) / 2;
     if (middle <= low || middle >= high) break;
     let sum = 0;
-    for (const part of parts) sum += part.loadAt(middle);
+    for (const domain of domains) sum += domain.loadAt(middle);
     if (sum < total) low = middle;
     else high = middle;
   }
-  return parts.map((part) => part.loadAt(high));
+  return domains.map((domain) => domain.loadAt(high));
 }
 
 interface Share {
@@ -77,12 +77,12 @@ interface Share {
   readonly node: number;
 }
 
-function shareOf(part: Part, exact: number, perWeightMax: number): Share {
-  const loads = part.children.length === 0 ? [] : split(part.children, exact, perWeightMax);
-  const children = part.children.map((child, i) =>
+function shareOf(domain: Domain, exact: number, perWeightMax: number): Share {
+  const loads = domain.children.length === 0 ? [] : split(domain.children, exact, perWeightMax);
+  const children = domain.children.map((child, i) =>
     shareOf(child, loads[i] as number, perWeightMax),
   );
-  return { exact, children, node: part.node };
+  return { exact, children, node: domain.node };
 }
 
 function shareTree(shape: Shape, partitions: number): Share {
@@ -120,8 +120,8 @@ export function sharesOf(shape: Shape, partitions: number, previous: Int32Array)
   const visit = (share: Share, total: number) => {
     if (share.node >= 0) shares[share.node] = total;
     if (share.children.length === 0) return;
-    const parts = round(share.children, total, share.children.map(ownedBefore));
-    for (const [i, child] of share.children.entries()) visit(child, parts[i] as number);
+    const domains = round(share.children, total, share.children.map(ownedBefore));
+    for (const [i, child] of share.children.entries()) visit(child, domains[i] as number);
   };
   visit(shareTree(shape, partitions), shape.copies * partitions);
   return shares;
@@ -129,15 +129,15 @@ export function sharesOf(shape: Shape, partitions: number, previous: Int32Array)
 
 /** Rounds each share down or up so that they add up to the total, which is their sum rounded down or up. */
 function round(shares: readonly Share[], total: number, previous: readonly number[]): number[] {
-  const parts = shares.map((share) => Math.floor(share.exact + NOISE));
+  const domains = shares.map((share) => Math.floor(share.exact + NOISE));
   let left = total;
-  for (const part of parts) left -= part;
-  const fraction = (i: number) => (shares[i] as Share).exact - (parts[i] as number);
-  const kept = (i: number) => ((previous[i] as number) > (parts[i] as number) ? 1 : 0);
+  for (const domain of domains) left -= domain;
+  const fraction = (i: number) => (shares[i] as Share).exact - (domains[i] as number);
+  const kept = (i: number) => ((previous[i] as number) > (domains[i] as number) ? 1 : 0);
   const order: number[] = [];
-  for (const i of parts.keys()) if (fraction(i) > NOISE) order.push(i);
+  for (const i of domains.keys()) if (fraction(i) > NOISE) order.push(i);
   order.sort((a, b) => kept(b) - kept(a) || fraction(b) - fraction(a) || a - b);
   assert(left >= 0 && left <= order.length, "shares do not add up to their total");
-  for (const i of order.slice(0, left)) parts[i] = (parts[i] as number) + 1;
-  return parts;
+  for (const i of order.slice(0, left)) domains[i] = (domains[i] as number) + 1;
+  return domains;
 }

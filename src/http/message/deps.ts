@@ -11,7 +11,7 @@ import type { ByteStream } from "../../env/byte-stream.ts";
 import type { Env } from "../../env/env.ts";
 import type { AntiEntropyView } from "../../replication/anti-entropy/anti-entropy-figures.ts";
 import type { LoadOutcome } from "../../replication/backup/load-entries.ts";
-import type { BackupPageOutcome } from "../../replication/backup/merge-window.ts";
+import type { BackupPageOutcome } from "../../replication/backup/merge-page.ts";
 import type { QuarantinePage } from "../../replication/reaping/quarantine.ts";
 import type { ReapingView } from "../../replication/reaping/reaping.ts";
 import type { RestoreView } from "../../replication/recovery/gap-check.ts";

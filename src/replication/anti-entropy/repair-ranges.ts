@@ -81,8 +81,8 @@ async function repairSome(
     }
     asked.push(range);
     rowsOf.push(rows);
-    const isPart = range.bits >= (trees.shape?.leafPositionBits ?? 0);
-    const listMax = isPart ? ANTI_ENTROPY_LIST_ROWS_MAX : ANTI_ENTROPY_WHOLE_ROWS_MAX;
+    const isWithinLeaf = range.bits >= (trees.shape?.leafPositionBits ?? 0);
+    const listMax = isWithinLeaf ? ANTI_ENTROPY_LIST_ROWS_MAX : ANTI_ENTROPY_WHOLE_ROWS_MAX;
     items.push(itemOf(range, rows, listMax));
   }
   if (items.length === 0) return { rows: 0, left };

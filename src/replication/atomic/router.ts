@@ -69,7 +69,7 @@ export class Router implements ProposerHost {
     const { reads } = route.owners;
     const mayWrite = reads.includes(r.self) && r.may.showRows;
     if (hops >= HOPS_MAX && !mayWrite) return undefined;
-    // Rivals that insist delay each other's passes, which then force further owners to write.
+    // Owners that keep competing for a key delay the writes passed to them, which makes further owners propose too.
     if (hops >= HOPS_MAX && !wasOutvoted) return r.self;
     if (mayWrite && this.isFit && this.#hasClaim(key)) return r.self;
     const untried = reads.filter((owner) => owner !== r.self && !tried.includes(owner));
@@ -81,7 +81,8 @@ export class Router implements ProposerHost {
       owner === r.self ? this.isFit : untried.includes(owner) && isPrompt(r, owner);
     const first = reads.find((owner) => r.membership.liveness(owner) === "up");
     if (hops === 0 && first !== undefined && first !== r.self && !isPrompt(r, first)) {
-      // The others may still reach it, and pass to it. A second writer would compete with it in every round.
+      // Other owners may still reach that owner, and pass their writes to it. A second writer would compete with it in
+      // every round.
       const relay = nearestFirst(r, route.layout, untried).find(isWilling);
       if (relay !== undefined) return relay;
     }

@@ -4,14 +4,14 @@ import { RING_POSITIONS } from "../../core/base/key.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { PositionCursor } from "../../env/disk.ts";
 import { ROW_KEY_BYTES_MAX } from "./backup-messages.ts";
-import { gatherWindow } from "./gather-window.ts";
+import { gatherPage } from "./gather-page.ts";
 import {
   type BackupPageOutcome,
   type Deps,
-  mergeWindow,
+  mergePage,
   shardGaps,
   underLayout,
-} from "./merge-window.ts";
+} from "./merge-page.ts";
 
 const FIRST_WIDTH = RING_POSITIONS / 256;
 /** A window is sized to use this share of the nodes' limits, because rows beyond the earliest end are read again. */
@@ -30,17 +30,17 @@ export async function backupPage(r: Deps, text: string | null): Promise<BackupPa
   if (cursor === null) return { status: "bad-cursor" };
   const to = Math.min(RING_POSITIONS, cursor.after.position + cursor.width);
   return await underLayout(r, async (layout) => {
-    const window = await gatherWindow(r, layout, cursor.after, to);
-    const merged = await mergeWindow(r, layout, window);
+    const gathered = await gatherPage(r, layout, cursor.after, to);
+    const merged = await mergePage(r, layout, gathered);
     if (merged === null) return null;
     const after = merged.end ?? before(to);
-    const width = nextWidth(after.position - cursor.after.position, window.usedPercent);
+    const width = nextWidth(after.position - cursor.after.position, gathered.usedPercent);
     return {
       status: "ok",
       entries: merged.entries,
       cursor: after.position < RING_POSITIONS ? writeCursor({ after, width }) : null,
       progress: after.position / RING_POSITIONS,
-      gaps: [...shardGaps(layout, window, cursor.after.position, after.position), ...merged.gaps],
+      gaps: [...shardGaps(layout, gathered, cursor.after.position, after.position), ...merged.gaps],
       incomplete: merged.incomplete,
     };
   });

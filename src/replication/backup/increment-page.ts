@@ -16,7 +16,7 @@ import {
 import type { Needs } from "../replica/context.ts";
 import { keyOf } from "../replica/rows.ts";
 import { earlier, ROW_KEY_BYTES_MAX } from "./backup-messages.ts";
-import { Window } from "./gather-window.ts";
+import { GatheredRows } from "./gather-page.ts";
 import {
   CHANGED_KEYS,
   type ChangedKeysRequest,
@@ -30,15 +30,15 @@ import {
   type BackupPage,
   type BackupPageOutcome,
   type Deps,
-  mergeWindow,
+  mergePage,
   shardGaps,
   underLayout,
-} from "./merge-window.ts";
+} from "./merge-page.ts";
 import { readChangedKeys, readKeyRows, readPosition } from "./read-changes.ts";
 
 /** Namespace ids begin at 1. */
 const BEFORE_ALL: KeyName = { namespace: 0, keyBytes: new Uint8Array(0) };
-/** Hints and orphaned rows first, then the owners' rows. See gather-window.ts. */
+/** Hints and orphaned rows first, then the owners' rows. See gather-page.ts. */
 const NAMING_PASSES = [false, true] as const;
 const READING_PASSES = [false, true] as const;
 
@@ -89,13 +89,13 @@ export async function incrementPage(
   if (after === null) return { status: "bad-cursor" };
   return await underLayout(r, async (layout) => {
     // One poll for all four passes: a member that misses any of them counts as missing.
-    const window = new Window(new MemberPoll(r, layout), compareKeys);
-    const named = await nameKeys(r, layout, window, since, after);
-    if (named.names.length > 0) await readKeys(r, layout, window, named.names);
-    const merged = await mergeWindow(r, layout, window);
+    const gathered = new GatheredRows(new MemberPoll(r, layout), compareKeys);
+    const named = await nameKeys(r, layout, gathered, since, after);
+    if (named.names.length > 0) await readKeys(r, layout, gathered, named.names);
+    const merged = await mergePage(r, layout, gathered);
     if (merged === null) return null;
     const end = earlier<KeyName>(named.end, merged.end, compareKeys);
-    const gaps = [...shardGaps(layout, window, 0, RING_POSITIONS), ...merged.gaps];
+    const gaps = [...shardGaps(layout, gathered, 0, RING_POSITIONS), ...merged.gaps];
     const covered = named.names.filter((name) => end === null || compareKeys(name, end) <= 0);
     return {
       status: "ok",
@@ -111,7 +111,7 @@ export async function incrementPage(
 async function nameKeys(
   r: Deps,
   layout: ActiveLayout,
-  { poll, limits: { rowsMax } }: Window,
+  { poll, limits: { rowsMax } }: GatheredRows,
   since: MemberPositions,
   after: KeyName,
 ): Promise<Named> {
@@ -147,10 +147,10 @@ async function nameKeys(
 async function readKeys(
   r: Deps,
   layout: ActiveLayout,
-  window: Window,
+  gathered: GatheredRows,
   names: readonly KeyName[],
 ): Promise<void> {
-  const { poll, limits } = window;
+  const { poll, limits } = gathered;
   for (const owned of READING_PASSES) {
     const request = { ...limits, layoutVersion: layout.version, owned, names, senders: poll.sound };
     const responses = await poll.pass(
@@ -158,7 +158,7 @@ async function readKeys(
       () => request,
       (own) => readKeyRows(r, layout, own),
     );
-    window.add(responses);
+    gathered.add(responses);
   }
 }
 

@@ -161,7 +161,7 @@ const PUT = wireStruct({
   sloppy: boolean,
   session: sessionDemand,
   asFallback: boolean,
-  // Released nodes neither send nor read it.
+  // Nodes of 0.2.0 and older neither send nor read it.
   isBulk: flag,
 });
 

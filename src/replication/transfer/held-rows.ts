@@ -2,7 +2,7 @@
  * `heldRows` asks an owner which of these rows it lacks. It is the batch form of `held` (handoff/held.ts).
  *
  *     heldRows       [version, [ns, key, head, ns, key, head, ..]]   -> [lacking ..]     indexes, ascending
- *     manyHeldRows   the same, for more rows than released versions accept
+ *     manyHeldRows   the same, for more rows than version 0.2.0 accepts
  */
 import { type MessageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
 import { readArray, readInt } from "../../cluster/peers/wire-read.ts";

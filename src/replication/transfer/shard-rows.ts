@@ -1,7 +1,7 @@
 /**
  * `unitRows` lists an owner's rows of some shards for a future owner during a rebalance. It returns record heads in
  * ring order and skips the parts of a shard whose Merkle sums match on both sides. Where the requester has no rows yet,
- * it adds the bodies. Released versions neither ask for bodies nor send them, and records are then pulled by key.
+ * it adds the bodies. Version 0.2.0 neither asks for bodies nor sends them, and records are then pulled by key.
  *
  *     unitRows   [version, keyId, [[policy, partition, after, sums] ..], [rowsMax, bytesMax, [wantsBodies ..]]]
  *                -> [[counts, next, [ns, key, head, ns, key, head, ..], [body ..]] ..]    for the first shards
@@ -47,7 +47,7 @@ const NAME_CHARS_MAX = 64;
 export const NAMESPACE_MAX = 0xffff_ffff;
 /** Sums of all leaves of a shard: 1,024 of 8 bytes. */
 const SUMS_BYTES_MAX = 8192;
-/** The default for the `bodies` field, which released versions omit. */
+/** The default for the `bodies` field, which version 0.2.0 omits. */
 const NO_BODIES: WireFields = [SHARD_ROWS_PER_MESSAGE, ANTI_ENTROPY_MESSAGE_BYTES, []];
 
 export interface ShardsRequest {
@@ -122,7 +122,7 @@ function encodeShardPages(pages: readonly ShardPage[]): WireFields {
   return pages.map(({ counts, next, rows }): WireValue => {
     const flat = rows.flatMap(({ namespace, keyBytes, head }) => [namespace, keyBytes, head]);
     const page = [counts, encodeCursor(next), flat];
-    // Released versions refuse a fourth field.
+    // Version 0.2.0 refuses a fourth field.
     return rows.some(({ body }) => body !== null) ? [...page, rows.map(({ body }) => body)] : page;
   });
 }

@@ -1,6 +1,6 @@
 /** How long operations have queued, and how many never started, by namespace. */
 import { NAMESPACE_LABELS_MAX } from "../../core/base/limits.ts";
-import type { Metric } from "../../core/base/metrics.ts";
+import { Durations, type Metric } from "../../core/base/metrics.ts";
 import type { WaitOutcome } from "./wait-queue.ts";
 
 /** Stands for unknown namespaces, and for those beyond the limit of labels. No namespace can have this name. */
@@ -8,8 +8,7 @@ export const OTHER = "(other)";
 const BOUNDS_SECONDS = [0.001, 0.01, 0.1, 0.5, 1, 2.5];
 
 interface Waits extends Record<Exclude<WaitOutcome, "started">, number> {
-  seconds: number;
-  readonly buckets: number[];
+  readonly started: Durations;
 }
 
 export class AdmissionMetrics {
@@ -18,15 +17,8 @@ export class AdmissionMetrics {
 
   note(namespace: string, outcome: WaitOutcome, waitedMs: number): void {
     const waits = this.#waitsOf(namespace);
-    if (outcome !== "started") {
-      waits[outcome]++;
-      return;
-    }
-    const seconds = waitedMs / 1000;
-    let bucket = 0;
-    while (seconds > (BOUNDS_SECONDS[bucket] ?? seconds)) bucket++;
-    waits.buckets[bucket] = (waits.buckets[bucket] ?? 0) + 1;
-    waits.seconds += seconds;
+    if (outcome === "started") waits.started.record(waitedMs);
+    else waits[outcome]++;
   }
 
   #waitsOf(namespace: string): Waits {
@@ -42,14 +34,7 @@ export class AdmissionMetrics {
     const each = (metricOf: (waits: Waits) => Metric): Metric[] =>
       [...this.#waits].map(([namespace, waits]) => ({ ...metricOf(waits), labels: { namespace } }));
     return [
-      ...each(({ seconds, buckets }) => ({
-        name: "gyre_admission_wait_seconds",
-        help: "Time in the queue, of the operations that queued and then started.",
-        type: "histogram",
-        value: seconds,
-        bounds: BOUNDS_SECONDS,
-        counts: [...buckets],
-      })),
+      ...each(({ started }) => started.histogram("gyre_admission_wait_seconds", "Time in the queue, of the operations that queued and then started.")),
       ...each(({ expired }) => ({
         name: "gyre_admission_refused_total",
         help: "Operations refused as overloaded: they could not start in time, or memory was short.",
@@ -67,5 +52,5 @@ export class AdmissionMetrics {
 }
 
 function noWaits(): Waits {
-  return { expired: 0, gone: 0, seconds: 0, buckets: [0, ...BOUNDS_SECONDS.map(() => 0)] };
+  return { expired: 0, gone: 0, started: new Durations(BOUNDS_SECONDS) };
 }

@@ -3,16 +3,16 @@ import type { Caller } from "../../core/access/fair-shares.ts";
 import {
   ADMISSION_FINISH_PERCENT,
   ADMISSION_WAIT_MIN_PERCENT,
-  ADMISSION_WINDOW_UNITS,
+  ADMISSION_LIMIT_UNITS,
 } from "../../core/base/limits.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { DeadlineClock } from "../../env/clock.ts";
 import { AdmissionMetrics, OTHER } from "./admission-metrics.ts";
-import { LANES, type Lane } from "./lanes.ts";
+import { WORK_CLASSES, type WorkClass } from "./work-classes.ts";
 import type { Client, Tenant } from "./tenant.ts";
-import { type Ticket, Window } from "./window.ts";
+import { type Ticket, ConcurrencyLimit } from "./concurrency-limit.ts";
 
-/** A shorter wait is the work of the peers or of the disk, which the smallest window covers. */
+/** A shorter wait is the work of the peers or of the disk, which the lowest limit covers. */
 const NEAR_MS = 2;
 /** A put with a condition takes up to three round trips: to its coordinator, to read, and to write. */
 const ROUND_TRIPS = 3;
@@ -33,16 +33,16 @@ export interface AdmissionOptions extends AdmissionSignals {
   readonly clock: DeadlineClock;
   readonly requestTimeoutMs: number;
   readonly hasNamespace: (name: string) => boolean;
-  /** ADMISSION_WINDOW_UNITS unless given. */
-  readonly windowUnits?: (() => number) | undefined;
+  /** ADMISSION_LIMIT_UNITS unless given. */
+  readonly limitUnits?: (() => number) | undefined;
 }
 
 /** The namespace is as the caller named it. */
-export interface Demand extends Caller {
-  readonly lane: Lane;
+export interface AdmissionDemand extends Caller {
+  readonly workClass: WorkClass;
   readonly cost: number;
   /** It continues work that has started. */
-  readonly isPart: boolean;
+  readonly isContinuation: boolean;
   readonly client: Patience;
 }
 
@@ -54,23 +54,23 @@ export interface Patience extends Client {
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #metrics = new AdmissionMetrics();
-  readonly #windows: Readonly<Record<Lane, Window>>;
+  readonly #limits: Readonly<Record<WorkClass, ConcurrencyLimit>>;
   #newTenants = 0;
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
-    this.#windows = byLane((lane) => this.#createWindow(lane));
+    this.#limits = byWorkClass((workClass) => this.#createLimit(workClass));
   }
 
   /** A promise only if the work must wait. Null refuses it. The caller must release the ticket. */
-  enter(demand: Demand): Ticket | Promise<Ticket | null> {
-    const { lane, cost, client, isPart } = demand;
-    const window = this.#windows[lane];
-    const tenant = window.shares.find(demand) ?? this.#addTenant(window, demand);
-    const ticket = window.tryStart(tenant, cost);
+  enter(demand: AdmissionDemand): Ticket | Promise<Ticket | null> {
+    const { workClass, cost, client, isContinuation } = demand;
+    const limit = this.#limits[workClass];
+    const tenant = limit.shares.find(demand) ?? this.#addTenant(limit, demand);
+    const ticket = limit.tryStart(tenant, cost);
     if (ticket !== null) return ticket;
-    const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(lane);
-    return window.wait(tenant, cost, { client, isPart, waitMaxMs });
+    const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(workClass);
+    return limit.wait(tenant, cost, { client, isContinuation, waitMaxMs });
   }
 
   /** Counts an operation that was refused as overloaded after its admission. REQUIRES: the namespace exists. */
@@ -80,63 +80,63 @@ export class Admission {
 
   /** Refuses all that wait, so that none starts on a node that has stopped. */
   clear(): void {
-    for (const window of Object.values(this.#windows)) window.clear();
+    for (const limit of Object.values(this.#limits)) limit.clear();
   }
 
   collect(): readonly Metric[] {
-    const waiting = Object.entries(this.#windows).map(
-      ([lane, { waiters }]): Metric => ({
+    const waiting = Object.entries(this.#limits).map(
+      ([workClass, { waiters }]): Metric => ({
         name: "gyre_admission_waiting",
         help: "Operations that wait to start.",
         type: "gauge",
-        labels: { lane },
+        labels: { lane: workClass },
         value: waiters,
       }),
     );
     return [...waiting, ...this.#metrics.collect()];
   }
 
-  #createWindow(lane: Lane): Window {
+  #createLimit(workClass: WorkClass): ConcurrencyLimit {
     const {
       clock,
       isBacklogged,
-      windowUnits: units = () => ADMISSION_WINDOW_UNITS,
+      limitUnits: units = () => ADMISSION_LIMIT_UNITS,
     } = this.#options;
-    const { unitsPerMs, unitsMax, stuckMs } = LANES[lane];
-    return new Window({
+    const { unitsPerMs, unitsMax, stuckMs } = WORK_CLASSES[workClass];
+    return new ConcurrencyLimit({
       clock,
       units,
       measure: () => {
-        const idleMs = this.#idleMs(lane);
-        const extraUnits = Math.min(unitsMax - ADMISSION_WINDOW_UNITS, unitsPerMs * idleMs);
+        const idleMs = this.#idleMs(workClass);
+        const extraUnits = Math.min(unitsMax - ADMISSION_LIMIT_UNITS, unitsPerMs * idleMs);
         return {
-          extraUnits: (extraUnits * units()) / ADMISSION_WINDOW_UNITS,
+          extraUnits: (extraUnits * units()) / ADMISSION_LIMIT_UNITS,
           stuckMs: stuckMs + ROUND_TRIPS * idleMs,
         };
       },
-      isHeldBack: lane === "write" ? isBacklogged : () => false,
+      isHeldBack: workClass === "write" ? isBacklogged : () => false,
       onWaited: (namespace, outcome, ms) => this.#metrics.note(namespace, outcome, ms),
     });
   }
 
   /** How long one round of an operation only waits. A write may wait for a running fsync, and then for its own. */
-  #idleMs(lane: Lane): number {
+  #idleMs(workClass: WorkClass): number {
     const { distanceMs, syncMs } = this.#options;
-    // A busy event loop sees the end of an fsync late. A window that grew with that would make the loop busier still.
-    const busyMs = 2 * this.#windows[lane].lagMs;
-    const diskMs = LANES[lane].syncs ? 2 * Math.max(0, syncMs() - busyMs - NEAR_MS) : 0;
+    // A busy event loop sees the end of an fsync late. A limit that grew with that would make the loop busier still.
+    const busyMs = 2 * this.#limits[workClass].lagMs;
+    const diskMs = WORK_CLASSES[workClass].syncs ? 2 * Math.max(0, syncMs() - busyMs - NEAR_MS) : 0;
     return Math.max(0, distanceMs() - NEAR_MS) + diskMs;
   }
 
   /** A write that started with less time left would risk an unknown outcome. */
-  #waitMaxMs(lane: Lane): number {
+  #waitMaxMs(workClass: WorkClass): number {
     const timeoutMs = this.#options.requestTimeoutMs;
     const finishMs =
-      (timeoutMs * ADMISSION_FINISH_PERCENT) / 100 + ROUND_TRIPS * this.#idleMs(lane);
+      (timeoutMs * ADMISSION_FINISH_PERCENT) / 100 + ROUND_TRIPS * this.#idleMs(workClass);
     return Math.max(timeoutMs - finishMs, (timeoutMs * ADMISSION_WAIT_MIN_PERCENT) / 100);
   }
 
-  #addTenant({ shares }: Window, { namespace, tokenId }: Caller): Tenant<Ticket> {
+  #addTenant({ shares }: ConcurrencyLimit, { namespace, tokenId }: Caller): Tenant<Ticket> {
     if (++this.#newTenants > TENANTS_PER_SWEEP) this.#forgetIdle();
     // Otherwise a client could get any number of shares by making up names.
     const name = this.#options.hasNamespace(namespace) ? namespace : OTHER;
@@ -145,13 +145,13 @@ export class Admission {
 
   #forgetIdle(): void {
     this.#newTenants = 0;
-    for (const { shares } of Object.values(this.#windows)) {
+    for (const { shares } of Object.values(this.#limits)) {
       for (const tenant of shares.all()) shares.forgetIfIdle(tenant);
     }
   }
 }
 
-function byLane<Value>(make: (lane: Lane) => Value): Record<Lane, Value> {
-  const lanes = Object.keys(LANES) as Lane[];
-  return Object.fromEntries(lanes.map((lane) => [lane, make(lane)])) as Record<Lane, Value>;
+function byWorkClass<Value>(make: (workClass: WorkClass) => Value): Record<WorkClass, Value> {
+  const workClasses = Object.keys(WORK_CLASSES) as WorkClass[];
+  return Object.fromEntries(workClasses.map((workClass) => [workClass, make(workClass)])) as Record<WorkClass, Value>;
 }

@@ -1,4 +1,4 @@
-/** What one token of one namespace holds and awaits in one window. */
+/** What one token of one namespace holds and awaits in one work class. */
 import { TenantLoad } from "../../core/access/fair-shares.ts";
 import { type Queued, WaitQueue } from "./wait-queue.ts";
 

@@ -20,7 +20,7 @@ export interface Queued<Item> extends Linked<Item> {
   readonly arrivedMs: number;
   readonly expiresMs: number;
   /** It continues work that has started: an item of a batch, a page of a watch, a piece of a value. */
-  readonly isPart: boolean;
+  readonly isContinuation: boolean;
   /** The queue's `requestsStarted` at its arrival. */
   readonly startedBefore: number;
 }
@@ -28,19 +28,22 @@ export interface Queued<Item> extends Linked<Item> {
 export class WaitQueue<Item extends Queued<Item>> {
   readonly requests = new LinkedList<Item>();
   /** Always first in, first out. They alternate with requests, so that neither starves. */
-  readonly parts = new LinkedList<Item>();
+  readonly continuations = new LinkedList<Item>();
   length = 0;
   requestsStarted = 0;
   readonly #clientTimeout = new ClientTimeout();
   #requestsWaiting = 0;
-  #wasPart = false;
-  /** For one waiting time after a refusal, rescues go on only if they can reach all requests in time. */
+  #wasContinuation = false;
+  /**
+   * A refusal sets this ahead by the time that a request may wait. Until then, old requests get their share of the
+   * starts (RESCUE_EVERY) only if that share is enough to start the whole queue before it expires.
+   */
   #refusingUntilMs = Number.NEGATIVE_INFINITY;
 
   add(item: Item): void {
-    (item.isPart ? this.parts : this.requests).add(item);
+    (item.isContinuation ? this.continuations : this.requests).add(item);
     this.length++;
-    if (item.isPart) return;
+    if (item.isContinuation) return;
     this.#requestsWaiting++;
     this.#clientTimeout.noteQueued(item.arrivedMs);
   }
@@ -48,8 +51,8 @@ export class WaitQueue<Item extends Queued<Item>> {
   /** The one to start next; null if there is none. */
   next(nowMs: number): Item | null {
     const { oldest, newest } = this.requests;
-    const part = this.parts.oldest;
-    if (oldest === null || (part !== null && !this.#wasPart)) return part;
+    const continuation = this.continuations.oldest;
+    if (oldest === null || (continuation !== null && !this.#wasContinuation)) return continuation;
     const waitedMs = nowMs - oldest.arrivedMs;
     if (waitedMs < ADMISSION_FIFO_MS) return oldest;
     if (waitedMs < oldest.expiresMs - nowMs) return newest;
@@ -74,8 +77,8 @@ export class WaitQueue<Item extends Queued<Item>> {
   /** REQUIRES: the item is in this queue. */
   remove(item: Item, outcome: WaitOutcome, nowMs: number): void {
     this.length--;
-    if (outcome === "started") this.#wasPart = item.isPart;
-    if (item.isPart) this.parts.remove(item);
+    if (outcome === "started") this.#wasContinuation = item.isContinuation;
+    if (item.isContinuation) this.continuations.remove(item);
     else this.#removeRequest(item, outcome, nowMs);
   }
 

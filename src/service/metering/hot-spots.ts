@@ -8,21 +8,21 @@ import { RULED_IDS_FROM } from "../../core/base/partition-key.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import { Frequent } from "./frequent.ts";
 
-/** About as many are taken in each window, however busy the node is. A key with 5 % of the traffic gets 50. */
-const SAMPLES_PER_WINDOW = 1024;
+/** About as many are taken in each period, however busy the node is. A key with 5 % of the traffic gets 50. */
+const SAMPLES_PER_PERIOD = 1024;
 /** One sample may be a key's only request, however many operations it stands for. */
 const KEY_SAMPLES_MIN = 2;
 
 type Bounds = Pick<KeyRange, "start" | "end">;
 
-interface Window extends Readonly<Record<keyof HotSpots, Frequent>> {
+interface SamplePeriod extends Readonly<Record<keyof HotSpots, Frequent>> {
   /** A sample stands for this many operations. */
   readonly stride: number;
 }
 
 export class HotSpotSampler {
-  #previous = newWindow(1);
-  #current = newWindow(1);
+  #previous = newPeriod(1);
+  #current = newPeriod(1);
   #samples = 0;
   #untilSample = 1;
   #random = 1;
@@ -35,40 +35,40 @@ export class HotSpotSampler {
     listed: Bounds | null = null,
   ): void {
     if (--this.#untilSample > 0) return;
-    const window = this.#current;
+    const period = this.#current;
     // A fixed distance could always hit the same step of a client's loop. The generator is Park and Miller's.
     this.#random = (this.#random * 48_271) % 0x7fff_ffff;
-    this.#untilSample = 1 + (this.#random % (2 * window.stride - 1));
+    this.#untilSample = 1 + (this.#random % (2 * period.stride - 1));
     this.#samples++;
-    window.namespaces.add(namespace);
-    window.tokens.add(tokenId ?? "");
-    if (key !== null) window.keys.add(`${namespace}/${key}`);
+    period.namespaces.add(namespace);
+    period.tokens.add(tokenId ?? "");
+    if (key !== null) period.keys.add(`${namespace}/${key}`);
     if (id < RULED_IDS_FROM) return;
     const bounds = key === null ? listed : boundsOf(key);
     const shared =
       bounds && partitionKeyOfRange({ namespace: id, start: bounds.start, end: bounds.end });
-    if (shared !== null) window.partitionKeys.add(`${namespace}/${utf8Decode(shared)}`);
+    if (shared !== null) period.partitionKeys.add(`${namespace}/${utf8Decode(shared)}`);
   }
 
-  /** Begins a window, and forgets the one before the last. */
+  /** Begins a period, and forgets the one before the last. */
   rotate(): void {
     const operations = this.#samples * this.#current.stride;
     this.#previous = this.#current;
-    this.#current = newWindow(Math.max(1, Math.floor(operations / SAMPLES_PER_WINDOW)));
+    this.#current = newPeriod(Math.max(1, Math.floor(operations / SAMPLES_PER_PERIOD)));
     this.#samples = 0;
     this.#untilSample = Math.min(this.#untilSample, this.#current.stride);
   }
 
-  /** `seconds`: since the previous window began. */
+  /** `seconds`: since the previous period began. */
   report(seconds: number): HotSpots {
-    const windows = [this.#previous, this.#current];
+    const periods = [this.#previous, this.#current];
     const top = (kind: keyof HotSpots, samplesMin: number) => {
       const samplesOf = (name: string): number =>
-        windows.reduce((sum, window) => sum + (window[kind].counts.get(name) ?? 0), 0);
-      const spots = windows.flatMap((window) =>
-        Array.from(window[kind].counts, ([name, count]) => ({
+        periods.reduce((sum, period) => sum + (period[kind].counts.get(name) ?? 0), 0);
+      const spots = periods.flatMap((period) =>
+        Array.from(period[kind].counts, ([name, count]) => ({
           name,
-          perSecond: (count * window.stride) / seconds,
+          perSecond: (count * period.stride) / seconds,
         })),
       );
       return busiest(
@@ -90,7 +90,7 @@ function boundsOf(key: string): Bounds {
   return { start, end: keyAfter(start) };
 }
 
-function newWindow(stride: number): Window {
+function newPeriod(stride: number): SamplePeriod {
   const sketch = () => new Frequent(HOT_TRACKED_MAX);
   return {
     stride,

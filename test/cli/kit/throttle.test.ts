@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { createBackoff } from "../../../src/cli/kit/backoff.ts";
-import { Throttle } from "../../../src/cli/kit/throttle.ts";
+import { OverloadThrottle } from "../../../src/cli/kit/throttle.ts";
 import { GyreError } from "../../../src/client/errors.ts";
 import { createFakePlatform, serverOf } from "../../support/cli-platform.ts";
 import { refusal } from "../../support/client-net.ts";
@@ -15,7 +15,7 @@ function errorOf(code: string, retryAfter: string): GyreError {
 }
 
 /** Offers `count` requests at once. Returns how many of them ran together, at most. */
-async function widthOf(throttle: Throttle, count: number, end: () => unknown): Promise<number> {
+async function widthOf(throttle: OverloadThrottle, count: number, end: () => unknown): Promise<number> {
   let [running, widest] = [0, 0];
   const request = async (): Promise<unknown> => {
     widest = Math.max(widest, ++running);
@@ -31,7 +31,7 @@ test.each([
   ["items", () => REFUSED],
   ["requests", () => Promise.reject(errorOf("overloaded", "1"))],
 ])("a wave of refused %s halves the concurrency once, and successes restore it", async (_, end) => {
-  const throttle = new Throttle(createFakePlatform().clock, 8);
+  const throttle = new OverloadThrottle(createFakePlatform().clock, 8);
   expect(await widthOf(throttle, 8, end)).toBe(8);
   expect(await widthOf(throttle, 20, end)).toBe(4);
   expect(await widthOf(throttle, 4, end)).toBe(1);
@@ -54,7 +54,7 @@ test.each([
   "while other requests are served, retries after %s outlast the budget: %p",
   async (code, goesOn) => {
     const platform = createFakePlatform();
-    const throttle = new Throttle(platform.clock, 1);
+    const throttle = new OverloadThrottle(platform.clock, 1);
     const backoff = createBackoff(platform, 10_000, throttle);
     const failure = errorOf(code, "1");
     for (let i = 0; i < 20; i++) {

@@ -5,7 +5,7 @@ import { backupPage } from "../../../src/replication/backup/backup-page.ts";
 import type {
   BackupPage,
   BackupPageOutcome,
-} from "../../../src/replication/backup/merge-window.ts";
+} from "../../../src/replication/backup/merge-page.ts";
 import type { SideRecord } from "../../../src/storage/contract/record-store.ts";
 import { done, type HintCluster } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, readAll } from "../../support/large-cluster.ts";

@@ -5,7 +5,7 @@ import { backupPositions, incrementPage } from "../../../src/replication/backup/
 import type {
   BackupPage,
   BackupPageOutcome,
-} from "../../../src/replication/backup/merge-window.ts";
+} from "../../../src/replication/backup/merge-page.ts";
 import { done } from "../../support/hint-cluster.ts";
 import { LargeCluster } from "../../support/large-cluster.ts";
 

@@ -9,7 +9,7 @@ import { backupPage } from "../../../src/replication/backup/backup-page.ts";
 import type {
   BackupPage,
   BackupPageOutcome,
-} from "../../../src/replication/backup/merge-window.ts";
+} from "../../../src/replication/backup/merge-page.ts";
 import { quarantinePage } from "../../../src/replication/reaping/quarantine.ts";
 import {
   QUARANTINE_SIDE_TABLE,

@@ -5,7 +5,7 @@ import { SCAN_SLICE_ROWS } from "../../../src/core/base/limits.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import { UNCHANGED } from "../../../src/core/layout/staying.ts";
 import { EMPTY_RECORD } from "../../../src/core/records/record.ts";
-import { scanLocal } from "../../../src/replication/get/scan-local.ts";
+import { scanLocal } from "../../../src/replication/list/scan-local.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { ShardSet } from "../../../src/replication/replica/shard-set.ts";
 import { RESTORED_SIDE_TABLE } from "../../../src/storage/contract/side-tables.ts";

@@ -131,7 +131,7 @@ describe("the state", () => {
 
   test("waits for admission, but a later pass does not", async () => {
     let units = 64;
-    await start(3, { windowUnits: () => units });
+    await start(3, { limitUnits: () => units });
     await c.put("a?ttl=8");
     const reader = await c.open("state=true");
     units = 0;

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import {
   ADMISSION_WAITING_MAX,
   NAMESPACE_LABELS_MAX,
-  ADMISSION_WINDOW_UNITS as WINDOW,
+  ADMISSION_LIMIT_UNITS as LIMIT,
 } from "../../../src/core/base/limits.ts";
 import { type Job, Scene } from "../../support/admission.ts";
 
@@ -12,9 +12,9 @@ const WAIT_MAX_MS = 3_500;
 
 const started = (jobs: readonly Job[]): Job[] => jobs.filter(({ ticket }) => ticket !== null);
 
-/** A window of one unit, which a first job fills. */
+/** A limit of one unit, which a first job fills. */
 async function narrow(): Promise<{ scene: Scene; next: () => Promise<Job | undefined> }> {
-  const scene = new Scene({ windowUnits: () => 1 });
+  const scene = new Scene({ limitUnits: () => 1 });
   scene.add();
   await scene.turn();
   const next = async (): Promise<Job | undefined> => {
@@ -28,7 +28,7 @@ async function narrow(): Promise<{ scene: Scene; next: () => Promise<Job | undef
 describe("without overload", () => {
   test("work starts without a promise or a timer, and seldom needs the end of a turn", async () => {
     const scene = new Scene();
-    for (let n = 0; n < 10 * WINDOW; n++) {
+    for (let n = 0; n < 10 * LIMIT; n++) {
       expect(scene.add().ticket).not.toBeNull();
       scene.endAll();
       await scene.turn();
@@ -37,28 +37,28 @@ describe("without overload", () => {
   });
 });
 
-describe("a window", () => {
+describe("a concurrency limit", () => {
   test("bounds the work in flight, and lets the next start at the end of a turn", async () => {
     const scene = new Scene();
-    const jobs = scene.addMany(3 * WINDOW);
+    const jobs = scene.addMany(3 * LIMIT);
     await scene.turn();
-    expect(started(jobs)).toEqual(jobs.slice(0, WINDOW));
+    expect(started(jobs)).toEqual(jobs.slice(0, LIMIT));
     scene.end(jobs[0] as Job);
-    expect(started(jobs)).toHaveLength(WINDOW);
+    expect(started(jobs)).toHaveLength(LIMIT);
     await scene.turn();
-    expect(started(jobs)).toEqual(jobs.slice(0, WINDOW + 1));
+    expect(started(jobs)).toEqual(jobs.slice(0, LIMIT + 1));
   });
 
   test("bounds the work of one turn, also if none of it waits", async () => {
     const scene = new Scene();
-    const jobs = Array.from({ length: 3 * WINDOW }, () => {
+    const jobs = Array.from({ length: 3 * LIMIT }, () => {
       const job = scene.add();
       scene.endAll();
       return job;
     });
-    expect(started(jobs)).toHaveLength(WINDOW);
+    expect(started(jobs)).toHaveLength(LIMIT);
     await scene.turn();
-    expect(started(jobs)).toHaveLength(2 * WINDOW);
+    expect(started(jobs)).toHaveLength(2 * LIMIT);
   });
 
   test.each([
@@ -67,9 +67,9 @@ describe("a window", () => {
     ["write", { syncMs: (): number => 12 }, 768],
     ["read", { syncMs: (): number => 12 }, 128],
     ["write", { distanceMs: (): number => 200 }, 4096],
-  ] as const)("grows with the time that is only waiting: case %#", async (lane, signals, size) => {
+  ] as const)("grows with the time that is only waiting: case %#", async (workClass, signals, size) => {
     const scene = new Scene(signals);
-    scene.addMany(5_000, { lane });
+    scene.addMany(5_000, { workClass });
     await scene.turns(40);
     expect(scene.running).toHaveLength(size);
   });
@@ -81,20 +81,20 @@ describe("a window", () => {
     await scene.turn();
     syncMs = 80;
     await scene.pass(160, 80);
-    expect(scene.running).toHaveLength(WINDOW);
+    expect(scene.running).toHaveLength(LIMIT);
   });
 
   test("keeps work that is slow because turns are long, or because all work is", async () => {
     const busy = new Scene();
     busy.addMany(1_000);
     await busy.pass(600, 200);
-    expect(busy.running).toHaveLength(WINDOW);
+    expect(busy.running).toHaveLength(LIMIT);
     const slow = new Scene();
     slow.addMany(1_000);
     await slow.pass(200);
     slow.endAll();
     await slow.pass(400);
-    expect(slow.running).toHaveLength(WINDOW);
+    expect(slow.running).toHaveLength(LIMIT);
   });
 
   test("is left by work that is stuck, and by work that waits for its client", async () => {
@@ -117,7 +117,7 @@ describe("a window", () => {
   test("holds back writes, but no reads, while the disk is behind", async () => {
     let isBehind = true;
     const scene = new Scene({ isBacklogged: () => isBehind });
-    const [write, read] = [scene.add(), scene.add({ lane: "read" })];
+    const [write, read] = [scene.add(), scene.add({ workClass: "read" })];
     await scene.pass(100);
     expect(started([write, read])).toEqual([read]);
     isBehind = false;
@@ -127,7 +127,7 @@ describe("a window", () => {
 
   test("prices a tenant's scans by how full its pages were", async () => {
     const scene = new Scene();
-    const page = { lane: "scan", cost: WINDOW } as const;
+    const page = { workClass: "scan", cost: LIMIT } as const;
     const atOnce = async (fill: number): Promise<number> => {
       for (let n = 0; n < 30; n++) scene.running[0]?.ticket?.tenant.noteFill(fill);
       scene.endAll();
@@ -152,9 +152,9 @@ describe("a queue", () => {
   test("serves the oldest of a burst before they expire", async () => {
     let isBehind = true;
     const scene = new Scene({ isBacklogged: () => isBehind });
-    const first = scene.addMany(WINDOW);
+    const first = scene.addMany(LIMIT);
     await scene.pass(1_000);
-    scene.addMany(WINDOW);
+    scene.addMany(LIMIT);
     await scene.pass(1_000);
     isBehind = false;
     await scene.pass(20);
@@ -187,9 +187,9 @@ describe("a queue", () => {
   test("alternates between new requests and the parts of started ones", async () => {
     const { scene, next } = await narrow();
     scene.addMany(2);
-    scene.addMany(2, { isPart: true });
+    scene.addMany(2, { isContinuation: true });
     const order = [await next(), await next(), await next(), await next()];
-    expect(order.map((job) => job?.demand.isPart)).toEqual([true, false, true, false]);
+    expect(order.map((job) => job?.demand.isContinuation)).toEqual([true, false, true, false]);
   });
 
   test("refuses what has too little time left, and drops what nobody waits for", async () => {
@@ -214,7 +214,7 @@ describe("a queue", () => {
 
   test("is refused when the node stops", async () => {
     const { scene } = await narrow();
-    const jobs = [scene.add(), scene.add({ isPart: true })];
+    const jobs = [scene.add(), scene.add({ isContinuation: true })];
     scene.admission.clear();
     await scene.turn();
     expect(jobs.map(({ isRefused }) => isRefused)).toEqual([true, true]);
@@ -255,10 +255,10 @@ describe("tenants", () => {
 
   test("with work above any share are not passed for ever by small work", async () => {
     const scene = new Scene();
-    const small = (n: number) => scene.add({ lane: "scan", namespace: `app-${n}`, cost: 15 });
+    const small = (n: number) => scene.add({ workClass: "scan", namespace: `app-${n}`, cost: 15 });
     const jobs = Array.from({ length: 24 }, (_, n) => small(n));
     await scene.turn();
-    const page = scene.add({ lane: "scan", namespace: "catalog", cost: 143 });
+    const page = scene.add({ workClass: "scan", namespace: "catalog", cost: 143 });
     // Each ends once, and sends its next request at once.
     for (const [n, job] of jobs.entries()) {
       scene.end(job);
@@ -270,15 +270,15 @@ describe("tenants", () => {
 
   test("get one share for all namespaces that do not exist", () => {
     const scene = new Scene({ hasNamespace: () => false });
-    for (let n = 0; n < 3 * WINDOW; n++) scene.add({ namespace: `made-up-${n}` });
-    expect(scene.running).toHaveLength(WINDOW);
+    for (let n = 0; n < 3 * LIMIT; n++) scene.add({ namespace: `made-up-${n}` });
+    expect(scene.running).toHaveLength(LIMIT);
   });
 
   test("keep their queue when idle ones are forgotten", async () => {
-    const scene = new Scene({ windowUnits: () => 1 });
+    const scene = new Scene({ limitUnits: () => 1 });
     const [, waiting] = scene.addMany(2) as [Job, Job];
     for (let n = 0; n < 5_000; n++) {
-      scene.add({ lane: "read", tokenId: `token-${n}` });
+      scene.add({ workClass: "read", tokenId: `token-${n}` });
       if (n % 100 === 0) await scene.turn();
     }
     const later = scene.add();
@@ -306,7 +306,7 @@ const STEP = fc.record({
     namespace: fc.constantFrom("a", "b", "c"),
     tokenId: fc.constantFrom(null, "t"),
     cost: fc.constantFrom(0.25, 1, 3, 20),
-    isPart: fc.boolean(),
+    isContinuation: fc.boolean(),
   }),
   ends: fc.nat(8),
   leaves: fc.nat(100),
@@ -316,7 +316,7 @@ const STEP = fc.record({
 test("in any history each job is decided once and in time, within the bound, and nothing leaks", async () => {
   const units = 8;
   const property = fc.asyncProperty(fc.array(STEP, { maxLength: 25 }), async (steps) => {
-    const scene = new Scene({ windowUnits: () => units });
+    const scene = new Scene({ limitUnits: () => units });
     const jobs: Job[] = [];
     for (const { count, demand, ends, leaves, passMs } of steps) {
       jobs.push(...scene.addMany(count, demand));

@@ -1,6 +1,6 @@
-/** A queue that stands for seconds, at a node that ends a whole window of work in each turn. */
+/** A queue that stands for seconds, at a node that ends as much work as its limit in each turn. */
 import { describe, expect, test } from "bun:test";
-import { ADMISSION_WINDOW_UNITS as WINDOW } from "../../../src/core/base/limits.ts";
+import { ADMISSION_LIMIT_UNITS as LIMIT } from "../../../src/core/base/limits.ts";
 import { type Job, Scene } from "../../support/admission.ts";
 
 const TURN_MS = 20;
@@ -49,7 +49,7 @@ class Clients {
 
   /** Sends `times` the node's capacity. */
   flood(ms: number, times: number, timeoutMs: number) {
-    return this.run(ms, () => this.send(times * WINDOW, timeoutMs));
+    return this.run(ms, () => this.send(times * LIMIT, timeoutMs));
   }
 }
 
@@ -71,7 +71,7 @@ test.each([2, 3])(
     const clients = new Clients();
     await clients.flood(1_500, times, 1_000);
     const { started, refused, abandoned } = await clients.flood(6_000, times, 1_000);
-    expect(started).toBeGreaterThanOrEqual((WINDOW * 6_000) / TURN_MS);
+    expect(started).toBeGreaterThanOrEqual((LIMIT * 6_000) / TURN_MS);
     expect(abandoned).toBeLessThan(refused / 20);
   },
 );
@@ -109,7 +109,7 @@ describe("a burst beside light load is served whole", () => {
   test("if it lasts longer than a request may wait, and rescues are enough", async () => {
     const clients = new Clients();
     const burst: Job[] = [];
-    await clients.run(4_000, () => burst.push(...clients.send(1.375 * WINDOW, PATIENT)));
+    await clients.run(4_000, () => burst.push(...clients.send(1.375 * LIMIT, PATIENT)));
     expect(await refusedOf(clients, burst)).toBe(0);
   });
 });
@@ -126,7 +126,7 @@ test("patient clients keep their time among impatient ones", async () => {
   const patient: Job[] = [];
   await clients.run(6_000, () => {
     for (let group = 0; group < 8; group++) {
-      clients.send(WINDOW / 4 - 1, 1_000);
+      clients.send(LIMIT / 4 - 1, 1_000);
       patient.push(...clients.send(1, PATIENT));
     }
   });

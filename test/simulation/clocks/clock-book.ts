@@ -2,11 +2,8 @@
  * The ground truth about clocks: which ones each node hears, and when those are wrong. The checkers ask it how far the
  * nodes' time can have been off during an interval. Times are true wall times, in ms since 1970.
  */
-import {
-  CLOCK_JUMP_HOLD_MS,
-  CLOCK_SAMPLE_LIFE_MS,
-  GOSSIP_TIMEOUT_MS,
-} from "../../../src/cluster/members/cluster-limits.ts";
+import { GOSSIP_TIMEOUT_MS } from "../../../src/cluster/members/cluster-limits.ts";
+import { CLOCK_JUMP_HOLD_MS, CLOCK_SAMPLE_LIFE_MS } from "../../../src/cluster/time/time-limits.ts";
 import { CLOCK_JUMP_MIN_MS } from "../../../src/core/base/limits.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import type { Clock, Timer } from "../../../src/env/clock.ts";

@@ -74,7 +74,7 @@ function withWindow(units: number, play: Play): Schedule["play"] {
     const namespace = (await askAndWait(world, A, "/v1/namespaces/loud", create))["id"] as number;
     stage.letWritesReach([Z, A, B]);
     await stage.allow();
-    world.overload.windowUnits = units;
+    world.overload.limitUnits = units;
     await play(stage, world, ({ key }) =>
       world.nodes.some((node) => node.rowOf({ namespace, bytes: utf8Encode(key) }) !== undefined),
     );

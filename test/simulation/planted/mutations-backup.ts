@@ -1,10 +1,10 @@
 /** Bugs to plant in the pages of a cluster backup. */
 import type { Mutation } from "./mutation.ts";
 
-const GATHER = "src/replication/backup/gather-window.ts";
+const GATHER = "src/replication/backup/gather-page.ts";
 const CHANGES = "src/replication/backup/read-changes.ts";
 const INCREMENT = "src/replication/backup/increment-page.ts";
-const POINT = "src/cli/repository/read-point.ts";
+const POINT = "src/cli/repository/take-point.ts";
 const POLL = "src/replication/backup/member-poll.ts";
 const READ = "src/replication/backup/read-window.ts";
 
@@ -98,8 +98,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     also: [
       {
         file: INCREMENT,
-        find: "window.add(responses);",
-        replace: "window.add([...responses].filter(([node]) => poll.namers?.includes(node)));",
+        find: "gathered.add(responses);",
+        replace: "gathered.add([...responses].filter(([node]) => poll.namers?.includes(node)));",
       },
     ],
   },
@@ -149,7 +149,7 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     name: "increment: the parent's age is checked only at the start",
     schedule: "increment-reaped-meanwhile",
     file: POINT,
-    find: "if (whyNot !== null) return await readPoint(source, whyNot);",
+    find: "if (whyNot !== null) return await takePoint(source, whyNot);",
     replace: "",
   },
 ];

@@ -1,9 +1,9 @@
 /** Bugs in the quotas and continuations of lists, and in lists within a partition key. */
 import type { Mutation } from "./mutation.ts";
 
-const GATHER = "src/replication/get/gather-scans.ts";
-const LIST = "src/replication/get/list.ts";
-const PAGE = "src/replication/get/list-page.ts";
+const GATHER = "src/replication/list/gather-scans.ts";
+const LIST = "src/replication/list/list.ts";
+const PAGE = "src/replication/list/list-page.ts";
 
 export const LIST_MUTATIONS: readonly Mutation[] = [
   {
@@ -53,7 +53,7 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
   {
     name: "lists: the cached quorums of one level serve another",
     schedule: "continued-lists",
-    file: "src/replication/get/list-cover.ts",
+    file: "src/replication/list/list-cover.ts",
     find: "byName.get(name) ??",
     replace: 'byName.get("one " + policy) ?? byName.get(name) ??',
   },

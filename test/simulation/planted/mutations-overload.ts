@@ -2,7 +2,7 @@
 import type { Mutation } from "./mutation.ts";
 
 const ADMISSION = "src/service/admission/admission.ts";
-const WINDOW = "src/service/admission/window.ts";
+const LIMIT = "src/service/admission/concurrency-limit.ts";
 const DEMAND = "src/service/demand.ts";
 
 export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
@@ -16,7 +16,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   {
     name: "overload: a client that has gone is served",
     schedule: "flood",
-    file: WINDOW,
+    file: LIMIT,
     find: 'if (waiter.client.isGone?.() === true) return "gone";',
     replace: "",
   },
@@ -46,7 +46,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     schedule: "flood",
     file: "src/service/entry.ts",
     find: "return begin(new Running(parts, operation, null, null), work);",
-    replace: `const queued = parts.admission.enter({ lane: "write", cost: 1, namespace: given.namespace ?? "", tokenId: null, isPart: false, client: {} });
+    replace: `const queued = parts.admission.enter({ workClass: "write", cost: 1, namespace: given.namespace ?? "", tokenId: null, isContinuation: false, client: {} });
       const go = (late) => (late === null ? NOT_ADMITTED : begin(new Running(parts, operation, late, null), work));
       return queued instanceof Promise ? queued.then(go) : go(queued);`,
   },
@@ -60,7 +60,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   {
     name: "overload: stuck operations stay in the window",
     schedule: "stuck-window",
-    file: WINDOW,
+    file: LIMIT,
     find: "if (isReceiving || (heldSinceMs ?? 0) <= stuckBeforeMs)",
     replace: "if (isReceiving)",
   },

@@ -10,7 +10,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "a list treats an unreadable row as absent",
-    file: "src/replication/get/scan-local.ts",
+    file: "src/replication/list/scan-local.ts",
     find: "rows.push(...read);",
     replace: "rows.push(...read.filter((row) => row.head !== null));",
   },

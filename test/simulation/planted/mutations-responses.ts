@@ -53,14 +53,14 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "regional reads: a list at `one` shows deleted and expired keys",
-    file: "src/replication/get/list-page.ts",
+    file: "src/replication/list/list-page.ts",
     find: "pushListed(keys, key.text, chosen);",
     replace:
       'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen);',
   },
   {
     name: "regional reads: a list at `one` asks one node, not one for each shard",
-    file: "src/replication/get/list-cover.ts",
+    file: "src/replication/list/list-cover.ts",
     find: "ownerLists.add(reads);",
     replace: 'if (ownerLists.size === 0 || scope.levels.join() !== "one") ownerLists.add(reads);',
   },

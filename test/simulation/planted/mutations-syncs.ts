@@ -90,7 +90,7 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   {
     name: "fsync: a list shows a row that is not durable",
     schedule: "hung-fsync",
-    file: "src/replication/get/scan-local.ts",
+    file: "src/replication/list/scan-local.ts",
     find: "if (!r.store.isDurable(slice.sequence) &&",
     replace: "if (r.store.isOpen(slice.sequence) &&",
   },

@@ -3,7 +3,7 @@ import type { Mutation } from "./mutation.ts";
 
 const APPLY = "src/core/atomic/apply.ts";
 const CLOCK = "src/core/records/clock.ts";
-const HEARD = "src/cluster/members/heard-clocks.ts";
+const HEARD = "src/cluster/time/heard-clocks.ts";
 const LEDGER = "src/core/atomic/ledger.ts";
 
 const ASSUMED = {
@@ -103,7 +103,7 @@ const BUGS: readonly Mutation[] = [
   {
     name: "an atomic key is written without a sample",
     schedule: "atomic-without-sample",
-    file: "src/cluster/members/time-source.ts",
+    file: "src/cluster/time/time-source.ts",
     find: "isOnlyOwner && isAlone ? clocks.agreed() : null",
     replace: "clocks.agreed()",
   },

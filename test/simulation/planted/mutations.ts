@@ -192,7 +192,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "a list asks one owner of each shard",
-    file: "src/replication/get/list-cover.ts",
+    file: "src/replication/list/list-cover.ts",
     find: "needed.push(quorum.needed);",
     replace: "needed.push(1);",
   },

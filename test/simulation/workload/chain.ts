@@ -2,8 +2,8 @@
 import {
   type Parent,
   type PointSource,
-  readPoint,
-} from "../../../src/cli/repository/read-point.ts";
+  takePoint,
+} from "../../../src/cli/repository/take-point.ts";
 import type { BackupPositions, MemberPositions } from "../../../src/core/records/backup-entry.ts";
 import { BackupPromise } from "../checkers/backups.ts";
 import { urlOf } from "../client-call.ts";
@@ -126,7 +126,7 @@ export class Chain {
         return { ...page, entries: page.entries.length };
       },
     };
-    const { start, whyFull, positions } = await readPoint(source, last ?? "the first");
+    const { start, whyFull, positions } = await takePoint(source, last ?? "the first");
     const { fromMs: startedAtMs, forced, starts } = start as BackupPositions;
     const parent = whyFull === null ? last : null;
     this.#last = {
