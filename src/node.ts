@@ -1,11 +1,11 @@
 /** The composition root: builds one node from its configuration, its environment and its opened data directory. */
 
 import { Cluster } from "./cluster/cluster.ts";
-import type { ClockMonitor } from "./cluster/time/clock-monitor.ts";
 import type { ProcessReport } from "./cluster/members/member-report.ts";
 import { Keyring } from "./cluster/peers/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
+import type { ClockMonitor } from "./cluster/time/clock-monitor.ts";
 import type { TrafficPoll } from "./cluster/traffic.ts";
 import { assert } from "./core/base/assert.ts";
 import type { ClusterId, NodeId } from "./core/base/ids.ts";

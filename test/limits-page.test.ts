@@ -1,7 +1,13 @@
 /** docs/reference/limits.md must match the constants in the code. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { DECISION_TIMEOUT_MS, FOUNDERS_MAX, SLOW_DISK_ALWAYS_MS, SLOW_DISK_FACTOR, SLOW_DISK_MIN_MS } from "../src/cluster/members/cluster-limits.ts";
+import {
+  DECISION_TIMEOUT_MS,
+  FOUNDERS_MAX,
+  SLOW_DISK_ALWAYS_MS,
+  SLOW_DISK_FACTOR,
+  SLOW_DISK_MIN_MS,
+} from "../src/cluster/members/cluster-limits.ts";
 import { CLOCK_OFFSET_ALARM_MS } from "../src/cluster/time/time-limits.ts";
 import * as core from "../src/core/base/limits.ts";
 import { PARTITION_KEY_DEPTH_MAX } from "../src/core/base/partition-key.ts";

@@ -162,7 +162,8 @@ function proxyOptions(proxy: URL, headers: object, trust: Trust): object {
   const user = percentDecoded(`${proxy.username}:${proxy.password}`);
   const authorization = `Basic ${Buffer.from(user).toString("base64")}`;
   return {
-    ...trust, servername: namesOf(proxy).servername,
+    ...trust,
+    servername: namesOf(proxy).servername,
     headers: { ...headers, ...(user !== ":" && { "proxy-authorization": authorization }) },
   };
 }

@@ -162,7 +162,11 @@ async function listen(
   const fastPath = fastPathOf(server, options, () => drain.isDraining);
   if (IS_BUN) timeHeads(server, limits.connectionsCheckingInterval);
   const front = secure(server);
-  const drain: NodeDrain = new NodeDrain(server, (socket) => fastPath?.isBusy(socket) === true, front);
+  const drain: NodeDrain = new NodeDrain(
+    server,
+    (socket) => fastPath?.isBusy(socket) === true,
+    front,
+  );
   const url = await bindWithLimit(
     front?.acceptor ?? server,
     options,

@@ -107,7 +107,8 @@ export async function runNode(
       env: { ...env, transport: withWan(transport, env.clock, config) },
       data,
       runtime: `${parts.name}, ${sqlite.name}`,
-      processStats, logged: logger,
+      processStats,
+      logged: logger,
       ...(tls !== null && { tls }),
       ...(https !== null && { https }),
     });
@@ -124,7 +125,11 @@ export async function runNode(
     opened.push(inBackground(warmUp));
     const { region, zone, peerUrl } = config.node;
     logger.info("node-listening", {
-      node: node.nodeId, region, zone, url, peerUrl,
+      node: node.nodeId,
+      region,
+      zone,
+      url,
+      peerUrl,
       data: dataDirectory,
       starts: data.incarnation,
       pid: process.pid,

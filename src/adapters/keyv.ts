@@ -130,8 +130,16 @@ class Keyv6Store extends Store {
     store: "keyvStorage",
     expires: true,
     methods: {
-      get: ASYNC, set: ASYNC, has: ASYNC, delete: ASYNC, clear: ASYNC, iterator: ASYNC,
-      getMany: ASYNC, setMany: ASYNC, hasMany: ASYNC, deleteMany: ASYNC,
+      get: ASYNC,
+      set: ASYNC,
+      has: ASYNC,
+      delete: ASYNC,
+      clear: ASYNC,
+      iterator: ASYNC,
+      getMany: ASYNC,
+      setMany: ASYNC,
+      hasMany: ASYNC,
+      deleteMany: ASYNC,
       disconnect: { exists: false, methodType: "none" },
     },
   } as const;

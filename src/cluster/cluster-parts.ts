@@ -9,11 +9,11 @@ import { AccessStore } from "./access/access-store.ts";
 import { AccessTokens } from "./access/access-tokens.ts";
 import { gossipSync } from "./gossip-sync.ts";
 import { Acceptor } from "./layout/acceptor.ts";
-import { JoinAdmission, type Waiting } from "./layout/join-admission.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import type { ConsensusParts } from "./layout/consensus-parts.ts";
 import { Founding } from "./layout/founding.ts";
 import { Freezer } from "./layout/freezer.ts";
+import { JoinAdmission, type Waiting } from "./layout/join-admission.ts";
 import { layoutMember } from "./layout/join-terms.ts";
 import { Joining } from "./layout/joining.ts";
 import { DECIDED } from "./layout/layout-codec.ts";
@@ -24,7 +24,6 @@ import { Recovery } from "./layout/recovery.ts";
 import { Serial } from "./layout/serial.ts";
 import { VersionFinisher } from "./layout/version-finisher.ts";
 import { loadAddressBook } from "./members/address-book.ts";
-import { ClockMonitor } from "./time/clock-monitor.ts";
 import { VOTER_REQUEST } from "./members/cluster-limits.ts";
 import { DiskMonitor } from "./members/disk-monitor.ts";
 import { FirstContact } from "./members/first-contact.ts";
@@ -38,11 +37,12 @@ import type { MemberReport } from "./members/member-report.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { Reachability } from "./members/reachability.ts";
 import { Suspicion } from "./members/suspicion.ts";
-import { SampledTime, type TimeSource } from "./time/time-source.ts";
 import { Rebalancer } from "./rebalance/rebalancer.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import { Namespaces } from "./settings/namespaces.ts";
 import { SettingsStore } from "./settings/settings-store.ts";
+import { ClockMonitor } from "./time/clock-monitor.ts";
+import { SampledTime, type TimeSource } from "./time/time-source.ts";
 
 const REMOVED_ADVICE =
   "this node was removed from its cluster and is stopping. If it was removed while it was down, its data directory " +

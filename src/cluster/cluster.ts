@@ -15,7 +15,6 @@ import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { newClusterId } from "./layout/founding.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
-import type { ClockMonitor } from "./time/clock-monitor.ts";
 import type { LastBackup } from "./members/last-backup.ts";
 import type { DiskReport } from "./members/member-report.ts";
 import type {
@@ -27,12 +26,13 @@ import type {
 } from "./members/membership.ts";
 import { PauseDetector } from "./members/pause-detector.ts";
 import { guessedRoundTripMs } from "./members/round-trips.ts";
-import type { TimeSource } from "./time/time-source.ts";
 import type { MessageHandlers, WireFields } from "./peers/peer-channel.ts";
 import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import type { NamespaceSettingsStore } from "./settings/namespace-settings.ts";
 import { SharedRun } from "./shared-run.ts";
+import type { ClockMonitor } from "./time/clock-monitor.ts";
+import type { TimeSource } from "./time/time-source.ts";
 
 /** How many peers to ask for a newer layout when a namespace is unknown. */
 const REFRESH_PEERS = 2;

@@ -1,9 +1,9 @@
 /** The figures of one node, as `/metrics` shows them. */
 
-import type { ClockMonitor } from "../cluster/time/clock-monitor.ts";
 import type { DiskReport } from "../cluster/members/member-report.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
 import type { RebalanceWork, RebalanceWorker } from "../cluster/rebalance/work.ts";
+import type { ClockMonitor } from "../cluster/time/clock-monitor.ts";
 import {
   counter,
   countMetrics,

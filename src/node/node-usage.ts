@@ -74,7 +74,10 @@ export class NodeUsage implements Worker {
     const sizes = new Map(rows.map((row) => [row.namespace, row]));
     return this.#metrics.collect(
       namespaces.map(({ id, name }) => ({
-        id, name, size: sizes.get(id), totals: service.get().limiter.totals(id),
+        id,
+        name,
+        size: sizes.get(id),
+        totals: service.get().limiter.totals(id),
         bytesMax: cluster.settings.get(id).bytesMax,
       })),
     );

@@ -15,8 +15,8 @@ import { SliceScheduler } from "./bulk/slice-scheduler.ts";
 import { addToCounter, counterReader, deleteCounter } from "./counters/counter-requests.ts";
 import { explainKey } from "./get/explain.ts";
 import { isMissedQuorum, withGaps } from "./get/gap-failure.ts";
-import { listKeys } from "./list/list.ts";
 import { readHere } from "./get/read-here.ts";
+import { listKeys } from "./list/list.ts";
 import { forwardPut } from "./put/forward.ts";
 import type { Replication } from "./replica/context.ts";
 import type {

@@ -20,8 +20,8 @@ import type { Coordinator } from "./coordinator.ts";
 import { type DataGuard, notOwner } from "./data-guard.ts";
 import { fallbackRead, localRead } from "./get/local-read.ts";
 import { handleReadSlice, READ_SLICE } from "./get/read-slice-message.ts";
-import { scanLocal } from "./list/scan-local.ts";
 import { HELD } from "./handoff/held.ts";
+import { scanLocal } from "./list/scan-local.ts";
 import {
   encodeAck,
   READ,

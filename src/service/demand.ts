@@ -1,12 +1,28 @@
 /** What each operation asks of admission control. */
 import type { AdmissionDemand } from "./admission/admission.ts";
-import { batchCost, batchWorkClass, keyCost, type WorkClass, scanCost } from "./admission/work-classes.ts";
+import {
+  batchCost,
+  batchWorkClass,
+  keyCost,
+  scanCost,
+  type WorkClass,
+} from "./admission/work-classes.ts";
 import type { ClientOperation } from "./operation.ts";
 
-export function admissionDemandOf(operation: ClientOperation, isContinuation: boolean): AdmissionDemand {
+export function admissionDemandOf(
+  operation: ClientOperation,
+  isContinuation: boolean,
+): AdmissionDemand {
   const { namespace, permit, client } = operation;
   const cost = costOf(operation, isContinuation);
-  return { workClass: workClassOf(operation), cost, namespace, tokenId: permit.id, isContinuation, client };
+  return {
+    workClass: workClassOf(operation),
+    cost,
+    namespace,
+    tokenId: permit.id,
+    isContinuation,
+    client,
+  };
 }
 
 function workClassOf(operation: ClientOperation): WorkClass {

@@ -13,7 +13,10 @@ import { NOT_ADMITTED, Refusal, refusalOf, refused } from "./refusal.ts";
 
 interface Parts {
   readonly admission: Pick<Admission, "enter" | "noteRefused">;
-  readonly limiter: Pick<NamespaceLimiter, "enter" | "chargeBatch" | "chargeUpTo" | "noteOverloaded">;
+  readonly limiter: Pick<
+    NamespaceLimiter,
+    "enter" | "chargeBatch" | "chargeUpTo" | "noteOverloaded"
+  >;
 }
 
 interface Resource {

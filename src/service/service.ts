@@ -33,8 +33,8 @@ import type {
 import { atomicPut, checkWrite, hasWriteId, refuseIfLate, valueBytesMaxOf } from "./kinds.ts";
 import { listOperation, listPage, type Page } from "./list.ts";
 import { listValues, type ValuePage, type ValueRenderer } from "./list-values.ts";
-import { NamespaceLimiter } from "./namespace-limiter.ts";
 import { OperationMetrics } from "./metrics.ts";
+import { NamespaceLimiter } from "./namespace-limiter.ts";
 import {
   type AdminOperation,
   type BatchOperation,

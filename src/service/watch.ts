@@ -86,7 +86,12 @@ function pacerOf(
   { namespace, permit, key }: WatchOperation,
 ): NonNullable<WatchRequest["pace"]> {
   const rows = key === null ? CHANGES_PAGE_ROWS_MAX : 1;
-  const demand = { workClass: "scan", cost: scanCost(rows), namespace, tokenId: permit.id } as const;
+  const demand = {
+    workClass: "scan",
+    cost: scanCost(rows),
+    namespace,
+    tokenId: permit.id,
+  } as const;
   return (isVoid, page) =>
     entry.pace(demand, isVoid, async (ticket) => {
       const keys = await page();

@@ -54,7 +54,8 @@ export async function breakOffPut(
   holdMs: number,
 ): Promise<Called> {
   const sent = request(url, {
-    method: "PUT", agent: false,
+    method: "PUT",
+    agent: false,
     headers: { ...headers, "content-length": body.length },
   });
   sent.on("error", () => undefined);

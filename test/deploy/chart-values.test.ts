@@ -138,7 +138,10 @@ describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => 
     const environment = planPods(1, parts)[0]?.environment ?? {};
     const any = { host: "::" };
     expect(resolveServeConfig({ flags: {}, environment, file: null })).toMatchObject({
-      listen: any, peerListen: any, healthListen: any, https: { listen: any },
+      listen: any,
+      peerListen: any,
+      healthListen: any,
+      https: { listen: any },
       peerTls: { isAuto: true, certFile: "/tls/tls.crt" },
       warnings: [],
     });

@@ -5,7 +5,10 @@ test("warnings and errors are counted by event, and every line is passed on", ()
   const lines: string[] = [];
   const at = (level: string) => (event: string) => void lines.push(`${level} ${event}`);
   const logger = new CountingLogger({
-    debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error"),
+    debug: at("debug"),
+    info: at("info"),
+    warn: at("warn"),
+    error: at("error"),
   });
   logger.debug("a");
   logger.info("b");
@@ -27,7 +30,10 @@ test("warnings and errors are counted by event, and every line is passed on", ()
 test("the lines that a logger has lost are a metric", () => {
   const ignore = (): void => undefined;
   const logger = new CountingLogger({
-    debug: ignore, info: ignore, warn: ignore, error: ignore,
+    debug: ignore,
+    info: ignore,
+    warn: ignore,
+    error: ignore,
     lostLines: () => ({ admin: 0, error: 0, write: 7, other: 0 }),
   });
   expect(logger.collect().filter(({ value }) => value > 0)).toMatchObject([

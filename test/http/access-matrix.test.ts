@@ -113,36 +113,55 @@ const ROWS: Readonly<Record<string, Row>> = {
   ...Object.fromEntries(CLOUDFLARE.map(cloudflareRow)),
   "GET /v1/kv/{ns}/{key}": { target: `/v1/kv/default/${KEY}`, status: 200, open: ["readOnly"] },
   "PUT /v1/kv/{ns}/{key}": {
-    target: `/v1/kv/default/${KEY}`, body: "x", status: 204, open: ["writeOnly"],
+    target: `/v1/kv/default/${KEY}`,
+    body: "x",
+    status: 204,
+    open: ["writeOnly"],
   },
   "DELETE /v1/kv/{ns}/{key}": {
-    target: `/v1/kv/default/${KEY}`, status: 204, open: ["writeOnly"],
+    target: `/v1/kv/default/${KEY}`,
+    status: 204,
+    open: ["writeOnly"],
   },
   // The namespace is plain. The rights of each operation are tested in routes/kinds.test.ts.
   "POST /v1/kv/{ns}/{key}": {
-    target: `/v1/kv/default/${KEY}?touch=true&ttl=1`, status: 405, open: ["writeOnly"],
+    target: `/v1/kv/default/${KEY}?touch=true&ttl=1`,
+    status: 405,
+    open: ["writeOnly"],
   },
   "GET /v1/keys/{ns}": {
-    target: `/v1/keys/default?prefix=${PREFIX}`, status: 200, open: ["listOnly"],
+    target: `/v1/keys/default?prefix=${PREFIX}`,
+    status: 200,
+    open: ["listOnly"],
   },
   "GET /v1/watch/{ns}": {
-    target: `/v1/watch/default?prefix=${PREFIX}`, status: 200, open: ["listOnly"],
+    target: `/v1/watch/default?prefix=${PREFIX}`,
+    status: 200,
+    open: ["listOnly"],
   },
   // The item's status for a token of another prefix is tested below.
   "POST /v1/batch/{ns}": {
-    target: "/v1/batch/default", body: BATCH, status: 200,
+    target: "/v1/batch/default",
+    body: BATCH,
+    status: 200,
     open: ["otherPrefix", "readOnly", "writeOnly"],
   },
   "GET /v1/namespaces": {
-    target: "/v1/namespaces", status: 200,
+    target: "/v1/namespaces",
+    status: 200,
     // A token sees only the namespaces that it may enter.
     open: [...ANY_IN_DEFAULT, "otherNamespace", "metrics", "backup"],
   },
   "GET /v1/namespaces/{ns}": {
-    target: "/v1/namespaces/default", status: 200, open: [...ANY_IN_DEFAULT, "metrics"],
+    target: "/v1/namespaces/default",
+    status: 200,
+    open: [...ANY_IN_DEFAULT, "metrics"],
   },
   "PUT /v1/namespaces/{ns}": {
-    target: "/v1/namespaces/default", body: "{}", status: 200, open: [],
+    target: "/v1/namespaces/default",
+    body: "{}",
+    status: 200,
+    open: [],
   },
   "DELETE /v1/namespaces/{ns}": { target: "/v1/namespaces/other", status: 204, open: [] },
   "GET /v1/cluster": { target: "/v1/cluster", status: 200, open: ["metrics"] },
@@ -156,17 +175,24 @@ const ROWS: Readonly<Record<string, Row>> = {
   "GET /v1/cluster/top": { target: "/v1/cluster/top", status: 200, open: [] },
   "GET /v1/cluster/ring": { target: "/v1/cluster/ring", status: 200, open: ["metrics"] },
   "GET /v1/cluster/explain/{ns}/{key}": {
-    target: `/v1/cluster/explain/default/${KEY}`, status: 200, open: ["readOnly"],
+    target: `/v1/cluster/explain/default/${KEY}`,
+    status: 200,
+    open: ["readOnly"],
   },
   "GET /v1/cluster/change": { target: "/v1/cluster/change", status: 200, open: ["metrics"] },
   "POST /v1/cluster/plan": { target: "/v1/cluster/plan", body: "{}", status: 200, open: [] },
   "POST /v1/cluster/apply": { target: "/v1/cluster/apply", body: PLAN, status: 200, open: [] },
   "POST /v1/cluster/force": {
-    target: "/v1/cluster/force", body: '{"lost":[]}', status: 200, open: [],
+    target: "/v1/cluster/force",
+    body: '{"lost":[]}',
+    status: 200,
+    open: [],
   },
   "POST /v1/cluster/abort": { target: "/v1/cluster/abort", status: 200, open: [] },
   "PUT /v1/cluster/copy-rate": {
-    target: "/v1/cluster/copy-rate", body: '{"bytesPerSecond":1048576}', status: 200,
+    target: "/v1/cluster/copy-rate",
+    body: '{"bytesPerSecond":1048576}',
+    status: 200,
     open: [],
   },
   "POST /v1/backups": { target: "/v1/backups", status: 201, open: [] },
@@ -178,7 +204,9 @@ const ROWS: Readonly<Record<string, Row>> = {
     open: ["backup"],
   },
   "POST /v1/cluster/backup/records": {
-    target: `/v1/cluster/backup/records?restore=${"0".repeat(32)}`, status: 200, open: [],
+    target: `/v1/cluster/backup/records?restore=${"0".repeat(32)}`,
+    status: 200,
+    open: [],
   },
   "GET /v1/cluster/backup/positions": {
     target: "/v1/cluster/backup/positions",
@@ -186,8 +214,10 @@ const ROWS: Readonly<Record<string, Row>> = {
     open: ["backup"],
   },
   "POST /v1/cluster/backup/changes": {
-    target: "/v1/cluster/backup/changes", body: '{"since":{},"cursor":null}',
-    status: 200, open: ["backup"],
+    target: "/v1/cluster/backup/changes",
+    body: '{"since":{},"cursor":null}',
+    status: 200,
+    open: ["backup"],
   },
   "POST /v1/cluster/backup/success": {
     target: "/v1/cluster/backup/success",
@@ -200,7 +230,10 @@ const ROWS: Readonly<Record<string, Row>> = {
     open: ["backup"],
   },
   "POST /v1/cluster/backup/tokens": {
-    target: "/v1/cluster/backup/tokens", body: '{"tokens":[]}', status: 200, open: [],
+    target: "/v1/cluster/backup/tokens",
+    body: '{"tokens":[]}',
+    status: 200,
+    open: [],
   },
   "GET /v1/quarantine": { target: "/v1/quarantine", status: 200, open: [] },
   "GET /v1/tokens": { target: "/v1/tokens", status: 200, open: [] },

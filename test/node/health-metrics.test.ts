@@ -54,8 +54,11 @@ test("a node that waits for others is not ready", async () => {
 test("the event loop's delay is the lateness of a timer, and unknown figures are left out", async () => {
   let nowMs = 5_000;
   const metrics = new ProcessMetrics({ monotonicMs: () => nowMs }, () => ({
-    cpuSeconds: 1.5, residentBytes: 64, startedAtMs: 2_500,
-    openFiles: null, openFilesMax: null,
+    cpuSeconds: 1.5,
+    residentBytes: 64,
+    startedAtMs: 2_500,
+    openFiles: null,
+    openFilesMax: null,
   }));
   for (const lateMs of [0, 250, 0]) {
     const pauseMs = await metrics.step();

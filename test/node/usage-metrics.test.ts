@@ -5,7 +5,10 @@ import { UsageMetrics } from "../../src/node/usage-metrics.ts";
 
 test("namespaces beyond the limit share a label, whose counters never fall", () => {
   const namespaces = Array.from({ length: NAMESPACE_LABELS_MAX + 3 }, (_, id) => ({
-    id, name: `n${id}`, size: { keys: 1, bytes: 7, expiredBytes: 2 }, bytesMax: null,
+    id,
+    name: `n${id}`,
+    size: { keys: 1, bytes: 7, expiredBytes: 2 },
+    bytesMax: null,
     totals: countsOf(() => 5),
   }));
   const metrics = new UsageMetrics();

@@ -56,7 +56,10 @@ describe("the bytes of a session", () => {
   test("hold 64 keys of three coordinators with space to spare", () => {
     const dots = [1, 2, 3].map((actor) => dotOf(actor, 2 ** 40, 2 ** 20));
     const entries = Array.from({ length: SESSION_ENTRIES_MAX }, (_, lo) => ({
-      hash: { hi: 7, lo }, usedAtMs: NOW, dots, goneFromMs: null,
+      hash: { hi: 7, lo },
+      usedAtMs: NOW,
+      dots,
+      goneFromMs: null,
     }));
     const bytes = encodeSession({ newestStamp: NOW * 1000, entries }, at(NOW), SESSION_BYTES_MAX);
     expect(bytes.length).toBeLessThan(SESSION_BYTES_MAX / 2);

@@ -17,7 +17,10 @@ test.skipIf("Bun" in globalThis || "Deno" in globalThis)(
     const root = fileURLToPath(new URL("../../", import.meta.url));
     const today = new Set(
       await publicNames({
-        root, loadCommands: loadAll, configKeys: SERVE_OPTION_KEYS, environmentName,
+        root,
+        loadCommands: loadAll,
+        configKeys: SERVE_OPTION_KEYS,
+        environmentName,
       }),
     );
     expect(NAMED_RELEASES.flatMap(readReleasedNames).filter((name) => !today.has(name))).toEqual(

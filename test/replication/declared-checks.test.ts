@@ -32,7 +32,10 @@ async function outcomeOf(checks: Checks, situation: Situation): Promise<string> 
     },
   };
   const message = dataMessage({
-    id: 255, name: "sample", onDiskFull: "nothing-stored", ...checks,
+    id: 255,
+    name: "sample",
+    onDiskFull: "nothing-stored",
+    ...checks,
     request: wireStruct({ layoutVersion: int(1), namespace: count }),
     response: noFields,
   });

@@ -65,8 +65,14 @@ async function startProxy(port: number, { status = 200, isSecure = false } = {})
 
 async function ask(url: string, request: Partial<BucketRequest> = {}): Promise<string> {
   const response = await fetchBucket(url, {
-    method: "GET", headers: new Headers(), body: undefined, proxy: null, authorities: null,
-    stallMs: 60_000, isStopped: () => false, ...request,
+    method: "GET",
+    headers: new Headers(),
+    body: undefined,
+    proxy: null,
+    authorities: null,
+    stallMs: 60_000,
+    isStopped: () => false,
+    ...request,
   });
   return await response.text();
 }

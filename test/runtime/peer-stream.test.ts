@@ -76,11 +76,16 @@ interface Setting {
 async function pair({ callerTls, listenerTls, wrap, through }: Setting = {}) {
   const state = { upgrades: 0, beforeResponse: (): Promise<unknown> => Promise.resolve() };
   const bob = makeNode({
-    id: BOB, clock: systemClock, wire: new TestWire(),
+    id: BOB,
+    clock: systemClock,
+    wire: new TestWire(),
     handlers: { write: (fields) => state.beforeResponse().then(() => fields) },
   });
   const listener = await listenPeer({
-    host: "127.0.0.1", port: 0, tls: listenerTls ?? null, ...PEER_LISTENER_LIMITS,
+    host: "127.0.0.1",
+    port: 0,
+    tls: listenerTls ?? null,
+    ...PEER_LISTENER_LIMITS,
     admit: bob.admit,
     handler: (request) => {
       if (request.path === STREAM_PATH) state.upgrades++;
@@ -91,8 +96,12 @@ async function pair({ callerTls, listenerTls, wrap, through }: Setting = {}) {
   const url = (await through?.(listener.url)) ?? listener.url;
   const transport = createNetTransport({ responseBytesMax: 1e6, tls: callerTls ?? null });
   const client = new PeerClient({
-    env: { ...bob.env, transport }, sessionClock: systemClock, keyring: bob.keyring,
-    self: ALICE, clusterId: () => CLUSTER, messageLifeMs: MESSAGE_LIFE_MS,
+    env: { ...bob.env, transport },
+    sessionClock: systemClock,
+    keyring: bob.keyring,
+    self: ALICE,
+    clusterId: () => CLUSTER,
+    messageLifeMs: MESSAGE_LIFE_MS,
     addressOf: () => url,
   });
   undo.push(() => {

@@ -33,10 +33,16 @@ test("a change names who made it, in which request, and the fields before and af
     { action: "namespace.delete", target: "shop", outcome: "refused", code: "namespace_protected" },
   ]);
   expect(world.audits[1]).toEqual({
-    action: "namespace.update", target: "shop", tokenId, tokenName: "ops",
-    requestId: response.headers.get("x-request-id"), outcome: "ok", status: 200,
+    action: "namespace.update",
+    target: "shop",
+    tokenId,
+    tokenName: "ops",
+    requestId: response.headers.get("x-request-id"),
+    outcome: "ok",
+    status: 200,
     address: "192.0.2.7",
-    changes: '{"bytesMax":9,"protected":true}', before: '{"bytesMax":5,"protected":false}',
+    changes: '{"bytesMax":9,"protected":true}',
+    before: '{"bytesMax":5,"protected":false}',
   });
 });
 

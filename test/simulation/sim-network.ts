@@ -176,7 +176,12 @@ export class SimNetwork {
     connection.isUpgraded = true;
     this.#parts.count("stream opened");
     return new SimStream({
-      network: this.#parts, caller, receiver, connection, reader, accept,
+      network: this.#parts,
+      caller,
+      receiver,
+      connection,
+      reader,
+      accept,
       transit: (direction, exchange) => this.#transit({ ...call, ...exchange }, direction),
       holds: (deliver) => this.proxy?.holds("peer message", deliver) === true,
       onClose: () => this.connections.close(connection),

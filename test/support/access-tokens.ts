@@ -26,8 +26,14 @@ export function addToken(
   const digest = new Uint8Array(createHash("sha256").update(token.secret).digest());
   access.state = "closed";
   access.set({
-    id: token.id, digest, name: "", createdAtMs: 0, expiresAtMs: 0, isRevoked: false,
-    grants, ...changes,
+    id: token.id,
+    digest,
+    name: "",
+    createdAtMs: 0,
+    expiresAtMs: 0,
+    isRevoked: false,
+    grants,
+    ...changes,
   });
   return tokenText(token);
 }

@@ -1,9 +1,9 @@
 import type { Clock } from "../../src/env/clock.ts";
 import {
   Admission,
+  type AdmissionDemand,
   type AdmissionOptions,
   type AdmissionSignals,
-  type AdmissionDemand,
 } from "../../src/service/admission/admission.ts";
 import type { Ticket } from "../../src/service/admission/concurrency-limit.ts";
 
@@ -34,7 +34,13 @@ export interface Job {
   waitedMs: number;
 }
 
-const PUT = { workClass: "write", cost: 1, namespace: "default", tokenId: null, isContinuation: false } as const;
+const PUT = {
+  workClass: "write",
+  cost: 1,
+  namespace: "default",
+  tokenId: null,
+  isContinuation: false,
+} as const;
 /** By default time passes in steps of this length, at which no timer is late. */
 const TICK_MS = 20;
 

@@ -30,13 +30,23 @@ function refusal(...argv: string[]): string {
 describe("the command line of a program for developers", () => {
   test("returns the given values, and defaults for the rest", () => {
     expect(parseCommandLine(LINE, [])).toEqual({
-      rounds: 3, seed: undefined, runtime: "node", only: ["a", "b"],
-      totals: undefined, trace: false, serve: false,
+      rounds: 3,
+      seed: undefined,
+      runtime: "node",
+      only: ["a", "b"],
+      totals: undefined,
+      trace: false,
+      serve: false,
     });
     const argv = ["--rounds=7", "--seed", "0", "--runtime", "bun", "--only", "c,a", "--trace"];
     expect(parseCommandLine(LINE, [...argv, "--totals", "x/y"])).toEqual({
-      rounds: 7, seed: 0, runtime: "bun", only: ["c", "a"], totals: "x/y",
-      trace: true, serve: false,
+      rounds: 7,
+      seed: 0,
+      runtime: "bun",
+      only: ["c", "a"],
+      totals: "x/y",
+      trace: true,
+      serve: false,
     });
   });
 

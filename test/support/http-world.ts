@@ -102,8 +102,13 @@ const QUARANTINED: QuarantinedRow = {
   key: "k",
   siblings: [
     {
-      stamp: 1, deleted: false, value: utf8Encode("a value"), valueBytes: 7,
-      contentType: "text/plain", metadata: "", expiresAtMs: 0,
+      stamp: 1,
+      deleted: false,
+      value: utf8Encode("a value"),
+      valueBytes: 7,
+      contentType: "text/plain",
+      metadata: "",
+      expiresAtMs: 0,
     },
   ],
 };
@@ -470,7 +475,12 @@ function emptyPage(): Promise<BackupPage> {
 const POSITIONS: BackupPositions = {
   starts: ["e".repeat(32)],
   members: { [NODE_A]: { database: "d".repeat(32), sequence: 7 }, [NODE_B]: null },
-  tooOld: [], fromMs: 1, toMs: 2, graceMs: 86_400_000, writeLifeMs: 120_000, forced: 0,
+  tooOld: [],
+  fromMs: 1,
+  toMs: 2,
+  graceMs: 86_400_000,
+  writeLifeMs: 120_000,
+  forced: 0,
 };
 
 function noPeers(): Promise<never> {

@@ -63,8 +63,14 @@ export class ListCluster extends ReplicationCluster {
     const before = { ...counters };
     const start = utf8Encode(prefix);
     let request: ListRequest = {
-      namespace: this.namespace, start, end: successorOfPrefix(start), reverse: false,
-      limit: 1000, conflict: "majority", timeoutMs: 5_000, session: null,
+      namespace: this.namespace,
+      start,
+      end: successorOfPrefix(start),
+      reverse: false,
+      limit: 1000,
+      conflict: "majority",
+      timeoutMs: 5_000,
+      session: null,
       ...terms,
     };
     const pages: string[][] = [];

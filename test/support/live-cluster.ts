@@ -118,22 +118,35 @@ export class LiveCluster {
     const options: NodeOptions = {
       runtime: "a test",
       config: {
-        region, zone: "z1", weight: 1, role: "storage", url: this.url,
+        region,
+        zone: "z1",
+        weight: 1,
+        role: "storage",
+        url: this.url,
         ...{
           peerUrl: `http://127.0.0.1:${index + 1}`,
           join: index === 0 ? [] : ["http://127.0.0.1:1"],
         },
-        bootstrapExpect: count, partitions: 16, copies: 3, cacheBytes: 1 << 20,
+        bootstrapExpect: count,
+        partitions: 16,
+        copies: 3,
+        cacheBytes: 1 << 20,
         ...{
           secrets: parseSecrets("the secret", LIVE_SECRET),
           durability: "power",
           corsOrigins: [],
         },
-        requestTimeoutMs: 20_000, gossipIntervalMs: 100, open: false, loopbackOnly: true,
+        requestTimeoutMs: 20_000,
+        gossipIntervalMs: 100,
+        open: false,
+        loopbackOnly: true,
         ...config,
       },
       env: {
-        clock, random, crypto: systemCrypto, hasher,
+        clock,
+        random,
+        crypto: systemCrypto,
+        hasher,
         logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
         transport: this.#transport(index),
         failStop: (reason) => {
@@ -141,9 +154,14 @@ export class LiveCluster {
         },
       },
       data: {
-        nodeId: parseNodeId(bytesToHex(random.bytes(16))), clusterId: undefined,
-        disk: new SimDisk().open(), values: new SimValueFiles().open(),
-        incarnation: 1, forgotten: false, setClusterId: ignore, close: ignore,
+        nodeId: parseNodeId(bytesToHex(random.bytes(16))),
+        clusterId: undefined,
+        disk: new SimDisk().open(),
+        values: new SimValueFiles().open(),
+        incarnation: 1,
+        forgotten: false,
+        setClusterId: ignore,
+        close: ignore,
       },
     };
     return createNode(adjust?.(options, index) ?? options);

@@ -43,10 +43,21 @@ export class MadeUpPoints {
     const content = utf8Encode('{"namespaces":[],"tokens":[],"gaps":[]}');
     await this.repository.mark("cluster");
     return {
-      gyre: "restore point", version: 1, cluster: "cluster", ...head,
-      parent: parent?.id ?? null, startedAtMs, finishedAtMs: startedAtMs + 1000,
-      fullAtMs: parent?.fullAtMs ?? startedAtMs, forced: 0, starts: [], positions: null,
-      entries: 0, gaps: 0, parts: [], ...more,
+      gyre: "restore point",
+      version: 1,
+      cluster: "cluster",
+      ...head,
+      parent: parent?.id ?? null,
+      startedAtMs,
+      finishedAtMs: startedAtMs + 1000,
+      fullAtMs: parent?.fullAtMs ?? startedAtMs,
+      forced: 0,
+      starts: [],
+      positions: null,
+      entries: 0,
+      gaps: 0,
+      parts: [],
+      ...more,
       catalog: await this.repository.writePart(head, "catalog", content),
     };
   }

@@ -295,7 +295,10 @@ export class ReplicationCluster {
       newShards,
       gaps,
       may: new Permissions({
-        rebuild, newShards, gaps, store,
+        rebuild,
+        newShards,
+        gaps,
+        store,
         layout: () => membership.layout(),
         mayBeCopy: () => this.unsure.has(member.id),
       }),
@@ -353,7 +356,9 @@ export class ReplicationCluster {
       keyId: this.digestKeyId,
     });
     const shardTransfer = createShardTransfer({
-      r: replication, trees, keyId: this.digestKeyId,
+      r: replication,
+      trees,
+      keyId: this.digestKeyId,
       isStopping: () => false,
       syncHorizons: () => Promise.resolve(true),
     });

@@ -35,7 +35,11 @@ export class Sources {
     return this.#service(at).changes(this.#c.node(of).id, {
       layoutVersion: this.#c.node(at).replication.membership.layout()?.version ?? 0,
       ranges: [this.range("", null)],
-      after: null, afterKey: null, interval: null, waitMs: 0, limit: 100,
+      after: null,
+      afterKey: null,
+      interval: null,
+      waitMs: 0,
+      limit: 100,
       ...options,
     });
   }

@@ -146,8 +146,13 @@ function respond(status: number): Response {
 function configOf(index: number, region: string): NodeConfig {
   const peerUrlOf = (at: number): string => `http://127.0.0.1:${at + 2}`;
   return {
-    region, zone: "z1", weight: 1, role: "storage", url: `http://${HOST}`,
-    peerUrl: peerUrlOf(index), join: index === 0 ? [] : [peerUrlOf(0)],
+    region,
+    zone: "z1",
+    weight: 1,
+    role: "storage",
+    url: `http://${HOST}`,
+    peerUrl: peerUrlOf(index),
+    join: index === 0 ? [] : [peerUrlOf(0)],
     bootstrapExpect: REGIONS.length,
     partitions: 64,
     copies: 3,

@@ -5,8 +5,8 @@ import { counted, isoTime } from "../kit/output.ts";
 import { type Progress, startProgress } from "../kit/progress.ts";
 import { findParent, type Past, refuseOtherCluster } from "../repository/find-parent.ts";
 import { newPointId, type Point } from "../repository/point.ts";
-import { type PointSource, takePoint } from "../repository/take-point.ts";
 import type { Repository } from "../repository/repository.ts";
+import { type PointSource, takePoint } from "../repository/take-point.ts";
 import { type Namespace, withGaps } from "./backup-files.ts";
 import type { Catalog, Session } from "./backup-session.ts";
 import { CompleteReads, readPositions } from "./complete-reads.ts";
@@ -155,8 +155,11 @@ class ClusterSource implements PointSource {
     const startedAtMs = this.#asked.wallMs;
     const id = newPointId(this.#session.platform, Math.max(startedAtMs, idAfterMs + 1));
     const writer = new PointWriter(this.#repository, {
-      cluster: catalog.clusterId, id, generation: parent?.generation ?? id,
-      parent: parent?.id ?? null, recipients: this.#recipients,
+      cluster: catalog.clusterId,
+      id,
+      generation: parent?.generation ?? id,
+      parent: parent?.id ?? null,
+      recipients: this.#recipients,
       ...(parent !== null && inventory !== undefined && { inventory }),
     });
     this.begun = { writer, parent, namespaces: catalog.namespaces, startedAtMs, gaps };

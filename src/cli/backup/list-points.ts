@@ -102,8 +102,15 @@ export function storedBytes(point: Point): number {
 export function pointJson(point: Point): object {
   const { id, generation, parent, startedAtMs, finishedAtMs, entries: keys, recipients } = point;
   return {
-    id, generation, parent, startedAtMs, finishedAtMs, complete: point.gaps === 0,
-    keys, bytes: storedBytes(point), recipients,
+    id,
+    generation,
+    parent,
+    startedAtMs,
+    finishedAtMs,
+    complete: point.gaps === 0,
+    keys,
+    bytes: storedBytes(point),
+    recipients,
   };
 }
 

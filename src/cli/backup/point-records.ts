@@ -75,8 +75,13 @@ export class ChainBackup implements Backup {
   ) {
     const { id, cluster, startedAtMs, finishedAtMs } = chain[0] as Point;
     this.manifest = {
-      gyre: "cluster backup", version: versionFor(namespaces), cluster,
-      startedAtMs, finishedAtMs, tokens: tokens.length, gaps: [...gaps],
+      gyre: "cluster backup",
+      version: versionFor(namespaces),
+      cluster,
+      startedAtMs,
+      finishedAtMs,
+      tokens: tokens.length,
+      gaps: [...gaps],
       namespaces: namespaces.map((namespace) => ({ namespace, keys: 0, bytes: 0 })),
     };
     this.tokens = tokens;

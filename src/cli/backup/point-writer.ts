@@ -64,9 +64,15 @@ export class PointWriter {
     const catalogPart = await repository.writePart(this.#head, "catalog", content);
     this.#hasStored = true;
     const point: Point = {
-      gyre: "restore point", version: REPOSITORY_VERSION, ...this.#head, ...tail,
-      finishedAtMs: nowMs(), entries: this.entries, gaps: catalog.gaps.length,
-      catalog: catalogPart, parts: this.#parts,
+      gyre: "restore point",
+      version: REPOSITORY_VERSION,
+      ...this.#head,
+      ...tail,
+      finishedAtMs: nowMs(),
+      entries: this.entries,
+      gaps: catalog.gaps.length,
+      catalog: catalogPart,
+      parts: this.#parts,
     };
     if ((await repository.cluster()) === undefined) repository.refuseIfVanished();
     const fault = await repository.faultyPart([point]);

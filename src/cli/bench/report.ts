@@ -4,7 +4,7 @@ import { counted, humanBytes, table, terminalName } from "../kit/output.ts";
 import type { NamespaceView } from "../kit/views.ts";
 import { policyText } from "../operate/namespace-settings.ts";
 import type { Bin } from "./histogram.ts";
-import type { Failure, Measured, Pace, BenchTally } from "./measure.ts";
+import type { BenchTally, Failure, Measured, Pace } from "./measure.ts";
 import { MIXES, type WorkloadName, type WorkloadOptions } from "./workloads.ts";
 
 const QUANTILES = { p50: 500, p90: 900, p99: 990, p999: 999, max: 1000 } as const;

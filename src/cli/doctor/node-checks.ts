@@ -32,7 +32,9 @@ function down({ cluster, members, commandLine }: Examined, node: NodeView): Find
   );
   if (successor !== undefined) {
     return {
-      check: "members", severity: "serious", problem,
+      check: "members",
+      severity: "serious",
+      problem,
       advice: "A node without its data waits at its address. If the data is lost:",
       command: commandLine(`cluster replace ${id} ${successor.id.slice(0, 8)}`),
     };
@@ -41,7 +43,9 @@ function down({ cluster, members, commandLine }: Examined, node: NodeView): Find
   const command = `gyre serve --replace ${id} --join ${shellWord(join ?? "PEER_URL")} ...`;
   if (node.isAddressTaken === true) {
     return {
-      check: "members", severity: "serious", command,
+      check: "members",
+      severity: "serious",
+      command,
       problem: `${problem}. ${ADDRESS_TAKEN}`,
       advice:
         "Stop that node, and keep its data directory, which may hold writes. Start the member on its own data. If that is lost, on an empty directory:",

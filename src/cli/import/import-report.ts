@@ -4,7 +4,7 @@ import { shellWord } from "../../core/base/shell-word.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
 import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { SourceNotes, NoteTally } from "../sources/source-notes.ts";
+import type { NoteTally, SourceNotes } from "../sources/source-notes.ts";
 import type { ImportCounts } from "./import-run.ts";
 import type { Input } from "./input.ts";
 

@@ -189,7 +189,11 @@ export class S3Store implements ObjectStore {
     const checksum = body && { "content-md5": base64Encode(hexToBytes(await md5(body))) };
     const now = new Date(this.#platform.clock.wallMs() + this.#skewMs);
     return await new AwsV4Signer({
-      ...credentials, method, region, service: "s3", cache: this.#signingKeys,
+      ...credentials,
+      method,
+      region,
+      service: "s3",
+      cache: this.#signingKeys,
       url: `${url}/${path}${pairs.length === 0 ? "" : `?${pairs.join("&")}`}`,
       headers: { "x-amz-content-sha256": sum.hex(), ...checksum },
       datetime: now.toISOString().replace(/[:-]|\.\d+/g, ""),

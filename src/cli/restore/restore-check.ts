@@ -1,11 +1,12 @@
 /** Reads every key back after a restore, so that the summary reports what the cluster holds, not what was sent. */
 import { bytesToHex, equalBytes } from "../../core/base/bytes.ts";
 import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
+import type { Totals } from "../backup/backup-files.ts";
+import type { Session } from "../backup/backup-session.ts";
+import type { Backup } from "../backup/verify-backup.ts";
 import { CliError } from "../kit/errors.ts";
 import { counted, terminalName } from "../kit/output.ts";
 import { startProgress } from "../kit/progress.ts";
-import type { Totals } from "../backup/backup-files.ts";
-import type { Session } from "../backup/backup-session.ts";
 import {
   type Batch,
   type Destinations,
@@ -17,7 +18,6 @@ import {
 } from "./restore-batches.ts";
 import { readValues } from "./restore-reads.ts";
 import { numberIn } from "./restore-sequences.ts";
-import type { Backup } from "../backup/verify-backup.ts";
 
 /** A value this close to its expiry is not looked for: by the cluster's clock it may have expired. */
 const EXPIRY_MARGIN_MS = 60_000;

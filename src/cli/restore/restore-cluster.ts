@@ -1,11 +1,17 @@
 /** `gyre restore DIR --url URL`: loads a cluster backup, or one of its namespaces, into a running cluster. */
 import { GyreError } from "../../client/errors.ts";
+import type { Namespace } from "../backup/backup-files.ts";
+import {
+  type Catalog,
+  inSession,
+  type Session,
+  type SessionFlags,
+} from "../backup/backup-session.ts";
+import type { Backup } from "../backup/verify-backup.ts";
 import { jsonOf } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";
-import type { Namespace } from "../backup/backup-files.ts";
-import { type Catalog, inSession, type Session, type SessionFlags } from "../backup/backup-session.ts";
 import { type Checked, checkRestored } from "./restore-check.ts";
 import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
 import { type Planned, planRestore } from "./restore-plan.ts";
@@ -19,7 +25,6 @@ import {
 } from "./restore-scope.ts";
 import { type Restored, summarize } from "./restore-summary.ts";
 import { listTokens, loadTokens } from "./restore-tokens.ts";
-import type { Backup } from "../backup/verify-backup.ts";
 
 export interface RestoreFlags extends SessionFlags, ScopeFlags {
   readonly resume?: string | undefined;

@@ -1,10 +1,10 @@
 /** Records how far a restore has come, so that it can resume in a cluster that is no longer empty. */
 import { z } from "zod";
 import { bytesToHex } from "../../core/base/bytes.ts";
+import { SECRET } from "../backup/backup-files.ts";
 import { readState } from "../bulk/resume.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
-import { SECRET } from "../backup/backup-files.ts";
 
 const JOURNAL = z.strictObject({
   gyre: z.literal("restore journal"),

@@ -3,11 +3,11 @@
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import { shellWord } from "../../core/base/shell-word.ts";
 import { isSameKind, kindText } from "../../core/layout/namespace-kind.ts";
+import type { Manifest, Namespace } from "../backup/backup-files.ts";
+import type { Catalog } from "../backup/backup-session.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
 import { type Placement, parsePlacement, placementText } from "../kit/placement.ts";
-import type { Manifest, Namespace } from "../backup/backup-files.ts";
-import type { Catalog } from "../backup/backup-session.ts";
 
 export interface PlanFlags {
   readonly namespace?: string | undefined;

@@ -1,8 +1,5 @@
 /** Opens the restore point that `gyre restore REPOSITORY` is to load. It writes nothing to the repository. */
-import { counted, isoTime } from "../kit/output.ts";
-import type { Platform } from "../kit/platform.ts";
-import { readIdentities } from "../repository/part-codec.ts";
-import type { Point } from "../repository/point.ts";
+
 import { sumOfText } from "../backup/backup-files.ts";
 import {
   type Choice,
@@ -12,10 +9,14 @@ import {
   openRepository,
 } from "../backup/list-points.ts";
 import { ChainBackup } from "../backup/point-records.ts";
+import type { Backup } from "../backup/verify-backup.ts";
+import { counted, isoTime } from "../kit/output.ts";
+import type { Platform } from "../kit/platform.ts";
+import { readIdentities } from "../repository/part-codec.ts";
+import type { Point } from "../repository/point.ts";
 import type { RestoreFlags } from "./restore-cluster.ts";
 import { begunSubject } from "./restore-journal.ts";
 import { scopeOf } from "./restore-scope.ts";
-import type { Backup } from "../backup/verify-backup.ts";
 
 /** A restore names at most this many of the points that it skips: the newest ones. */
 const NAMED_MAX = 3;

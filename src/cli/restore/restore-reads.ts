@@ -1,9 +1,9 @@
 /** Reads what the target of a restore holds under the keys of a backup. */
 import type { BatchResult } from "../../client/types.ts";
 import { fromBase64 } from "../../client/wire.ts";
+import type { Session } from "../backup/backup-session.ts";
 import { CliError } from "../kit/errors.ts";
 import { isOverload } from "../kit/throttle.ts";
-import type { Session } from "../backup/backup-session.ts";
 
 /** Whatever the namespace's defaults are, these see all that a restore has written. */
 const ALL_VALUES = { conflict: "siblings", consistency: "quorum", sloppy: false } as const;

@@ -1,12 +1,13 @@
 /** Sends the records of a backup to a cluster, several requests at a time. */
+
+import { CHECKPOINT_INTERVAL_MS, type Session } from "../backup/backup-session.ts";
+import type { Backup } from "../backup/verify-backup.ts";
 import { CliError } from "../kit/errors.ts";
 import { counted } from "../kit/output.ts";
 import { startProgress } from "../kit/progress.ts";
-import { CHECKPOINT_INTERVAL_MS, type Session } from "../backup/backup-session.ts";
 import { type Batch, type Destinations, isFull, loadItems, readBatch } from "./restore-batches.ts";
 import type { RestoreJournal } from "./restore-journal.ts";
 import { raiseSequences } from "./restore-sequences.ts";
-import type { Backup } from "../backup/verify-backup.ts";
 
 export async function loadRecords(
   session: Session,

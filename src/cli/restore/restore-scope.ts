@@ -3,12 +3,12 @@ import { pagesOf } from "../../client/pages.ts";
 import { isKeyTooLong } from "../../core/base/key-rules.ts";
 import { KEY_BYTES_MAX } from "../../core/base/limits.ts";
 import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
-import { CliError, usageError } from "../kit/errors.ts";
-import { terminalName } from "../kit/output.ts";
 import type { Manifest } from "../backup/backup-files.ts";
 import type { Catalog, Session } from "../backup/backup-session.ts";
-import type { PlanFlags, Planned } from "./restore-plan.ts";
 import type { Backup } from "../backup/verify-backup.ts";
+import { CliError, usageError } from "../kit/errors.ts";
+import { terminalName } from "../kit/output.ts";
+import type { PlanFlags, Planned } from "./restore-plan.ts";
 
 export interface ScopeFlags extends PlanFlags {
   readonly "with-tokens"?: boolean | undefined;

@@ -1,13 +1,13 @@
 /** What `gyre restore` prints after it has restored a cluster backup. */
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
+import { totalsOf } from "../backup/backup-files.ts";
+import { type Backup, describeGaps } from "../backup/verify-backup.ts";
 import { counted, humanBytes, printJson, table, terminalName } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
 import type { Platform } from "../kit/platform.ts";
-import { totalsOf } from "../backup/backup-files.ts";
 import type { Checked } from "./restore-check.ts";
 import type { Planned } from "./restore-plan.ts";
 import { describeTokens, type ListedToken } from "./restore-tokens.ts";
-import { type Backup, describeGaps } from "../backup/verify-backup.ts";
 
 export interface Restored {
   readonly planned: readonly Planned[];

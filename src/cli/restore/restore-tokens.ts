@@ -1,9 +1,9 @@
 /** Loads the access tokens of a backup, and lists them. */
 import type { Api } from "../../http/openapi/api.ts";
-import { getJson } from "../kit/connection.ts";
-import { isoTime, table, terminalName } from "../kit/output.ts";
 import type { StoredTokens } from "../backup/backup-files.ts";
 import { BACKUP_PATH, type Session } from "../backup/backup-session.ts";
+import { getJson } from "../kit/connection.ts";
+import { isoTime, table, terminalName } from "../kit/output.ts";
 
 /** Keeps a request below the limit for admin bodies, with the longest token. */
 const REQUEST_CHARACTERS = 32 * 1024;

@@ -1,4 +1,9 @@
 import { type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
+import { isClusterBackup } from "../backup/backup-files.ts";
+import { SESSION_ARGS } from "../backup/backup-session.ts";
+import { holdingsNote } from "../backup/holdings-note.ts";
+import { CHOICE_ARGS, isRepository, refuseChoice } from "../backup/list-points.ts";
+import { openBackup } from "../backup/verify-backup.ts";
 import { refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
@@ -7,13 +12,8 @@ import { counted, isoTime, printJson, terminalName } from "../kit/output.ts";
 import { checkPath } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { isS3 } from "../repository/s3-address.ts";
-import { isClusterBackup } from "../backup/backup-files.ts";
-import { SESSION_ARGS } from "../backup/backup-session.ts";
-import { holdingsNote } from "../backup/holdings-note.ts";
-import { CHOICE_ARGS, isRepository, refuseChoice } from "../backup/list-points.ts";
 import { restoreCluster } from "./restore-cluster.ts";
 import { openPoint } from "./restore-point.ts";
-import { openBackup } from "../backup/verify-backup.ts";
 
 /** How the system and SQLite report a full disk, a quota, or a limit on the size of files. */
 const NO_SPACE = /\b(?:ENOSPC|EDQUOT|EFBIG)\b|disk is full/;

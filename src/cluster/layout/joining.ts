@@ -31,8 +31,8 @@ import {
   wireStruct,
 } from "../peers/wire-struct.ts";
 import { refusal } from "./acceptor.ts";
-import { WAITS_FOR_MORE, type Waiting } from "./join-admission.ts";
 import type { Uses } from "./consensus-parts.ts";
+import { WAITS_FOR_MORE, type Waiting } from "./join-admission.ts";
 import { layoutBytes } from "./layout-codec.ts";
 import { type Newcomers, versionObstacle } from "./newcomers.ts";
 

@@ -105,7 +105,10 @@ export interface GossipParts {
   readonly reachability: Reachability;
   readonly links: LinkMonitor;
   /** The ClockMonitor, which samples the clocks of the peers from their responses. */
-  readonly clocks: { wallMs(): number; observe(peer: NodeId, wallMs: number, sentMs: number): void };
+  readonly clocks: {
+    wallMs(): number;
+    observe(peer: NodeId, wallMs: number, sentMs: number): void;
+  };
   readonly self: NodeId;
   readonly intervalMs: number;
   /** This node's entry; `bump` increments its counter first. */

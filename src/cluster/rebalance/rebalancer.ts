@@ -1,6 +1,7 @@
 /** Wires up rebalancing: the driver, operators' orders, and the peer message `ring`. */
-import type { JoinAdmission } from "../layout/join-admission.ts";
+
 import type { ClusterConfig } from "../layout/cluster-options.ts";
+import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { MessageContext } from "../peers/peer-channel.ts";

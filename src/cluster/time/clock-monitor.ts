@@ -7,10 +7,17 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { AgreedTime, ClockGuard } from "../../core/records/clock.ts";
 import type { Env } from "../../env/env.ts";
-import { ClockJumps } from "./clock-jumps.ts";
 import { GOSSIP_TIMEOUT_MS } from "../members/cluster-limits.ts";
-import { CLOCK_JUMP_HOLD_MS, CLOCK_OFFSET_ALARM_MS, CLOCK_OFFSET_CLEAR_MS, CLOCK_SAMPLE_LIFE_MS, CLOCK_SAMPLE_ROUND_TRIP_MAX_MS, FUTURE_STAMP_LOG_PAUSE_MS } from "./time-limits.ts";
+import { ClockJumps } from "./clock-jumps.ts";
 import { HeardClocks } from "./heard-clocks.ts";
+import {
+  CLOCK_JUMP_HOLD_MS,
+  CLOCK_OFFSET_ALARM_MS,
+  CLOCK_OFFSET_CLEAR_MS,
+  CLOCK_SAMPLE_LIFE_MS,
+  CLOCK_SAMPLE_ROUND_TRIP_MAX_MS,
+  FUTURE_STAMP_LOG_PAUSE_MS,
+} from "./time-limits.ts";
 
 /** A single peer may itself be wrong. Then both nodes raise the alarm, and neither gives way. */
 const PEERS_TO_GIVE_WAY_MIN = 2;

@@ -1,8 +1,8 @@
 /** The time of atomic keys. A wrong one would end a lock or a receipt for good, so it needs a peer's clock too. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { AgreedTime } from "../../core/records/clock.ts";
-import type { ClockMonitor } from "./clock-monitor.ts";
 import { GOSSIP_FANOUT } from "../members/cluster-limits.ts";
+import type { ClockMonitor } from "./clock-monitor.ts";
 
 export interface TimeSource {
   /** Null while this node has no current sample of a peer's clock, and needs one for a key with these owners. */

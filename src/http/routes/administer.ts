@@ -65,8 +65,16 @@ export async function administer(
       if (continues && !series.isFirst) return;
     }
     service.audit.record({
-      action, target, tokenId: permit.id, requestId: req.requestId, outcome, status, code,
-      ...remote, changes, before,
+      action,
+      target,
+      tokenId: permit.id,
+      requestId: req.requestId,
+      outcome,
+      status,
+      code,
+      ...remote,
+      changes,
+      before,
     });
   };
   try {

@@ -48,7 +48,10 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
   return [
     { method: "GET", path: PATH, access: "backup", handler: (req) => readCatalog(deps, req) },
     {
-      method: "GET", path: records, access: "backup", audit: "cluster.backup",
+      method: "GET",
+      path: records,
+      access: "backup",
+      audit: "cluster.backup",
       handler: (req, _permit, { note }) => readRecords(deps, req, note),
     },
     {
@@ -58,7 +61,10 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
       handler: (req) => readPositions(deps, req),
     },
     {
-      method: "POST", path: `${PATH}/changes`, access: "backup", audit: "cluster.backup",
+      method: "POST",
+      path: `${PATH}/changes`,
+      access: "backup",
+      audit: "cluster.backup",
       handler: (req, _permit, { note }) => readChanges(deps, req, note),
     },
     {
@@ -69,7 +75,10 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
       handler: (req) => noteSuccess(deps, req),
     },
     {
-      method: "POST", path: records, access: "admin", audit: "cluster.restore",
+      method: "POST",
+      path: records,
+      access: "admin",
+      audit: "cluster.restore",
       handler: (req, _permit, { note }) => loadRecords(deps, req, note),
     },
     {
@@ -80,7 +89,10 @@ export function clusterBackupRoutes({ deps }: HttpParts): readonly Route[] {
       handler: (req) => readTokens(deps, req),
     },
     {
-      method: "POST", path: tokens, access: "admin-always", audit: "token.restore",
+      method: "POST",
+      path: tokens,
+      access: "admin-always",
+      audit: "token.restore",
       handler: (req, _permit, { note }) => loadTokens(deps, req, note),
     },
   ];

@@ -32,7 +32,10 @@ export class RebalanceRoutes {
       name: string,
       run: (req: HttpRequest, note: AuditNote) => Promise<Response>,
     ): AdminRoute => ({
-      method, path: `${path}/${name}`, access, audit: `cluster.${name}`,
+      method,
+      path: `${path}/${name}`,
+      access,
+      audit: `cluster.${name}`,
       handler: (req, _permit, { note }) => run(req, note),
     });
     return [

@@ -105,7 +105,11 @@ function usageJson(usage: NamespaceUsage): Api<"Usage">["namespaces"][number] {
   const { entry, keys, bytes, expiredBytes, isComplete } = usage;
   const { reads, writes, lists, ...refusals } = countsOf((name) => rounded(usage.perSecond[name]));
   return {
-    name: entry.name, keys, bytes, expiredBytes, complete: isComplete,
+    name: entry.name,
+    keys,
+    bytes,
+    expiredBytes,
+    complete: isComplete,
     requestsPerSecond: { reads, writes, lists },
     refusalsPerSecond: refusals,
   };

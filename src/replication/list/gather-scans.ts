@@ -9,7 +9,7 @@ import { SCAN, type ScanMessage, type ScanResponse } from "../messages/data-mess
 import type { Needs } from "../replica/context.ts";
 import { LATE } from "../replica/sweeper.ts";
 import { ownerPatienceMs } from "../routing/peer-patience.ts";
-import { type Cover, quotaOf, scanOrder, CoverTally } from "./list-cover.ts";
+import { type Cover, CoverTally, quotaOf, scanOrder } from "./list-cover.ts";
 import type { ScanOutcome } from "./list-failure.ts";
 import { scanLocal } from "./scan-local.ts";
 

@@ -34,7 +34,12 @@ export class AdmissionMetrics {
     const each = (metricOf: (waits: Waits) => Metric): Metric[] =>
       [...this.#waits].map(([namespace, waits]) => ({ ...metricOf(waits), labels: { namespace } }));
     return [
-      ...each(({ started }) => started.histogram("gyre_admission_wait_seconds", "Time in the queue, of the operations that queued and then started.")),
+      ...each(({ started }) =>
+        started.histogram(
+          "gyre_admission_wait_seconds",
+          "Time in the queue, of the operations that queued and then started.",
+        ),
+      ),
       ...each(({ expired }) => ({
         name: "gyre_admission_refused_total",
         help: "Operations refused as overloaded: they could not start in time, or memory was short.",

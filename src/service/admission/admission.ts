@@ -2,15 +2,15 @@
 import type { Caller } from "../../core/access/fair-shares.ts";
 import {
   ADMISSION_FINISH_PERCENT,
-  ADMISSION_WAIT_MIN_PERCENT,
   ADMISSION_LIMIT_UNITS,
+  ADMISSION_WAIT_MIN_PERCENT,
 } from "../../core/base/limits.ts";
 import type { Metric } from "../../core/base/metrics.ts";
 import type { DeadlineClock } from "../../env/clock.ts";
 import { AdmissionMetrics, OTHER } from "./admission-metrics.ts";
-import { WORK_CLASSES, type WorkClass } from "./work-classes.ts";
+import { ConcurrencyLimit, type Ticket } from "./concurrency-limit.ts";
 import type { Client, Tenant } from "./tenant.ts";
-import { type Ticket, ConcurrencyLimit } from "./concurrency-limit.ts";
+import { WORK_CLASSES, type WorkClass } from "./work-classes.ts";
 
 /** A shorter wait is the work of the peers or of the disk, which the lowest limit covers. */
 const NEAR_MS = 2;
@@ -97,11 +97,7 @@ export class Admission {
   }
 
   #createLimit(workClass: WorkClass): ConcurrencyLimit {
-    const {
-      clock,
-      isBacklogged,
-      limitUnits: units = () => ADMISSION_LIMIT_UNITS,
-    } = this.#options;
+    const { clock, isBacklogged, limitUnits: units = () => ADMISSION_LIMIT_UNITS } = this.#options;
     const { unitsPerMs, unitsMax, stuckMs } = WORK_CLASSES[workClass];
     return new ConcurrencyLimit({
       clock,
@@ -153,5 +149,8 @@ export class Admission {
 
 function byWorkClass<Value>(make: (workClass: WorkClass) => Value): Record<WorkClass, Value> {
   const workClasses = Object.keys(WORK_CLASSES) as WorkClass[];
-  return Object.fromEntries(workClasses.map((workClass) => [workClass, make(workClass)])) as Record<WorkClass, Value>;
+  return Object.fromEntries(workClasses.map((workClass) => [workClass, make(workClass)])) as Record<
+    WorkClass,
+    Value
+  >;
 }

@@ -3,7 +3,10 @@ import { holdingsNote } from "../../../src/cli/backup/holdings-note.ts";
 import type { Holdings, Manifest } from "../../../src/storage/directory/manifest.ts";
 
 const SETTLED: Holdings = {
-  layoutVersion: 7, isRebalancing: false, members: [], shards: 16,
+  layoutVersion: 7,
+  isRebalancing: false,
+  members: [],
+  shards: 16,
   held: { count: 12, partitions: { default: "0-11" } },
   incomplete: { count: 0, partitions: {} },
 };

@@ -129,7 +129,8 @@ test("a dry run only reads, and a real one puts nothing", async () => {
   methods();
   expect([await pruned(made, "--dry-run", "--json"), methods()]).toEqual([all, ["GET"]]);
   expect(JSON.parse(made.platform.outText())).toMatchObject({
-    dryRun: true, fromMs: NOW_MS - 30 * DAY_MS,
+    dryRun: true,
+    fromMs: NOW_MS - 30 * DAY_MS,
     generations: all.map((generation, at) => ({ generation, isKept: at === 1 })),
   });
   expect([await pruned(made), methods()]).toEqual([all.slice(1), ["GET", "DELETE"]]);

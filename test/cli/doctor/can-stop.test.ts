@@ -61,7 +61,10 @@ test("with a cut link, either end can be stopped, and the third node only after 
   expect(await run("--wait", "--give-up-after", "30s")).toEqual(ended(1, `now:\n  ${obstacle}\n`));
   expect(JSON.parse((await run("--json")).text)).toEqual({
     node: cluster.live.nodes[0]?.nodeId,
-    canStop: false, obstacles: [obstacle], warnings: [], unchecked: [],
+    canStop: false,
+    obstacles: [obstacle],
+    warnings: [],
+    unchecked: [],
   });
   expect([(await run(idOf(1))).code, (await run("10.0.0.3")).code]).toEqual([0, 0]);
   cluster.clock.after(10_000, () => cluster.cut.clear());

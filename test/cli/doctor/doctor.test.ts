@@ -23,7 +23,10 @@ const healthy: Adjust = (options, index) => ({
   config: { ...options.config, zone: `z${index}`, peerUrl: `http://10.0.0.1:${index + 1}` },
   data: { ...options.data, freeSpace: () => ({ bytes: 100 * GIB, freeBytes: 50 * GIB }) },
   tls: {
-    trouble: () => null, failedHandshakes: 0, allowsPlain: false, isReloadRefused: false,
+    trouble: () => null,
+    failedHandshakes: 0,
+    allowsPlain: false,
+    isReloadRefused: false,
     expiresAtMs: options.env.clock.wallMs() + 90 * DAY_MS,
   },
 });

@@ -15,7 +15,11 @@ function errorOf(code: string, retryAfter: string): GyreError {
 }
 
 /** Offers `count` requests at once. Returns how many of them ran together, at most. */
-async function widthOf(throttle: OverloadThrottle, count: number, end: () => unknown): Promise<number> {
+async function widthOf(
+  throttle: OverloadThrottle,
+  count: number,
+  end: () => unknown,
+): Promise<number> {
   let [running, widest] = [0, 0];
   const request = async (): Promise<unknown> => {
     widest = Math.max(widest, ++running);

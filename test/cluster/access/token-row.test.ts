@@ -10,7 +10,10 @@ import {
 import { bytesToHex } from "../../../src/core/base/bytes.ts";
 
 const CONTENT = {
-  digest: new Uint8Array(32).fill(0x11), name: "web", createdAtMs: 5, expiresAtMs: 0,
+  digest: new Uint8Array(32).fill(0x11),
+  name: "web",
+  createdAtMs: 5,
+  expiresAtMs: 0,
   grants: [{ allow: ["read"], namespace: "shop", prefix: "a/" }],
 } as const;
 const ROW = { id: "ab".repeat(8), isRevoked: false, body: encodeContent(CONTENT) };

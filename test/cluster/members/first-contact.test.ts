@@ -73,7 +73,9 @@ async function found(
   let isSuperseded = false;
   const clock = new VirtualClock();
   const contact = new FirstContact({
-    self: ALICE, clock, isRestored: () => isRestored,
+    self: ALICE,
+    clock,
+    isRestored: () => isRestored,
     isSuperseded: () => isSuperseded,
     onTwin: (twin) => {
       isSuperseded = true;
@@ -135,7 +137,9 @@ test("a client address is recognized, and the advice names the peer port", async
       body: new TextEncoder().encode(body),
     }));
     const { client } = makeNode({
-      id: ALICE, clock: new VirtualClock(), wire,
+      id: ALICE,
+      clock: new VirtualClock(),
+      wire,
       onRejected: (url, reason) => rejected.push(`${url} ${reason}`),
     });
     await expect(client.sendTo(urlOf(BOB), MESSAGES.join, [], 1_000)).rejects.toThrow(message);

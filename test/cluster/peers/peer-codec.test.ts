@@ -225,7 +225,9 @@ describe("what is read strictly", () => {
     many.set([0xdd, 0, 1, 0x11, 0x6e], 0);
     const read = (elementsMax: number) => () =>
       new MsgpackReader(many.subarray(0, 5 + 69_998), {
-        elementsMax, depthMax: 16, textBytesMax: 100,
+        elementsMax,
+        depthMax: 16,
+        textBytesMax: 100,
       }).value(0);
     expect(read(69_999)).not.toThrow();
     expect(read(69_998)).toThrow(FormatError);

@@ -105,8 +105,12 @@ describe("a stalled rebalance", () => {
     const { first } = await withData(1);
     const document = layoutOf(first);
     const report = {
-      generation: document.generation, version: document.version - behind, mayVote: true,
-      work: { ...IDLE_WORK, holdsNothing: true }, freeBytes: 0, observation: null,
+      generation: document.generation,
+      version: document.version - behind,
+      mayVote: true,
+      work: { ...IDLE_WORK, holdsNothing: true },
+      freeBytes: 0,
+      observation: null,
     };
     const step = { status: "waits", why: "handing-over", for: [first.id] } as const;
     const poll = {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { CLOCK_SAMPLE_LIFE_MS } from "../../../src/cluster/time/time-limits.ts";
 import { HeardClocks } from "../../../src/cluster/time/heard-clocks.ts";
+import { CLOCK_SAMPLE_LIFE_MS } from "../../../src/cluster/time/time-limits.ts";
 import { type NodeId, parseNodeId } from "../../../src/core/base/ids.ts";
 
 const HOUR_MS = 3_600_000;

@@ -55,7 +55,11 @@ describe("a rebalance", () => {
   const changeTexts = (view: object) => rebalanceTexts(view as Api<"Change">);
   const [a, b] = SETTLED.members;
   const copying = {
-    ...SETTLED, state: "copying", unitsAtFirst: 40, unitsLeft: 20, unitsInWave: 10,
+    ...SETTLED,
+    state: "copying",
+    unitsAtFirst: 40,
+    unitsLeft: 20,
+    unitsInWave: 10,
     bytesLeft: 5000,
     progress: 0.6,
     waits: { why: "copying", for: [b?.id] },

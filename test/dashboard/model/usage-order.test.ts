@@ -2,7 +2,11 @@ import { expect, test } from "bun:test";
 import { type SortColumn, sortedRows } from "../../../src/dashboard/app/model/usage-order.ts";
 
 const row = (name: string, bytes: number, bytesMax: number | null) => ({
-  name, bytes, bytesMax, keys: 1, complete: true,
+  name,
+  bytes,
+  bytesMax,
+  keys: 1,
+  complete: true,
   requestsPerSecond: { reads: 0, writes: 0, lists: 0 },
   refusalsPerSecond: { rateLimited: 0, quotaExceeded: 0, overloaded: 0 },
 });

@@ -13,8 +13,12 @@ describe("GET /v1/quarantine", () => {
           key: "k",
           siblings: [
             {
-              stamp: 1, deleted: false, value: btoa("a value"),
-              contentType: "text/plain", metadata: "", expiresAtMs: 0,
+              stamp: 1,
+              deleted: false,
+              value: btoa("a value"),
+              contentType: "text/plain",
+              metadata: "",
+              expiresAtMs: 0,
             },
           ],
         },

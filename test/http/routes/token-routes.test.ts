@@ -50,12 +50,15 @@ describe("/v1/tokens", () => {
     const created = (await (await create({ grants: [READ] })).json()) as { id: string };
     expect(created).toMatchObject({
       away: [{ id: NODE_B, url: "http://us.test" }],
-      tooOld: [], openAnyway: [],
+      tooOld: [],
+      openAnyway: [],
     });
     world.access.isCertain = false;
     const revoke = () => world.call("DELETE", `/v1/tokens/${created.id}`, { headers });
     expect(await problemOf(await revoke())).toMatchObject({
-      status: 503, code: "unavailable", indeterminate: true,
+      status: 503,
+      code: "unavailable",
+      indeterminate: true,
       away: [{ id: NODE_B, url: "http://us.test" }],
     });
     world.access.isCertain = true;

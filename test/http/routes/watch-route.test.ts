@@ -67,8 +67,13 @@ describe("a put event", () => {
     const { headers } = await c.send("GET", "/v1/kv/default/a%0A%C3%A4");
     await c.pass(100);
     const data = {
-      key: "a\nä", etag: headers.get("etag"), size: 2, contentType: "text/plain",
-      expiration: 1_893_456_000.5, metadata: { n: 1.5 }, siblings: 1,
+      key: "a\nä",
+      etag: headers.get("etag"),
+      size: 2,
+      contentType: "text/plain",
+      expiration: 1_893_456_000.5,
+      metadata: { n: 1.5 },
+      siblings: 1,
     };
     expect(bare.of("put")[0]?.data).toEqual(data);
     expect(whole.of("put")[0]?.data).toEqual({ ...data, value: btoa("on") });

@@ -2,10 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { BACKUP_PAGE_BYTES } from "../../../src/core/base/limits.ts";
 import type { BackupGap } from "../../../src/core/records/backup-entry.ts";
 import { backupPage } from "../../../src/replication/backup/backup-page.ts";
-import type {
-  BackupPage,
-  BackupPageOutcome,
-} from "../../../src/replication/backup/merge-page.ts";
+import type { BackupPage, BackupPageOutcome } from "../../../src/replication/backup/merge-page.ts";
 import type { SideRecord } from "../../../src/storage/contract/record-store.ts";
 import { done, type HintCluster } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, readAll } from "../../support/large-cluster.ts";

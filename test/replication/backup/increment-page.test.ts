@@ -2,10 +2,7 @@ import { expect, test } from "bun:test";
 import { BACKUP_PAGE_BYTES } from "../../../src/core/base/limits.ts";
 import { isDeletion, type MemberPositions } from "../../../src/core/records/backup-entry.ts";
 import { backupPositions, incrementPage } from "../../../src/replication/backup/increment-page.ts";
-import type {
-  BackupPage,
-  BackupPageOutcome,
-} from "../../../src/replication/backup/merge-page.ts";
+import type { BackupPage, BackupPageOutcome } from "../../../src/replication/backup/merge-page.ts";
 import { done } from "../../support/hint-cluster.ts";
 import { LargeCluster } from "../../support/large-cluster.ts";
 

@@ -52,8 +52,11 @@ test("a failed list within a partition key names only that key's owners", async 
   if (at === undefined) throw new Error("no owners");
   cluster.kill(...cluster.nodes);
   expect(await shortfallOf(cluster, { at, prefix: "a:" })).toEqual({
-    shards: 1, of: 1, down: down.map(({ id }) => id),
-    rebuilding: [], worksAtOne: true,
+    shards: 1,
+    of: 1,
+    down: down.map(({ id }) => id),
+    rebuilding: [],
+    worksAtOne: true,
   });
 });
 

@@ -198,7 +198,9 @@ describe("a node that reaches no peer, but believes that all are up", () => {
     expect(first).toMatchObject({ status: "quorum-not-reached", indeterminate: true });
     Object.assign(f.replication, { isSilent: (node: string) => node !== f.id });
     expect(done(await world.putAt(f, "k", "w", ONE)).acks).toEqual({
-      primary: 0, fallback: 1, of: 3,
+      primary: 0,
+      fallback: 1,
+      of: 3,
     });
     expect(valuesOf(world.hint(f, "k", a)?.record.siblings ?? [])).toEqual(["w"]);
     const found = await world.getAt(f, "k", ONE);

@@ -6,10 +6,7 @@ import { RECEIPT_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { mergeRecords } from "../../../src/core/records/record.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";
 import { backupPage } from "../../../src/replication/backup/backup-page.ts";
-import type {
-  BackupPage,
-  BackupPageOutcome,
-} from "../../../src/replication/backup/merge-page.ts";
+import type { BackupPage, BackupPageOutcome } from "../../../src/replication/backup/merge-page.ts";
 import { quarantinePage } from "../../../src/replication/reaping/quarantine.ts";
 import {
   QUARANTINE_SIDE_TABLE,

@@ -226,7 +226,10 @@ test("takes large values a few at a time: every owner reads each of them whole",
   const expiresAtMs = c.clock.wallMs() - GRACE_MS - LIFE_MS;
   for (const name of ["a", "b", "c"]) {
     const ended = siblingOf(dotOf(1, 1, 1), {
-      value, valueBytes: value.length, expiresAtMs, stamp: expiresAtMs * 1_000,
+      value,
+      valueBytes: value.length,
+      expiresAtMs,
+      stamp: expiresAtMs * 1_000,
     });
     store.write(c.key(name), { context: [ended.dot], siblings: [ended] }, null);
   }

@@ -140,7 +140,10 @@ describe("a node that is to own shards", () => {
     const heard: string[] = [];
     let responses = false;
     const { worker, workers } = createShardTransfer({
-      r, trees, keyId: c.digestKeyId, isStopping: () => false,
+      r,
+      trees,
+      keyId: c.digestKeyId,
+      isStopping: () => false,
       syncHorizons: (_, peer) => {
         heard.push(peer);
         return Promise.resolve(responses);
@@ -160,7 +163,10 @@ describe("a node that is to own shards", () => {
     const round = beginRound();
     const { replication: r, trees } = c.node(3);
     const { worker, workers } = createShardTransfer({
-      r, trees, keyId: "key-2", isStopping: () => false,
+      r,
+      trees,
+      keyId: "key-2",
+      isStopping: () => false,
       syncHorizons: () => Promise.resolve(true),
     });
     await c.settle(Promise.all(workers.map((one) => one.step())));

@@ -40,8 +40,14 @@ async function listAt(
   losesRowsWhileScanning(c, ring, c.node(0), next);
   const outcome = await c.settle(
     c.node(at).coordinator.list({
-      namespace: c.namespace, start: new Uint8Array(0), end: null, reverse: false,
-      limit: 10, timeoutMs: 5_000, conflict: "majority", session: null,
+      namespace: c.namespace,
+      start: new Uint8Array(0),
+      end: null,
+      reverse: false,
+      limit: 10,
+      timeoutMs: 5_000,
+      conflict: "majority",
+      session: null,
     }),
   );
   if (outcome.status !== "ok") throw new Error(outcome.status);

@@ -245,12 +245,19 @@ describe("a database that is a copy", () => {
     // The next open.
     node.store.rows.clear();
     const rebuild = new RebuildState({
-      meta, logger, hasher, self: node.id, forgotten: false,
+      meta,
+      logger,
+      hasher,
+      self: node.id,
+      forgotten: false,
       holdsApart: () => meta.get(RESTORED_META) !== undefined,
     });
     const { newShards, gaps, membership } = node.replication;
     const may = new Permissions({
-      rebuild, newShards, gaps, store: node.store,
+      rebuild,
+      newShards,
+      gaps,
+      store: node.store,
       layout: () => membership.layout(),
       mayBeCopy: () => false,
     });
@@ -465,8 +472,12 @@ describe("a node that has just started", () => {
     const version = node.replication.membership.layout()?.version ?? 0;
     const read = encodeRead(version, key, Number.MAX_SAFE_INTEGER);
     const scan = SCAN.request.encode({
-      layoutVersion: version, namespace: key.namespace, start: new Uint8Array(0), end: null,
-      reverse: false, limit: 10,
+      layoutVersion: version,
+      namespace: key.namespace,
+      start: new Uint8Array(0),
+      end: null,
+      reverse: false,
+      limit: 10,
     });
     const channel = c.node(1).replication.channel;
     const options = { timeoutMs: 1_000, lane: "direct" } as const;

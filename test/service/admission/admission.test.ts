@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import {
   ADMISSION_WAITING_MAX,
-  NAMESPACE_LABELS_MAX,
   ADMISSION_LIMIT_UNITS as LIMIT,
+  NAMESPACE_LABELS_MAX,
 } from "../../../src/core/base/limits.ts";
 import { type Job, Scene } from "../../support/admission.ts";
 
@@ -67,12 +67,15 @@ describe("a concurrency limit", () => {
     ["write", { syncMs: (): number => 12 }, 768],
     ["read", { syncMs: (): number => 12 }, 128],
     ["write", { distanceMs: (): number => 200 }, 4096],
-  ] as const)("grows with the time that is only waiting: case %#", async (workClass, signals, size) => {
-    const scene = new Scene(signals);
-    scene.addMany(5_000, { workClass });
-    await scene.turns(40);
-    expect(scene.running).toHaveLength(size);
-  });
+  ] as const)(
+    "grows with the time that is only waiting: case %#",
+    async (workClass, signals, size) => {
+      const scene = new Scene(signals);
+      scene.addMany(5_000, { workClass });
+      await scene.turns(40);
+      expect(scene.running).toHaveLength(size);
+    },
+  );
 
   test("does not grow with fsyncs that only seem slow, because the event loop is busy", async () => {
     let syncMs = 0;

@@ -8,7 +8,8 @@ import type { Rule } from "./traffic.ts";
 /** A write may wait for a held message while several points are taken. */
 const PATIENT = { ...WORLD, requestTimeoutMs: 20_000 };
 const REAPING = {
-  ...WORLD, requestTimeoutMs: 500,
+  ...WORLD,
+  requestTimeoutMs: 500,
   reaping: { messageLifeMs: 700, graceMs: 6_000, contextEntriesMax: 0 },
 };
 const PAGE_MESSAGES = ["window", "changedKeys", "keyRows"];

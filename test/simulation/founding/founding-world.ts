@@ -86,8 +86,12 @@ export class FoundingWorld {
     this.trace = new Trace(keepTrace);
     this.machines = Array.from({ length: options.founders + options.others }, (_, index) => ({
       ...this.#newDirectory(),
-      index, process: null, config: {}, hasLostDisk: false,
-      commitsLeft: Number.POSITIVE_INFINITY, isSyncHeld: false,
+      index,
+      process: null,
+      config: {},
+      hasLostDisk: false,
+      commitsLeft: Number.POSITIVE_INFINITY,
+      isSyncHeld: false,
     }));
     this.founders = this.machines.slice(0, options.founders);
     this.network = new SimNetwork({
@@ -99,8 +103,11 @@ export class FoundingWorld {
       processAt: (index) => (this.isUp(index) ? (this.at(index).process ?? undefined) : undefined),
       regionOf: () => 0,
       onTake: () => ignore,
-      count: ignore, onRequest: ignore, onReceived: ignore,
-      onUnanswered: ignore, onResponse: ignore,
+      count: ignore,
+      onRequest: ignore,
+      onReceived: ignore,
+      onUnanswered: ignore,
+      onResponse: ignore,
     });
   }
 
@@ -193,8 +200,12 @@ export class FoundingWorld {
     const { index } = machine;
     this.trace.add(this.nowMs, `boot ${index}`);
     const process = new SimProcess({
-      index, clock: this.clock, random: this.random.fork(),
-      wallOffsetMs: 0, driftPpm: 0, turnMs: this.#options.network.turnMs,
+      index,
+      clock: this.clock,
+      random: this.random.fork(),
+      wallOffsetMs: 0,
+      driftPpm: 0,
+      turnMs: this.#options.network.turnMs,
       onCrashPoint: () => this.crash(index),
       hasUncommitted: () => false,
     });
@@ -216,13 +227,26 @@ export class FoundingWorld {
 
   #configOf({ index, config }: Machine): NodeConfig {
     return {
-      region: "eu", zone: `z${index}`, weight: 1, role: "storage",
-      url: `http://node-${index}:7070`, peerUrl: peerUrlOf(index), join: [],
+      region: "eu",
+      zone: `z${index}`,
+      weight: 1,
+      role: "storage",
+      url: `http://node-${index}:7070`,
+      peerUrl: peerUrlOf(index),
+      join: [],
       founders: this.founders.map((founder) => peerUrlOf(founder.index)),
-      bootstrapExpect: this.founders.length, partitions: 16, copies: 3,
-      secrets: [new Uint8Array(32)], cacheBytes: 1 << 20, durability: "power",
-      corsOrigins: [], requestTimeoutMs: 1_000, gossipIntervalMs: 1_000,
-      open: false, loopbackOnly: true, antiEntropyIntervalMs: 60_000,
+      bootstrapExpect: this.founders.length,
+      partitions: 16,
+      copies: 3,
+      secrets: [new Uint8Array(32)],
+      cacheBytes: 1 << 20,
+      durability: "power",
+      corsOrigins: [],
+      requestTimeoutMs: 1_000,
+      gossipIntervalMs: 1_000,
+      open: false,
+      loopbackOnly: true,
+      antiEntropyIntervalMs: 60_000,
       ...this.#options.config,
       ...config,
     };
@@ -234,8 +258,12 @@ export class FoundingWorld {
       process.clock.after(delayMs, () => (machine.isSyncHeld ? after(done) : done()));
     };
     const observer = {
-      wrote: ignore, wroteSideRow: ignore, deleted: ignore, deletedSideRow: ignore,
-      committed: ignore, rolledBack: ignore,
+      wrote: ignore,
+      wroteSideRow: ignore,
+      deleted: ignore,
+      deletedSideRow: ignore,
+      committed: ignore,
+      rolledBack: ignore,
       noted: (name: string) =>
         name === "layout/document" ? this.#judgeLayout(machine) : undefined,
     };
@@ -253,7 +281,9 @@ export class FoundingWorld {
       },
       disk: observedDisk(machine.disk.open({ after, block: ignore }), observer, beforeCommit),
       values: new SimValueFiles().open(),
-      incarnation: machine.incarnation, forgotten: false, close: ignore,
+      incarnation: machine.incarnation,
+      forgotten: false,
+      close: ignore,
     };
   }
 
@@ -270,8 +300,10 @@ export class FoundingWorld {
       this.violate("error-log", `node ${index} ${event} ${JSON.stringify(fields)}`);
     };
     return {
-      clock: process.clock, random: this.random.fork(),
-      crypto: simCrypto, hasher: this.#hasher,
+      clock: process.clock,
+      random: this.random.fork(),
+      crypto: simCrypto,
+      hasher: this.#hasher,
       logger: { debug: ignore, info: log, warn: log, error },
       transport: this.proxy(this.network.transportFor(process), index),
       failStop: (reason, cause) => {

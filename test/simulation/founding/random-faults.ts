@@ -20,9 +20,14 @@ export function drawFounding(seed: number): FoundingOptions {
     others: random.pick([0, 0, 1, 2]),
     syncMs: random.pick([1, 20, 300]),
     network: {
-      loseRequest: loss, loseResponse: loss, duplicate: random.pick([0, 0.2]),
-      nearMs: random.pick([1, 30]), farMs: [], jitter: 2,
-      slowOneIn: random.pick([0, 10]), turnMs: random.pick([0, 2]),
+      loseRequest: loss,
+      loseResponse: loss,
+      duplicate: random.pick([0, 0.2]),
+      nearMs: random.pick([1, 30]),
+      farMs: [],
+      jitter: 2,
+      slowOneIn: random.pick([0, 10]),
+      turnMs: random.pick([0, 2]),
     },
     config: {
       bootstrapExpect: random.pick([founders, founders, founders, 1]),

@@ -123,7 +123,9 @@ for (const driver of drivers) {
         },
       });
       const report = await verifyDirectory({
-        path, files, hasher,
+        path,
+        files,
+        hasher,
         driver: { name: driver.name, open: (file, options) => watched(driver.open(file, options)) },
         onProgress: () => {
           turns.push([]);

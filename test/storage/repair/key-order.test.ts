@@ -90,7 +90,10 @@ for (const driver of await sqliteDrivers()) {
     const numbers = Array.from({ length: ROWS }, (_, i) => i);
     expect(numbers.map((i) => values(name(i)))).toEqual(numbers.map((i) => [textOf(i)]));
     const { rows } = store.scan({
-      namespace: 1, start: utf8Encode("key-"), end: utf8Encode("key."), reverse: false,
+      namespace: 1,
+      start: utf8Encode("key-"),
+      end: utf8Encode("key."),
+      reverse: false,
       limit: ROWS + 1,
     });
     expect(rows).toHaveLength(ROWS);

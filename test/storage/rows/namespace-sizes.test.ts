@@ -26,8 +26,12 @@ function write({ store }: StoreBench, namespace: number, key: string, values: (V
   const siblings = values.map((given, index) => {
     const value = new Uint8Array(given?.bytes ?? 0);
     return siblingOf(dotOf(index + 1, 1, 1), {
-      value, valueBytes: value.length, valueHash: hasher.hash64(value),
-      deleted: given === null, contentType: "", metadata: given?.metadata ?? "",
+      value,
+      valueBytes: value.length,
+      valueHash: hasher.hash64(value),
+      deleted: given === null,
+      contentType: "",
+      metadata: given?.metadata ?? "",
       ...{
         stamp: NOW_MS * 1000,
         expiresAtMs: given?.ttlMs === undefined ? 0 : NOW_MS + given.ttlMs,

@@ -50,12 +50,19 @@ for (const driver of await sqliteDrivers()) {
       let disk = openSqliteDisk(driver, path, { durability: "process", hasher });
       let sequence = 0;
       const row = (key: string, bytes: number): DiskRow => ({
-        namespace: 1, key: utf8Encode(key), position: 5, sequence: ++sequence, minted: null,
-        headSum: new Uint8Array(8), head: utf8Encode("head"), body: new Uint8Array(bytes),
+        namespace: 1,
+        key: utf8Encode(key),
+        position: 5,
+        sequence: ++sequence,
+        minted: null,
+        headSum: new Uint8Array(8),
+        head: utf8Encode("head"),
+        body: new Uint8Array(bytes),
       });
       const side = (key: string, bytes: number): SideRow => ({
         ...row(key, bytes),
-        sideTable: "hint/a", note: new Uint8Array(0),
+        sideTable: "hint/a",
+        note: new Uint8Array(0),
       });
       const besides = <T>(act: (database: SqliteDatabase) => T): T => {
         disk.close();
