@@ -139,21 +139,31 @@ export async function runNode(
       nodeId: node.nodeId,
       fetch,
       removed: node.removed,
-      stop: async () => {
-        logger.info("node-stopping");
-        await takeDown(opened, "stop");
-        logger.info("node-stopped");
-      },
-      abandon: async () => {
-        // First, so that code that runs while the listeners close cannot write either.
-        data.abandon();
-        await takeDown(opened, "abandon");
-      },
+      ...endings(opened, abandon, logger),
     };
   } catch (error) {
     await takeDown(opened, hasFailed() ? "abandon" : "stop");
     throw error;
   }
+}
+
+function endings(
+  opened: Opened[],
+  abandonData: () => void,
+  logger: World["env"]["logger"],
+): Pick<StartedNode, "stop" | "abandon"> {
+  return {
+    stop: async () => {
+      logger.info("node-stopping");
+      await takeDown(opened, "stop");
+      logger.info("node-stopped");
+    },
+    abandon: async () => {
+      // First, so that code that runs while the listeners close cannot write either.
+      abandonData();
+      await takeDown(opened, "abandon");
+    },
+  };
 }
 
 /** Also returns the URL to advertise, which may depend on the certificate. */
