@@ -203,6 +203,7 @@ export function createNode(options: NodeOptions): GyreNode {
         ...markWorkers,
         app.worker,
         usage,
+        base.service.get().audit.worker,
         base.process ?? [],
       ].flat();
       background = workers.map((worker) => startWorker(env.clock, env.logger, worker, 0));

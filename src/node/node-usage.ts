@@ -54,7 +54,6 @@ export class NodeUsage implements Worker {
   async step(): Promise<number> {
     const { cluster, service } = this.#parts;
     service.get().limiter.tick();
-    service.get().audit.tick();
     this.#expire();
     const layout = cluster.layout();
     const limited = (layout?.document.namespaces ?? []).filter(

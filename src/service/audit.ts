@@ -1,6 +1,8 @@
 /** Writes the `audit` events (docs/guides/sharing-a-cluster.md). No field may hold a token or a stored value. */
+
 import { hideTokens } from "../core/access/access-token.ts";
 import { BoundedMap } from "../core/base/bounded-map.ts";
+import type { Worker } from "../env/worker.ts";
 import type { ServiceDeps } from "./deps.ts";
 
 /** `refused`: nothing was changed. `unknown`: it may have taken effect. */
@@ -41,6 +43,8 @@ interface Refusals extends RefusedRequest {
 }
 
 const SUMMARY_INTERVAL_MS = 60_000;
+/** How late a summary may be. */
+const SUMMARY_POLL_MS = 2_000;
 /** With the line for all others and the first refusal of the next minute, that makes ten lines. */
 const SUMMARY_LINES_MAX = 8;
 /** With more entries in a summary, further targets are not told apart. */
@@ -50,6 +54,14 @@ const SERIES_PAUSE_MS = 60_000;
 const SERIES_MAX = 256;
 
 export class AuditLog {
+  /** Logs each summary when it is due. */
+  readonly worker: Worker = {
+    name: "audit",
+    step: () => {
+      this.tick();
+      return Promise.resolve(SUMMARY_POLL_MS);
+    },
+  };
   readonly #deps: Pick<ServiceDeps, "env" | "tokenName">;
   /** When each series was last continued, by the monotonic clock. */
   readonly #series = new BoundedMap<string, number>(SERIES_MAX);
