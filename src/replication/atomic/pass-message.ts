@@ -39,7 +39,7 @@ export interface PassMessage extends Omit<JobRequest, "timeoutMs"> {
   readonly insists: boolean;
 }
 
-/** Version 0.2.0 with atomic keys (commit 6917e790) refuses a longer list inside this message. */
+/** Version 0.2.0+watch refuses a longer list inside this message. */
 const FIELDS_MAX = 16;
 const signed = int(Number.MIN_SAFE_INTEGER);
 const etag = text(128);
