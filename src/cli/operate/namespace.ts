@@ -92,9 +92,9 @@ export function namespaceShowCommand(platform: Platform): Command {
         view.protected !== undefined &&
         mayReadUsage(permitIn(await getJson(client, "/v1/namespaces")), name);
       const usage = mayAsk ? await readUsage(client, name) : null;
-      const [shown = view] = withUsage([view], usage);
+      const [shown] = withUsage([view], usage);
       if (args.json === true) await printJson(platform, { ...shown, missing: usage?.missing });
-      else await platform.stdout.write(namespaceFacts(shown));
+      else await platform.stdout.write(namespaceFacts(shown ?? view));
       await platform.stderr.write(missingNote(usage?.missing ?? []));
       return EXIT.done;
     },

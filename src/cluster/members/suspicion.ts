@@ -11,7 +11,6 @@ import {
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
 import type { Env } from "../../env/env.ts";
-import type { LogFields } from "../../env/logger.ts";
 import { call } from "../peers/control-message.ts";
 import type { PeerChannel } from "../peers/peer-channel.ts";
 import { PROBE } from "../peers/probe-message.ts";
@@ -187,7 +186,8 @@ export class Suspicion {
     member.state = "suspect";
     const durationMs = this.#suspicionMs();
     member.suspectUntilMs = nowMs + durationMs;
-    this.#warn("member-suspected", member, { durationMs });
+    if (this.#isNews(member))
+      this.#parts.env.logger.warn("member-suspected", { node: member.entry.id, durationMs });
   }
 
   #suspicionMs(): number {
@@ -197,12 +197,11 @@ export class Suspicion {
 
   #declareDown(member: Member): void {
     member.state = "down";
-    this.#warn("member-down", member);
+    if (this.#isNews(member)) this.#parts.env.logger.warn("member-down", { node: member.entry.id });
   }
 
   /** The address book and gossip still hold removed nodes, so each new process finds them down once more. */
-  #warn(event: string, { entry }: Member, fields: LogFields = {}): void {
-    const { env, isRemoved } = this.#parts;
-    if (!isRemoved(entry.id)) env.logger.warn(event, { node: entry.id, ...fields });
+  #isNews({ entry }: Member): boolean {
+    return !this.#parts.isRemoved(entry.id);
   }
 }

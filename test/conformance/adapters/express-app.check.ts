@@ -101,7 +101,10 @@ await check("the guide's commands print what their comments say", () => {
   const here = script
     .replace(/^APP=.*/m, `APP=${at(0, "")}`)
     .replaceAll(/^curl/gm, "curl -sS --noproxy '*'");
-  const { stdout, stderr } = spawnSync("bash", ["-euc", here], { cwd: folder, encoding: "utf8" });
+  const { stdout, stderr } = spawnSync("bash", ["--norc", "-euc", here], {
+    cwd: folder,
+    encoding: "utf8",
+  });
   assert.deepEqual([stdout, stderr], [script.match(/(?<=# ).*/g)?.join(""), ""]);
   assert.notEqual(stdout, "");
 });
