@@ -6,6 +6,7 @@ import { resolveServeConfig } from "../src/config/config.ts";
 import { findUnknownVariables } from "../src/config/config-names.ts";
 import { SERVE_OPTION_KEYS } from "../src/config/config-options.ts";
 import { PROBLEM_CODES } from "../src/http/message/problem.ts";
+import { COMMITS } from "./harness/versions.ts";
 import { createFakePlatform } from "./support/cli-platform.ts";
 
 const ROOT = resolve(import.meta.dirname, "..");
@@ -57,7 +58,7 @@ describe("the pages", () => {
         .toLowerCase()
         .match(/left_overs?|stand_in|[a-z]+/g)
         ?.some((word) => older.test(word));
-    const names = new Set(text("test/released/4469833.names.txt").match(/[\w-]+/g));
+    const names = new Set(text(`test/released/${COMMITS["0.2.0"]}.names.txt`).match(/[\w-]+/g));
     const glossary = text("docs/reference/glossary.md");
     const kept = [...names].filter(hasOlderWord);
     expect(kept.length).toBeGreaterThan(40);

@@ -3,7 +3,7 @@
  * and one nemesis. Needs root on Linux.
  *
  *     npm run chaos -- [--nemesis NAME,...|all] [--runs 1] [--seconds 60] [--runtime node|bun] [--seed N]
- *                      [--released none,COMMIT,...] [--keep DIR] [--results FILE] [--docs docs/development/chaos.md]
+ *                      [--released none,VERSION,...] [--keep DIR] [--results FILE] [--docs docs/development/chaos.md]
  *     npm run chaos -- --nemesis stall [--seconds 600]     no healthy node is ever believed down (stall.ts)
  *
  * `--results` adds each run to a file, one line of JSON for each; the table is then of all runs in it, so that a long
@@ -17,6 +17,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { RELEASE_0_1, RELEASES, takeReleased } from "../harness/released-program.ts";
+import { COMMITS, commitOf } from "../harness/versions.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { type KeptRun, keepRun, keptRuns } from "./kept-runs.ts";
 import { NEMESES, type Nemesis } from "./nemeses.ts";
@@ -37,7 +38,7 @@ const values = await readCommandLine({
     },
     released: {
       type: "choices",
-      of: ["none", ...RELEASES],
+      of: ["none", ...Object.keys(COMMITS), ...RELEASES],
       default: "none",
       description: "The release that one node in each region still runs, one run for each",
     },
@@ -91,14 +92,17 @@ function chosen(): readonly { readonly nemesis: Nemesis; readonly release: Relea
   const nemeses = NEMESES.filter(
     ({ name }) => values.nemesis.includes("all") || values.nemesis.includes(name),
   );
-  return values.released.map(releaseOf).flatMap((release) =>
-    nemeses.flatMap((nemesis) => {
-      if (nemesis.rebalances !== true || release?.rebalances !== false)
-        return [{ nemesis, release }];
-      say(`${nemesis.name}: left out with ${release.commit}, which cannot rebalance`);
-      return [];
-    }),
-  );
+  return values.released
+    .map(commitOf)
+    .map(releaseOf)
+    .flatMap((release) =>
+      nemeses.flatMap((nemesis) => {
+        if (nemesis.rebalances !== true || release?.rebalances !== false)
+          return [{ nemesis, release }];
+        say(`${nemesis.name}: left out with ${release.commit}, which cannot rebalance`);
+        return [];
+      }),
+    );
 }
 
 function commit(): string {

@@ -6,13 +6,13 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { generateIdentity, identityToRecipient } from "age-encryption";
 import { gyreCommand } from "../harness/dev-cluster.ts";
-import { takeReleased } from "../harness/released-program.ts";
+import { RELEASE_0_3, takeReleased } from "../harness/released-program.ts";
 import { askWhenReady, until } from "../harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../harness/serve-cluster.ts";
 
 setDefaultTimeout(180_000);
 
-const released = takeReleased("9f30aa9a");
+const released = takeReleased(RELEASE_0_3);
 const today = gyreCommand(E2E_RUNTIME);
 const old = released?.command("bun") ?? today;
 const cluster = new ServeCluster({

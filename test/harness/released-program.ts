@@ -5,17 +5,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { gyreCommand, type Runtime } from "./dev-cluster.ts";
+import { COMMITS, commitOf } from "./versions.ts";
 
-/** Version 0.1.0, storage format 2: no access tokens, and large values are stored in the database. */
-export const RELEASE_0_1 = "07863ab";
-/** Version 0.2.0, storage format 4. */
-export const RELEASE_0_2 = "4469833";
-/** The first release with atomic keys, counters and watch. Storage format 5, once a namespace has a kind. */
-export const RELEASE_KINDS = "6917e790";
-/** Version 0.3.0, with partition keys and limits. Storage format 6, once a namespace has a partition key. */
-export const RELEASE_0_3 = "9f30aa9a";
-/** Oldest first. */
-export const RELEASES = [RELEASE_0_1, RELEASE_0_2, RELEASE_KINDS, RELEASE_0_3] as const;
+export const RELEASE_0_1 = COMMITS["0.1.0"];
+export const RELEASE_0_2 = COMMITS["0.2.0"];
+export const RELEASE_KINDS = COMMITS["0.2.0+watch"];
+export const RELEASE_0_3 = COMMITS["0.3.0"];
+/** The commits of all releases, oldest first. */
+export const RELEASES = Object.values(COMMITS);
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export interface ReleasedProgram {
@@ -26,10 +23,14 @@ export interface ReleasedProgram {
 }
 
 /**
- * Returns null if git or the commit is missing, as in a source archive or a shallow clone. `more`: further paths to
- * extract.
+ * Takes a version or a commit. Returns null if git or the commit is missing, as in a source archive or a shallow clone.
+ * `more`: further paths to extract.
  */
-export function takeReleased(commit = RELEASE_0_1, ...more: string[]): ReleasedProgram | null {
+export function takeReleased(
+  release: string = RELEASE_0_1,
+  ...more: string[]
+): ReleasedProgram | null {
+  const commit = commitOf(release);
   const git = (...args: string[]): Buffer =>
     execFileSync("git", ["-C", ROOT, ...args], {
       maxBuffer: 1 << 30,

@@ -1,7 +1,7 @@
 /**
  * Writes the golden files of the peer messages.
  *
- *     node test/released/make-golden-messages.ts 6917e790      records all kinds again from that release
+ *     node test/released/make-golden-messages.ts 0.2.0+watch   records all kinds again from that release
  *     node test/released/make-golden-messages.ts later NAME    adds the forms of one kind that today's simulator shows
  *                                                              and its file lacks
  *     node test/released/make-golden-messages.ts later NAME REQUEST RESPONSE
@@ -13,6 +13,7 @@ import { encode } from "@msgpack/msgpack";
 import { decodeWire } from "../../src/cluster/peers/peer-codec.ts";
 import { bytesToHex, hexToBytes } from "../../src/core/base/bytes.ts";
 import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
+import { commitOf } from "../harness/versions.ts";
 import {
   declaredKinds,
   headingOf,
@@ -72,7 +73,7 @@ function hexOf(json: string): string {
 }
 
 const [origin, name, request, response] = process.argv.slice(2);
-if (origin === RELEASE_KINDS) await recordRelease(origin);
+if (commitOf(origin ?? "") === RELEASE_KINDS) await recordRelease(RELEASE_KINDS);
 else if (origin === LATER && name !== undefined && request === undefined) await recordLater(name);
 else if (
   origin === LATER &&
