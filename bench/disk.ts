@@ -11,6 +11,7 @@
  */
 import { RELEASE_KINDS } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
+import { GOALS_OPTION } from "../test/support/goals.ts";
 import { Clients, type Sample } from "./overload/clients.ts";
 import { Cluster, findStore, STORES, type Store, USUAL_CLIENTS } from "./overload/cluster.ts";
 import { failures, quantileMs } from "./overload/figures.ts";
@@ -42,6 +43,7 @@ const values = await readCommandLine({
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
     strace: { type: "text", hint: "PATH", description: "Path of strace, likewise" },
     port: { type: "count", default: 7500, description: "First of the 100 ports used" },
+    goals: GOALS_OPTION,
   },
 });
 
@@ -162,7 +164,7 @@ async function oneSlow(store: Store, note: Note): Promise<void> {
   }
 }
 
-await runAndReport(async (note) => {
+await runAndReport(values.goals, async (note) => {
   for (const store of values.stores.map((name) => findStore(name, values))) {
     if (values.only.includes("all-slow")) await allSlow(store, note);
     if (values.only.includes("one-slow")) await oneSlow(store, note);

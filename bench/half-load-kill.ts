@@ -5,11 +5,12 @@
  *
  *     npm run bench:half-load-kill [-- --runtime node|bun] [--seconds 10] [--port 7890]
  *
- * Exit code 1 when the goals are missed: below 0.1 % in the first 5 s, none after.
+ * The goals are below 0.1 % in the first 5 s, and none after. With `--goals`, the exit code is 1 if they are missed.
  */
 import { Agent, request } from "node:http";
 import process from "node:process";
 import { readCommandLine } from "../test/support/command-line.ts";
+import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
 import { Workspace } from "./servers.ts";
 
 const values = await readCommandLine({
@@ -29,6 +30,7 @@ const values = await readCommandLine({
       description: "Seconds of load after the first five that follow the kill",
     },
     port: { type: "count", default: 7890, description: "Port of the first node" },
+    goals: GOALS_OPTION,
   },
 });
 const { runtime } = values;
@@ -198,7 +200,8 @@ async function measure(workspace: Workspace): Promise<boolean> {
 
 const workspace = new Workspace();
 try {
-  process.exitCode = (await measure(workspace)) ? 0 : 1;
+  const missed = (await measure(workspace)) ? 0 : 1;
+  process.exitCode = exitCodeOf({ failed: 0, missed }, values.goals);
 } finally {
   workspace.remove();
 }

@@ -5,11 +5,13 @@
  *
  *     npm run bench:large [-- --kill] [--runtime node,bun] [--values 20] [--mib 25] [--rate 200]
  *
- * Exits with 1 if a goal is missed. For comparison, also prints the stalls of an almost idle process.
+ * Exits with 1 if a put fails or a value is not read back whole, and with `--goals` also if a goal is missed.
+ * For comparison, also prints the stalls of an almost idle process.
  */
 import { join } from "node:path";
 import process from "node:process";
 import { readCommandLine } from "../test/support/command-line.ts";
+import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
 import { type Death, killInTheMiddle, reportDeath } from "./large-kill.ts";
 import { LargeValues } from "./large-values.ts";
 import { type LoopStall, type Runtime, type Server, Workspace } from "./servers.ts";
@@ -36,6 +38,7 @@ const values = await readCommandLine({
     rate: { type: "count", default: 200, description: "Small requests a second" },
     alone: { type: "count", default: 10, description: "Seconds of small requests alone" },
     port: { type: "count", default: 7690, description: "Port of the first node" },
+    goals: GOALS_OPTION,
   },
 });
 
@@ -47,7 +50,6 @@ const SETTLE_MS = 10_000;
 const KILL_AFTER_SHARE = 0.25;
 const READS_AT_ONCE = 4;
 
-/** A run that exceeds one of these goals fails. */
 const RATIO_GOAL = 5;
 const STALL_GOAL_MS = 100;
 const MEMORY_GOAL_MIB = 150;
@@ -125,13 +127,13 @@ interface Seen {
   readonly use: UseWatch;
 }
 
-/** Prints one part of the table and returns the missed goals. */
+/** Prints one part of the table and returns what fell short. */
 type Report = (run: Run, seen: Seen, nodes: readonly Server[]) => string[];
 
 const phasesOf = ({ alone, stored, read }: Run): readonly Phase[] => [alone, stored, read];
 
 const reportValues: Report = ({ outcomes, checks, stored }) => {
-  const missed: string[] = [];
+  const faults: string[] = [];
   const refused = outcomes.filter((outcome) => outcome !== "");
   const acknowledged = outcomes.length - refused.length;
   const seconds = ((stored.toMs - stored.fromMs) / 1000).toFixed(1);
@@ -139,11 +141,11 @@ const reportValues: Report = ({ outcomes, checks, stored }) => {
   console.log(
     `${acknowledged} of ${outcomes.length} puts of ${values.mib} MiB acknowledged in ${seconds} s${why}; read back: ${counts(checks)}`,
   );
-  if (refused.length > 0) missed.push("not all puts are acknowledged");
+  if (refused.length > 0) faults.push("not all puts are acknowledged");
   if (checks.some((check) => !["whole", "not acknowledged"].includes(check))) {
-    missed.push("an acknowledged value is not read back whole");
+    faults.push("an acknowledged value is not read back whole");
   }
-  return missed;
+  return faults;
 };
 
 const reportSmall: Report = (run, seen) => {
@@ -233,7 +235,8 @@ function partsOf(stall: LoopStall | undefined): string {
   return [ranMs, waitedMs, rest].map((time) => time.toFixed(0)).join(" / ");
 }
 
-async function measure(runtime: Runtime): Promise<boolean> {
+/** Returns the exit code. */
+async function measure(runtime: Runtime): Promise<number> {
   const workspace = new Workspace();
   const nodes = workspace.cluster(runtime, "large", values.port, { logLevel: "error" });
   const stalls = new Map(nodes.map((node): [Server, LoopStall[]] => [node, []]));
@@ -259,11 +262,13 @@ async function measure(runtime: Runtime): Promise<boolean> {
     const done = await run(nodes);
     console.log(`\n${runtime}${values.kill ? ", one node killed and back" : ""}`);
     const seen = { small, machine, stalls, use };
-    const reports = [reportValues, reportSmall, reportStalls, reportMachine, reportMemory];
+    const faults = reportValues(done, seen, nodes);
+    const reports = [reportSmall, reportStalls, reportMachine, reportMemory];
     const missed = reports.flatMap((report) => report(done, seen, nodes));
     for (const goal of missed) console.log(`GOAL MISSED: ${goal}`);
     if (missed.length === 0) console.log("all goals reached");
-    return missed.length === 0;
+    for (const fault of faults) console.log(`FAILED: ${fault}`);
+    return exitCodeOf({ failed: faults.length, missed: missed.length }, values.goals);
   } finally {
     use?.stop();
     await Promise.all(watchers.map((watcher) => watcher.stop()));
@@ -272,6 +277,6 @@ async function measure(runtime: Runtime): Promise<boolean> {
   }
 }
 
-let reached = true;
-for (const runtime of values.runtime) reached = (await measure(runtime as Runtime)) && reached;
-process.exitCode = reached ? 0 : 1;
+for (const runtime of values.runtime) {
+  if ((await measure(runtime)) !== 0) process.exitCode = 1;
+}

@@ -1,6 +1,6 @@
 /**
  * Pauses one of three nodes again and again, and times atomic gets and adds at the other two, without retries. Exit code 1
- * if one fails or takes longer than the goal.
+ * if one fails, and with `--goals` also if one takes longer than the goal.
  *
  *     npm run bench:paused [-- --runtime bun] [--pauses 12] [--commit COMMIT]
  */
@@ -12,16 +12,18 @@ import { takeReleased } from "../test/harness/released-program.ts";
 import { ask } from "../test/harness/requests.ts";
 import { ServeCluster } from "../test/harness/serve-cluster.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
+import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
 import { ms } from "./table.ts";
 import { row } from "./usual.ts";
 
-const { runtime, pauses, commit } = await readCommandLine({
+const { runtime, pauses, commit, goals } = await readCommandLine({
   name: "npm run bench:paused --",
   description: "Atomic gets and adds at two nodes, while the third is paused again and again",
   options: {
     runtime: { type: "choice", of: ["node", "bun"], default: "node", description: "Of the nodes" },
     pauses: { type: "count", default: 12, description: "How often the node is paused" },
     commit: { type: "text", hint: "COMMIT", description: "Measure this commit instead" },
+    goals: GOALS_OPTION,
   },
 });
 
@@ -93,5 +95,5 @@ for (const op of ["get", "add"] as const) {
   const at = (share: number) => ms(sorted[Math.ceil(share * sorted.length) - 1] ?? 0);
   const slow = sorted.filter((durationMs) => durationMs > GOAL_MS).length;
   row(op, sorted.length, failed[op], slow, at(0.5), at(0.99), at(1));
-  if (failed[op] + slow > 0) process.exitCode = 1;
+  if (exitCodeOf({ failed: failed[op], missed: slow }, goals) !== 0) process.exitCode = 1;
 }

@@ -22,6 +22,7 @@
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { readCommandLine } from "../../test/support/command-line.ts";
+import { GOALS_OPTION } from "../../test/support/goals.ts";
 import { Clients, type Sample } from "../overload/clients.ts";
 import { count, failures, quantileMs } from "../overload/figures.ts";
 import { type Column, type Finding, latency, runAndReport } from "../overload/report.ts";
@@ -48,6 +49,7 @@ const values = await readCommandLine({
     seconds: { type: "count", default: 8, description: "Length of the load during each fault" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
     port: { type: "count", default: 7500, description: "First of the 100 ports used" },
+    goals: GOALS_OPTION,
   },
 });
 
@@ -148,7 +150,7 @@ function contendersOf(store: (typeof STORES)[number]): Contender[] {
   return (["a", "b"] as const).map((leader) => ({ kind: "etcd", program, leader }));
 }
 
-await runAndReport(async (note) => {
+await runAndReport(values.goals, async (note) => {
   for (const contender of values.stores.flatMap(contendersOf)) {
     const runs: (Measured & { readonly title: string })[] = [];
     for (const fault of values.only.map((name) => FAULTS[name])) {

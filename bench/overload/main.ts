@@ -31,6 +31,7 @@
  */
 import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
+import { GOALS_OPTION } from "../../test/support/goals.ts";
 import { whole } from "../bulk/comparison.ts";
 import { acrossRegions, processorTime } from "./against-release.ts";
 import { judgeOverload, measurePeak, overload } from "./beyond-peak.ts";
@@ -89,6 +90,7 @@ const values = await readCommandLine({
     commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
     etcd: { type: "text", hint: "PATH", description: "Path of etcd, if it is not on the PATH" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
+    goals: GOALS_OPTION,
   },
 });
 
@@ -177,7 +179,7 @@ async function* underLoad(cluster: Cluster): AsyncGenerator<Finding> {
   }
 }
 
-await runAndReport(async (note) => {
+await runAndReport(values.goals, async (note) => {
   const stores = values.stores.map((name) => findStore(name, values));
   const ours = stores.flatMap((store) =>
     store.kind === "gyre" && store.release === null ? [store.runtime] : [],

@@ -2,6 +2,7 @@
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { CliError } from "../../src/cli/kit/errors.ts";
+import { exitCodeOf } from "../../test/support/goals.ts";
 import { Processors } from "../../test/support/processors.ts";
 import { ms } from "../table.ts";
 import { row } from "../usual.ts";
@@ -26,12 +27,14 @@ export const latency = (timeMs: number): string =>
   Number.isFinite(timeMs) ? ms(timeMs) : "failed";
 
 class Report {
+  missed = 0;
   readonly #columns = new Set<string>();
   readonly #rows = new Map<string, { goal: string; readonly cells: Map<string, string> }>();
 
   /** Returns the finding's cell. */
   add(column: Column, { title, measured, goal }: Finding): string {
     const isJudged = column.isGyre && goal !== undefined;
+    if (isJudged && !goal.isMet) this.missed++;
     const cell = isJudged ? `${measured}: ${goal.isMet ? "met" : "**missed**"}` : measured;
     const found = this.#rows.get(title) ?? { goal: goal?.text ?? "", cells: new Map() };
     found.cells.set(column.title, cell);
@@ -53,7 +56,10 @@ class Report {
 export type Note = (column: Column, finding: Finding) => void;
 
 /** Runs a benchmark, prints its table and exits. Each finding also goes to stderr at once, as progress. */
-export async function runAndReport(measure: (note: Note) => Promise<void>): Promise<never> {
+export async function runAndReport(
+  goals: boolean,
+  measure: (note: Note) => Promise<void>,
+): Promise<never> {
   const report = new Report();
   // Other programs on the same cores make every figure meaningless.
   const processors = new Processors();
@@ -71,5 +77,5 @@ export async function runAndReport(measure: (note: Note) => Promise<void>): Prom
   console.log("");
   report.print();
   // Also ends the servers and removes their data.
-  process.exit(0);
+  process.exit(exitCodeOf({ failed: 0, missed: report.missed }, goals));
 }

@@ -18,6 +18,7 @@ import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { RELEASE_KINDS } from "../../test/harness/released-program.ts";
 import { readCommandLine } from "../../test/support/command-line.ts";
+import { exitCodeOf, GOALS_OPTION } from "../../test/support/goals.ts";
 import { Processors } from "../../test/support/processors.ts";
 import { releasedRoot } from "../peers-stores.ts";
 import { PEER_PORT, Workspace } from "../servers.ts";
@@ -25,7 +26,7 @@ import { ScaleCluster } from "./cluster.ts";
 import { compareLongLists, measureCosts, type Ratios } from "./costs.ts";
 import { withTwoDown } from "./outage.ts";
 import { KINDS } from "./requests.ts";
-import { printCosts, printGoals, type Result } from "./tables.ts";
+import { missedGoals, printCosts, printGoals, type Result } from "./tables.ts";
 
 const { runtime, port, commit, ...values } = await readCommandLine({
   name: "npm run bench:scale --",
@@ -42,6 +43,7 @@ const { runtime, port, commit, ...values } = await readCommandLine({
     rounds: { type: "count", default: 5, description: "Turns of each kind of request" },
     commit: { type: "text", hint: "COMMIT", default: RELEASE_KINDS, description: "The release" },
     port: { type: "count", default: 7500, description: "First of the 200 ports used" },
+    goals: GOALS_OPTION,
   },
 });
 const schedule = { warmupMs: values.warmup * 1_000, rounds: values.rounds };
@@ -88,3 +90,4 @@ console.log("");
 printCosts(results);
 console.log("");
 printGoals(results, commit, ratios);
+process.exitCode = exitCodeOf({ failed: 0, missed: missedGoals.length }, values.goals);

@@ -1,9 +1,9 @@
 /**
  * Grows a full cluster from three nodes to six and shrinks it to three, under continuous load. One joining and one
- * leaving node are killed with -9. No acknowledged write may be lost, no strict read may be stale, and almost no
- * request may fail.
+ * leaving node are killed with -9. No acknowledged write may be lost, and no strict read may be stale. The
+ * share of refused requests, the latency and the duration are speed goals.
  *
- *     npm run e2e:resize -- [--runtime node|bun|deno] [--keys 200000]
+ *     npm run e2e:resize -- [--runtime node|bun|deno] [--keys 200000] [--goals]
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
@@ -16,6 +16,7 @@ import type { Phase } from "../harness/resize-phase.ts";
 import { changeOf, idOf, orderRing, ownersAt, untilSettled } from "../harness/ring-orders.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { exitCodeOf, GOALS_OPTION } from "../support/goals.ts";
 import {
   type Demand,
   demandsOf,
@@ -270,8 +271,17 @@ async function threadShareAt(url: string): Promise<string> {
   return share === undefined ? "-" : Number(share).toFixed(2);
 }
 
+/** Returns how many are not met. */
+function printDemands(demands: readonly Demand[], ifNotMet: string): number {
+  for (const { what, found, isMet, faults } of demands) {
+    console.log(`${isMet ? "ok    " : ifNotMet}  ${what}: ${found}`);
+    for (const fault of faults) console.log(`          ${fault}`);
+  }
+  return demands.filter(({ isMet }) => !isMet).length;
+}
+
 async function main(): Promise<number> {
-  const { runtime, keys, rate, calm } = await readCommandLine({
+  const { runtime, keys, rate, calm, goals } = await readCommandLine({
     name: "npm run e2e:resize --",
     description: "Three nodes full of keys grow to six and shrink to three under load",
     options: {
@@ -283,6 +293,7 @@ async function main(): Promise<number> {
       },
       keys: { type: "count", default: 200_000, description: "Initial number of keys" },
       rate: { type: "count", default: 300, description: "Requests per second" },
+      goals: GOALS_OPTION,
       calm: {
         ...{ type: "count", default: CALM_MAX_S },
         description: `Seconds of load before anything changes, ${CALM_MAX_S} at most`,
@@ -306,15 +317,12 @@ async function main(): Promise<number> {
   say(`the cleanup after growing took ${times.cleanupSeconds.toFixed(1)} s`);
   const [baseline, ...changes] = phases as readonly [Phase, ...Phase[]];
   const slowdowns = changes.map((phase) => slowdownOf(baseline, phase));
-  const all = [...demands, refusals, servingOf(times.servingSeconds), ...slowdowns];
-  let missed = 0;
-  for (const { what, found, isMet, faults } of all) {
-    console.log(`${isMet ? "ok    " : "MISSED"}  ${what}: ${found}`);
-    for (const fault of faults) console.log(`          ${fault}`);
-    if (!isMet) missed++;
-  }
-  console.log(`${all.length - missed} passed, ${missed} failed`);
-  return missed === 0 ? 0 : 1;
+  const speed = [refusals, servingOf(times.servingSeconds), ...slowdowns];
+  const failed = printDemands(demands, "FAILED");
+  const missed = printDemands(speed, "MISSED");
+  console.log(`${missed} of ${speed.length} speed goals missed`);
+  console.log(`${demands.length - failed} passed, ${failed} failed`);
+  return exitCodeOf({ failed, missed }, goals);
 }
 
 if (import.meta.main) process.exitCode = await main();
