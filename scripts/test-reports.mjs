@@ -1,11 +1,14 @@
-// Parses the report of a step of scripts/test.mjs: counts, failed tests and time per file. Must run on Node 18.
+// Parses the report of a step of scripts/test.mjs: counts, failed and skipped tests, and time per file. Must run on Node 18.
 import { relative } from "node:path";
 
 /**
  * @typedef {{ path: string, seconds: number }} FileTime
- * @typedef {{ passed: number, failed: number, skipped: number, failures?: string[], files?: FileTime[] }} Counts
+ * @typedef {{ path: string, line: number, name: string }} Skip
+ * @typedef {{ passed: number, failed: number, skipped: number, failures?: string[], files?: FileTime[],
+ *   skips?: Skip[] }} Counts
  * @typedef {{ report: string | undefined, stdout: string }} Ran
- * @typedef {{ status: string, fullName: string, failureMessages?: string[] | null }} VitestTest
+ * @typedef {{ status: string, fullName: string, failureMessages?: string[] | null,
+ *   location?: { line: number } | null }} VitestTest
  * @typedef {{ name: string, status: string, message?: string, startTime: number, endTime: number,
  *   assertionResults: VitestTest[] }} VitestFile
  * @typedef {{ numPassedTests: number, numFailedTests: number, numPendingTests: number, numTodoTests: number,
@@ -44,6 +47,15 @@ export function countVitest({ report }) {
     failed: Math.max(json.numFailedTests, failures.length),
     skipped: json.numPendingTests + json.numTodoTests,
     failures,
+    skips: json.testResults.flatMap((file) =>
+      file.assertionResults
+        .filter(({ status }) => status !== "passed" && status !== "failed")
+        .map((test) => ({
+          path: relative(".", file.name),
+          line: test.location?.line ?? 0,
+          name: test.fullName,
+        })),
+    ),
     files: json.testResults.map(({ name, startTime, endTime }) => ({
       path: relative(".", name),
       seconds: (endTime - startTime) / 1000,
@@ -77,7 +89,12 @@ export function countJunit({ report = "" }) {
       path: attribute(suite, "file"),
       seconds: Number(attribute(suite, "time")),
     }));
-  return { passed: number("tests") - failed - skipped, failed, skipped, failures, files };
+  const skips = [...report.matchAll(/(<testcase\b[^>]*>)\s*<skipped\b/g)].map(([, test = ""]) => ({
+    path: attribute(test, "file"),
+    line: Number(attribute(test, "line")),
+    name: attribute(test, "name"),
+  }));
+  return { passed: number("tests") - failed - skipped, failed, skipped, failures, files, skips };
 }
 
 /**

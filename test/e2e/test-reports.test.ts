@@ -14,13 +14,16 @@ afterAll(() => rmSync(directory, { recursive: true }));
 writeFileSync(
   join(directory, "some.test.js"),
   `test("passes", () => {});
-   test('a "b" <c>', () => { throw new Error("x & y\\nmore"); });`,
+   test('a "b" <c>', () => { throw new Error("x & y\\nmore"); });
+   test.skipIf(true)("is skipped", () => {});`,
 );
 writeFileSync(
   join(directory, "hook.spec.js"),
   `afterAll(() => { throw new Error("cannot clean up"); });
    test("passes", () => {});`,
 );
+
+const SKIP = { path: expect.stringMatching(/some\.test\.js$/), line: 3, name: "is skipped" };
 
 function reportOf(program: string, args: readonly string[], file: string): { report: string } {
   spawnSync(program, args, { cwd: directory, timeout: 50_000 });
@@ -29,11 +32,18 @@ function reportOf(program: string, args: readonly string[], file: string): { rep
 
 test("vitest's report names a test that failed, and a file whose hook did", () => {
   const vitest = join(ROOT, "node_modules/vitest/vitest.mjs");
-  const args = [vitest, "run", "--globals", "--reporter=json", "--outputFile=report.json"];
+  const args = [
+    vitest,
+    "run",
+    "--globals",
+    "--reporter=json",
+    "--outputFile=report.json",
+    "--includeTaskLocation",
+  ];
   const { failures, files, ...counts } = countVitest(
     reportOf(process.execPath, args, "report.json"),
   );
-  expect(counts).toEqual({ passed: 2, failed: 2, skipped: 0 });
+  expect(counts).toEqual({ passed: 2, failed: 2, skipped: 1, skips: [SKIP] });
   const timed = { path: expect.stringMatching(/\.js$/), seconds: expect.any(Number) };
   expect(files).toEqual([timed, timed]);
   expect(failures.sort()).toEqual([
@@ -47,7 +57,8 @@ test("Bun's report names a test that failed", () => {
   expect(countJunit(reportOf("bun", args, "report.xml"))).toEqual({
     passed: 1,
     failed: 1,
-    skipped: 0,
+    skipped: 1,
+    skips: [SKIP],
     failures: ['some.test.js: a "b" <c>: x & y'],
     files: [{ path: "some.test.js", seconds: expect.any(Number) }],
   });

@@ -1,0 +1,58 @@
+# The gate on every push and pull request, and the release checks weekly.
+# actionlint accepts this file, but it has never run on GitHub.
+name: checks
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  gate:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      # Debian, where .ci/run installs its programs. Tests run programs from /dev/shm.
+      image: node:24-bookworm
+      options: --init --tmpfs /dev/shm:exec,size=10g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests take the older versions from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/run
+
+  release:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: node:24-bookworm
+      # Chaos creates network namespaces and mounts disks.
+      options: --init --privileged --tmpfs /dev/shm:exec,size=10g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/run release
+        # Leaves time to upload the results.
+        timeout-minutes: 345
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: evidence
+          path: .cache/release/
+          include-hidden-files: true

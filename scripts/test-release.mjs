@@ -1,0 +1,16 @@
+// `npm run test:release`: installs the packages, and runs test/evidence/main.ts on the pinned Node.
+// Must run on Node 18, like ensure.mjs.
+import { spawn } from "node:child_process";
+import { ensureInstalled } from "./ensure.mjs";
+
+const { root, node, env } = ensureInstalled();
+const child = spawn(node, ["test/evidence/main.ts", ...process.argv.slice(2)], {
+  cwd: root,
+  env,
+  stdio: "inherit",
+});
+for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]))
+  process.on(signal, () => child.kill(signal));
+child.on("exit", (status) => {
+  process.exitCode = status ?? 1;
+});

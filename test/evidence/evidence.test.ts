@@ -1,0 +1,150 @@
+/** The bookkeeping of `npm run test:release`, with fake commands. */
+import { afterAll, describe, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { NEMESES } from "../chaos/nemeses.ts";
+import { exitCodeOf } from "../support/goals.ts";
+import { lackOf } from "./needs.ts";
+import { Progress } from "./progress.ts";
+import { runSteps } from "./schedule.ts";
+import type { Step } from "./step.ts";
+import { stepsOf } from "./steps.ts";
+import { rowOf } from "./table.ts";
+
+const ROOT = resolve(import.meta.dirname, "../..");
+const text = (path: string): string => readFileSync(join(ROOT, path), "utf8");
+const directory = mkdtempSync(join(tmpdir(), "gyre-evidence-"));
+afterAll(() => rmSync(directory, { recursive: true }));
+let files = 0;
+const newFile = (): string => join(directory, `${files++}.json`);
+
+function stepOf(names: readonly string[], more: Partial<Step> = {}): Step {
+  return {
+    name: "kills",
+    what: "kills",
+    minutes: 1,
+    needs: [],
+    runs: names.map((name) => ({ name, command: [name] })),
+    figures: [{ unit: "kills", pattern: /(\d+) kills/g, goal: 1_000 }],
+    ...more,
+  };
+}
+
+/** Runs the step as a new process would. `ends` has the exit code and the output of the runs that are not usual. */
+async function attempt(
+  file: string,
+  step: Step,
+  ends: Record<string, [number, string]> = {},
+  again = false,
+) {
+  const ran: string[] = [];
+  await runSteps([step], again, {
+    progress: new Progress(file),
+    execute: (_, { name }) => {
+      ran.push(name);
+      const [status, output] = ends[name] ?? [0, "1 kills so far\n600 kills"];
+      return Promise.resolve({ status, output, seconds: 30 });
+    },
+  });
+  return { ran, ...rowOf(step, new Progress(file), []) };
+}
+
+describe("the release checks", () => {
+  const step = stepOf(["a", "b"]);
+
+  test("go on after a failure, resume with it, and keep it on record", async () => {
+    const file = newFile();
+    const first = await attempt(file, step, { a: [1, "5 kills"] });
+    expect(first).toMatchObject({ ran: ["a", "b"], isPassed: false });
+    expect(first.text).toContain("**failed**: a exited with 1");
+    expect(await attempt(file, step)).toEqual({
+      ran: ["a"],
+      isPassed: true,
+      text: "| `kills` | kills | 2 of 2 | 1,200 kills | 1.0 | passed; earlier attempts that failed: 1 |",
+    });
+    expect((await attempt(file, step)).ran).toEqual([]);
+    expect(await attempt(file, step, { b: [1, ""] }, true)).toMatchObject({
+      ran: ["a", "b"],
+      isPassed: false,
+    });
+  });
+
+  test.each(["399 kills", "skipped"])("fail if a run exits with 0 after %s", async (output) => {
+    expect((await attempt(newFile(), step, { a: [0, output] })).isPassed).toBe(false);
+  });
+
+  test("fail a step that lacks a program, and pass none that has not run", () => {
+    expect([lackOf("sh"), lackOf("no-such-program")]).toEqual([null, "no-such-program"]);
+    const progress = new Progress(newFile());
+    expect(rowOf(step, progress, ["helm"]).text).toContain("**failed**: needs helm");
+    expect(rowOf(stepOf(["a"], { figures: [] }), progress, []).isPassed).toBe(false);
+  });
+
+  test("overlap only the runs that share the machine, two at a time", async () => {
+    const running = new Map<number, string>();
+    const seen: string[] = [];
+    await runSteps([stepOf(["x", "y"]), stepOf(["a", "b", "c"], { sharesMachine: true })], false, {
+      progress: new Progress(newFile()),
+      execute: async (_, { name }, slot) => {
+        running.set(slot, name);
+        seen.push([...running.values()].sort().join(""));
+        await Promise.resolve();
+        running.delete(slot);
+        return { status: 0, output: "", seconds: 0 };
+      },
+    });
+    expect(seen.slice(0, 2)).toEqual(["a", "ab"]);
+    expect(seen.slice(3)).toEqual(["x", "y"]);
+  });
+});
+
+describe("the steps of a release", () => {
+  const scripts: Record<string, string> = JSON.parse(text("package.json")).scripts;
+  const commandsOf = (isSmall: boolean) =>
+    stepsOf(isSmall, "").flatMap(({ runs }) => runs.map(({ command }) => command));
+
+  test("run every campaign and benchmark, each command once", () => {
+    const commands = commandsOf(false);
+    const used = commands.map((command) => command[3]);
+    // The gate runs the directed schedules.
+    const long = Object.keys(scripts).filter((name) =>
+      /^(?:bench|e2e|campaign|chaos|fuzz|sim)(?!:directed)/.test(name),
+    );
+    expect(long.filter((name) => !used.includes(name))).toEqual([]);
+    expect(new Set(commands.map(String)).size).toBe(commands.length);
+  });
+
+  test("run every nemesis for a minute on Node and on Bun", () => {
+    const lines = commandsOf(false)
+      .map((command) => command.join(" "))
+      .join("\n");
+    for (const { name } of NEMESES) {
+      for (const runtime of ["node", "bun"])
+        expect(lines).toContain(`--nemesis ${name} --runtime ${runtime} --seconds 60 `);
+    }
+  });
+
+  test("pass only flags that the commands declare", () => {
+    const unknown = [...commandsOf(false), ...commandsOf(true)]
+      .filter(([program]) => program === "npm")
+      .flatMap(([, , , script = "", , ...args]) => {
+        const entry =
+          script === "conformance"
+            ? "test/conformance/main.ts"
+            : scripts[script]?.split(" ").at(-1);
+        const shared = script.startsWith("chaos:") ? text("test/chaos/trial-command.ts") : "";
+        const source = text(entry ?? script) + shared;
+        return args
+          .filter((arg) => arg.startsWith("--") && !source.includes(` ${arg.slice(2)}: {`))
+          .map((arg) => `${script} ${arg}`);
+      });
+    expect(unknown).toEqual([]);
+  });
+});
+
+test("a missed speed goal fails a run only with --goals, and a fault always", () => {
+  expect([false, true].map((goals) => exitCodeOf({ failed: 0, missed: 1 }, goals))).toEqual([0, 1]);
+  expect(exitCodeOf({ failed: 1, missed: 0 }, false)).toBe(1);
+  expect(exitCodeOf({ failed: 0, missed: 0 }, true)).toBe(0);
+});

@@ -1,0 +1,113 @@
+/**
+ * `npm run test:release`: runs all that the gate leaves out, and prints the table of evidence
+ * (docs/development/testing.md, "Before a release"). scripts/test-release.mjs starts this file in the repository's root.
+ */
+import { spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { globSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { availableParallelism, cpus } from "node:os";
+import process from "node:process";
+import { readCommandLine } from "../support/command-line.ts";
+import { execute, stopAll } from "./execute.ts";
+import { lackOf } from "./needs.ts";
+import { type Ended, outcomeOf, Progress } from "./progress.ts";
+import { runSteps } from "./schedule.ts";
+import type { Run, Step } from "./step.ts";
+import { stepsOf } from "./steps.ts";
+import { rowOf, TABLE_HEAD } from "./table.ts";
+
+/** Results hold until one of these changes. Correcting a test or a page does not discard hours of them. */
+const PRODUCT = [
+  "{src,runtimes,bin}/**",
+  "deploy/**/!(*.md)",
+  "package*.json",
+  "scripts/bundle*.mjs",
+  "scripts/runtimes/package-lock.json",
+];
+const LOG_LINES_SHOWN = 20;
+
+const names = stepsOf(false, "").map(({ name }) => name);
+const values = await readCommandLine({
+  name: "npm run test:release --",
+  description:
+    "Runs all that the gate leaves out. Resumes where it stopped, unless the product has changed",
+  options: {
+    only: { type: "choices", of: names, default: names.join(), description: "Steps" },
+    small: { type: "flag", description: "A small size of each step, to try it. Proves nothing" },
+    again: { type: "flag", description: "Also repeat the runs that have passed" },
+    list: { type: "flag", description: "Only list the steps, their times and what is missing" },
+    table: { type: "flag", description: "Only print the table of the results so far" },
+  },
+});
+
+function digestOfProduct(): string {
+  const hash = createHash("sha256");
+  for (const path of globSync(PRODUCT).sort()) {
+    if (statSync(path).isFile()) hash.update(`${path}\n`).update(readFileSync(path));
+  }
+  return hash.digest("hex").slice(0, 12);
+}
+
+const digest = digestOfProduct();
+const folder = `.cache/release/${digest}${values.small ? "-small" : ""}`;
+mkdirSync(folder, { recursive: true });
+const progress = new Progress(`${folder}/progress.json`);
+const steps = stepsOf(values.small, folder);
+const chosen = steps.filter(({ name }) => values.only.includes(name));
+const missing = new Map(
+  chosen.map((step) => [step, step.needs.flatMap((need) => lackOf(need) ?? [])]),
+);
+
+function list(): void {
+  for (const [{ name, minutes, what }, lacks] of missing) {
+    const lack = lacks.length === 0 ? "" : ` (MISSING: ${lacks.join(", ")})`;
+    console.log(`${name.padEnd(19)}${String(minutes).padStart(3)} min  ${what}${lack}`);
+  }
+  const total = chosen.reduce((sum, { minutes }) => sum + minutes, 0);
+  console.log(`About ${total} minutes on two cores, at full size. Logs and results: ${folder}\n`);
+}
+
+async function runAndTell(step: Step, run: Run, slot: number): Promise<Ended> {
+  const title = `${step.name} ${run.name}`;
+  const log = `${folder}/${step.name}-${run.name}-${progress.attemptsOf(run).length + 1}.log`;
+  console.log(`== ${title}: ${run.command.join(" ")}`);
+  const ended = await execute(run, log, slot);
+  if (digestOfProduct() !== digest) stop("The product changed during the checks: start them again");
+  const { fault } = outcomeOf(step, ended);
+  if (fault === null) console.log(`passed: ${title}, ${ended.seconds.toFixed(0)} s`);
+  else {
+    console.log(ended.output.trimEnd().split("\n").slice(-LOG_LINES_SHOWN).join("\n"));
+    console.log(`FAILED in ${title}: ${fault} (${log})`);
+  }
+  return ended;
+}
+
+/** The runs in progress leave no result. */
+function stop(why: string): never {
+  stopAll();
+  console.error(why);
+  process.exit(1);
+}
+
+/** The table has all steps. The last line and the exit code are those of the chosen ones. */
+function report(): void {
+  const rows = steps.map((step) => ({ step, ...rowOf(step, progress, missing.get(step) ?? []) }));
+  const git = spawnSync("git", ["describe", "--always", "--dirty"], { encoding: "utf8" });
+  const commit = git.status === 0 ? git.stdout.trim() : "unknown";
+  const size = values.small ? " **At the small size, which proves nothing.**" : "";
+  const caption = `Commit \`${commit}\`, on ${availableParallelism()} cores of ${cpus()[0]?.model}.${size}`;
+  const table = [caption, "", TABLE_HEAD, ...rows.map(({ text }) => text), ""].join("\n");
+  writeFileSync(`${folder}/evidence.md`, table);
+  const passed = rows.filter(({ step, isPassed }) => isPassed && chosen.includes(step)).length;
+  console.log(`\n${table}\n${passed} passed, ${chosen.length - passed} failed`);
+  process.exitCode = passed === chosen.length ? 0 : 1;
+}
+
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
+  process.on(signal, () => stop("Stopped. The same command resumes"));
+if (!values.table) list();
+if (!values.list) {
+  const possible = chosen.filter((step) => missing.get(step)?.length === 0);
+  if (!values.table) await runSteps(possible, values.again, { progress, execute: runAndTell });
+  report();
+}
