@@ -137,20 +137,26 @@ describe.each(RUNTIMES)("a node on %s", (runtime) => {
 
   // Regression: Deno exited with BadResource and left the lock file.
   test("stops cleanly while one client reads a response and another has stalled", async () => {
-    // Twice what the socket buffers hold, and little enough for a busy machine to send within the grace period.
+    // Twice what the socket buffers hold.
     const value = new Uint8Array(10 * MIB);
     expect((await fetch(`${url}${KV}/long`, { method: "PUT", body: value })).status).toBe(204);
     const port = Number(new URL(url).port);
-    const begin = async () => {
+    const begin = async (bytesFirst: number) => {
       const socket = connect(port, "127.0.0.1").on("error", () => undefined);
       socket.write(rawHead("GET", `${KV}/long`));
-      const [first] = await new Promise<[Buffer]>((resolve) => {
-        socket.once("data", (chunk: Buffer) => resolve([chunk]));
+      let bytes = 0;
+      await new Promise<void>((resolve) => {
+        socket.on("data", function read(chunk: Buffer) {
+          bytes += chunk.length;
+          if (bytes < bytesFirst) return;
+          socket.pause().off("data", read);
+          resolve();
+        });
       });
-      socket.pause();
-      return { socket, bytes: first.length };
+      return { socket, bytes };
     };
-    const [reader, idler] = [await begin(), await begin()];
+    // A busy node sends as little as 6 MiB within the grace period, because it pauses between pieces.
+    const [idler, reader] = [await begin(1), await begin(4.5 * MIB)];
     const stopped = node.stop();
     while (!node.output.includes("node-stopping")) await new Promise((wake) => setTimeout(wake, 5));
     reader.socket.on("data", (chunk: Buffer) => {

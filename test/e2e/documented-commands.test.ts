@@ -187,7 +187,9 @@ describe("the examples of --help", () => {
 
   // The first token would close the cluster for all others: tokens.test.ts has these at a cluster of its own.
   // Those with a bucket need an S3 server: `npm run e2e:s3`.
-  for (const command of HELP_EXAMPLES.filter((each) => !/^gyre token| s3:\/\//.test(each))) {
+  // `gyre setup` would change this machine: `npm run e2e:setup` runs it on machines of its own.
+  const elsewhere = /^gyre (?:token|setup)| s3:\/\//;
+  for (const command of HELP_EXAMPLES.filter((each) => !elsewhere.test(each))) {
     test(command, async () => {
       if (command.includes("--policy n=2")) await run("gyre namespace create twice --policy n=2");
       if (command.startsWith("gyre get photo")) await run("gyre put photo x");

@@ -49,8 +49,9 @@ function breakOff(url: string, bytes: Uint8Array): Promise<void> {
 }
 
 describe.each(["node", "bun"] as const)("large values on %s", (runtime) => {
-  // On a busy machine a 1 MiB put that queues behind 50 MiB misses the default deadline, which is not what is tested here.
-  const flags = ["--request-timeout-ms", "20000"];
+  // A busy node pauses for up to 200 ms after each piece, and writes older values first. So a put of 1 MiB can wait
+  // 40 s behind 50 MiB, which is not what is tested here.
+  const flags = ["--request-timeout-ms", "40000"];
   const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"], runtime, flags });
 
   beforeAll(() => cluster.start());
