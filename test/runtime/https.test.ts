@@ -259,7 +259,7 @@ test("an open node needs a token over HTTPS only, and checks host names on loopb
     ...{ data: at("data"), durability: "process", partitions: 16, open: true },
     ...{ listen: `127.0.0.1:${port}`, peerListen: `127.0.0.1:${peerPort}` },
     ...{ httpsCert: FILES.certFile, httpsKey: FILES.keyFile, httpsListen: url.slice(8) },
-    ...{ advertise: "https://kv.example", clusterSecretFile: at("secret") },
+    clusterSecretFile: at("secret"),
   });
   toEnd.push(() => node.close());
   await node.ready();

@@ -87,7 +87,12 @@ export class UpgradeSettings {
       reply.status < 400 ? "" : jsonOf<Problem>(reply).code;
     // A node that has just started learns the namespace's size within seconds.
     await until(`the quota to hold at ${url}`, async () => {
-      const put = await this.#send("PUT", `${url}/v1/kv/full/key`, "over the quota");
+      // Longer than every earlier value, because a put that does not enlarge its key passes.
+      const put = await this.#send(
+        "PUT",
+        `${url}/v1/kv/full/key`,
+        "x".repeat(20 + this.#written++),
+      );
       return codeOf(put) === "quota_exceeded" || undefined;
     });
     const deleted = await this.#send("DELETE", `${url}/v1/namespaces/full`);
