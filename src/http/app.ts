@@ -89,7 +89,8 @@ export function createApp(given: HttpDeps): HttpApp {
 
   const fetch = (request: Request, info?: RequestInfo): Response | Promise<Response> => {
     const req = openRequest(request, info);
-    if (req instanceof Response || req instanceof Promise) return req;
+    // Not `instanceof Response`: an application that embeds the node may have replaced that class.
+    if (!("requestId" in req)) return req;
     if (isCloudflare(req)) return serveCloudflare(parts, req);
     return req.path.startsWith(KV_PREFIX) ? kv.handle(req) : routed(req);
   };

@@ -168,3 +168,11 @@ describe("an origin that is to be welcome", () => {
     }
   });
 });
+
+// On Bun, @hono/node-server in the same process replaces the global class, and the listener keeps to the native one.
+test("a refusal is returned even if it is no instance of the global Response", async () => {
+  const { app } = await createHttpWorld();
+  const request = new Request("http://evil.test/livez");
+  const response = await app.fetch(request, { respond: (status) => ({ status }) as Response });
+  expect(response.status).toBe(403);
+});
