@@ -47,7 +47,8 @@ jobs:
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --global --add safe.directory '*'
-      - run: .ci/run release
+      # Without --again, the runs in the committed record would not be repeated.
+      - run: .ci/run release --again
         # Leaves time to upload the results.
         timeout-minutes: 345
       - if: always()

@@ -9,14 +9,13 @@ export interface KeptRun extends Omit<RunResult, "directory"> {
   readonly seconds: number;
 }
 
-/** The runs of one runtime. Empty if the file does not exist. */
-export function keptRuns(file: string, runtime: string): readonly KeptRun[] {
+/** Empty if the file does not exist. */
+export function keptRuns(file: string): readonly KeptRun[] {
   if (!existsSync(file)) return [];
   return readFileSync(file, "utf8")
     .split("\n")
     .filter((line) => line !== "")
-    .map((line) => JSON.parse(line) as KeptRun)
-    .filter((run) => run.runtime === runtime);
+    .map((line) => JSON.parse(line) as KeptRun);
 }
 
 export function keepRun(file: string, run: KeptRun): void {

@@ -121,8 +121,7 @@ function sectionsOf(file: string): string {
 async function campaign(): Promise<boolean> {
   const seconds = values.seconds ?? 60;
   const file = values.results;
-  const results: KeptRun[] = file === undefined ? [] : [...keptRuns(file, runtime)];
-  const before = results.length;
+  const added: KeptRun[] = [];
   let seed = values.seed;
   for (const { nemesis, release } of chosen()) {
     for (let index = 0; index < values.runs; index++, seed++) {
@@ -132,7 +131,7 @@ async function campaign(): Promise<boolean> {
       const result = await run({ nemesis, release, seconds, runtime, seed, directory, say });
       const { directory: _, ...shown } = result;
       const kept = { ...shown, commit: commit(), runtime, seconds };
-      results.push(kept);
+      added.push(kept);
       if (file !== undefined) keepRun(file, kept);
       for (const { checker, key, text } of result.violations.slice(0, 20)) {
         say(`  VIOLATED ${checker} ${key}: ${text}`);
@@ -140,10 +139,9 @@ async function campaign(): Promise<boolean> {
       say(lineOf(result));
     }
   }
-  const page = chaosPage(results, runtime);
+  const page = chaosPage(file === undefined ? added : keptRuns(file));
   say(`\n${page}`);
   if (values.docs !== undefined) writeFileSync(values.docs, page + sectionsOf(values.docs));
-  const added = results.slice(before);
   return (
     added.length > 0 && added.every((result) => result.violations.length === 0 && !result.isIdle)
   );

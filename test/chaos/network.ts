@@ -8,6 +8,8 @@ import { existsSync } from "node:fs";
 import process from "node:process";
 
 const PREFIX = "gy";
+const FIRST_NET = 128;
+const NETS = 100;
 let networks = 0;
 
 function ip(...args: string[]): string {
@@ -23,12 +25,22 @@ function quietly(act: () => unknown): void {
   }
 }
 
+/** Campaigns may run side by side. Those that start at the same moment begin to search at different places. */
+function unusedNet(): number {
+  const addresses = ip("-4", "-brief", "address");
+  for (let tried = 0; tried < NETS; tried++) {
+    const net = FIRST_NET + ((process.pid + tried) % NETS);
+    if (!addresses.includes(` 10.${net}.`)) return net;
+  }
+  throw new Error(`All of the ${NETS} networks from 10.${FIRST_NET}.0.0 on are in use`);
+}
+
 export class Network {
   readonly #size: number;
   /** Differs each time, because the kernel may still be removing the previous network. */
   readonly #name = `${PREFIX}${process.pid}r${++networks}`;
-  /** The second octet of all addresses. Concurrent campaigns on one machine must use different ones. */
-  readonly #net = 128 + (process.pid % 100);
+  /** The second octet of all addresses. */
+  readonly #net = unusedNet();
   /** Blackhole routes that are there now, as `from>to`. */
   readonly #cuts = new Set<string>();
 

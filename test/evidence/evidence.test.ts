@@ -8,7 +8,7 @@ import { exitCodeOf } from "../support/goals.ts";
 import { lackOf } from "./needs.ts";
 import { Progress } from "./progress.ts";
 import { runSteps } from "./schedule.ts";
-import type { Step } from "./step.ts";
+import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
 import { rowOf } from "./table.ts";
 
@@ -17,7 +17,9 @@ const text = (path: string): string => readFileSync(join(ROOT, path), "utf8");
 const directory = mkdtempSync(join(tmpdir(), "gyre-evidence-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 let files = 0;
-const newFile = (): string => join(directory, `${files++}.json`);
+const newFile = (): string => join(directory, `${files++}.jsonl`);
+const progressIn = (file: string, product = "first", machine = "small"): Progress =>
+  new Progress(file, { product, machine });
 
 function stepOf(names: readonly string[], more: Partial<Step> = {}): Step {
   return {
@@ -40,14 +42,14 @@ async function attempt(
 ) {
   const ran: string[] = [];
   await runSteps([step], again, {
-    progress: new Progress(file),
+    progress: progressIn(file),
     execute: (_, { name }) => {
       ran.push(name);
       const [status, output] = ends[name] ?? [0, "1 kills so far\n600 kills"];
       return Promise.resolve({ status, output, seconds: 30 });
     },
   });
-  return { ran, ...rowOf(step, new Progress(file), []) };
+  return { ran, ...rowOf(step, progressIn(file), []) };
 }
 
 describe("the release checks", () => {
@@ -70,13 +72,28 @@ describe("the release checks", () => {
     });
   });
 
+  test("resume on another machine, and start again once the product has changed", async () => {
+    const file = newFile();
+    const [a, b] = step.runs as [Run, Run];
+    const passed = { fault: null, seconds: 1, figures: {} };
+    progressIn(file).add(a, passed);
+    const elsewhere = progressIn(file, "first", "large");
+    elsewhere.add(b, passed);
+    expect(step.runs.map((run) => elsewhere.hasPassed(run))).toEqual([true, true]);
+    expect(elsewhere.machines()).toEqual(["small", "large"]);
+    const changed = progressIn(file, "second");
+    expect(changed.hasPassed(a)).toBe(false);
+    changed.add(b, passed);
+    expect((await attempt(file, step)).ran).toEqual(["a", "b"]);
+  });
+
   test.each(["399 kills", "skipped"])("fail if a run exits with 0 after %s", async (output) => {
     expect((await attempt(newFile(), step, { a: [0, output] })).isPassed).toBe(false);
   });
 
   test("fail a step that lacks a program, and pass none that has not run", () => {
     expect([lackOf("sh"), lackOf("no-such-program")]).toEqual([null, "no-such-program"]);
-    const progress = new Progress(newFile());
+    const progress = progressIn(newFile());
     expect(rowOf(step, progress, ["helm"]).text).toContain("**failed**: needs helm");
     expect(rowOf(stepOf(["a"], { figures: [] }), progress, []).isPassed).toBe(false);
   });
@@ -85,7 +102,7 @@ describe("the release checks", () => {
     const running = new Map<number, string>();
     const seen: string[] = [];
     await runSteps([stepOf(["x", "y"]), stepOf(["a", "b", "c"], { sharesMachine: true })], false, {
-      progress: new Progress(newFile()),
+      progress: progressIn(newFile()),
       execute: async (_, { name }, slot) => {
         running.set(slot, name);
         seen.push([...running.values()].sort().join(""));

@@ -2,11 +2,11 @@
  * `npm run test:release`: runs all that the gate leaves out, and prints the table of evidence
  * (docs/development/testing.md, "Before a release"). scripts/test-release.mjs starts this file in the repository's root.
  */
-import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { globSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
 import process from "node:process";
+import { VERSION } from "../../src/node/node-config.ts";
 import { readCommandLine } from "../support/command-line.ts";
 import { execute, stopAll } from "./execute.ts";
 import { lackOf } from "./needs.ts";
@@ -24,6 +24,7 @@ const PRODUCT = [
   "scripts/bundle*.mjs",
   "scripts/runtimes/package-lock.json",
 ];
+const RECORD = "test/evidence/record.jsonl";
 const LOG_LINES_SHOWN = 20;
 
 const names = stepsOf(false, "").map(({ name }) => name);
@@ -51,7 +52,10 @@ function digestOfProduct(): string {
 const digest = digestOfProduct();
 const folder = `.cache/release/${digest}${values.small ? "-small" : ""}`;
 mkdirSync(folder, { recursive: true });
-const progress = new Progress(`${folder}/progress.json`);
+const progress = new Progress(values.small ? `${folder}/record.jsonl` : RECORD, {
+  product: digest,
+  machine: `${availableParallelism()} cores of ${cpus()[0]?.model}`,
+});
 const steps = stepsOf(values.small, folder);
 const chosen = steps.filter(({ name }) => values.only.includes(name));
 const missing = new Map(
@@ -64,7 +68,7 @@ function list(): void {
     console.log(`${name.padEnd(19)}${String(minutes).padStart(3)} min  ${what}${lack}`);
   }
   const total = chosen.reduce((sum, { minutes }) => sum + minutes, 0);
-  console.log(`About ${total} minutes on two cores, at full size. Logs and results: ${folder}\n`);
+  console.log(`About ${total} minutes on two cores, at full size. Logs: ${folder}\n`);
 }
 
 async function runAndTell(step: Step, run: Run, slot: number): Promise<Ended> {
@@ -92,10 +96,9 @@ function stop(why: string): never {
 /** The table has all steps. The last line and the exit code are those of the chosen ones. */
 function report(): void {
   const rows = steps.map((step) => ({ step, ...rowOf(step, progress, missing.get(step) ?? []) }));
-  const git = spawnSync("git", ["describe", "--always", "--dirty"], { encoding: "utf8" });
-  const commit = git.status === 0 ? git.stdout.trim() : "unknown";
   const size = values.small ? " **At the small size, which proves nothing.**" : "";
-  const caption = `Commit \`${commit}\`, on ${availableParallelism()} cores of ${cpus()[0]?.model}.${size}`;
+  const machines = progress.machines().join(", and on ") || "no machine yet";
+  const caption = `Gyre ${VERSION}, with the digest \`${digest}\`, on ${machines}.${size}`;
   const table = [caption, "", TABLE_HEAD, ...rows.map(({ text }) => text), ""].join("\n");
   writeFileSync(`${folder}/evidence.md`, table);
   const passed = rows.filter(({ step, isPassed }) => isPassed && chosen.includes(step)).length;

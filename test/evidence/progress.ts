@@ -1,5 +1,8 @@
-/** The outcomes of all runs on one state of the product, kept in a file so that the checks can resume. */
-import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+/**
+ * The outcomes of all runs on one state of the product. The file has a line of JSON for each, and is committed, so the
+ * checks can resume on another machine.
+ */
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import type { Run, Step } from "./step.ts";
 
 export interface Outcome {
@@ -10,29 +13,52 @@ export interface Outcome {
   readonly figures: Readonly<Record<string, number>>;
 }
 
+export interface Origin {
+  /** The digest of the product. */
+  readonly product: string;
+  readonly machine: string;
+}
+
+interface Attempt extends Origin, Outcome {
+  readonly command: string;
+}
+
 export class Progress {
   readonly #file: string;
-  readonly #attempts: Record<string, Outcome[]>;
+  readonly #origin: Origin;
 
-  constructor(file: string) {
+  constructor(file: string, origin: Origin) {
     this.#file = file;
-    this.#attempts = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {};
+    this.#origin = origin;
   }
 
   /** Oldest first. A failure stays on record after a later attempt has passed. */
   attemptsOf(run: Run): readonly Outcome[] {
-    return this.#attempts[keyOf(run)] ?? [];
+    return this.#attempts().filter(({ command }) => command === keyOf(run));
   }
 
   hasPassed(run: Run): boolean {
     return this.attemptsOf(run).at(-1)?.fault === null;
   }
 
+  machines(): readonly string[] {
+    return [...new Set(this.#attempts().map(({ machine }) => machine))];
+  }
+
+  /** The first outcome of a changed product replaces those of the previous one. */
   add(run: Run, outcome: Outcome): void {
-    this.#attempts[keyOf(run)] = [...this.attemptsOf(run), outcome];
-    // An interruption must not leave half a file.
-    writeFileSync(`${this.#file}.new`, JSON.stringify(this.#attempts, null, 2));
-    renameSync(`${this.#file}.new`, this.#file);
+    const attempt: Attempt = { command: keyOf(run), ...outcome, ...this.#origin };
+    const write = this.#attempts().length === 0 ? writeFileSync : appendFileSync;
+    write(this.#file, `${JSON.stringify(attempt)}\n`);
+  }
+
+  #attempts(): readonly Attempt[] {
+    if (!existsSync(this.#file)) return [];
+    return readFileSync(this.#file, "utf8")
+      .split("\n")
+      .filter((line) => line !== "")
+      .map((line): Attempt => JSON.parse(line))
+      .filter(({ product }) => product === this.#origin.product);
   }
 }
 
@@ -56,5 +82,5 @@ export function outcomeOf(step: Step, { status, output, seconds }: Ended): Outco
     if (number === undefined) fault ??= `printed no count of ${unit}`;
     else figures[unit] = Number(number);
   }
-  return { fault, seconds, figures };
+  return { fault, seconds: Math.round(seconds), figures };
 }

@@ -8,7 +8,7 @@ export interface Step {
   readonly minutes: number;
   /** Programs, absolute paths, or the conditions of needs.ts. The step fails without running if one is missing. */
   readonly needs: readonly string[];
-  /** Its runs leave a core free, use no fixed port and judge no speed, so two such runs may share the machine. */
+  /** Its runs use no fixed port and judge no speed, so two such runs may share the machine. */
   readonly sharesMachine?: true;
   /** An interrupted step resumes at the first run that has not passed. */
   readonly runs: readonly Run[];

@@ -157,7 +157,7 @@ function simulatorSteps(size: Size): Step[] {
   ];
 }
 
-/** `folder`: where the tables of docs/development/chaos.md are written. */
+/** `folder`: where the table of docs/development/chaos.md is written. */
 function chaosSteps(size: Size, folder: string): Step[] {
   const seconds = size(60, 15);
   const nemeses = size(
@@ -168,12 +168,15 @@ function chaosSteps(size: Size, folder: string): Step[] {
     (runtime): Step => ({
       name: `chaos-${runtime}`,
       what: `six nodes on ${runtime === "node" ? "Node" : "Bun"}: ${size("every", "one")} nemesis for ${seconds} s`,
-      minutes: 42,
+      minutes: 22,
       needs: CHAOS_NEEDS,
+      sharesMachine: true,
       runs: nemeses.map((nemesis) =>
-        npm(
-          nemesis,
-          `chaos --nemesis ${nemesis} --runtime ${runtime} --seconds ${seconds} --results ${folder}/chaos.jsonl --docs ${folder}/chaos-${runtime}.md`,
+        bundled(
+          npm(
+            nemesis,
+            `chaos --nemesis ${nemesis} --runtime ${runtime} --seconds ${seconds} --results ${folder}/chaos.jsonl --docs ${folder}/chaos.md`,
+          ),
         ),
       ),
       figures: CHAOS_FIGURES,
@@ -187,10 +190,11 @@ function chaosSteps(size: Size, folder: string): Step[] {
       what: "mixed faults while three of six nodes run an older version",
       minutes: 7,
       needs: [...CHAOS_NEEDS, "history"],
+      sharesMachine: true,
       runs: Object.keys(COMMITS)
         .slice(size(0, -1))
         .map((version) =>
-          npm(version, `chaos --nemesis mixed --released ${version} --seconds ${seconds}`),
+          bundled(npm(version, `chaos --nemesis mixed --released ${version} --seconds ${seconds}`)),
         ),
       figures: CHAOS_FIGURES,
     },
