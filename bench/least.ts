@@ -169,8 +169,12 @@ app.put("/v1/kv/:ns/:key", async (c) => {
 });
 
 await listenPeer({
-  ...{ host: HOST, port: port + PEER_PORTS_ABOVE, connectionsMax: 64 },
-  ...{ bodyBytesMax: BYTES_MAX, arrivingBytesMax: BYTES_MAX, admit: () => null },
+  host: HOST,
+  port: port + PEER_PORTS_ABOVE,
+  connectionsMax: 64,
+  bodyBytesMax: BYTES_MAX,
+  arrivingBytesMax: BYTES_MAX,
+  admit: () => null,
   handler: async ({ body }) => {
     await receive(body);
     return { status: 200, auth: "", body: new Uint8Array(0) };

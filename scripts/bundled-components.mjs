@@ -98,7 +98,11 @@ export function sbomOf(version, components) {
     version: 1,
     metadata: { component: gyre },
     components: components.map(({ name, version: own, purl, licence, integrity }) => ({
-      ...{ type: "library", "bom-ref": purl, name, version: own, purl },
+      type: "library",
+      "bom-ref": purl,
+      name,
+      version: own,
+      purl,
       licenses: [{ expression: licence }],
       ...(integrity?.startsWith("sha512-") && {
         hashes: [

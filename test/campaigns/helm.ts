@@ -107,7 +107,8 @@ function defineMonitoringKinds(): void {
     };
     const versions = [{ name: "v1", served: true, storage: true, schema }];
     const definition = {
-      ...{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+      apiVersion: "apiextensions.k8s.io/v1",
+      kind: "CustomResourceDefinition",
       metadata: { name: `${plural}.${group}` },
       spec: { group, scope: "Namespaced", names: { kind, plural }, versions },
     };

@@ -35,7 +35,8 @@ const { runtime } = await readCommandLine({
 const [port, ...healthPorts] = await freePorts(4);
 const PROMETHEUS = `http://127.0.0.1:${port}`;
 const cluster: ServeCluster = new ServeCluster({
-  ...{ nodes: 3, regions: ["eu", "us", "ap"] },
+  nodes: 3,
+  regions: ["eu", "us", "ap"],
   program: (index) => [
     ...[
       "env",

@@ -67,7 +67,10 @@ export interface ResizeFigures {
 export async function resize(options: ResizeOptions): Promise<ResizeFigures> {
   const [command, ...entry] = gyreCommand(options.runtime);
   const cluster = new ServeCluster({
-    ...{ nodes: GROWN, founders: FOUNDERS, regions: ["eu", "us", "ap"], runtime: options.runtime },
+    nodes: GROWN,
+    founders: FOUNDERS,
+    regions: ["eu", "us", "ap"],
+    runtime: options.runtime,
     // Use the compile cache, as `npm start` and the container image do, so that restarts are fast.
     environment: { NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"] ?? "{data}-compiled" },
     program: () => [command, ...(options.runtime === "node" ? NODE_FLAGS : []), ...entry],
@@ -130,7 +133,9 @@ class Resize {
       phases: this.#load.phases,
       refusals: refusalsOf(this.#load),
       demands: demandsOf({
-        ...{ load: this.#load, mostOff: this.#mostOff, ended: this.#ended },
+        load: this.#load,
+        mostOff: this.#mostOff,
+        ended: this.#ended,
         ...rows,
       }),
     };
@@ -295,7 +300,8 @@ async function main(): Promise<number> {
       rate: { type: "count", default: 300, description: "Requests per second" },
       goals: GOALS_OPTION,
       calm: {
-        ...{ type: "count", default: CALM_MAX_S },
+        type: "count",
+        default: CALM_MAX_S,
         description: `Seconds of load before anything changes, ${CALM_MAX_S} at most`,
       },
     },

@@ -42,8 +42,10 @@ export async function startS3Server(
   const recipe = kind === "minio" ? await minio() : await seaweed(directory);
   const { url, command } = recipe;
   const child = spawn("timeout", ["--signal=KILL", `${LIFE_SECONDS}`, ...command], {
-    ...{ cwd: directory, env: { PATH: process.env["PATH"], ...recipe.environment } },
-    ...{ stdio: "ignore", detached: true },
+    cwd: directory,
+    env: { PATH: process.env["PATH"], ...recipe.environment },
+    stdio: "ignore",
+    detached: true,
   });
   const exited = once(child, "exit");
   const stop = async (): Promise<void> => {
@@ -79,7 +81,8 @@ function credentialsOf(user: string): Environment {
 async function seaweed(directory: string): Promise<Recipe> {
   const users = { writer: ["Admin"], reader: ["Read", "List"] };
   const identities = Object.entries(users).map(([name, actions]) => ({
-    ...{ name, actions },
+    name,
+    actions,
     credentials: [{ accessKey: name, secretKey: secretOf(name) }],
   }));
   writeFileSync(join(directory, "s3.json"), JSON.stringify({ identities }));
@@ -110,8 +113,12 @@ async function minio(): Promise<Recipe> {
     url,
     command: ["minio", "server", "--address", address, "--certs-dir", "certs", "data"],
     environment: {
-      ...{ MINIO_ROOT_USER: "writer", MINIO_ROOT_PASSWORD: secretOf("writer"), HOME: "." },
-      ...{ MINIO_UPDATE: "off", MINIO_BROWSER: "off", MINIO_CALLHOME_ENABLE: "off" },
+      MINIO_ROOT_USER: "writer",
+      MINIO_ROOT_PASSWORD: secretOf("writer"),
+      HOME: ".",
+      MINIO_UPDATE: "off",
+      MINIO_BROWSER: "off",
+      MINIO_CALLHOME_ENABLE: "off",
     },
     bucketHeaders: { "x-amz-bucket-object-lock-enabled": "true" },
     prepare: async (writer) => {
@@ -129,12 +136,16 @@ async function temporaryReader(writer: AwsClient, url: string): Promise<Environm
   const rights = { Action: ["s3:GetObject", "s3:ListBucket"], Resource: ["arn:aws:s3:::*"] };
   const policy = { Version: "2012-10-17", Statement: [{ Effect: "Allow", ...rights }] };
   const form = new URLSearchParams({
-    ...{ Action: "AssumeRole", Version: "2011-06-15", DurationSeconds: `${LIFE_SECONDS}` },
+    Action: "AssumeRole",
+    Version: "2011-06-15",
+    DurationSeconds: `${LIFE_SECONDS}`,
     Policy: JSON.stringify(policy),
   });
   const xml = await textOf(
     await writer.fetch(url, {
-      ...{ method: "POST", body: `${form}`, aws: { service: "sts" } },
+      method: "POST",
+      body: `${form}`,
+      aws: { service: "sts" },
       headers: { "content-type": "application/x-www-form-urlencoded" },
     }),
   );

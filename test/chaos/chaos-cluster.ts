@@ -51,7 +51,10 @@ export class ChaosCluster {
         ...["--bootstrap-expect", String(NODES), "--until-stdin-closes"],
       ];
       const place = {
-        ...{ number, region, client, peer: peerUrl(number) },
+        number,
+        region,
+        client,
+        peer: peerUrl(number),
         namespace: this.network.namespaceOf(number),
         directory: join(directory, `node-${number}`),
         // The first node creates the cluster. On later starts it finds its peers in its data directory.

@@ -52,10 +52,17 @@ function portOf(server: Server): number {
 
 function environmentWith(more: object = {}): Record<string, string> {
   return {
-    ...{ AWS_ENDPOINT_URL: `https://127.0.0.1:${portOf(bucket)}`, AWS_CA_BUNDLE: "ca.pem" },
-    ...{ AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret", GYRE_URL: cluster.node(0).url },
-    ...{ HTTPS_PROXY: `http://127.0.0.1:${portOf(proxy)}`, https_proxy: "" },
-    ...{ NO_PROXY: "", no_proxy: "", DENO_NO_UPDATE_CHECK: "1", ...more },
+    AWS_ENDPOINT_URL: `https://127.0.0.1:${portOf(bucket)}`,
+    AWS_CA_BUNDLE: "ca.pem",
+    AWS_ACCESS_KEY_ID: "id",
+    AWS_SECRET_ACCESS_KEY: "secret",
+    GYRE_URL: cluster.node(0).url,
+    HTTPS_PROXY: `http://127.0.0.1:${portOf(proxy)}`,
+    https_proxy: "",
+    NO_PROXY: "",
+    no_proxy: "",
+    DENO_NO_UPDATE_CHECK: "1",
+    ...more,
   };
 }
 
@@ -98,8 +105,11 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
   ])("SIGTERM ends with %i a command that waits for %s", async (code, request, argv) => {
     const [command, ...entry] = gyreCommand(runtime);
     const child = spawn(command, [...entry, ...argv, "--timeout-ms", "3600000"], {
-      ...{ cwd: directory, env: { ...process.env, ...environmentWith() } },
-      ...{ stdio: "ignore", timeout: 100_000, killSignal: "SIGKILL" },
+      cwd: directory,
+      env: { ...process.env, ...environmentWith() },
+      stdio: "ignore",
+      timeout: 100_000,
+      killSignal: "SIGKILL",
     });
     swallows = (method, target) => `${method} ${target}`.includes(request) && child.kill("SIGTERM");
     expect([await once(child, "close"), child.killed]).toEqual([[code, null], true]);

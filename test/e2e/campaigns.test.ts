@@ -26,7 +26,11 @@ describe("power cuts in the middle of 64 writers", () => {
     "lose no large value, and tear none",
     async () => {
       const figures = await powerCuts({
-        ...{ cuts: 3, nodes: 1, durability: "power", seed: 2, large: true },
+        cuts: 3,
+        nodes: 1,
+        durability: "power",
+        seed: 2,
+        large: true,
       });
       expect(figures.missing).toEqual([]);
       expect(figures.lostWrites).toBeGreaterThan(0);

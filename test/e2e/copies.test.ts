@@ -19,7 +19,9 @@ interface KeysView {
 }
 
 const cluster = new ServeCluster({
-  ...{ nodes: NODES, regions: ["eu", "us"], runtime: E2E_RUNTIME },
+  nodes: NODES,
+  regions: ["eu", "us"],
+  runtime: E2E_RUNTIME,
   flags: ["--copies", "2", "--partitions", "64"],
 });
 beforeAll(() => cluster.start());

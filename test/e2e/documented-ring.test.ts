@@ -98,7 +98,9 @@ test("each example does and prints what the page says, and no key is lost", asyn
     }
     if (command.includes("replace")) await replaceSecond();
     const { status, stdout, stderr } = spawnSync("bash", ["-c", here(command)], {
-      ...{ cwd: directory, env: environment(), encoding: "utf8" },
+      cwd: directory,
+      env: environment(),
+      encoding: "utf8",
     });
     // It says how this very program is called: by its runtime and a path.
     const lines = `${stdout}${stderr}`

@@ -30,7 +30,9 @@ test.skipIf(!HAS_COMPILER || E2E_RUNTIME !== "node")(
   async () => {
     const shims = mkdtempSync(join(tmpdir(), "gyre-power-"));
     const cluster = new ServeCluster({
-      ...{ nodes: 1, regions: ["eu"], flags: ["--request-timeout-ms", "1500"] },
+      nodes: 1,
+      regions: ["eu"],
+      flags: ["--request-timeout-ms", "1500"],
       environment: shimEnvironment(buildShim(shims)),
     });
     try {

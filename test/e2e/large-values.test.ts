@@ -40,7 +40,8 @@ function readSlowly(url: string): Promise<IncomingMessage> {
 function breakOff(url: string, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     const sent = request(url, {
-      ...{ method: "PUT", agent: false },
+      method: "PUT",
+      agent: false,
       headers: { "content-length": bytes.length },
     });
     sent.once("error", () => undefined).once("close", resolve);

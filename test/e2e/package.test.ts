@@ -276,8 +276,14 @@ describe("the packed package, installed in an empty folder", () => {
 
   test("has types that work with old compilers and in browser projects", () => {
     const options = {
-      ...{ strict: true, exactOptionalPropertyTypes: true, skipLibCheck: false, noEmit: true },
-      ...{ target: "es2022", module: "node16", lib: ["ES2022", "DOM"], types: [] },
+      strict: true,
+      exactOptionalPropertyTypes: true,
+      skipLibCheck: false,
+      noEmit: true,
+      target: "es2022",
+      module: "node16",
+      lib: ["ES2022", "DOM"],
+      types: [],
     };
     const config = { compilerOptions: options, files: ["typed.ts", "typed.cts"] };
     writeFileSync(join(app, "tsconfig.json"), JSON.stringify(config));

@@ -172,9 +172,13 @@ test("a cluster forms with auto, and an embedded node joins it", async () => {
     await cluster.start();
     expect(await plainStatus(cluster, 0)).toBe(426);
     embedded = await createNode({
-      ...{ data: `${cluster.directory}/embedded`, role: "gateway", region: "eu" },
-      ...{ join: cluster.peerUrlOf(1), peerListen: `127.0.0.1:${(await freePorts(1))[0]}` },
-      ...{ clusterSecretFile: cluster.secretFile, peerTls: "auto" },
+      data: `${cluster.directory}/embedded`,
+      role: "gateway",
+      region: "eu",
+      join: cluster.peerUrlOf(1),
+      peerListen: `127.0.0.1:${(await freePorts(1))[0]}`,
+      clusterSecretFile: cluster.secretFile,
+      peerTls: "auto",
     });
     await embedded.ready();
     await embedded.client().put("key", "value");

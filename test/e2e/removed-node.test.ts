@@ -7,7 +7,10 @@ setDefaultTimeout(300_000);
 
 test("a node that has left the cluster exits, and exits again when restarted", async () => {
   const cluster = new ServeCluster({
-    ...{ nodes: 4, founders: 3, regions: ["eu"], runtime: E2E_RUNTIME },
+    nodes: 4,
+    founders: 3,
+    regions: ["eu"],
+    runtime: E2E_RUNTIME,
     flags: ["--partitions", "16"],
   });
   try {

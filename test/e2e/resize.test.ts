@@ -7,7 +7,11 @@ setDefaultTimeout(240_000);
 
 test("a cluster grows to six nodes and shrinks to three under load, and loses nothing", async () => {
   const { acknowledged, demands } = await resize({
-    ...{ runtime: E2E_RUNTIME, keys: 3_000, perSecond: 100, calmMs: 0, partitions: 64 },
+    runtime: E2E_RUNTIME,
+    keys: 3_000,
+    perSecond: 100,
+    calmMs: 0,
+    partitions: 64,
   });
   expect(demands.filter(({ isMet }) => !isMet)).toEqual([]);
   expect(acknowledged).toBeGreaterThan(0);

@@ -16,7 +16,9 @@ const released = takeReleased(RELEASE_0_3);
 const today = gyreCommand(E2E_RUNTIME);
 const old = released?.command("bun") ?? today;
 const cluster = new ServeCluster({
-  ...{ nodes: 1, regions: ["a"], flags: ["--partitions", "16"] },
+  nodes: 1,
+  regions: ["a"],
+  flags: ["--partitions", "16"],
   program: () => old,
 });
 

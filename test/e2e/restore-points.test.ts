@@ -14,7 +14,9 @@ setDefaultTimeout(180_000);
 const released = takeReleased(RELEASE_KINDS);
 let isOld = released !== null;
 const cluster = new ServeCluster({
-  ...{ nodes: 2, regions: ["a"], flags: ["--partitions", "16"] },
+  nodes: 2,
+  regions: ["a"],
+  flags: ["--partitions", "16"],
   program: (at) => (at === 1 && isOld && released ? released.command("bun") : gyreCommand("bun")),
 });
 const { directory } = cluster;

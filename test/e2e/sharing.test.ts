@@ -76,7 +76,9 @@ describe("a shared cluster", () => {
     await expectExact("shop");
     cluster.node(1).signal("SIGKILL");
     await expect(ask(`${url()}/v1/namespaces/shop/usage`).then(jsonOf)).resolves.toMatchObject({
-      ...{ keys: model.size, complete: true, missing: [{ reason: "unreachable" }] },
+      keys: model.size,
+      complete: true,
+      missing: [{ reason: "unreachable" }],
     });
     const joiner = cluster.add();
     await cluster.restart(1);
@@ -148,7 +150,9 @@ describe("beside a released node", () => {
   const released = takeReleased(RELEASE_KINDS);
   let isOld = true;
   const cluster = new ServeCluster({
-    ...{ nodes: 2, regions: ["a"], flags: ["--partitions", "16"] },
+    nodes: 2,
+    regions: ["a"],
+    flags: ["--partitions", "16"],
     program: (at) =>
       at === 1 && isOld && released !== null ? released.command("bun") : gyreCommand("bun"),
   });

@@ -27,7 +27,9 @@ for (const { commit, grows } of [
     async () => {
       if (released === null) return;
       const { acknowledged, faults } = await upgrade({
-        ...{ released, runtime: E2E_RUNTIME, grows },
+        released,
+        runtime: E2E_RUNTIME,
+        grows,
         steps: [
           { node: 0, by: "SIGTERM" },
           { node: 1, by: "SIGKILL" },

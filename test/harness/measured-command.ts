@@ -33,7 +33,8 @@ export async function measureCommand(
   const [command, ...entry] = gyreCommand(runtime);
   const startMs = performance.now();
   const child = spawn(command, [...entry, ...argv], {
-    ...{ env: { ...process.env, ...environment }, cwd: directory },
+    env: { ...process.env, ...environment },
+    cwd: directory,
     stdio: ["ignore", "pipe", "pipe"],
   });
   let [stdout, output, mib] = ["", "", 0];

@@ -129,7 +129,10 @@ function decode(bytes: Buffer): Unsynced[] {
     // The process was killed while recording, so the write itself had not started.
     if (end > bytes.length) break;
     writes.push({
-      ...{ atNs, isTruncate, offset, sizeBefore },
+      atNs,
+      isTruncate,
+      offset,
+      sizeBefore,
       state: "pending",
       before: bytes.subarray(body, body + length),
       written: isTruncate ? Buffer.alloc(0) : bytes.subarray(body + length, end),

@@ -18,7 +18,11 @@ const TRANSPORT_HEADERS = /^(date|connection|keep-alive|content-length|transfer-
 /** Starts a node, adds a second one, and reads every route before and during the rebalance. */
 export async function namesOfCluster(program: readonly string[]): Promise<string[]> {
   const cluster = new ServeCluster({
-    ...{ nodes: 2, founders: 1, regions: ["eu"], flags: FLAGS, program: () => program },
+    nodes: 2,
+    founders: 1,
+    regions: ["eu"],
+    flags: FLAGS,
+    program: () => program,
   });
   try {
     await cluster.start();
@@ -61,7 +65,8 @@ class Recorder {
     const [method = "", path = ""] = request.split(" ");
     const text = typeof body === "object" ? JSON.stringify(body) : body;
     const response = await ask(this.#url + path, {
-      ...{ method, headers: { ...this.#headers, accept: "application/json", ...headers } },
+      method,
+      headers: { ...this.#headers, accept: "application/json", ...headers },
       ...(text === undefined ? {} : { body: text }),
     });
     const route = `${method} ${withoutIds(path.replace(/\?.*/, ""))} ${response.status}`;

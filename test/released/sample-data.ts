@@ -113,8 +113,12 @@ export async function writeSampleData(writer: Writer): Promise<void> {
 async function writeNamespaces(writer: Writer): Promise<void> {
   const namespaces = {
     shop: {
-      ...{ conflict: "siblings", consistency: "all", defaultTtlSeconds: TEN_YEARS_SECONDS },
-      ...{ valueBytesMax: 100, maxAgeSeconds: 60, strict: true },
+      conflict: "siblings",
+      consistency: "all",
+      defaultTtlSeconds: TEN_YEARS_SECONDS,
+      valueBytesMax: 100,
+      maxAgeSeconds: 60,
+      strict: true,
     },
     "two-copies": { policy: { n: 2 } },
     dropped: {},

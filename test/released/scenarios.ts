@@ -47,7 +47,10 @@ export interface Release {
 export async function makeSingleNode({ program, format }: Release): Promise<ReleasedNode> {
   const command = program.command("node");
   const cluster = new ServeCluster({
-    ...{ nodes: 1, regions: ["eu"], flags: FLAGS, program: () => command },
+    nodes: 1,
+    regions: ["eu"],
+    flags: FLAGS,
+    program: () => command,
   });
   try {
     await cluster.start();
@@ -85,7 +88,10 @@ export async function makeSingleNode({ program, format }: Release): Promise<Rele
 export async function makeMemberAndRestored({ program, format }: Release) {
   const command = program.command("bun");
   const cluster = new ServeCluster({
-    ...{ nodes: 4, regions: REGIONS, flags: FLAGS, program: () => command },
+    nodes: 4,
+    regions: REGIONS,
+    flags: FLAGS,
+    program: () => command,
   });
   try {
     await cluster.start();
@@ -141,7 +147,10 @@ async function runAlone(command: readonly string[], cluster: ServeCluster, data:
 export async function makeCluster({ program, format }: Release): Promise<ReleasedCluster> {
   const command = program.command("bun");
   const cluster = new ServeCluster({
-    ...{ nodes: 5, founders: 3, regions: REGIONS, program: () => command },
+    nodes: 5,
+    founders: 3,
+    regions: REGIONS,
+    program: () => command,
     // The helpers that change the ring send no token.
     flags: [...FLAGS, "--insecure-allow-anonymous"],
   });

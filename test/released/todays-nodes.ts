@@ -52,8 +52,12 @@ export class TodaysNodes {
     const { clock, hasher, driver } = this.#world;
     const place = released.place ?? ALONE;
     const env: Env = {
-      ...{ clock, hasher, logger: recordingLogger(), transport: this.#transport },
-      ...{ random: createSystemRandom(), crypto: systemCrypto },
+      clock,
+      hasher,
+      logger: recordingLogger(),
+      transport: this.#transport,
+      random: createSystemRandom(),
+      crypto: systemCrypto,
       failStop: (reason) => {
         throw new Error(reason);
       },
@@ -62,11 +66,22 @@ export class TodaysNodes {
     const node = createNode({
       runtime: "a test",
       config: {
-        ...{ ...place, weight: 1, role: "storage", url: ORIGIN, join: [] },
-        ...{ bootstrapExpect: 1, partitions: 16, copies: 3 },
-        ...{ secrets: parseSecrets("the released secret", released.secret), cacheBytes: 1 << 20 },
-        ...{ durability: "power", corsOrigins: [], requestTimeoutMs: 5_000, gossipIntervalMs: 500 },
-        ...{ open: false, loopbackOnly: true },
+        ...place,
+        weight: 1,
+        role: "storage",
+        url: ORIGIN,
+        join: [],
+        bootstrapExpect: 1,
+        partitions: 16,
+        copies: 3,
+        secrets: parseSecrets("the released secret", released.secret),
+        cacheBytes: 1 << 20,
+        durability: "power",
+        corsOrigins: [],
+        requestTimeoutMs: 5_000,
+        gossipIntervalMs: 500,
+        open: false,
+        loopbackOnly: true,
       },
       env,
       data: openData({ ...env, path, files, driver, durability: "power" }),

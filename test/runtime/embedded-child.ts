@@ -8,7 +8,9 @@ const handlers = () => process.eventNames().filter((name) => !String(name).start
 const before = handlers().length;
 const [one, other, checks] = await freePorts(3);
 const node = await createNode({
-  ...{ data: `${directory}/one`, peerListen: `127.0.0.1:${one}`, durability: "process" },
+  data: `${directory}/one`,
+  peerListen: `127.0.0.1:${one}`,
+  durability: "process",
   healthListen: `127.0.0.1:${checks}`,
 });
 const second = await createNode({ data: `${directory}/two`, peerListen: `127.0.0.1:${other}` });

@@ -35,7 +35,9 @@ function newDirectory(): string {
 async function started(options: NodeOptions = {}): Promise<EmbeddedNode> {
   const [port] = await freePorts(1);
   const node = await createNode({
-    ...{ data: newDirectory(), peerListen: `127.0.0.1:${port}`, durability: "process" },
+    data: newDirectory(),
+    peerListen: `127.0.0.1:${port}`,
+    durability: "process",
     open: true,
     ...options,
   });

@@ -256,9 +256,15 @@ test("an open node needs a token over HTTPS only, and checks host names on loopb
   install("first");
   writeFileSync(at("secret"), SECRET);
   const node = await createNode({
-    ...{ data: at("data"), durability: "process", partitions: 16, open: true },
-    ...{ listen: `127.0.0.1:${port}`, peerListen: `127.0.0.1:${peerPort}` },
-    ...{ httpsCert: FILES.certFile, httpsKey: FILES.keyFile, httpsListen: url.slice(8) },
+    data: at("data"),
+    durability: "process",
+    partitions: 16,
+    open: true,
+    listen: `127.0.0.1:${port}`,
+    peerListen: `127.0.0.1:${peerPort}`,
+    httpsCert: FILES.certFile,
+    httpsKey: FILES.keyFile,
+    httpsListen: url.slice(8),
     clusterSecretFile: at("secret"),
   });
   toEnd.push(() => node.close());

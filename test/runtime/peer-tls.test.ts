@@ -100,7 +100,11 @@ const logged = (event: string): string =>
 async function listening(tls: PeerTls | null) {
   const limits = { bodyBytesMax: 1e6, arrivingBytesMax: 1e7, connectionsMax: 100 };
   const listener = await listenPeer({
-    ...{ host: "127.0.0.1", port: 0, tls, ...limits, admit: () => null },
+    host: "127.0.0.1",
+    port: 0,
+    tls,
+    ...limits,
+    admit: () => null,
     handler: ({ body }) => Promise.resolve({ status: 200, auth: "", body }),
   });
   undo.push(() => listener.close(0));

@@ -102,7 +102,9 @@ class Upgrade {
     this.#hasTokens = withTokens;
     this.#hasKinds = withKinds;
     this.#cluster = new ServeCluster({
-      ...{ nodes: NODES + 1, founders: NODES, regions: ["eu", "us", "ap"] },
+      nodes: NODES + 1,
+      founders: NODES,
+      regions: ["eu", "us", "ap"],
       program: (node) =>
         node === NODES || this.#upgraded.has(node)
           ? gyreCommand(runtime)
@@ -254,7 +256,10 @@ async function main(): Promise<number> {
     try {
       console.log(`Upgrading from ${commit}`);
       const { steps, acknowledged, faults } = await upgrade({
-        ...{ released, runtime, grows: true, say: (line) => console.log(line) },
+        released,
+        runtime,
+        grows: true,
+        say: (line) => console.log(line),
       });
       for (const fault of faults.slice(0, FAULTS_SHOWN)) console.log(`FAULT ${fault}`);
       console.log(`${acknowledged} acknowledged writes read at every node`);

@@ -139,8 +139,13 @@ await check("the application ends by itself after SIGTERM", async () => {
 
 await check("the application type-checks", () => {
   const compilerOptions = {
-    ...{ strict: true, noEmit: true, skipLibCheck: true, allowImportingTsExtensions: true },
-    ...{ target: "esnext", module: "nodenext", types: ["node"] },
+    strict: true,
+    noEmit: true,
+    skipLibCheck: true,
+    allowImportingTsExtensions: true,
+    target: "esnext",
+    module: "nodenext",
+    types: ["node"],
   };
   writeFileSync(
     join(folder, "tsconfig.json"),

@@ -58,7 +58,8 @@ export function expectNoNeedOfSource(release: string): void {
 export async function expectSqliteFallback(release: string): Promise<void> {
   let temporary = tmpdir();
   const cluster = new ServeCluster({
-    ...{ nodes: 1, regions: ["eu"] },
+    nodes: 1,
+    regions: ["eu"],
     program: () => ["env", `TMPDIR=${temporary}`, join(release, `${NAME}-node-${PLATFORM}`)],
   });
   const get = async (path: string) => (await ask(cluster.node(0).url + path)).body.toString();
@@ -79,8 +80,13 @@ export async function expectSqliteFallback(release: string): Promise<void> {
 /** The bundler says which packages the program and the dashboard really contain. */
 export function expectBundledToBeListed(release: string): void {
   const { metafile } = buildSync({
-    ...{ absWorkingDir: ROOT, entryPoints: ["runtimes/node.ts", "src/dashboard/app/main.tsx"] },
-    ...{ bundle: true, platform: "node", format: "esm", outdir: "unused", write: false },
+    absWorkingDir: ROOT,
+    entryPoints: ["runtimes/node.ts", "src/dashboard/app/main.tsx"],
+    bundle: true,
+    platform: "node",
+    format: "esm",
+    outdir: "unused",
+    write: false,
     metafile: true,
   });
   const bundled = new Set(
@@ -111,7 +117,8 @@ export async function expectClusterOf(
   const executables = ["node", "bun"].map((name) => join(release, `${NAME}-${name}-${PLATFORM}`));
   const programs = [...executables.map((path) => [path]), installed];
   const cluster = new ServeCluster({
-    ...{ nodes: 3, regions: ["eu", "us", "ap"] },
+    nodes: 3,
+    regions: ["eu", "us", "ap"],
     // Nor by its working directory.
     program: (index) => ["sh", "-c", 'cd / && exec "$@"', "sh", ...(programs[index] ?? [])],
   });
