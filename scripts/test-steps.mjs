@@ -99,6 +99,10 @@ const LONG_E2E_TESTS = [
   "is never served, and repaired from the others",
   "a running cluster is switched to certificates",
   "a cluster switches to auto and rotates its secret",
+  "large values on bun all are stored while a node is killed",
+  "never see more than two siblings in 10000 rewrites",
+  "lose no large value, and tear none",
+  "a cluster restores from a mix of backups",
 ];
 /** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
