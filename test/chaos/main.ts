@@ -119,11 +119,11 @@ function sectionsOf(file: string): string {
 }
 
 async function campaign(): Promise<boolean> {
-  const seconds = values.seconds ?? 60;
   const file = values.results;
   const added: KeptRun[] = [];
   let seed = values.seed;
   for (const { nemesis, release } of chosen()) {
+    const seconds = Math.max(values.seconds ?? 60, nemesis.secondsMin ?? 0);
     for (let index = 0; index < values.runs; index++, seed++) {
       say(`${nemesis.name}: ${nemesis.what} (seed ${seed})`);
       const directory = join(values.keep, `${nemesis.name}-${seed}`);

@@ -19,6 +19,8 @@ export interface Nemesis {
   readonly losesDisk?: boolean;
   /** Version 0.1.0 cannot take part in that. */
   readonly rebalances?: boolean;
+  /** The end of a run cuts a fault short, so a run with this nemesis lasts at least this long. */
+  readonly secondsMin?: number;
   /** Injects one fault. The cluster may stay broken afterwards, but must be healed before the next strike. */
   readonly strike: (strike: Strike) => Promise<void>;
 }
@@ -250,6 +252,7 @@ export const NEMESES: readonly Nemesis[] = [
   {
     name: "long-pause",
     what: "a node is paused for 135 s, while requests wait for it",
+    secondsMin: LONG_PAUSE_MS / 1_000 + 10,
     strike: (strike) => paused(strike, LONG_PAUSE_MS),
   },
   { name: "restarts", what: "all nodes stopped and started in turn", strike: rolling },
