@@ -114,6 +114,17 @@ describe("the release checks", () => {
     expect(seen.slice(0, 2)).toEqual(["a", "ab"]);
     expect(seen.slice(3)).toEqual(["x", "y"]);
   });
+
+  test("leave a run that has failed, or that needs the machine, until the others have ended", async () => {
+    const file = newFile();
+    await attempt(file, stepOf(["a"]), { a: [1, ""] });
+    const { runs } = stepOf(["a", "b", "c"]);
+    const sharing = stepOf([], {
+      sharesMachine: true,
+      runs: runs.map((run) => ({ ...run, isAlone: run.name === "b" })),
+    });
+    expect((await attempt(file, sharing)).ran).toEqual(["c", "a", "b"]);
+  });
 });
 
 describe("the steps of a release", () => {

@@ -25,10 +25,11 @@ export async function runSteps(
       progress.add(run, outcomeOf(step, await execute(step, run, slot)));
     }
   };
-  const sharing = due.filter(({ step }) => step.sharesMachine);
+  // A run may have failed for lack of processor time, so it is repeated alone.
+  const shares = ({ step, run }: (typeof due)[number]): boolean =>
+    step.sharesMachine === true && run.isAlone !== true && !progress.attemptsOf(run).at(-1)?.fault;
+  const sharing = due.filter(shares);
+  const alone = due.filter((each) => !shares(each));
   await Promise.all(Array.from({ length: SIDE_BY_SIDE }, (_, slot) => drain(sharing, slot)));
-  await drain(
-    due.filter(({ step }) => !step.sharesMachine),
-    0,
-  );
+  await drain(alone, 0);
 }

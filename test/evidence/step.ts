@@ -19,6 +19,8 @@ export interface Run {
   /** Unique within its step. */
   readonly name: string;
   readonly command: readonly [string, ...string[]];
+  /** An exception to `sharesMachine`. */
+  readonly isAlone?: boolean;
   readonly env?: Readonly<Record<string, string>>;
 }
 

@@ -33,6 +33,8 @@ const E2E_NEEDS = [
   process.env["NGINX_STREAM_MODULE"] ?? "/usr/lib/nginx/modules/ngx_stream_module.so",
 ];
 const CHAOS_NEEDS = ["root", "ip"];
+/** On half a machine, too few operations succeed under these nemeses for a run to count. */
+const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
 
 const passed = (unit: string): Figure => ({ unit, pattern: /^(\d+) passed, \d+ failed$/gm });
 const SKIPPED: Figure = { unit: "skipped", pattern: /^(\d+) skipped$/gm };
@@ -171,14 +173,15 @@ function chaosSteps(size: Size, folder: string): Step[] {
       minutes: 22,
       needs: CHAOS_NEEDS,
       sharesMachine: true,
-      runs: nemeses.map((nemesis) =>
-        bundled(
+      runs: nemeses.map((nemesis) => ({
+        ...bundled(
           npm(
             nemesis,
             `chaos --nemesis ${nemesis} --runtime ${runtime} --seconds ${seconds} --results ${folder}/chaos.jsonl --docs ${folder}/chaos.md`,
           ),
         ),
-      ),
+        isAlone: STOP_MOST_REQUESTS.includes(nemesis),
+      })),
       figures: CHAOS_FIGURES,
     }),
   );
