@@ -35,3 +35,6 @@ export class Totals {
       .join(", ");
   }
 }
+
+/** The warm-up does not touch the node's files, and would add three seconds to each of hundreds of restarts. */
+export const NO_WARM_UP = ["--warm-up-ms", "0"] as const;

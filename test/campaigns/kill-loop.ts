@@ -9,7 +9,7 @@ import process from "node:process";
 import { RUNTIMES, type Runtime } from "../harness/dev-cluster.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
-import { Totals } from "./campaign.ts";
+import { NO_WARM_UP, Totals } from "./campaign.ts";
 import { RegisterLoad } from "./register-load.ts";
 
 /** A kill comes after a random number of acknowledged writes up to this, to hit every phase of a commit. */
@@ -50,7 +50,8 @@ class KillLoop {
   constructor(options: KillLoopOptions) {
     this.#options = options;
     const regions = options.nodes === 1 ? ["eu"] : ["eu", "us", "ap"];
-    const cluster = new ServeCluster({ nodes: options.nodes, regions, runtime: options.runtime });
+    const { nodes, runtime } = options;
+    const cluster = new ServeCluster({ nodes, regions, runtime, flags: NO_WARM_UP });
     this.#cluster = cluster;
     this.#totals = new Totals(options.totals, FIGURES);
     // Vary the seed, so that accumulated runs do not repeat the same timing.

@@ -24,7 +24,7 @@ import {
 import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { readCommandLine } from "../support/command-line.ts";
-import { Totals } from "./campaign.ts";
+import { NO_WARM_UP, Totals } from "./campaign.ts";
 import { duringRenewal, makeOld } from "./old-database.ts";
 import { RegisterLoad } from "./register-load.ts";
 
@@ -76,7 +76,7 @@ export async function powerCuts(options: PowerCutOptions): Promise<PowerCutFigur
     nodes: options.nodes,
     regions: options.nodes === 1 ? ["eu"] : ["eu", "us", "ap"],
     runtime: options.runtime ?? "node",
-    flags: ["--durability", options.durability],
+    flags: ["--durability", options.durability, ...NO_WARM_UP],
     environment: shimEnvironment(library, options.fsyncMs),
   });
   const totals = new Totals(options.totals, FIGURES);

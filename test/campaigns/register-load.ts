@@ -4,7 +4,8 @@
  */
 import { createHash } from "node:crypto";
 import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
-import { ask, askWhenReady, parallel, type Reply, until } from "../harness/requests.ts";
+import { askWhenReady, parallel, until } from "../harness/requests.ts";
+import { askLightly, type LightReply } from "./light-request.ts";
 
 /** Key prefix of large values. */
 const LARGE = "large";
@@ -105,9 +106,9 @@ export class RegisterLoad {
 
   /** True when it was acknowledged. */
   async #put(url: string, key: string, value?: string): Promise<boolean> {
-    const body = value ?? new Uint8Array(bytesOf(this.#seed, key));
+    const body = value ?? bytesOf(this.#seed, key);
     try {
-      const response = await ask(addressOf(url, key), { method: "PUT", body });
+      const response = await askLightly(addressOf(url, key), body);
       if (response.status === 204) return true;
       if (response.status !== 503)
         throw new Error(`PUT ${key}: ${response.status} ${response.body}`);
@@ -139,9 +140,9 @@ export class RegisterLoad {
     });
   }
 
-  async #read(node: number, key: string): Promise<Reply> {
+  async #read(node: number, key: string): Promise<LightReply> {
     const restartExited = this.#restartExited;
-    if (restartExited === undefined) return await ask(addressOf(this.#urlOf(node), key));
+    if (restartExited === undefined) return await askLightly(addressOf(this.#urlOf(node), key));
     return await until("a node that answers", async () => {
       try {
         return await askWhenReady(addressOf(this.#urlOf(node), key));

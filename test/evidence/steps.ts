@@ -68,9 +68,9 @@ function seeded(line: string, variants: readonly string[]): Run[] {
 }
 
 function storageSteps(size: Size): Step[] {
-  const clusters = RUNTIMES.flatMap((runtime) =>
-    [1, 3].map((nodes) => `--runtime ${runtime} --nodes ${nodes}`),
-  );
+  const kills = (nodes: number, rounds: number): string[] =>
+    RUNTIMES.map((runtime) => `--runtime ${runtime} --nodes ${nodes} --rounds ${rounds}`);
+  const singles = kills(1, 75);
   const cuts = ["--nodes 1", "--nodes 3", "--runtime bun", "--nodes 1"];
   return [
     {
@@ -79,10 +79,10 @@ function storageSteps(size: Size): Step[] {
       minutes: 25,
       needs: [],
       sharesMachine: true,
-      // Every third round kills at least twice, so 8 runs of 95 rounds kill at least 1,008 times.
+      // A round kills one and a half times on average.
       runs: seeded(
-        `e2e:kill --rounds ${size(95, 2)}`,
-        size([...clusters, ...clusters], clusters.slice(0, 2)),
+        "e2e:kill",
+        size([...kills(3, 50), ...singles, ...singles, ...singles, ...singles], kills(1, 2)),
       ),
       figures: [{ unit: "kills", pattern: /: (\d+) kills,/g, goal: size(1_000, 4) }, WRITES],
     },
