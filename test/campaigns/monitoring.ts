@@ -37,6 +37,7 @@ const PROMETHEUS = `http://127.0.0.1:${port}`;
 const cluster: ServeCluster = new ServeCluster({
   nodes: 3,
   regions: ["eu", "us", "ap"],
+  https: true,
   program: (index) => [
     ...[
       "env",
@@ -123,9 +124,11 @@ async function checkNames(): Promise<void> {
   const names = new Set(
     readFileSync(join(FILES, "alerts.yaml"), "utf8").match(/\b(?:gyre|process)_\w+/g),
   );
+  // It has a series only while a link is cut, which loopback cannot do. doctor.test.ts in test/cli checks the name.
+  names.delete("gyre_link_cut");
   for (const name of names)
     assert.notDeepEqual(await query(`count_over_time(${name}[1h])`), [], name);
-  console.log(`all ${names.size} metrics of the rules were scraped`);
+  console.log(`${names.size} metrics of the rules were scraped`);
 }
 
 let stopLoad = (): void => undefined;

@@ -283,7 +283,7 @@ function operationSteps(size: Size): Step[] {
     figures: [],
   });
   return [
-    step("monitoring", "the alert rules and the dashboard in Prometheus", 4, "", [
+    step("monitoring", "the alert rules and the dashboard in Prometheus", 13, "", [
       "prometheus",
       "promtool",
       "openssl",
