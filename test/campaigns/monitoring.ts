@@ -42,7 +42,7 @@ const cluster: ServeCluster = new ServeCluster({
     ...[
       "env",
       `GYRE_HEALTH_LISTEN=127.0.0.1:${healthPorts[index]}`,
-      `GYRE_PEER_CA=${at("ca.pem")}`,
+      `GYRE_PEER_CA=${at("peer-ca.pem")}`,
     ],
     ...[
       `GYRE_PEER_CERT=${at("node.pem")}`,
@@ -136,8 +136,8 @@ let stopPrometheus = async (): Promise<void> => undefined;
 try {
   await run(["promtool", "test", "rules", "alerts.test.yaml"], FILES);
   console.log("promtool: every rule passes its test");
-  makeAuthority(cluster.directory, "ca");
-  makeCertificate(cluster.directory, "node", "ca");
+  makeAuthority(cluster.directory, "peer-ca");
+  makeCertificate(cluster.directory, "node", "peer-ca");
   await cluster.start();
   const create = (right: string) =>
     gyre("token", "create", right, "--allow", right, "--cluster-secret-file", cluster.secretFile);
