@@ -71,12 +71,18 @@ function storageSteps(size: Size): Step[] {
   const kills = (nodes: number, rounds: number): string[] =>
     RUNTIMES.map((runtime) => `--runtime ${runtime} --nodes ${nodes} --rounds ${rounds}`);
   const singles = kills(1, 75);
-  const cuts = ["--nodes 1", "--nodes 3", "--runtime bun", "--nodes 1"];
+  // After each cut, a run verifies all of its writes so far. So most runs are short.
+  const cuts = [
+    "--cuts 50 --nodes 1",
+    ...["--large", "--failures", "--renewal", "--nodes 3"].map((flags) => `--cuts 10 ${flags}`),
+    "--cuts 10 --nodes 3 --runtime bun",
+    ...Array.from({ length: 10 }, (_, index) => `--cuts 10 --runtime ${RUNTIMES[index % 2]}`),
+  ];
   return [
     {
       name: "kills",
       what: "kill -9 under 64 writers: one node and three, on Node and Bun",
-      minutes: 25,
+      minutes: 55,
       needs: [],
       sharesMachine: true,
       // A round kills one and a half times on average.
@@ -89,13 +95,10 @@ function storageSteps(size: Size): Step[] {
     {
       name: "power-cuts",
       what: "power cuts under 64 writers, also with large values, failing fsyncs and old databases",
-      minutes: 12,
+      minutes: 25,
       needs: ["cc"],
       sharesMachine: true,
-      runs: seeded("campaign:power", [
-        ...size(cuts, cuts.slice(0, 1)).map((variant) => `--cuts ${size(50, 2)} ${variant}`),
-        ...size(["--large", "--failures", "--renewal"], []).map((flag) => `--cuts 10 ${flag}`),
-      ]),
+      runs: seeded("campaign:power", size(cuts, ["--cuts 2"])),
       figures: [
         { unit: "power cuts", pattern: /: (\d+) power cuts,/g, goal: size(200, 2) },
         WRITES,
