@@ -245,7 +245,8 @@ export const NEMESES: readonly Nemesis[] = [
     what: "kill -9 of all nodes at once",
     strike: async (strike) => {
       await restarted(strike, strike.cluster.nodes);
-      await strike.wait(between(strike, 3_000, 6_000));
+      // Six nodes that start at once are slow for a while, and a run needs enough operations to count.
+      await strike.wait(between(strike, 6_000, 12_000));
     },
   },
   { name: "pause", what: "SIGSTOP and SIGCONT of a node", strike: paused },
