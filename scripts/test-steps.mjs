@@ -89,7 +89,10 @@ const LONG_E2E_FILES = [
   "test/e2e/resize.test.ts",
   "test/e2e/simulator-replay.test.ts",
 ];
-/** Likewise single tests, by patterns for their names. A shorter test of the same subject stays in the gate. */
+/**
+ * Likewise single tests, by patterns for their names. A shorter test of the same subject stays in the gate.
+ * A test that stores data for the later tests of its file cannot be listed here.
+ */
 const LONG_E2E_TESTS = [
   "the package installs from the repository's git URL",
   "does so on Node 22",
@@ -99,7 +102,6 @@ const LONG_E2E_TESTS = [
   "is never served, and repaired from the others",
   "a running cluster is switched to certificates",
   "a cluster switches to auto and rotates its secret",
-  "large values on bun all are stored while a node is killed",
   "never see more than two siblings in 10000 rewrites",
   "lose no large value, and tear none",
   "a cluster restores from a mix of backups",
