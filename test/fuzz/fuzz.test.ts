@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { faultsOfEdits } from "../simulation/planted/edit-faults.ts";
 import { PLANTED_BUGS } from "./planted-bugs.ts";
 import { TARGETS } from "./targets.ts";
 
@@ -18,11 +18,7 @@ test("each parser survives 500 mutations, and accepts some of them", () => {
   expect(percents.filter((percent) => percent > 5)).toHaveLength(NAMES.length);
 }, 300_000);
 
-test("each target has a planted bug, and each bug applies in exactly one place", () => {
+test("each target has a planted bug, and each bug can be planted", async () => {
   expect([...new Set<string>(PLANTED_BUGS.map(({ target }) => target))]).toEqual(NAMES);
-  const stale = PLANTED_BUGS.filter(
-    ({ file, find }) =>
-      readFileSync(new URL(`../../${file}`, import.meta.url), "utf8").split(find).length !== 2,
-  );
-  expect(stale).toEqual([]);
+  for (const bug of PLANTED_BUGS) expect(await faultsOfEdits([bug])).toEqual([]);
 });

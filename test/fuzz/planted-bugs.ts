@@ -164,8 +164,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     target: "json-items",
     name: "an item is read twice",
     file: "src/cli/bulk/bulk-read.ts",
-    find: 'this.#state = "behind";',
-    replace: 'this.#state = "behind"; if (i % 2) yield { text, line: 1, index: 0 };',
+    find: "this.isInside = false;",
+    replace: "this.isInside = false; if (i % 2) yield { text, line: 1, index: 0 };",
     symptom: DIFFERS,
   },
   {

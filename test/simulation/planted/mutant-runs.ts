@@ -78,6 +78,8 @@ type Finding = Pick<Violation, "checker" | "text"> & { readonly seed: number };
 
 /** These failures are not catches: a schedule could not be completed, or a process exited or hung. */
 const NO_CHECKERS = new Set(["schedule", "process"]);
+/** Nor is an error of the planted code itself, which no type checker has seen. */
+const STALE_NAME = /is not defined|is not a function/;
 
 async function play(
   main: string,
@@ -148,7 +150,7 @@ async function judge(tree: TreeCopy, mutation: Mutation, seedsMax: number): Prom
   });
   if (found === null) return missed("no checker reported a violation");
   const { seed, checker, text } = found;
-  if (NO_CHECKERS.has(checker)) return missed(text);
+  if (NO_CHECKERS.has(checker) || STALE_NAME.test(text)) return missed(text);
   const rule = mutation.partitionKeys ? " with partition keys" : "";
   const world = `${mutation.schedule ?? mutation.founding ?? mutation.profile ?? "full"} ${seed}${rule}`;
   const control = controls.get(world) ?? search(ROOT, mutation, seed, seed);

@@ -1,6 +1,7 @@
 /** Detects a bug that can no longer be planted, without running the hour-long campaign. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
+import { faultsOfEdits } from "./edit-faults.ts";
 import { editsOf } from "./mutation.ts";
 import { MUTATIONS } from "./mutations.ts";
 
@@ -8,10 +9,8 @@ const textOf = (file: string) => readFileSync(new URL(`../../../${file}`, import
 
 describe("the planted bugs", () => {
   for (const mutation of MUTATIONS) {
-    test(`each edit of "${mutation.name}" matches exactly once`, () => {
-      for (const { file, find } of editsOf(mutation)) {
-        expect(textOf(file).split(find)).toHaveLength(2);
-      }
+    test(`"${mutation.name}" can be planted`, async () => {
+      expect(await faultsOfEdits(editsOf(mutation))).toEqual([]);
     });
   }
 
