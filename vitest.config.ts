@@ -10,7 +10,7 @@ const PRODUCT = new RegExp(`^${ROOT.replaceAll(/\W/g, "\\$&")}(?:src|runtimes)/`
 
 /** These files take minutes. Started last, each would keep one worker busy while the others have nothing left. */
 const SLOWEST =
-  /\/(?:package|campaigns|large-values|backups-during-rebalance|kill-loop|cluster-backup|rolling-restart)\.test\.ts$/;
+  /\/(?:package|campaigns|large-values|documented-(?:pages|commands)|backups-during-rebalance|kill-loop|cluster-backup|rolling-restart)\.test\.ts$/;
 
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

@@ -7,7 +7,7 @@ import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports
  * @typedef {import("./test-reports.mjs").Counts} Counts
  * @typedef {import("./test-reports.mjs").Ran} Ran
  * @typedef {{ report?: string, env?: Record<string, string>, install?: () => void, onDisk?: boolean,
- *   leavesOut?: string[], timeoutMs?: number }} StepOptions
+ *   leavesOut?: string[], timeoutMs?: number, hasLowPriority?: boolean }} StepOptions
  * @typedef {{ command: string[], count: (step: Ran) => Counts | null } & StepOptions} Step
  */
 
@@ -30,9 +30,7 @@ const SLOW_ON_BOTH = [
   "test/runtime/https.test.ts",
   "test/runtime/peer-tls.test.ts",
   "test/runtime/warm-up.test.ts",
-  "test/storage/directory/crash-points.test.ts",
   "test/storage/kill.test.ts",
-  "test/storage/repair/key-order.test.ts",
 ];
 /** Exhaustive or long unit tests of logic. `full` runs them on Bun. */
 const SLOW_ON_BUN = [
@@ -63,6 +61,8 @@ const SLOW_ON_BUN = [
   "test/replication/watch/hub.test.ts",
   "test/replication/watch/narrow.test.ts",
   "test/resizing.test.ts",
+  "test/storage/directory/crash-points.test.ts",
+  "test/storage/repair/key-order.test.ts",
 ];
 const SLOW = [...SLOW_ON_BOTH, ...SLOW_ON_BUN];
 const COVERAGE = ["--coverage", "--coverage-reporter=lcov", `--coverage-dir=${REPORTS}`];
@@ -88,6 +88,9 @@ const LONG_E2E_FILES = [
   "test/e2e/partition-keys.test.ts",
   "test/e2e/resize.test.ts",
   "test/e2e/simulator-replay.test.ts",
+  "test/e2e/backups-during-rebalance.test.ts",
+  "test/e2e/documented-ring.test.ts",
+  "test/e2e/kubernetes.test.ts",
 ];
 /**
  * Likewise single tests, by patterns for their names. A shorter test of the same subject stays in the gate.
@@ -104,8 +107,9 @@ const LONG_E2E_TESTS = [
   "a cluster switches to auto and rotates its secret",
   "never see more than two siblings in 10000 rewrites",
   "lose no large value, and tear none",
-  "a cluster restores from a mix of backups",
 ];
+/** The gate upgrades from the oldest release and from the newest. It still opens the data of all (test/released/). */
+const MIDDLE_UPGRADES = ["a cluster of (4469833|6917e790) is upgraded"];
 /** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 
@@ -113,6 +117,8 @@ const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 const ON_DISK = { onDisk: true };
 /** For the steps that run a whole suite, which the gate only runs in parts. */
 const WHOLE_SUITE = { timeoutMs: 7_200_000 };
+/** For steps that use the processor time which the end-to-end tests beside them leave. */
+const LOW_PRIORITY = { hasLowPriority: true };
 const SIMULATE = ["node", "test/simulation/main.ts"];
 
 /** @type {Record<string, Step>} */
@@ -145,19 +151,24 @@ export const STEPS = {
     ...vitest("node-https", NODE, "unit", ["test/runtime/"]),
     env: { TEST_HTTPS: "1" },
   },
-  walls: { command: ["node", "scripts/walls.ts"], count: countLastLine },
+  walls: { command: ["node", "scripts/walls.ts"], count: countLastLine, ...LOW_PRIORITY },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   "sim-quick": {
     command: [...SIMULATE, "--profile", "smoke", "--seeds", "40"],
     count: countLastLine,
   },
-  sim: { command: [...SIMULATE, "--smoke", "--part", "schedules"], count: countLastLine },
+  sim: {
+    command: [...SIMULATE, "--smoke", "--part", "schedules"],
+    count: countLastLine,
+    ...LOW_PRIORITY,
+  },
   "sim-seeds": { command: [...SIMULATE, "--smoke", "--part", "seeds"], count: countLastLine },
   "e2e-quick": { ...vitest("e2e-quick", NODE, "e2e", QUICK_E2E), ...ON_DISK },
   "e2e-client": { ...e2e("e2e-client", CLIENT_E2E), install: ensureEdgeRuntimes },
   "e2e-rest": e2e("e2e-rest", without([...OWN_E2E_STEPS, ...LONG_E2E_FILES]), LONG_E2E_TESTS),
   "e2e-rest-all": { ...e2e("e2e-rest-all", without(OWN_E2E_STEPS)), ...WHOLE_SUITE },
   "e2e-upgrade": e2e("e2e-upgrade", UPGRADE_E2E),
+  "e2e-upgrade-short": e2e("e2e-upgrade-short", UPGRADE_E2E, MIDDLE_UPGRADES),
   conformance: {
     command: ["node", "scripts/conformance.mjs", "--short"],
     count: countLastLine,
@@ -166,22 +177,20 @@ export const STEPS = {
 };
 
 /**
- * Steps that are joined by `+` run side by side. Each of them leaves a core free, and at most one opens ports.
+ * Steps that are joined by `+` run side by side. Each of them leaves a core free or has a low priority, and at most one opens ports.
  * @type {Record<string, string[]>}
  */
 export const GROUPS = {
   quick: ["types", "lint", "dead-code+node-quick", "bun-quick", "sim-quick", "work+e2e-quick"],
   full: [
-    "walls",
     "bun-slow",
-    "sim",
     "sim-seeds",
     "node-rest",
     "deno-adapters",
-    "e2e-client",
+    "e2e-client+sim",
     "e2e-rest",
-    "e2e-upgrade",
-    "conformance",
+    "e2e-upgrade-short",
+    "conformance+walls",
   ],
   ok: ["types", "lint", "dead-code", "bun-quick", "sim-quick"],
   e2e: ["e2e-quick", "e2e-client", "e2e-rest-all", "e2e-upgrade"],

@@ -9,6 +9,7 @@
 // The exit code is 0 only if nothing failed.
 import { spawn } from "node:child_process";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
+import { constants, getPriority, setPriority } from "node:os";
 import { COMPILED, ensureInstalled } from "./ensure.mjs";
 import { createMemoryFolder } from "./memory-folder.mjs";
 import { countLastLine } from "./test-reports.mjs";
@@ -99,6 +100,8 @@ function execute(step, env, isSilent) {
     env,
     stdio: ["ignore", isRead ? "pipe" : "inherit", isSilent ? "pipe" : "inherit"],
   });
+  if (step.hasLowPriority && child.pid !== undefined)
+    setPriority(child.pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
   const hung = setTimeout(() => child.kill("SIGKILL"), step.timeoutMs ?? STEP_TIMEOUT_MS);
   let stdout = "";
   let stderr = "";
@@ -186,7 +189,7 @@ function report(results, notRun) {
     failed += result.failed;
     const skipped = result.skipped > 0 ? `, ${result.skipped} skipped` : "";
     console.log(
-      `${result.name.padEnd(16)} ${result.passed} passed, ${result.failed} failed${skipped}   ${result.seconds.toFixed(1)} s`,
+      `${result.name.padEnd(18)} ${result.passed} passed, ${result.failed} failed${skipped}   ${result.seconds.toFixed(1)} s`,
     );
   }
   for (const line of describeSkips(results.flatMap(({ reasons }) => reasons))) console.log(line);
