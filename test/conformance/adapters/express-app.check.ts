@@ -40,6 +40,7 @@ async function start(endpoints: readonly string[]) {
     GYRE_TOKEN: token,
     PORT: String(port),
     SESSION_SECRET: namespace,
+    NODE_EXTRA_CA_CERTS: process.env["NODE_EXTRA_CA_CERTS"],
   };
   const child = spawn(process.execPath, ["app.mts"], {
     cwd: folder,

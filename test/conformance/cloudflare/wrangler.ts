@@ -15,12 +15,13 @@ const exiting = new AbortController();
 process.on("exit", () => exiting.abort());
 const home = temporaryFolder();
 
-/** Nothing is inherited, so that no real login or proxy of the developer takes part. */
+/** Only the authority of `--https` is inherited, so that no real login or proxy of the developer takes part. */
 export const WRANGLER_ENVIRONMENT = {
   HOME: home,
   XDG_CONFIG_HOME: home,
   TMPDIR: home,
   NODE_COMPILE_CACHE: resolve(import.meta.dirname, "../../../.cache/compile"),
+  NODE_EXTRA_CA_CERTS: process.env["NODE_EXTRA_CA_CERTS"],
   CI: "1",
   NO_COLOR: "1",
   CLOUDFLARE_API_BASE_URL: api,
