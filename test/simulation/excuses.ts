@@ -143,6 +143,12 @@ export const EXCUSES = {
       "A cursor is valid for an hour. In a single-node cluster, moving the clock forward counts",
     accepts: "a 422 for the next page of a list",
   },
+  "founder without a layout": {
+    page: "docs/operations/running.md",
+    sentence:
+      "A founder that crashed while it was joining the new cluster says only `no layout yet`. The first founder's `/readyz` then tells you what to do.",
+    accepts: "such a founder does not repeat the first founder's advice, which must still help",
+  },
   "majority of the copies lost": {
     page: ATOMIC,
     sentence: "**A majority of a key's owners has lost its data**",

@@ -29,7 +29,8 @@ test.each(FOUNDING_SCHEDULES.map(({ name }) => name))("the schedule %s passes", 
 });
 
 // In 216, the cluster's only member loses its disk, and only a node outside the list has its layout.
-test.each([1, 2, 216])("the random world %d forms one cluster", async (seed) => {
+// In 708, a founder crashes while it joins, and only the first, which has lost its disk, asks for the operator.
+test.each([1, 2, 216, 708])("the random world %d forms one cluster", async (seed) => {
   expect((await runFounding("random", seed, hasher)).violations).toEqual([]);
 });
 

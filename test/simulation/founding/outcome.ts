@@ -1,10 +1,12 @@
 /** Ends the faults of a world of founders, and checks that they form one cluster. */
+import { countNameOf, type ExcuseName } from "../excuses.ts";
 import type { FoundingWorld } from "./founding-world.ts";
 
 const LIMIT_MS = 60_000;
 /** Long enough for a wrong creation. */
 const QUIET_MS = 1_000;
 const POLL_MS = 500;
+const HALF_JOINED: ExcuseName = "founder without a layout";
 
 /**
  * Without a lost disk, every node becomes ready. With one, every node belongs to one formed cluster, in which the
@@ -28,12 +30,19 @@ export async function judgeOutcome(world: FoundingWorld): Promise<void> {
   const haveAdvice = async (): Promise<boolean> =>
     (await reasons())
       .slice(0, world.founders.length)
-      .every((reason) => reason?.includes("empty their data directories"));
+      .every(
+        (reason, index) =>
+          reason?.includes("empty their data directories") ||
+          (isHalfJoined(world, index) && reason?.startsWith("no layout yet")),
+      );
 
   await world.run(LIMIT_MS, async () => (await isDone()) || (await haveAdvice()), POLL_MS);
   if (await haveAdvice()) {
     if (!world.at(0).hasLostDisk || world.founders.some(({ index }) => isFormed(index))) {
       world.violate("advice", "the founders ask for the operator without need");
+    }
+    if (world.founders.some(({ index }) => isHalfJoined(world, index))) {
+      world.reached.add(countNameOf(HALF_JOINED));
     }
     followAdvice(world);
   }
@@ -44,6 +53,11 @@ export async function judgeOutcome(world: FoundingWorld): Promise<void> {
   if (new Set(world.machines.map(({ clusterId }) => clusterId)).size > 1) {
     world.violate("one-cluster", "the nodes do not all belong to the same cluster");
   }
+}
+
+/** A founder other than the first that has stored the cluster's id, but not its layout. */
+function isHalfJoined(world: FoundingWorld, index: number): boolean {
+  return index > 0 && world.at(index).clusterId !== undefined && world.layoutOf(index) === null;
 }
 
 /** Only a member of a formed cluster can hold data. */
