@@ -231,7 +231,7 @@ function suiteSteps(size: Size): Step[] {
     {
       name: "unit-tests",
       what: "all unit tests on Bun, with their coverage, and on Node; those of platform APIs on Deno",
-      minutes: 22,
+      minutes: 14,
       needs: UNIT_NEEDS,
       runs: size(units, [suite("node-quick")]),
       figures: [passed("tests"), SKIPPED],
@@ -239,7 +239,7 @@ function suiteSteps(size: Size): Step[] {
     {
       name: "e2e-on-disk",
       what: "all end-to-end tests, with their data on a real disk",
-      minutes: 40,
+      minutes: 27,
       needs: [...E2E_NEEDS, "disk"],
       runs: size(e2e, [suite("e2e-quick")]).map((run) => ({
         ...run,
@@ -291,7 +291,7 @@ function operationSteps(size: Size): Step[] {
       "promtool",
       "openssl",
     ]),
-    step("s3", "restore points in SeaweedFS", 5, keys(200_000), ["weed", "age", "age-keygen"]),
+    step("s3", "restore points in SeaweedFS", 7, keys(200_000), ["weed", "age", "age-keygen"]),
     step("helm", "the chart at a Kubernetes API server", 4, "", [
       "helm",
       "kube-apiserver",
@@ -309,17 +309,17 @@ function operationSteps(size: Size): Step[] {
     step(
       "upgrade",
       "a rolling upgrade from each older version, under load",
-      10,
+      19,
       size("", "--from 0.3.0"),
       ["history"],
     ),
     step(
       "resize",
       "three nodes grow to six and shrink to three, under load",
-      12,
+      17,
       `${keys(200_000)} ${size("", "--calm 1")}`,
     ),
-    step("backup", "a backup during a rebalance, restored and compared", 6, keys(200_000)),
+    step("backup", "a backup during a rebalance, restored and compared", 11, keys(200_000)),
     step(
       "partition-keys",
       "one large partition key through repair, rebalance and restore",
