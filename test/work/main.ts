@@ -44,10 +44,12 @@ async function measure(directory: string): Promise<Budgets> {
     const after = totals();
     const functions = await takeCalls(inspector);
     const calls = Object.values(functions).reduce((sum, each) => sum + each, 0);
-    const each = Object.entries(after).map(([name, total]) => [
-      name,
-      (total - (before[name] ?? 0)) / REQUESTS,
-    ]);
+    const each = Object.entries(after).map(([name, total]) => {
+      const count = (total - (before[name] ?? 0)) / REQUESTS;
+      // Linux also counts the 8 bytes with which a helper thread wakes the event loop, which happens a varying number
+      // of times. Whole bytes leave those out, and still show a single page that SQLite writes.
+      return [name, name === "fileBytes" ? Math.floor(count) : count];
+    });
     return { totals: { calls, ...Object.fromEntries(each) }, functions };
   };
   // The gets begin only when the checkpoints and repairs after the puts have ended.
