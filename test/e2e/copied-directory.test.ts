@@ -42,7 +42,7 @@ async function verdict(): Promise<string> {
   });
 }
 
-test("a node on an older copy of its directory exits, starts under a new actor id and loses nothing", async () => {
+test("a node on an older copy of its directory stops, starts under a new actor id and loses nothing", async () => {
   const directory = cluster.dataOf(SET_BACK);
   await putAll("first");
   await cluster.node(SET_BACK).stop();
@@ -54,19 +54,14 @@ test("a node on an older copy of its directory exits, starts under a new actor i
   renameSync(directory, `${directory}-newer`);
   renameSync(`${directory}-copy`, directory);
 
-  await cluster.restartFor(SET_BACK, 0);
-  // The copy reuses the start count of the lost directory, so peers may take either one for the newer.
-  if ((await verdict()) !== "database-is-a-copy") {
-    const first = cluster.node(SET_BACK);
-    await first.stop();
-    // It may have logged both events before it exited.
-    if (!first.output.includes("database-is-a-copy")) {
-      await cluster.restartFor(SET_BACK, 0);
-      expect(await verdict()).toBe("database-is-a-copy");
-    }
+  const copy = await cluster.restartFor(SET_BACK, 0);
+  if ((await verdict()) === "superseded-by-another-process") {
+    // Gossip about its later self arrived before its own check. It takes that for a running process, and only stops serving.
+    expect((await ask(`${copy.url}/readyz`)).status).toBe(503);
+    await copy.stop();
   }
-  // Its rows may predate a reap, so it exits. The next start moves them to a side table.
-  await cluster.node(SET_BACK).ended;
+  // Its rows may predate a reap. The next start moves them to a side table.
+  await copy.ended;
   await cluster.restart(SET_BACK);
   await cluster.untilAllUp();
   await until("the rebuild to end", async () =>

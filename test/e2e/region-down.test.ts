@@ -46,13 +46,29 @@ function keysOf(prefix: string): string[] {
   return Array.from({ length: KEYS }, (_, index) => `${prefix}-${String(index).padStart(3, "0")}`);
 }
 
-/** Puts and gets through the remaining nodes, round robin. Every request must succeed. */
-async function quorumGoesOn(left: readonly ServeNode[], prefix: string): Promise<void> {
+/** An owner counts its own acknowledgement, so this put was forwarded to an owner that never responded. */
+function wasForwardedInVain(response: Reply): boolean {
+  if (response.status !== 503) return false;
+  const { indeterminate, acks } = jsonOf<Problem>(response);
+  return indeterminate === true && acks?.primary === 0;
+}
+
+/**
+ * Puts and gets through the remaining nodes, round robin. Every request must succeed. `isUndetected`: a node whose
+ * neighbour is slow may still forward a put to the silent region (docs/guides/consistency.md). Then one retry must succeed.
+ */
+async function quorumGoesOn(
+  left: readonly ServeNode[],
+  prefix: string,
+  isUndetected = false,
+): Promise<void> {
   const wrong: string[] = [];
   await parallel(keysOf(prefix), CLIENTS, async (key, index) => {
     const writer = left[index % left.length] as ServeNode;
     const reader = left[(index + 1) % left.length] as ServeNode;
-    const stored = await put(writer, key, `value of ${key}`, "consistency=quorum");
+    const write = (): Promise<Reply> => put(writer, key, `value of ${key}`, "consistency=quorum");
+    let stored = await write();
+    if (isUndetected && wasForwardedInVain(stored)) stored = await write();
     if (stored.status !== 204) wrong.push(`put ${key}: ${stored.status} ${stored.body}`);
     const got = await ask(address(reader, key, "consistency=quorum"));
     const value = got.body.toString();
@@ -137,7 +153,7 @@ describe("while one region's processes are stopped, as in a machine that hangs",
 
   test("quorum puts and gets succeed before the failure is detected", async () => {
     for (const node of inRegion("us")) node.signal("SIGSTOP");
-    await quorumGoesOn(left(), "hang");
+    await quorumGoesOn(left(), "hang", true);
   });
 
   test("consistency=all gets a 503 with the ack counts within the deadline", async () => {
