@@ -107,9 +107,10 @@ const LONG_E2E_TESTS = [
   "a cluster switches to auto and rotates its secret",
   "never see more than two siblings in 10000 rewrites",
   "lose no large value, and tear none",
+  "large values on bun",
 ];
 /** The gate upgrades from the oldest release and from the newest. It still opens the data of all (test/released/). */
-const MIDDLE_UPGRADES = ["a cluster of (4469833|6917e790) is upgraded"];
+const MIDDLE_UPGRADES = ["a cluster of 0.2.0(.watch)? is upgraded"];
 /** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 
