@@ -35,6 +35,8 @@ const E2E_NEEDS = [
 const CHAOS_NEEDS = ["root", "ip"];
 /** On half a machine, too few operations succeed under these nemeses for a run to count. */
 const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
+/** The planted bugs are split into this many runs, so that one missed bug does not repeat all. */
+const PLANTED_RUNS = 10;
 
 const passed = (unit: string): Figure => ({ unit, pattern: /^(\d+) passed, \d+ failed$/gm });
 const SKIPPED: Figure = { unit: "skipped", pattern: /^(\d+) skipped$/gm };
@@ -156,7 +158,13 @@ function simulatorSteps(size: Size): Step[] {
       what: "bugs planted in the store, which the simulator must catch",
       minutes: 25,
       needs: [],
-      runs: [npm("all", `sim:mutants ${size("", "--only merge")}`)],
+      sharesMachine: true,
+      runs: Array.from({ length: size(PLANTED_RUNS, 1) }, (_, index) =>
+        npm(
+          `from-${index + 1}`,
+          `sim:mutants --jobs 1 --first ${index + 1} --every ${size(PLANTED_RUNS, 100)}`,
+        ),
+      ),
       figures: [{ unit: "caught", pattern: /^(\d+) caught,/gm }],
     },
   ];

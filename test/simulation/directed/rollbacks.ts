@@ -1,5 +1,6 @@
-/** Schedules about machines that are rolled back to a snapshot (src/replication/recovery/copy-check.ts). */
-import { A, B, C, type Schedule } from "./schedule.ts";
+/** Schedules about machines that are rolled back to a snapshot (src/replication/recovery/copy-check.ts) or restored. */
+import { STRICT_READ } from "../terms.ts";
+import { A, B, C, type Schedule, Z } from "./schedule.ts";
 
 export const ROLLBACK_SCHEDULES = [
   {
@@ -22,6 +23,28 @@ export const ROLLBACK_SCHEDULES = [
       // The checkers excuse a stale read if no peer can tell, so the detection itself is required.
       await stage.expect("A detects its rollback", () => !world.setBacks.isSetBack(A));
       await stage.read([C, A]);
+    },
+  },
+  {
+    // B returns from a backup that has a value whose tombstone was reaped since.
+    name: "old-backup",
+    owners: null,
+    world: {
+      nodes: 3,
+      copies: 3,
+      requestTimeoutMs: 400,
+      reaping: { messageLifeMs: 500, graceMs: 1_000, contextEntriesMax: 32 },
+    },
+    play: async (stage) => {
+      const owners = [Z, A, B] as const;
+      await stage.write(owners);
+      await stage.allow();
+      const backup = stage.world.node(B).disk.image();
+      await stage.write(owners, STRICT_READ, "delete");
+      await stage.until("the key is reaped", () => !owners.some((node) => stage.hasRow(node)));
+      stage.restore(B, backup);
+      await stage.allow(undefined, 8_000);
+      await stage.read([B, A]);
     },
   },
 ] as const satisfies readonly Schedule[];

@@ -1,4 +1,4 @@
-/** npm run sim:mutants [-- --seeds MAX] [--jobs J] [--only TEXT]: exit code 1 unless every planted bug is caught. */
+/** npm run sim:mutants: exit code 1 unless every planted bug is caught. */
 import { readCommandLine } from "../../support/command-line.ts";
 import { type MutantVerdict, runMutants } from "./mutant-runs.ts";
 import { MUTATIONS } from "./mutations.ts";
@@ -11,9 +11,13 @@ const values = await readCommandLine({
     seeds: { type: "count", default: 1000, description: "The most seeds to try for each bug" },
     jobs: { type: "count", default: 2, description: "Child processes" },
     only: { type: "text", hint: "TEXT", default: "", description: "Bugs with this in their name" },
+    every: { type: "count", default: 1, description: "Only every Nth bug, to split a run" },
+    first: { type: "count", default: 1, description: "The number of the bug to begin with" },
   },
 });
-const chosen = MUTATIONS.filter((mutation) => mutation.name.includes(values.only));
+const chosen = MUTATIONS.filter((mutation) => mutation.name.includes(values.only))
+  .slice(values.first - 1)
+  .filter((_, index) => index % values.every === 0);
 const verdicts: MutantVerdict[] = [];
 await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
   verdicts.push(verdict);
@@ -24,4 +28,4 @@ await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
 });
 const missed = verdicts.filter((verdict) => verdict.seeds === null).length;
 process.stdout.write(`${verdicts.length - missed} caught, ${missed} not caught\n`);
-process.exitCode = missed === 0 ? 0 : 1;
+process.exitCode = missed === 0 && verdicts.length > 0 ? 0 : 1;

@@ -7,18 +7,21 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/replica/precondition.ts",
     find: 'if ("count" in asked) return { count: Math.max(asked.count, Math.floor(owners / 2) + 1) };',
     replace: 'if (owners > 0) return { level: "one" };',
+    seed: 18,
   },
   {
     name: "a list treats an unreadable row as absent",
     file: "src/replication/list/scan-local.ts",
     find: "rows.push(...read);",
     replace: "rows.push(...read.filter((row) => row.head !== null));",
+    seed: 3,
   },
   {
     name: "the next page of a list skips a key",
     file: "src/service/list.ts",
     find: "start.set(lastKey);",
     replace: "start.set(lastKey);\n  start[lastKey.length - 1] = (lastKey.at(-1) ?? 0) + 1;",
+    seed: 45,
   },
   {
     name: "a value with a TTL vanishes at once",
@@ -43,6 +46,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/recovery/copy-check.ts",
     find: "if (isCopy.includes(true)) this.#giveUp();",
     replace: "if (isCopy.length > 16) this.#giveUp();",
+    seed: 102,
   },
   {
     name: "a starting node does not ask its peers about a rollback",
@@ -62,18 +66,21 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/replica/rebuild-state.ts",
     find: "isStored || this.#holdsApart();",
     replace: "this.#holdsApart();",
+    seed: 7,
   },
   {
     name: "a strict put counts fallbacks",
     file: "src/replication/put/fan-out.ts",
     find: "if (!this.#plan.sloppy || !this.#mayAskFallbacks()) return;",
     replace: "if (!this.#mayAskFallbacks()) return;",
+    seed: 6,
   },
   {
     name: "an empty response from a fallback counts",
     file: "src/replication/get/local-read.ts",
     find: "const response: ReadResponse = { record, counts: record !== null };",
     replace: "const response: ReadResponse = { record, counts: true };",
+    seed: 6,
   },
   {
     name: "a fallback acknowledges before its commit",
@@ -93,12 +100,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/handoff/handoff-row.ts",
     find: "if (response !== null) this.#holds(owner, response);",
     replace: "this.#holds(owner, response ?? []);",
+    seed: 19,
   },
   {
     name: "an expired hint is dropped even if no owner has it",
     file: "src/replication/handoff/handoff.ts",
     find: "if (!delivery.custodyEnded) continue;",
     replace: "if (!delivery.custodyEnded && !this.#mayAbandon(hint)) continue;",
+    seed: 15,
   },
   {
     name: "hints are never handed off",
@@ -111,12 +120,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/get/read-round.ts",
     find: "if (minimum === null) return true;\n    const nowMs",
     replace: "if (minimum !== undefined) return true;\n    const nowMs",
+    seed: 5,
   },
   {
     name: "a session forgets what it had read when it writes",
     file: "src/core/records/session.ts",
     find: "if (!isOfKey || !descends(dots, entry.dots)) others.push(entry);",
     replace: "if (!isOfKey) others.push(entry);",
+    seed: 14,
   },
   {
     name: "a session remembers nothing of what it reads",
@@ -129,6 +140,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/storage/trees/trees.ts",
     find: "if (isBuilt) replace(",
     replace: "if (isBuilt && before === null) replace(",
+    seed: 7,
   },
   {
     name: "anti-entropy skips the last group",
@@ -147,34 +159,39 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/reaping/quiet-tracker.ts",
     find: "return sequence <= this.#rows.quietUpTo(this.#clock.monotonicMs());",
     replace: "return sequence >= 0;",
+    seed: 4,
   },
   {
     name: "reaping asks no other node",
     file: "src/replication/reaping/reaper.ts",
     find: "const members = membersOf(layout, r.self);\n    const responses",
     replace: "const members: NodeId[] = [];\n    const responses",
+    seed: 25,
   },
   {
     name: "an owner with a different row agrees to a reap",
     file: "src/replication/reaping/reap-judge.ts",
     find: 'if (digest === null || !equalBytes(digest, item.digest)) return "different";',
     replace: 'if (digest === null) return "different";',
+    seed: 5,
   },
   {
     name: "a hint does not keep its key from being reaped",
     file: "src/replication/reaping/reap-judge.ts",
     find: 'if (found.state === "unknown" || mayReturn(found.record, item.stamp)) return "aside";',
     replace: "",
+    seed: 84,
   },
   {
     name: "expired messages are accepted",
     file: "src/cluster/peers/peer-server.ts",
     find: "if (agePercent > MESSAGE_AGE_PERCENT || agePercent < -CLOCK_GAP_PERCENT) {",
     replace: "if (agePercent === Number.POSITIVE_INFINITY) {",
+    seed: 4,
   },
   {
     name: "an ack from a lost database counts",
-    seed: 199,
+    seed: 95,
     file: "src/replication/put/fan-out.ts",
     find: "this.#tally.withdraw(gone);",
     replace: "",
@@ -184,6 +201,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     file: "src/core/records/reap.ts",
     find: "(sibling) => endedMs(sibling) + graceMs < nowMs && !isLive(sibling, nowMs),",
     replace: "(sibling) => sibling.stamp / STAMPS_PER_MS + graceMs < nowMs,",
+    seed: 4,
   },
   {
     name: "a batch reports 204 for a failed put",
@@ -191,11 +209,13 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     find: "const done = await parts.store.put(request);",
     replace:
       'const done = await parts.store.put(request);\n    if (done.status !== "ok") return this.#finish({ kind: "written", target, deleted: true, done: { context: null } });',
+    seed: 5,
   },
   {
     name: "restored rows are merged without asking peers",
     file: "src/replication/reaping/restored.ts",
     find: "this.#settle(route.owners.all, row, responses)",
     replace: "this.#settle(route.owners.all, row, responses.slice(responses.length))",
+    schedule: "old-backup",
   },
 ];

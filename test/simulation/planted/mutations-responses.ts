@@ -38,18 +38,21 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/replica/precondition.ts",
     find: 'if (!("any" in ifMatch) && found.liveSiblings > 1 && context === null) return false;',
     replace: "",
+    seed: 22,
   },
   {
     name: "regional reads: the cache serves a result of any age within a second",
     file: "src/service/stale-cache.ts",
     find: "nowMs - entry.beganMs < staleMs &&",
     replace: "Math.floor((nowMs - entry.beganMs) / 1000) * 1000 < staleMs &&",
+    seed: 11,
   },
   {
     name: "regional reads: a write leaves its key in the cache",
     file: "src/service/outcomes.ts",
     find: "key has changed.\n  staleCache.evict(target.key);",
     replace: "key has changed.",
+    seed: 15,
   },
   {
     name: "regional reads: a list at `one` shows deleted and expired keys",
@@ -57,11 +60,13 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     find: "pushListed(keys, key.text, chosen);",
     replace:
       'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen);',
+    seed: 12,
   },
   {
     name: "regional reads: a list at `one` asks one node, not one for each shard",
     file: "src/replication/list/list-cover.ts",
     find: "ownerLists.add(reads);",
     replace: 'if (ownerLists.size === 0 || scope.levels.join() !== "one") ownerLists.add(reads);',
+    seed: 12,
   },
 ];

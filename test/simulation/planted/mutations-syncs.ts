@@ -147,11 +147,13 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
     file: BATCH,
     find: "if (this.#syncs.isBusy || !this.#disk.maintenanceDue) return false;",
     replace: "if (!this.#disk.maintenanceDue) return false;",
+    seed: 4,
   },
   {
     name: "fsync: a removal blocks when the log has no place for it",
     file: BATCH,
     find: "while (!this.mayCommitAlone) await this.#syncs.whenProgress();",
     replace: "",
+    seed: 17,
   },
 ];

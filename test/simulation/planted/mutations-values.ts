@@ -19,6 +19,7 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/peer-service.ts",
     find: "withOwnValues(this.#r, { key, record, diesMs }, (own) =>",
     replace: "withOwnValues(this.#r, { key, record, diesMs: diesMs + 60_000 }, (own) =>",
+    seed: 4,
   },
   {
     name: "files of large values outlive their rows",
