@@ -110,10 +110,14 @@ async function overtake(stage: Stage, meanwhile: () => Promise<void>): Promise<v
   const slow = traffic.hold(responses(B, C));
   const added = stage.beginAtomic(B, { op: "add", by: 1 });
   await stage.until("C has promised", () => slow.met() > 0);
+  // B sends an overdue request once more, and C would promise again.
+  const again = traffic.hold((message) => votes(B, C)(message) && message.response === null);
   await whileRoundWaits(slow, meanwhile);
   traffic.lose(votes(A, B));
   await stage.tryWrite([A]);
   slow.lift();
+  await stage.allow(undefined, 20);
+  again.lift();
   await added();
   await stage.beginRead(C)();
 }

@@ -174,6 +174,30 @@ export const GRAY_SCHEDULES = [
     },
   },
   {
+    // The other owners once took 4 s to vote. Later the votes of one round never come, and A must soon ask again.
+    name: "past-stall",
+    owners: [A, B, C],
+    world: ATOMIC_WORLD,
+    async play(stage) {
+      const { traffic, workload } = stage;
+      await begin(stage);
+      await stage.writeInTurn(A, 20);
+      const stall = traffic.hold(votes(A, B, C));
+      const stalled = stage.beginWrite([A]);
+      await stage.allow(undefined, 4_000);
+      stall.lift();
+      await stalled();
+      await stage.writeInTurn(A, 20);
+      let isSilent = true;
+      traffic.hold((message) => isSilent && votes(A, B, C)(message));
+      stage.beginWrite([A]);
+      // Long enough to hold the resent requests too.
+      await stage.allow(undefined, 400);
+      isSilent = false;
+      await stage.expect("A repeats its round", () => workload.open === 0, 2_000);
+    },
+  },
+  {
     // The first owner that D forwards a put to gets it only after a later write.
     name: "late-forward",
     owners: [A, B, C],

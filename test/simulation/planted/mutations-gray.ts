@@ -45,6 +45,13 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/put/fan-out.ts",
     find: "Math.max(r.patienceMs(node, leftMs), heavyMs)",
     replace: "Math.max(r.lag.overdueMs(node), heavyMs)",
+    also: [
+      {
+        file: "src/replication/put/shared-writes.ts",
+        find: "this.#sentMs + patienceMs(node, leftMs)",
+        replace: "this.#sentMs + this.#r.lag.overdueMs(node)",
+      },
+    ],
   },
   {
     name: "gray: an overdue owner gets a fallback for a get",

@@ -130,7 +130,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a past stall lengthens the waits of atomic keys",
-    seed: 25,
+    schedule: "past-stall",
     file: "src/replication/routing/peer-patience.ts",
     find: "Math.max(10 * client.latencyMs(node, 10), FALLBACK_AFTER_MIN_MS)",
     replace: "Infinity",
