@@ -13,6 +13,8 @@ export interface Message {
   readonly fields: WireFields;
   /** Null in a request. In a response `done`, or the error code. */
   readonly response: string | null;
+  /** The second copy of an overdue request, or its response. It would overtake a first one that is held. */
+  readonly isResent: boolean;
 }
 
 export type Match = (message: Message) => boolean;
@@ -103,11 +105,11 @@ export class Traffic {
 }
 
 function questionsOf({ from, to, request }: Passage): readonly Message[] {
-  if (request.path !== MESSAGES_PATH)
-    return [{ from, to, kind: "hello", fields: [], response: null }];
+  const common = { from, to, response: null, isResent: isResent(request) };
+  if (request.path !== MESSAGES_PATH) return [{ ...common, kind: "hello", fields: [] }];
   const { flat } = decodeRequest(request.body);
   return Array.from({ length: flat.length / 3 }, (_, at) => {
     const kind = KINDS.get(flat[3 * at]) as MessageName;
-    return { from, to, kind, fields: flat[3 * at + 2] as WireFields, response: null };
+    return { ...common, kind, fields: flat[3 * at + 2] as WireFields };
   });
 }

@@ -17,7 +17,8 @@ async function beginSlowRead(stage: Stage, watch: WatchStage): Promise<Rule> {
   const silent = watch.silence(B, C);
   let isSlow = true;
   const slow = stage.traffic.hold(
-    ({ kind, from, response }) => isSlow && kind === "confirm" && from === D && response !== null,
+    ({ kind, from, response, isResent }) =>
+      (isSlow || isResent) && kind === "confirm" && from === D && response !== null,
   );
   await watch.writeKeys(0);
   await stage.until("the owners have responded", () => slow.met() >= OWNERS.length);

@@ -49,7 +49,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a rebuilding owner counts in rounds",
-    seed: 4,
+    seed: 270,
     file: TALLY,
     find: "isYes(voter) && voter.vote?.counts !== false",
     replace: "isYes(voter)",
