@@ -91,6 +91,24 @@ export const GRAY_SCHEDULES = [
     play: (stage) => sufferAll(stage, sceneOf(stage.key, A, B)),
   },
   {
+    // A burst has left A with idle connections to the other owners. The NAT forgets those too.
+    name: "dead-pool",
+    owners: [A, B, C],
+    world: REGIONS,
+    async play(stage) {
+      const { world } = stage;
+      const { connections } = world.network;
+      const trial = await beginTrial(stage, sceneOf(stage.key, A, B));
+      const from = world.node(A).process;
+      if (from === null) throw new Error("A is not running");
+      const burst = [B, C].flatMap((to) =>
+        Array.from({ length: 16 }, () => connections.take(from, to, world.nowMs)),
+      );
+      for (const connection of burst) connections.release(connection, world.nowMs);
+      await trial.suffer("NAT reset");
+    },
+  },
+  {
     // Z is no owner, and B is its nearest one.
     name: "silent-coordinator",
     owners: [A, B, C],

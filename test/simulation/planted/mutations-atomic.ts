@@ -84,7 +84,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a term outlasts a newer row at its holder",
-    seed: 2,
+    seed: 7,
     file: "src/replication/atomic/terms.ts",
     find: "return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);",
     replace: "return row !== null;",
@@ -147,7 +147,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an evicted receipt leaves no horizon",
-    seed: 16,
+    seed: 5,
     file: LEDGER,
     find: "if (issuedMs !== null && isBehindHorizon(dated, issuedMs)) return this.#dropped();",
     replace: "",

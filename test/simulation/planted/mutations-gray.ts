@@ -90,7 +90,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: the second copy takes a pooled connection",
-    schedule: "silent-owner",
+    schedule: "dead-pool",
     file: "src/cluster/peers/resender.ts",
     find: "isTrial ? { deadForMs: resentMs - sentMs } : {}",
     replace: "{}",
