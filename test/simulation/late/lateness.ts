@@ -43,7 +43,6 @@ export class Lateness {
     const running = world.present.filter(({ alive }) => alive);
     if (pauseMs === 0 || running.length === 0) return;
     const paused = this.#random.pick(running);
-    const others = running.filter((node) => node !== paused);
     world.count(`node paused for ${unitOf(pauseMs)}`);
     if (othersRun) world.count("node paused while the others run");
     // The pause begins in the middle of some operations.
@@ -52,6 +51,8 @@ export class Lateness {
     await this.#wait(leadMs);
     this.#pause([paused], 2 * BUSY_MS + pauseMs);
     await this.#wait(BUSY_MS);
+    // This includes nodes that have restarted meanwhile. Simulating a day of their gossip would take minutes.
+    const others = world.present.filter((node) => node.alive && node !== paused);
     if (!othersRun) this.#pause(others, pauseMs);
     await this.#wait(pauseMs);
     this.#keepBusy(running);
