@@ -84,7 +84,7 @@ function storageSteps(size: Size): Step[] {
     {
       name: "kills",
       what: "kill -9 under 64 writers: one node and three, on Node and Bun",
-      minutes: 55,
+      minutes: 46,
       needs: [],
       sharesMachine: true,
       // A round kills one and a half times on average.
@@ -144,7 +144,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "simulator",
       what: `simulated clusters in the profiles ${PROFILES.join(", ")}`,
-      minutes: 25,
+      minutes: 16,
       needs: [],
       runs: PROFILES.map((profile) => {
         const seeds = size(profile.endsWith("smoke") ? 1_000 : 200, 2);
@@ -156,7 +156,7 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "planted-bugs",
       what: "bugs planted in the store, which the simulator must catch",
-      minutes: 25,
+      minutes: 18,
       needs: [],
       sharesMachine: true,
       runs: Array.from({ length: size(PLANTED_RUNS, 1) }, (_, index) =>
@@ -364,7 +364,7 @@ const BENCHMARKS = [
 const BENCHMARK_STEP: Step = {
   name: "benchmarks",
   what: "a second of each benchmark",
-  minutes: 14,
+  minutes: 11,
   needs: ["history", "etcd", "strace"],
   runs: BENCHMARKS.map((line) => npm(line.replace(/^bench:| .*/g, ""), line)),
   figures: [],
