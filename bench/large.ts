@@ -3,7 +3,7 @@
  * while 20 values of 25 MiB are put at once, then while those are read back from other nodes. With `--kill`, one node
  * is killed with -9 midway and restarted.
  *
- *     npm run bench:large [-- --kill] [--runtime node,bun] [--values 20] [--mib 25] [--rate 200]
+ *     npm run bench:large [-- --kill] [--runtime node,bun] [--values 20] [--mib 25] [--rate 200] [--commit COMMIT]
  *
  * Exits with 1 if a put fails or a value is not read back whole, and with `--goals` also if a goal is missed.
  * For comparison, also prints the stalls of an almost idle process.
@@ -14,6 +14,7 @@ import { readCommandLine } from "../test/support/command-line.ts";
 import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
 import { type Death, killInTheMiddle, reportDeath } from "./large-kill.ts";
 import { LargeValues } from "./large-values.ts";
+import { releasedRoot } from "./peers-stores.ts";
 import { type LoopStall, type Runtime, type Server, Workspace } from "./servers.ts";
 import type { SmallRequests } from "./small-requests.ts";
 import { ms, row } from "./table.ts";
@@ -38,9 +39,12 @@ const values = await readCommandLine({
     rate: { type: "count", default: 200, description: "Small requests a second" },
     alone: { type: "count", default: 10, description: "Seconds of small requests alone" },
     port: { type: "count", default: 7690, description: "Port of the first node" },
+    commit: { type: "text", hint: "COMMIT", description: "Measures this commit instead" },
     goals: GOALS_OPTION,
   },
 });
+
+const sources = values.commit === undefined ? {} : { root: releasedRoot(values.commit) };
 
 const MIB = 1024 * 1024;
 const KEYS = 2_000;
@@ -238,7 +242,7 @@ function partsOf(stall: LoopStall | undefined): string {
 /** Returns the exit code. */
 async function measure(runtime: Runtime): Promise<number> {
   const workspace = new Workspace();
-  const nodes = workspace.cluster(runtime, "large", values.port, { logLevel: "error" });
+  const nodes = workspace.cluster(runtime, "large", values.port, { logLevel: "error", ...sources });
   const stalls = new Map(nodes.map((node): [Server, LoopStall[]] => [node, []]));
   for (const [node, seen] of stalls) node.onStall = (stall) => seen.push(stall);
   const watchers: Watcher<Sample>[] = [];
