@@ -6,16 +6,11 @@ import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
 import type { Platform } from "../kit/platform.ts";
 import { changesFor } from "./changes.ts";
+import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
-import { EXECUTABLE, OPTIONS_FILE, SECRET_FILE, UNIT_DIRECTORY } from "./paths.ts";
+import { EXECUTABLE, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
 import { joinTokenOf, makePlan, type Plan, type SetupFlags } from "./plan.ts";
-import {
-  checkPortsFree,
-  followStart,
-  type Started,
-  startService,
-  systemdFault,
-} from "./service.ts";
+import { checkPortsFree, startService, systemdFault } from "./service.ts";
 
 /** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
 const RESTART_DUE = "/run/gyre-restart-due";
@@ -169,28 +164,4 @@ function serveLine({ program }: Machine, { environment }: Plan): string {
   const variables = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
   const command = program.kind === "executable" ? [EXECUTABLE] : program.command;
   return shellLine(["env", ...variables, ...command, "serve"]);
-}
-
-function nextSteps(started: Started, { config, certificate }: Plan): string {
-  const secret = `--cluster-secret-file ${SECRET_FILE}`;
-  switch (started.kind) {
-    case "waiting":
-      return [
-        `The node runs, and is ${started.reason}`,
-        "On each of those machines, with its certificate if you use HTTPS, run:",
-        "  ./gyre setup --join-token -",
-        `If one is set up already, check its address, and that port ${config.peerListen.port} is open between the machines.`,
-      ].join("\n");
-    case "joining":
-      return `The node has found the cluster, which admits it within two minutes. To see that:\n  gyre status ${secret}`;
-    case "ready":
-      return [
-        config.https === null
-          ? "The node is ready. For HTTPS, run this again with --https-cert and --https-key."
-          : `The node is ready, and serves clients at ${certificate?.url ?? config.node.url}.`,
-        "If the cluster has no access token yet, create one, and then see what is left to do:",
-        `  gyre token create operator --allow admin ${secret}`,
-        `  gyre doctor ${secret}`,
-      ].join("\n");
-  }
 }

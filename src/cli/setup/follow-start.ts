@@ -1,0 +1,100 @@
+/** Follows a started node until it is ready or waits for other machines, and says what to do next. */
+import type { ServeConfig } from "../../config/config.ts";
+import { isWildcard, urlOf } from "../../config/config-values.ts";
+import { sleep } from "../../env/worker.ts";
+import { CliError, EXIT } from "../kit/errors.ts";
+import type { Machine } from "../kit/machine.ts";
+import type { Platform } from "../kit/platform.ts";
+import { SECRET_FILE } from "./paths.ts";
+import type { Plan } from "./plan.ts";
+import { stopped, unitState } from "./service.ts";
+
+/** After this time the command ends with the node's reason, and the node keeps trying. */
+const START_TIMEOUT_MS = 60_000;
+const REQUEST_TIMEOUT_MS = 2_000;
+const POLL_MS = 250;
+
+/** Reasons of `/readyz` that only the operator can mend. */
+const MISCONFIGURED = /secret|TLS|another list|another cluster|same node|not as a node|--founders/;
+/** The normal state until the last founder has been set up. */
+const FOUNDER_ABSENT = /^waiting for founders: .*(?:cannot be reached|does not respond)/;
+const NOT_ADMITTED = "not in the layout yet";
+
+type Started =
+  | { readonly kind: "ready" | "joining" }
+  | { readonly kind: "waiting"; readonly reason: string };
+
+/** @throws CliError if the node exits, does not fit its peers, or is not ready in time. */
+export async function followStart(
+  platform: Platform,
+  machine: Machine,
+  { listen, peerListen, node }: ServeConfig,
+): Promise<Started> {
+  const { clock } = platform;
+  const { host, port } = listen ?? peerListen;
+  const url = urlOf({ host: isWildcard(host) ? "127.0.0.1" : host, port });
+  const isFounder = node.founders?.includes(node.peerUrl) === true;
+  const endMs = clock.monotonicMs() + START_TIMEOUT_MS;
+  for (;;) {
+    const reason = await whyNotReady(platform, url);
+    if (reason === null) return { kind: "ready" };
+    if (reason === undefined) {
+      const state = await unitState(machine);
+      if (state !== "active") throw await stopped(machine, `its unit is ${state}`);
+    } else if (MISCONFIGURED.test(reason)) {
+      throw new CliError(
+        `The node runs, but is not ready: ${reason}. Use --peers on one machine only, and its newest ` +
+          "join token on all others. The node keeps trying, and this command can be run again",
+      );
+    } else if (FOUNDER_ABSENT.test(reason)) return { kind: "waiting", reason };
+    else if (reason === NOT_ADMITTED && !isFounder) return { kind: "joining" };
+    if (clock.monotonicMs() >= endMs) {
+      throw new CliError(
+        `The node runs, but is not ready after ${START_TIMEOUT_MS / 1000} s: ${reason ?? `${url} does not respond`}. ` +
+          "It keeps trying. See: journalctl --unit gyre",
+        { exitCode: EXIT.notReached },
+      );
+    }
+    await sleep(clock, POLL_MS);
+  }
+}
+
+/** Null if the node is ready, and undefined if it does not respond. */
+async function whyNotReady(platform: Platform, url: string): Promise<string | null | undefined> {
+  const abort = new AbortController();
+  const timer = platform.clock.after(REQUEST_TIMEOUT_MS, () => abort.abort());
+  try {
+    const response = await platform.fetch(`${url}/readyz`, { signal: abort.signal });
+    const body = await response.text();
+    return response.ok ? null : String(JSON.parse(body).detail);
+  } catch {
+    // It does not listen yet, or has exited. The caller asks systemd which.
+    return undefined;
+  } finally {
+    timer.cancel();
+  }
+}
+
+export function nextSteps(started: Started, { config, certificate }: Plan): string {
+  const secret = `--cluster-secret-file ${SECRET_FILE}`;
+  switch (started.kind) {
+    case "waiting":
+      return [
+        `The node runs, and is ${started.reason}`,
+        "On each of those machines, with its certificate if you use HTTPS, run:",
+        "  ./gyre setup --join-token -",
+        `If one is set up already, check its address, and that port ${config.peerListen.port} is open between the machines.`,
+      ].join("\n");
+    case "joining":
+      return `The node has found the cluster, which admits it within two minutes. To see that:\n  gyre status ${secret}`;
+    case "ready":
+      return [
+        config.https === null
+          ? "The node is ready. For HTTPS, run this again with --https-cert and --https-key."
+          : `The node is ready, and serves clients at ${certificate?.url ?? config.node.url}.`,
+        "If the cluster has no access token yet, create one, and then see what is left to do:",
+        `  gyre token create operator --allow admin ${secret}`,
+        `  gyre doctor ${secret}`,
+      ].join("\n");
+  }
+}
