@@ -1,7 +1,7 @@
 /**
  * Small durable values by name. A change is visible at once, and becomes durable in the background, in the order of
  * all writes. A full disk refuses it with DiskFullError, and never takes it back later. Peer messages and
- * administrative responses wait for it by themselves (docs/decisions/0080-fsync-in-the-background.md).
+ * administrative responses wait for it by themselves (docs/internals/commits.md).
  */
 export interface MetaStore {
   get(name: string): Uint8Array | undefined;

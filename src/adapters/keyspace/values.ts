@@ -1,6 +1,6 @@
 /**
  * Reads and writes values by name. In an atomic namespace a large value is written as chunks first, and takes effect
- * with the one put of its manifest (decision 68).
+ * with the one put of its manifest (docs/internals/adapter-format.md).
  */
 import { fetchNamespace } from "../../client/namespaces.ts";
 import type { GyreValue, PutOptions } from "../../client/types.ts";

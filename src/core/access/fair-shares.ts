@@ -1,5 +1,5 @@
 /**
- * The one way in which callers share a resource (docs/decisions/0094-fair-shares.md). It is divided equally among the
+ * The one way in which callers share a resource (docs/internals/admission.md). It is divided equally among the
  * namespaces that want it, and a namespace's share among its tokens. The tenant that holds least goes next, and one
  * that is within its share need not wait for the others.
  */

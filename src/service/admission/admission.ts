@@ -1,4 +1,4 @@
-/** Admission control: decides when the work of clients starts (docs/decisions/0081-admission-control.md). */
+/** Admission control: decides when the work of clients starts (docs/internals/admission.md). */
 import type { Caller } from "../../core/access/fair-shares.ts";
 import {
   ADMISSION_FINISH_PERCENT,
