@@ -13,7 +13,8 @@ x-node: &node
   # Longer than a node needs to finish its requests and commit.
   stop_grace_period: 20s
   read_only: true
-  tmpfs: [/tmp]
+  # The released Node executable loads its SQLite driver from here, and Docker's default is noexec.
+  tmpfs: ["/tmp:exec"]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   # Rotate the log: by default, Docker lets it grow until the disk is full.

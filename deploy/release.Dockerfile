@@ -1,13 +1,18 @@
 # An image from the released files for Linux, among which this file is named Dockerfile: docker build -t gyre .
-FROM debian:bookworm-slim
+FROM debian:bookworm-slim AS executable
 # For the other executable: --build-arg RUNTIME=bun
 ARG RUNTIME=node
+COPY gyre-*-${RUNTIME}-linux-* /gyre
+# A download drops the mode. In the last stage chmod would store the file twice, and COPY --chmod needs BuildKit.
+RUN chmod 0755 /gyre
+
+FROM debian:bookworm-slim
 ENV GYRE_DATA=/data \
     GYRE_LOG_FORMAT=json
-COPY gyre-*-${RUNTIME}-linux-* /usr/local/bin/gyre
+COPY --from=executable /gyre /usr/local/bin/gyre
 COPY LICENSES.txt sbom.cdx.json /usr/share/doc/gyre/
-# A download drops the executable's mode. A named volume inherits the owner of its mount point.
-RUN chmod 0755 /usr/local/bin/gyre && install --directory --owner=1000 --group=1000 --mode=0700 /data /secret
+# A named volume inherits the owner of its mount point.
+RUN install --directory --owner=1000 --group=1000 --mode=0700 /data /secret
 USER 1000:1000
 VOLUME /data
 # 7070 for clients, 7071 for the other nodes.

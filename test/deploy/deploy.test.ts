@@ -70,6 +70,11 @@ describe("compose.yaml", () => {
     }
   });
 
+  test("lets the released executable load its SQLite driver from /tmp", () => {
+    const services = Object.values<{ tmpfs?: string[] }>(parse(compose, { merge: true }).services);
+    expect([...new Set(services.flatMap(({ tmpfs }) => tmpfs ?? []))]).toEqual(["/tmp:exec"]);
+  });
+
   test("publishes no port beyond this machine", () => {
     const { services } = parse(compose, { merge: true }) as {
       services: Record<string, { ports?: string[] }>;
@@ -261,6 +266,13 @@ describe("the image", () => {
       dockerfile.lastIndexOf("\nFROM "),
     );
   });
+});
+
+test("the release's image has the executable in one layer, and needs no BuildKit", () => {
+  const release = readFileSync(join(DEPLOY, "release.Dockerfile"), "utf8");
+  const lastStage = release.slice(release.lastIndexOf("\nFROM "));
+  expect(lastStage.match(/^\w+(?= .*\/usr\/local\/bin)/gm)).toEqual(["COPY"]);
+  expect(release).not.toMatch(/^COPY .*--chmod/m);
 });
 
 test("the health check of the release's image passes only while /livez returns 200", async () => {
