@@ -5,6 +5,7 @@ import { open, readdir, readFile, rename, rm, rmdir, stat } from "node:fs/promis
 import { dirname } from "node:path";
 import { promisify } from "node:util";
 import type { CliFiles, FileWriter, Sha256 } from "../../src/cli/kit/platform.ts";
+import { destinationFault } from "../system/destination-fault.ts";
 import { FileSyncs } from "../system/file-syncs.ts";
 import { makeDirectoryAsync, syncDirectoryIfPossible } from "../system/make-directory.ts";
 
@@ -30,6 +31,7 @@ export const cliFiles: CliFiles = {
     named("write", path, () => openWrite(path, keepBytes, options?.secret === true)),
   sizeBytes: (path) => named("access", path, async () => (await unlessMissing(stat(path)))?.size),
   makeDirectory: (path) => named("create the directory", path, () => makeDirectoryAsync(path)),
+  destinationFault,
   remove: (path) => named("remove", path, () => rm(path, { force: true })),
   removeEmptyDirectory: (path) =>
     named("remove", path, async () => {

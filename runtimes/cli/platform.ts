@@ -5,6 +5,7 @@ import process from "node:process";
 import { confirm, isCancel } from "@clack/prompts";
 import type { Output, Platform, ProgressBar } from "../../src/cli/kit/platform.ts";
 import { VERSION } from "../../src/node/node-config.ts";
+import { withPriority } from "../system/journal.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
 import { createSystemRandom } from "../system/system-random.ts";
@@ -33,7 +34,7 @@ export function createPlatform(
     environment: process.env,
     stdout:
       program.runtime === "deno" && isStdoutPipe() ? pipeOutputOnDeno() : outputTo(process.stdout),
-    stderr: outputTo(process.stderr),
+    stderr: withPriorities(outputTo(process.stderr)),
     stdin: {
       isTerminal: process.stdin.isTTY === true,
       fileBytes: stdinFileBytes,
@@ -85,6 +86,17 @@ function outputTo(stream: NodeJS.WriteStream): Output {
       new Promise((resolve, reject) => {
         stream.write(data, (error) => (error ? reject(error) : resolve()));
       }),
+  };
+}
+
+function withPriorities(stderr: Output): Output {
+  return {
+    ...stderr,
+    write: (data, level) => {
+      if (typeof data !== "string") return stderr.write(data);
+      const implied = data.startsWith("warning: ") ? "warning" : "info";
+      return stderr.write(withPriority(data, level ?? implied));
+    },
   };
 }
 

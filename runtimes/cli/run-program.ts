@@ -2,6 +2,7 @@ import process from "node:process";
 import { inspect } from "node:util";
 import { runCli } from "../../src/cli/main.ts";
 import type { RuntimeParts } from "../startup/runtime-parts.ts";
+import { withPriority } from "../system/journal.ts";
 import { withSourcePositions } from "../system/source-positions.ts";
 import { createPlatform } from "./platform.ts";
 import type { Program } from "./platform-spawn.ts";
@@ -38,6 +39,6 @@ export async function runProgram(
 
 /** The runtime's own report would show positions in the bundle. */
 function crash(cause: unknown): never {
-  process.stderr.write(`${withSourcePositions(inspect(cause))}\n`);
+  process.stderr.write(withPriority(`${withSourcePositions(inspect(cause))}\n`, "error"));
   process.exit(1);
 }

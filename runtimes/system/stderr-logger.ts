@@ -4,6 +4,7 @@ import { Socket } from "node:net";
 import process from "node:process";
 import { terminalName } from "../../src/cli/kit/output.ts";
 import type { Logger, LostLines } from "../../src/env/logger.ts";
+import { withPriority } from "./journal.ts";
 import { LogBuffer } from "./log-buffer.ts";
 import { systemClock } from "./system-clock.ts";
 import { createSystemLogger, type SystemLogLevel } from "./system-logger.ts";
@@ -18,8 +19,12 @@ const ATOMIC_BYTES = process.platform === "linux" ? 4_096 : 512;
 
 /** `text` is for a person at a terminal: `12:00:00.000 info  node-ready url=http://127.0.0.1:7070`. */
 export function createStderrLogger(level: SystemLogLevel, format: "json" | "text"): Logger {
-  const shown = (line: string): string => escaped(format === "json" ? line : textOf(line));
-  const output = { write: openStderr(), report: (lost: LostLines) => shown(reportOf(lost)) };
+  const shown = (line: string, lineLevel: string): string =>
+    withPriority(escaped(format === "json" ? line : textOf(line)), lineLevel);
+  const output = {
+    write: openStderr(),
+    report: (lost: LostLines) => shown(reportOf(lost), "error"),
+  };
   const buffer = new LogBuffer(output, systemClock);
   const flush = (): void => {
     const untilMs = performance.now() + FLUSH_MS;
@@ -28,7 +33,9 @@ export function createStderrLogger(level: SystemLogLevel, format: "json" | "text
       Atomics.wait(neverSet, 0, 0, FLUSH_PAUSE_MS);
   };
   process.on("exit", flush);
-  const logger = createSystemLogger(level, (line, kind) => buffer.add(shown(line), kind));
+  const logger = createSystemLogger(level, (line, kind, lineLevel) =>
+    buffer.add(shown(line, lineLevel), kind),
+  );
   return { ...logger, flush, lostLines: () => buffer.lost };
 }
 

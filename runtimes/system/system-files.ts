@@ -22,6 +22,7 @@ import { chmod, copyFile, link, open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { type Files, LockedError } from "../../src/env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../src/env/sqlite.ts";
+import { destinationFault } from "./destination-fault.ts";
 import { makeDirectory, syncDirectory, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
 import { replaceDurably, syncFile } from "./replace-file.ts";
@@ -58,6 +59,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     syncAsync,
     ...(isFdatasyncDurable() && { openSynced: openSyncedFile }),
     closeToOthers,
+    destinationFault,
     sha256: sha256Of,
     copySync: (from, to) =>
       replaceDurably(to, (file) => {

@@ -19,11 +19,14 @@ const LOGTAPE_LEVEL: Readonly<Record<SystemLogLevel, LogLevel | null>> = {
  */
 export function createSystemLogger(
   level: SystemLogLevel,
-  write: (line: string, kind: LineKind) => void,
+  write: (line: string, kind: LineKind, level: LogLevel) => void,
 ): Logger {
   configureSync({
     reset: true,
-    sinks: { lines: (record) => write(withSourcePositions(formatLine(record)), kindOf(record)) },
+    sinks: {
+      lines: (record) =>
+        write(withSourcePositions(formatLine(record)), kindOf(record), record.level),
+    },
     loggers: [
       { category: "gyre", lowestLevel: LOGTAPE_LEVEL[level], sinks: ["lines"] },
       { category: "gyre-audit", lowestLevel: level === "silent" ? null : "info", sinks: ["lines"] },

@@ -60,7 +60,7 @@ async function report(platform: Platform, program: string, error: unknown): Prom
   const { message, exitCode } = explain(error);
   const hint = exitCode === EXIT.usage ? `Try: ${program} --help\n` : "";
   try {
-    await platform.stderr.write(`${program}: ${hideTokens(message)}\n${hint}`);
+    await platform.stderr.write(`${program}: ${hideTokens(message)}\n${hint}`, "error");
     // Only a hint: a command never acts on a cluster that the user did not name.
     if (missesDefaultNode(error)) await platform.stderr.write(await devHint(platform));
   } catch {

@@ -16,6 +16,11 @@ export interface Files {
    * @throws Error with the path and the reason.
    */
   makeDirectory(path: string): void;
+  /**
+   * Why a backup at this path cannot be written or would not outlast the process, and the remedy. Null if there is no
+   * such fault, or only one that may pass by itself. The path need not exist.
+   */
+  destinationFault(path: string): string | null;
   exists(path: string): boolean;
   isSymbolicLink(path: string): boolean;
   /** Size in bytes, or undefined when there is no such file. */

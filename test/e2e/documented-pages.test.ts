@@ -139,11 +139,12 @@ function here(script: string): string {
     .replaceAll("https://gyre.example", urlOf(1))
     .replaceAll(/^gyre (?=serve|dev)/gm, "gyre-until-stopped ")
     .replaceAll(/^gyre (?=.* s3:\/\/)/gm, "gyre-with-a-bucket ")
+    .replaceAll("-o gyre-backup", '-o "$(id -u)"')
     .replaceAll(/^(?:\.\/)?gyre (?=setup)/gm, "gyre-as-root ")
     .replaceAll(/^gyre (?=token)/gm, "gyre-with-secrets ")
     .replaceAll(/^npx (.*)$/gm, `(cd '${ROOT}' && $1)`)
     .replaceAll(/(?<=\s)(?:deploy|runtimes)\//g, `${ROOT}/$&`)
-    .replaceAll(/(?<=[\s=])\/(?=(?:etc|usr|var)\/)/g, `${system}/`)
+    .replaceAll(/(?<=[\s=])\/(?=(?:etc|mnt|usr|var)\/)/g, `${system}/`)
     .replaceAll(/^(gyre completions \w+) > .*$/gm, "$1")
     .replaceAll(/^curl .* # (\d{3})\b.*$/gm, (line, status) => `WANTED=${status} ${line}`);
 }

@@ -213,6 +213,7 @@ function memoryFiles(stored: Map<string, Uint8Array>): CliFiles {
       const entries = new Map(parts.map(([name = "", below]) => [name, below !== undefined]));
       return Promise.resolve(Array.from(entries, ([name, isFolder]) => ({ name, isFolder })));
     },
+    destinationFault: () => null,
     removeEmptyDirectory: () => Promise.resolve(),
     openRead: (path) => {
       const bytes = stored.get(path);

@@ -5,8 +5,10 @@ import { explainClientError } from "../kit/client-errors.ts";
 import { parseDuration } from "../kit/duration.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, isoTime, printJson } from "../kit/output.ts";
+import { checkDestination } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { parseRecipients } from "../repository/part-codec.ts";
+import { PARTS_FOLDER, POINTS_FOLDER } from "../repository/point.ts";
 import type { Repository } from "../repository/repository.ts";
 import { isS3 } from "../repository/s3-address.ts";
 import { type AddedPoint, addPoint, type PointOptions } from "./add-point.ts";
@@ -78,6 +80,8 @@ export async function backupPoints(
     );
   }
   const recipients = await parseRecipients(flags["encrypt-to"]);
+  // systemd does not restart a schedule that ends with a usage error.
+  checkDirectory(platform, place, everyMs === undefined ? EXIT.failed : EXIT.usage);
   for (const name of isS3(place) ? [] : [MANIFEST_FILE, STATE_FILE, "gyre.db", "dev.json"]) {
     if (!(await hasFile(platform, place, name))) continue;
     throw usageError(`${place} already holds ${name}: give the repository a directory of its own`);
@@ -102,6 +106,13 @@ export async function backupPoints(
   } finally {
     stop.forget();
   }
+}
+
+/** Its folders may belong to another user, who began the repository by hand. */
+function checkDirectory(platform: Platform, place: string, exitCode: ExitCode): void {
+  if (isS3(place)) return;
+  for (const path of [place, `${place}/${POINTS_FOLDER}`, `${place}/${PARTS_FOLDER}`])
+    checkDestination(platform, path, exitCode);
 }
 
 async function runOnce(platform: Platform, job: Job): Promise<ExitCode> {
@@ -137,15 +148,22 @@ async function runEvery(
   isStopped: () => boolean,
 ): Promise<void> {
   const { clock } = platform;
-  for (let isFirst = true; !isStopped(); isFirst = false) {
+  const log = (level: "error" | "warning", message: string): Promise<void> =>
+    platform.stderr.write(`${isoTime(clock.wallMs())} ${level}: ${message}\n`, level);
+  let hasWorked = false;
+  while (!isStopped()) {
     const dueMs = clock.monotonicMs() + everyMs;
     try {
-      await runOnce(platform, job);
+      // The directory was usable at the start, so its disk may come back.
+      checkDirectory(platform, job.repository.store.name, EXIT.failed);
+      const exitCode = await runOnce(platform, job);
+      hasWorked = true;
+      if (exitCode !== EXIT.done) await log("warning", "the restore point is incomplete");
     } catch (error) {
-      // A wrong command line would fail for ever.
-      if (isFirst && error instanceof CliError && error.exitCode === EXIT.usage) throw error;
+      // A wrong command line would fail for ever. It may show only once the cluster responds.
+      if (!hasWorked && error instanceof CliError && error.exitCode === EXIT.usage) throw error;
       const message = hideTokens((explainClientError(error) ?? (error as Error)).message);
-      await platform.stderr.write(`${isoTime(clock.wallMs())} error: ${message}\n`);
+      await log("error", message);
     }
     if (isStopped()) return;
     const { promise: due, resolve } = Promise.withResolvers<void>();

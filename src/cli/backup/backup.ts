@@ -6,7 +6,7 @@ import { type ConnectionFlags, connect, JSON_ARG, jsonOf, SERVER_ARGS } from "..
 import { parseDuration } from "../kit/duration.ts";
 import { EXIT, type ExitCode, usageError } from "../kit/errors.ts";
 import { counted, humanBytes, printJson } from "../kit/output.ts";
-import { checkPath, refuseClusterDirectory } from "../kit/paths.ts";
+import { checkDestination, checkPath, refuseClusterDirectory } from "../kit/paths.ts";
 import type { Platform } from "../kit/platform.ts";
 import { REPOSITORY_FILE } from "../repository/point.ts";
 import { isS3 } from "../repository/s3-address.ts";
@@ -118,6 +118,7 @@ async function backupAll(platform: Platform, place: string, args: Flags): Promis
     refuseFlags(args, ["resume"], "is not for restore points: each run adds a new one");
     return await backupPoints(platform, place, args, intervalMs);
   }
+  checkDestination(platform, place);
   if (await hasFile(platform, place, REPOSITORY_FILE)) {
     throw usageError(`${place} is a repository of restore points. To add one, give --incremental`);
   }

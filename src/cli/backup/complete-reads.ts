@@ -65,7 +65,7 @@ export class CompleteReads {
       const gaps = gapsOf(value);
       if (gaps.length === 0 || this.#allowsGaps) return { value, gaps };
       if (attempt === 1 && !session.isQuiet)
-        await session.platform.stderr.write(`waiting: ${gaps[0]}\n`);
+        await session.platform.stderr.write(`waiting: ${gaps[0]}\n`, "warning");
       await session.useNextServer();
       if (!session.isStopped() && (await backoff.pause())) continue;
       throw new CliError(

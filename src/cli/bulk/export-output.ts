@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { CliError, usageError } from "../kit/errors.ts";
 import { counted, isoTime } from "../kit/output.ts";
+import { checkDestination } from "../kit/paths.ts";
 import type { Platform, Sha256 } from "../kit/platform.ts";
 import type { BulkFormat } from "./bulk-item.ts";
 import { type BulkTarget, differenceOf } from "./bulk-target.ts";
@@ -78,6 +79,7 @@ export async function openOutput(
   target: BulkTarget,
   resumesAnyAge: boolean,
 ): Promise<ExportOutput> {
+  checkDestination(platform, file);
   const statePath = `${file}.gyre-export`;
   const sizeBytes = await platform.files.sizeBytes(file);
   // A user who removed the output wants a fresh export.

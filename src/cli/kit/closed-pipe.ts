@@ -9,8 +9,8 @@ export function isClosedPipe(error: unknown): boolean {
 export function ignoringClosedPipe(output: Output): Output {
   return {
     isTerminal: output.isTerminal,
-    write: (data) =>
-      output.write(data).catch((error: unknown) => {
+    write: (data, level) =>
+      output.write(data, level).catch((error: unknown) => {
         if (!isClosedPipe(error)) throw error;
       }),
   };

@@ -3,7 +3,7 @@
 import type { ConfigWarning, SuspiciousPath } from "../../config/config.ts";
 import { explainSlip, findPathSlip } from "../../config/config-slips.ts";
 import { shellWord } from "../../core/base/shell-word.ts";
-import { usageError } from "./errors.ts";
+import { CliError, EXIT, type ExitCode, usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
 
 type HasFiles = Pick<Platform, "files">;
@@ -39,6 +39,16 @@ export async function checkPath(platform: Platform, option: string, path: string
   const given = `${option} ${JSON.stringify(path)}`;
   await checkSuspiciousPath(platform, { given, path, slip });
   await platform.stderr.write(`warning: ${given} exists, but ${slip.cause}\n`);
+}
+
+/** @throws CliError if a backup or an export cannot be written there, or would vanish with the process. */
+export function checkDestination(
+  platform: HasFiles,
+  path: string,
+  exitCode: ExitCode = EXIT.failed,
+): void {
+  const fault = platform.files.destinationFault(path);
+  if (fault !== null) throw new CliError(`Cannot write to ${path}: ${fault}`, { exitCode });
 }
 
 /** A node started in the directory of a dev cluster starts empty. Both can coexist, so this only warns. */

@@ -12,8 +12,11 @@ export type RuntimeName = "node" | "bun" | "deno";
 
 export interface Output {
   readonly isTerminal: boolean;
-  /** Resolves once the system has accepted the bytes. Text is written as UTF-8. */
-  write(data: string | Uint8Array): Promise<void>;
+  /**
+   * Resolves once the system has accepted the bytes. Text is written as UTF-8. On stderr, `level` sets its priority in
+   * systemd's journal. Text that begins with `warning: ` needs none.
+   */
+  write(data: string | Uint8Array, level?: "error" | "warning"): Promise<void>;
 }
 
 export interface Input {
@@ -61,6 +64,8 @@ export interface CliFiles {
   sizeBytes(path: string): Promise<number | undefined>;
   /** Durable, with its missing parents. */
   makeDirectory(path: string): Promise<void>;
+  /** As `Files.destinationFault`. Never throws. */
+  destinationFault(path: string): string | null;
   remove(path: string): Promise<void>;
   /** Does nothing if it is missing or not empty. */
   removeEmptyDirectory(path: string): Promise<void>;

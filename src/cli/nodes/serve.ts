@@ -106,6 +106,7 @@ async function runUntilStopped(platform: Platform, config: ServeConfig): Promise
   if (await Promise.race([stopped, late])) return EXIT.done;
   await platform.stderr.write(
     `gyre serve: could not shut down cleanly within ${STOP_TIMEOUT_MS / 1000} s; exiting anyway\n`,
+    "error",
   );
   return EXIT.failed;
 }

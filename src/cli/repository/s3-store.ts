@@ -136,7 +136,7 @@ export class S3Store implements ObjectStore {
         request.name === null ? `list ${this.name}` : `${act} ${this.name}/${request.name}`;
       const message = `Cannot ${what}: ${terminalName(outcome.reason)}`;
       if (outcome.isTransient && !this.#options.isStopped() && (await backoff.pause())) {
-        if (outcome.isStall) await this.#platform.stderr.write(`retrying: ${message}\n`);
+        if (outcome.isStall) await this.#platform.stderr.write(`retrying: ${message}\n`, "warning");
         continue;
       }
       throw new CliError(message, {

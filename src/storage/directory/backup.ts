@@ -58,6 +58,8 @@ class UnsoundBackupError extends DataDirectoryError {}
  */
 export async function makeBackup(parts: BackupParts): Promise<Manifest> {
   const { files, target } = parts;
+  const fault = files.destinationFault(target);
+  if (fault !== null) throw new DataDirectoryError(`Cannot back up to ${target}: ${fault}.`);
   attempt(`create ${target}`, "Choose another directory.", () => files.makeDirectory(target));
   if (files.list(target).length > 0) {
     throw new DataDirectoryError(

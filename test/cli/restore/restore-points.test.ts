@@ -237,6 +237,14 @@ test("a point with gaps is no parent, no success, and restored only by its id", 
   s3.objects.set(`p/parts/${leftover}/${leftover}.000001.gz`, Uint8Array.of(1));
   const pruning = [...BACKUP, "--allow-gaps", "--keep", "1d"];
   await fails(machine(source, s3), 3, `deleted the generation ${leftover}`, ...pruning);
+  const schedule = machine(source, s3);
+  s3.intercept = ({ method, url }, serve) => {
+    if (method === "PUT" && url.includes("/points/"))
+      for (const stop of [...schedule.stopListeners]) stop("SIGTERM");
+    return serve();
+  };
+  await succeeds(schedule, ...BACKUP, "--allow-gaps", "--every", "15m");
+  expect(schedule.errText()).toContain("warning: the restore point is incomplete");
   source.away.clear();
   expect(await json(source, s3, "backup", "--cluster", PLACE)).toMatchObject({
     parent: first.id,
@@ -357,6 +365,18 @@ test("--every logs a failed run, tries the next, and ends with a signal", async 
   expect(run.outText().match(/added the restore point/g)).toHaveLength(2);
   expect(run.clock.monotonicMs()).toBeGreaterThanOrEqual(30 * 60_000);
   expect((await succeeds(run, "status")).outText()).toContain(", due every 15m\n");
+});
+
+test("--every ends on another cluster's repository, also if its first run failed for another reason", async () => {
+  const s3 = new FakeS3();
+  await succeeds(machine(await start("home"), s3), ...BACKUP);
+  const run = machine(await start("home"), s3);
+  let requests = 0;
+  s3.intercept = (_, serve) => {
+    if (++requests === 5) for (const stop of [...run.stopListeners]) stop("SIGTERM");
+    return requests === 1 ? s3Error(403, "AccessDenied") : serve();
+  };
+  await fails(run, 2, "AccessDenied", ...BACKUP, "--every", "15m");
 });
 
 test("a directory is a repository only with one of its flags, and never both kinds of backup", async () => {
