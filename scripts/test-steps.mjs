@@ -110,7 +110,7 @@ const LONG_E2E_TESTS = [
   "large values on bun",
 ];
 /** The gate upgrades from the oldest release and from the newest. It still opens the data of all (test/released/). */
-const MIDDLE_UPGRADES = ["a cluster of 0.2.0(.watch)? is upgraded"];
+const MIDDLE_UPGRADES = ["a cluster of 0.[23].0(.watch)? is upgraded"];
 /** Hundreds of processes start in these steps, so they run a bundle (scripts/cached-bundle.ts). */
 const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 

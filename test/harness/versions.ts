@@ -8,6 +8,8 @@ export const COMMITS = {
   "0.2.0+watch": "6917e790",
   /** Adds partition keys and limits. Storage format 6, once a namespace has a partition key. */
   "0.3.0": "9f30aa9a",
+  /** Adds founders, HTTPS and `gyre setup`, with the storage formats of 0.3.0. */
+  "0.4.0": "b1c74776",
 } as const;
 
 /** Returns the commit of a released version, and any other text as it is. */

@@ -8,6 +8,7 @@ import {
   RELEASE_0_1,
   RELEASE_0_2,
   RELEASE_0_3,
+  RELEASE_0_4,
   RELEASE_KINDS,
   RELEASES,
   type ReleasedProgram,
@@ -22,6 +23,7 @@ const FORMATS = {
   [RELEASE_0_2]: 4,
   [RELEASE_KINDS]: 5,
   [RELEASE_0_3]: 6,
+  [RELEASE_0_4]: 6,
 } as const;
 
 async function makeData(program: ReleasedProgram, commit: keyof typeof FORMATS): Promise<string> {

@@ -8,12 +8,12 @@ import type { loadAll } from "../../src/cli/catalog.ts";
 import type { Command } from "../../src/cli/kit/command.ts";
 import type { Platform } from "../../src/cli/kit/platform.ts";
 import { gyreCommand } from "../harness/dev-cluster.ts";
-import { RELEASE_0_2, RELEASE_0_3, RELEASE_KINDS } from "../harness/released-program.ts";
+import { RELEASES } from "../harness/released-program.ts";
 import { namesOfCluster } from "./cluster-names.ts";
 import { namesInSources } from "./source-names.ts";
 
-/** The releases whose names are listed in this folder. */
-export const NAMED_RELEASES = [RELEASE_0_2, RELEASE_KINDS, RELEASE_0_3] as const;
+/** The releases whose names are listed in this folder: all but the first. */
+export const NAMED_RELEASES = RELEASES.slice(1);
 
 export interface Program {
   /** The directory of its sources, with a trailing slash. */
