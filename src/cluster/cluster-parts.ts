@@ -235,12 +235,16 @@ export class ClusterParts {
 
   readonly own = (): MemberEntry => ownEntry(this);
 
-  /** Undefined for the ordinary wait in an empty cluster, which is too short to report. */
-  #waitOf(node: NodeId): Waiting | undefined {
+  /** The nodes that ask this member to join. */
+  waiting(): readonly Waiting[] {
     const current = this.layouts.current();
     // A node that is joining itself has only just heard of the members, and takes dead ones for up.
-    if (current?.active.member(this.options.self) === undefined) return undefined;
-    const wait = this.admission.waiting(current).find(({ entry }) => entry.id === node);
+    return current?.active.member(this.options.self) ? this.admission.waiting(current) : [];
+  }
+
+  /** Undefined for the ordinary wait in an empty cluster, which is too short to report. */
+  #waitOf(node: NodeId): Waiting | undefined {
+    const wait = this.waiting().find(({ entry }) => entry.id === node);
     return wait?.takenInMs === null || this.holdsData() ? wait : undefined;
   }
 

@@ -13,6 +13,7 @@ import { makeClusterHandlers } from "./cluster-handlers.ts";
 import { ClusterParts } from "./cluster-parts.ts";
 import type { ClusterOptions } from "./layout/cluster-options.ts";
 import { newClusterId } from "./layout/founding.ts";
+import type { Outlook } from "./layout/join-outlook.ts";
 import { memberStatuses } from "./layout/member-status.ts";
 import { saveAddressBook } from "./members/address-book.ts";
 import type { LastBackup } from "./members/last-backup.ts";
@@ -160,6 +161,13 @@ export class Cluster implements Membership {
     return joining.refusal ?? wait ?? rejections.trouble({ addresses, isAlone });
   }
 
+  /** Whether the cluster will admit this node. REQUIRES: it is not in the layout. */
+  outlook(): Outlook {
+    const { layouts, joining } = this.#parts;
+    // It is a member already, and its log has other advice.
+    return layouts.recovering ? { kind: "unknown" } : joining.outlook.current();
+  }
+
   /** This node's wall clock against the median of its peers'. */
   get clocks(): ClockMonitor {
     return this.#parts.clocks;
@@ -181,7 +189,18 @@ export class Cluster implements Membership {
   members(): readonly MemberStatus[] {
     const { members, reachability, layouts } = this.#parts;
     const nowMs = this.#options.env.clock.monotonicMs();
-    return memberStatuses(this.#parts.own(), members, reachability, layouts.current(), nowMs);
+    const all = memberStatuses(this.#parts.own(), members, reachability, layouts.current(), nowMs);
+    if (all.every(({ inLayout }) => inLayout)) return all;
+    const blocked = this.#parts.waiting().filter(({ takenInMs }) => takenInMs === null);
+    const reasons = new Map<NodeId, string | null>(
+      blocked.map(({ entry, reason }) => [entry.id, reason]),
+    );
+    const outlook = this.outlook();
+    reasons.set(this.self, this.trouble() ?? ("reason" in outlook ? outlook.reason : null));
+    return all.map((status) => {
+      const notAdmitted = reasons.get(status.id) ?? null;
+      return status.inLayout || notAdmitted === null ? status : { ...status, notAdmitted };
+    });
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { Cluster } from "../cluster/cluster.ts";
+import { ADMISSION_DUE, NOT_ADMITTED, NOT_IN_LAYOUT } from "../core/base/admission-text.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { CopyCheck } from "../replication/recovery/copy-check.ts";
@@ -13,12 +14,7 @@ export function readiness(
   const trouble = cluster.trouble() ?? tls?.trouble(otherMembers(cluster, self)) ?? null;
   if (trouble !== null) return { ready: false, reason: trouble };
   const layout = cluster.layout();
-  if (layout === undefined) {
-    const reason =
-      "no layout yet: the node is joining, recovering or was refused; see the newest error in its log";
-    return { ready: false, reason };
-  }
-  if (layout.member(self) === undefined) return { ready: false, reason: "not in the layout yet" };
+  if (layout?.member(self) === undefined) return { ready: false, reason: whyNoMember(cluster) };
   if (!layout.document.formed) {
     const { members, expect } = layout.document;
     return { ready: false, reason: `waiting for members: ${members.length} of ${expect}` };
@@ -38,6 +34,17 @@ export function readiness(
     };
   }
   return { ready: true };
+}
+
+function whyNoMember(cluster: Cluster): string {
+  const outlook = cluster.outlook();
+  if (outlook.kind === "blocked") return NOT_ADMITTED + outlook.reason;
+  const failure = outlook.kind === "unanswered" ? outlook.reason : null;
+  if (cluster.layout() === undefined) {
+    return `no layout yet: ${failure ?? "the node is joining, recovering or was refused; see the newest error in its log"}`;
+  }
+  if (failure !== null) return NOT_ADMITTED + failure;
+  return outlook.kind === "cleared" ? ADMISSION_DUE : NOT_IN_LAYOUT;
 }
 
 /** See `GyreNode.keysWhileWaiting`. */

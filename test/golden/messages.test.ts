@@ -19,6 +19,12 @@ const APPENDED: Readonly<Record<string, readonly [at: number, fields: WireFields
   pass: [7, [0]],
 };
 
+/** The fields that this code appends to a released response. */
+const APPENDED_TO_RESPONSE: Readonly<Record<string, WireFields>> = {
+  // `isCleared`.
+  join: [false],
+};
+
 test("each kind of peer message has a golden file, and each golden file a kind", () => {
   expect(kinds.map(({ name }) => name).sort()).toEqual(goldenNames().sort());
 });
@@ -40,7 +46,7 @@ test.each(kinds)("$name decodes its golden bytes, and encodes them again", (kind
     const fields = fieldsOf(exchange.response);
     const asked = withSendersState(request, fields);
     const response = kind.response.decode(fields, asked, hasher, NO_PEER);
-    expect(hexOf(kind.response.encode(response, asked))).toBe(exchange.response);
+    expect(hexOf(kind.response.encode(response, asked))).toBe(expectedResponse(kind, exchange));
   }
 });
 
@@ -50,6 +56,11 @@ function expectedRequest({ name }: AnyMessage, { origin, request }: GoldenExchan
   const fields = fieldsOf(request);
   const list = fields[at];
   return Array.isArray(list) ? hexOf(fields.with(at, [...list, ...appended])) : request;
+}
+
+function expectedResponse({ name }: AnyMessage, { origin, response }: GoldenExchange): string {
+  const appended = APPENDED_TO_RESPONSE[name];
+  return origin === LATER || appended === undefined ? response : hexOf([...fieldsOf(response), ...appended]);
 }
 
 /**

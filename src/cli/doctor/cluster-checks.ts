@@ -12,10 +12,10 @@ import { type Examined, type Finding, some } from "./finding.ts";
 
 export function clusterFindings(examined: Examined): Finding[] {
   const checks = [
-    ...[formation, waiting, restore, open, openAnyway],
+    ...[formation, restore, open, openAnyway],
     ...[rebalance, backup, encryption, versions],
   ];
-  return checks.flatMap((check) => check(examined) ?? []);
+  return [...checks.flatMap((check) => check(examined) ?? []), ...waiting(examined)];
 }
 
 /** What could not be examined, so that silence is not taken for health. */
@@ -58,16 +58,27 @@ function formation({ cluster: { layout }, members }: Examined): Finding | null {
   };
 }
 
-function waiting({ cluster, commandLine }: Examined): Finding | null {
-  const nodes = cluster.nodes.filter(({ inLayout }) => inLayout === false);
-  if (cluster.layout.formed === false || nodes.length === 0) return null;
-  return {
+/** One finding for each reason. */
+function waiting({ cluster, change, commandLine }: Examined): Finding[] {
+  const { self, nodes: all, layout } = cluster;
+  const isAtMember = all.some(({ id, inLayout }) => id === self && inLayout !== false);
+  // Members up to 0.4.0 give the reason only here.
+  const held = isAtMember ? change?.newcomers.filter(({ takenInMs }) => takenInMs === null) : [];
+  const groups = Map.groupBy(
+    all.filter(({ inLayout }) => inLayout === false),
+    (node) => node.notAdmitted ?? held?.find(({ id }) => id === node.id)?.reason,
+  );
+  if (layout.formed === false) groups.delete(undefined);
+  return [...groups].map(([reason, nodes]) => ({
     check: "formation",
     severity: "warning",
-    problem: `Not a member yet: ${some(nodes.map(nameOf))}`,
-    advice: "A new node is added within two minutes. If it is not, this says why:",
-    command: commandLine("cluster ring"),
-  };
+    problem: `Not a member yet: ${some(nodes.map(nameOf))}${reason === undefined ? "" : `. ${reason}`}`,
+    advice:
+      reason === undefined
+        ? "A new node is added within two minutes. If it is not, this says why:"
+        : "It keeps asking to join. Once you have done that, check:",
+    command: commandLine(reason === undefined ? "cluster ring" : "status"),
+  }));
 }
 
 function restore({ cluster, commandLine }: Examined): Finding | null {

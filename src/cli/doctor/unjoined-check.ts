@@ -1,6 +1,7 @@
 /** Examines a node that cannot show a formed cluster. It asks `/readyz`, because such a node knows no access token. */
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/errors.ts";
+import { NOT_ADMITTED } from "../../core/base/admission-text.ts";
 import { jsonOf } from "../kit/connection.ts";
 import type { ClusterState, Finding } from "./finding.ts";
 import { readState } from "./read-state.ts";
@@ -21,7 +22,8 @@ export async function readUnlessUnjoined(client: GyreClient): Promise<ClusterSta
     return reason.startsWith(FOUNDERS) ? founders(reason) : notReady(reason);
   }
   const reason = state.cluster.layout.formed === false ? await whyNotReady(client) : null;
-  return reason?.startsWith(FOUNDERS) === true ? founders(reason) : state;
+  if (reason?.startsWith(FOUNDERS) === true) return founders(reason);
+  return reason !== null && state.cluster.layout.version === 0 ? notReady(reason) : state;
 }
 
 function founders(reason: string): Finding {
@@ -39,8 +41,15 @@ function notReady(reason: string): Finding {
     check: "formation",
     severity: "serious",
     problem: `This node is not ready: ${reason}`,
-    advice: "Read the newest error in its log. To join a running cluster, a node needs:",
-    command: "gyre serve --cluster-secret-file FILE --join PEER_URL ...",
+    ...(reason.startsWith(NOT_ADMITTED)
+      ? {
+          advice: "It keeps asking to join. Once you have done that, check:",
+          command: "gyre status --cluster-secret-file FILE",
+        }
+      : {
+          advice: "Read the newest error in its log. To join a running cluster, a node needs:",
+          command: "gyre serve --cluster-secret-file FILE --join PEER_URL ...",
+        }),
   };
 }
 

@@ -185,7 +185,14 @@ function stateText(node: NodeView): string {
   ].join(", ");
 }
 
-function troubleLines({ id, unreachable, refused, isAddressTaken }: NodeView): string[] {
+function troubleLines({
+  id,
+  unreachable,
+  refused,
+  isAddressTaken,
+  notAdmitted,
+}: NodeView): string[] {
+  if (notAdmitted !== undefined) return [`Node ${id.slice(0, 8)} is not admitted: ${notAdmitted}`];
   const reason = isAddressTaken === true ? ADDRESS_TAKEN : (refused ?? unreachable);
   return reason === undefined ? [] : [`Node ${id.slice(0, 8)}: ${reason}`];
 }

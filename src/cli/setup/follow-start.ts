@@ -1,6 +1,7 @@
 /** Follows a started node until it is ready or waits for other machines, and says what to do next. */
 import type { ServeConfig } from "../../config/config.ts";
 import { isWildcard, urlOf } from "../../config/config-values.ts";
+import { ADMISSION_DUE, AWAITS_ORDER, NOT_ADMITTED } from "../../core/base/admission-text.ts";
 import { sleep } from "../../env/worker.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
@@ -13,41 +14,52 @@ import { stopped, unitState } from "./service.ts";
 const START_TIMEOUT_MS = 60_000;
 const REQUEST_TIMEOUT_MS = 2_000;
 const POLL_MS = 250;
+/** An obstacle must last this long, because members need some seconds to notice that one of them is gone or back. */
+const OBSTACLE_MS = 12_000;
 
 /** Reasons of `/readyz` that only the operator can mend. */
-const MISCONFIGURED = /secret|TLS|another list|another cluster|same node|not as a node|--founders/;
+const MISCONFIGURED =
+  /secret|TLS|another list|another cluster|same node|not as a node|(?:without|lacks|correct --join or) --founders/;
 /** The normal state until the last founder has been set up. */
 const FOUNDER_ABSENT = /^waiting for founders: .*(?:cannot be reached|does not respond)/;
-const NOT_ADMITTED = "not in the layout yet";
+/** These name their own remedy. */
+const BLOCKED = new RegExp(
+  `^${NOT_ADMITTED}|refuses this node|has this node's id|was removed|empty their data`,
+);
 
 type Started =
-  | { readonly kind: "ready" | "joining" }
+  | { readonly kind: "ready" | "joining" | "held" }
   | { readonly kind: "waiting"; readonly reason: string };
 
-/** @throws CliError if the node exits, does not fit its peers, or is not ready in time. */
+/** @throws CliError if the node exits, does not fit its peers, is not admitted, or is not ready in time. */
 export async function followStart(
   platform: Platform,
   machine: Machine,
-  { listen, peerListen, node }: ServeConfig,
+  { listen, peerListen }: ServeConfig,
 ): Promise<Started> {
   const { clock } = platform;
   const { host, port } = listen ?? peerListen;
   const url = urlOf({ host: isWildcard(host) ? "127.0.0.1" : host, port });
-  const isFounder = node.founders?.includes(node.peerUrl) === true;
   const endMs = clock.monotonicMs() + START_TIMEOUT_MS;
+  let unblockedMs = clock.monotonicMs();
   for (;;) {
     const reason = await whyNotReady(platform, url);
     if (reason === null) return { kind: "ready" };
+    if (reason === ADMISSION_DUE) return { kind: "joining" };
+    if (reason === NOT_ADMITTED + AWAITS_ORDER) return { kind: "held" };
+    const isBlocked = BLOCKED.test(reason ?? "");
+    if (!isBlocked) unblockedMs = clock.monotonicMs();
     if (reason === undefined) {
       const state = await unitState(machine);
       if (state !== "active") throw await stopped(machine, `its unit is ${state}`);
+    } else if (isBlocked) {
+      if (clock.monotonicMs() - unblockedMs >= OBSTACLE_MS) throw notAdmitted(reason);
     } else if (MISCONFIGURED.test(reason)) {
       throw new CliError(
         `The node runs, but is not ready: ${reason}. Use --peers on one machine only, and its newest ` +
           "join token on all others. The node keeps trying, and this command can be run again",
       );
     } else if (FOUNDER_ABSENT.test(reason)) return { kind: "waiting", reason };
-    else if (reason === NOT_ADMITTED && !isFounder) return { kind: "joining" };
     if (clock.monotonicMs() >= endMs) {
       throw new CliError(
         `The node runs, but is not ready after ${START_TIMEOUT_MS / 1000} s: ${reason ?? `${url} does not respond`}. ` +
@@ -57,6 +69,13 @@ export async function followStart(
     }
     await sleep(clock, POLL_MS);
   }
+}
+
+function notAdmitted(reason: string): CliError {
+  return new CliError(
+    `The node runs, but the cluster does not admit it: ${reason.replace(NOT_ADMITTED, "")}\n` +
+      `The node keeps asking. To see whether it has joined: gyre status --cluster-secret-file ${SECRET_FILE}`,
+  );
 }
 
 /** Null if the node is ready, and undefined if it does not respond. */
@@ -85,6 +104,8 @@ export function nextSteps(started: Started, { config, certificate }: Plan): stri
         "  ./gyre setup --join-token -",
         `If one is set up already, check its address, and that port ${config.peerListen.port} is open between the machines.`,
       ].join("\n");
+    case "held":
+      return `The node has found the cluster. ${AWAITS_ORDER}`;
     case "joining":
       return `The node has found the cluster, which admits it within two minutes. To see that:\n  gyre status ${secret}`;
     case "ready":

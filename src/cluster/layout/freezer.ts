@@ -29,6 +29,8 @@ export const FREEZE = controlMessage({
 
 /** #freezeOne's result for a member that froze, or would. Any other result is a refusal code. */
 const FROZEN = "";
+/** Refusals that a later attempt overcomes without an operator. */
+const PASSING = new Set(["not_empty", "abstains", "undecided", "stale_layout", "behind"]);
 
 export interface FreezerParts
   extends Uses<"env" | "channel" | "self" | "layouts" | "acceptor" | "proposer"> {
@@ -38,9 +40,15 @@ export interface FreezerParts
 
 export class Freezer {
   readonly #parts: FreezerParts;
+  #failure: string | null = null;
 
   constructor(parts: FreezerParts) {
     this.#parts = parts;
+  }
+
+  /** Why the last `freezeAll` failed, for the operator. Null if it did not, or needs none. */
+  get failure(): string | null {
+    return this.#failure;
   }
 
   /** Handles `freeze`. @throws PeerError, `not_empty` among others. */
@@ -64,6 +72,7 @@ export class Freezer {
     const storage = members.filter((m) => m.role === "storage").map((m) => m.id);
     const ask = (onlyAsking: boolean): Promise<readonly string[]> =>
       Promise.all(storage.map((node) => this.#freezeOne(node, { version, onlyAsking })));
+    this.#failure = null;
     // Dry run first. Otherwise a cluster with data would stop accepting writes whenever a node asks to join.
     const asked = await ask(true);
     if (asked.every((outcome) => outcome === FROZEN)) {
@@ -85,6 +94,9 @@ export class Freezer {
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       env.logger.warn("freeze-refused", { node, code: error.code, reason: error.message });
+      if (!PASSING.has(error.code)) {
+        this.#failure = `A cluster without data needs all storage nodes to add one. Check the log, disk and network of ${node}: ${error.message}`;
+      }
       if (error.code === "stale_layout" && error.detail instanceof Uint8Array) {
         layouts.adoptEncoded(error.detail);
       }

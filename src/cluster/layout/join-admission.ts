@@ -3,6 +3,8 @@
  * cluster with data they are added to the target layout, and a rebalance copies their shards.
  */
 
+import type { NodeId } from "../../core/base/ids.ts";
+import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import { own } from "../../core/base/own.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { type MembersChange, withMembers } from "../../core/layout/layout-rules.ts";
@@ -15,12 +17,15 @@ import {
   JOIN_REFUSED_RETRY_MS,
   JOINER_FRESH_MS,
   ORPHAN_MS,
+  REACH_PROBE_MS,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { Uses } from "./consensus-parts.ts";
 import type { Freezer } from "./freezer.ts";
+import { type Absence, majorityObstacle, storageObstacle } from "./join-obstacles.ts";
 import { type JoinTerms, joinTerms, layoutMember } from "./join-terms.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
+import { reportedState } from "./member-status.ts";
 import { type Newcomers, versionObstacle } from "./newcomers.ts";
 
 /** A refused node retries only after JOIN_REFUSED_RETRY_MS. */
@@ -28,6 +33,9 @@ const REFUSED_FRESH_MS = 3 * JOIN_REFUSED_RETRY_MS;
 export const WAITS_FOR_MORE =
   "The cluster holds data, which every change copies, so it waits for more nodes to join together";
 const REPLACES = "It takes over the shards of the member that its --replace names";
+const REUNITING =
+  "The cluster was restored, and waits for all of its members. Start them, or give up one that has no backup: gyre cluster force NODE";
+const TOO_MANY = `A cluster has at most ${MEMBERS_MAX} members. Stop some of the new nodes, or remove members first`;
 
 export interface JoinAdmissionParts
   extends Uses<"env" | "self" | "layouts" | "members" | "reachability" | "proposer" | "decisions"> {
@@ -45,6 +53,8 @@ export interface Waiting {
   /** Time until the cluster admits it automatically; null if it will not. */
   readonly takenInMs: number | null;
   readonly reason: string;
+  /** This node will admit it, has reached it, and has since heard from the members that must take part. */
+  readonly isCleared: boolean;
 }
 
 export class JoinAdmission {
@@ -56,6 +66,9 @@ export class JoinAdmission {
   #firstAskedMs = 0;
   /** Why the last attempt to admit them failed. */
   #obstacle: string | null = null;
+  /** Those of them that have responded during the pause, and when. */
+  readonly #reachedAtMs = new Map<NodeId, number>();
+  #probeAtMs = 0;
 
   constructor(parts: JoinAdmissionParts) {
     this.#parts = parts;
@@ -71,16 +84,29 @@ export class JoinAdmission {
       if (this.#asking === "") this.#firstAskedMs = nowMs;
       this.#asking = asking;
       this.#obstacle = null;
+      this.#reachedAtMs.clear();
       this.#askingSinceMs = nowMs;
     }
     if (joiners.length === 0) return false;
-    if (nowMs < this.#dueMs(current, joiners)) return true;
+    const leftMs = this.#dueMs(current, joiners) - nowMs;
+    if (leftMs > JOIN_QUIET_MS && this.#position(current.document) === 0)
+      await this.#probe(joiners);
+    if (leftMs > 0) return true;
     const reached = await this.#reached(joiners);
     if (reached.length === 0) return true;
-    await this.#parts.decisions.run(() => this.#admit(reached));
+    this.#obstacle = await this.#parts.decisions.run(() => this.#admit(reached));
     this.#askingSinceMs = this.#parts.env.clock.monotonicMs();
     this.#firstAskedMs = this.#askingSinceMs;
     return true;
+  }
+
+  /** Finds a closed port at the start of the pause instead of its end. */
+  async #probe(joiners: readonly MemberEntry[]): Promise<void> {
+    const { clock } = this.#parts.env;
+    if (clock.monotonicMs() < this.#probeAtMs) return;
+    this.#probeAtMs = clock.monotonicMs() + REACH_PROBE_MS;
+    const reached = await this.#reached(joiners.filter(({ id }) => !this.#reachedAtMs.has(id)));
+    for (const { id } of reached) this.#reachedAtMs.set(id, clock.monotonicMs());
   }
 
   /** The nodes that an operator may admit: they ask to join, are eligible, and respond at their peer address now. */
@@ -125,15 +151,63 @@ export class JoinAdmission {
   waiting(current: AdoptedLayout): readonly Waiting[] {
     const { env, newcomers } = this.#parts;
     const { document } = current;
-    const dueMs = this.#quietUntilMs(document, this.#automatic(current)) - env.clock.monotonicMs();
+    const automatic = this.#automatic(current);
+    const dueMs = this.#quietUntilMs(document, automatic) - env.clock.monotonicMs();
+    const isFull = document.members.length + automatic.length > MEMBERS_MAX;
     return this.#askers(document, REFUSED_FRESH_MS).map((entry) => {
       const terms = this.#termsOf(current, entry);
-      const held = terms.act === "wait" ? terms.reason : this.#obstacle;
-      const obstacle = newcomers.obstacle(document, entry) ?? held;
-      const takenInMs = obstacle === null ? Math.max(0, Math.ceil(dueMs)) : null;
-      const reason = obstacle ?? (terms.act === "replace" ? REPLACES : WAITS_FOR_MORE);
-      return { entry, takenInMs, reason };
+      const without = (isAbsent: (node: NodeId) => boolean): string | null =>
+        this.#obstacleTo(document, entry, terms, (node) =>
+          isAbsent(node) ? newcomers.name(node) : null,
+        );
+      const obstacle =
+        without((node) => this.#isDown(node)) ?? (isFull ? TOO_MANY : this.#obstacle);
+      if (obstacle !== null) return { entry, takenInMs: null, reason: obstacle, isCleared: false };
+      const reachedMs = this.#reachedAtMs.get(entry.id);
+      const isCleared =
+        reachedMs !== undefined && without((node) => !this.#isSoundSince(node, reachedMs)) === null;
+      const reason = terms.act === "replace" ? REPLACES : WAITS_FOR_MORE;
+      return { entry, takenInMs: Math.max(0, Math.ceil(dueMs)), reason, isCleared };
     });
+  }
+
+  /** The cluster's obstacles come first, because the commands that remove the others need a majority too. */
+  #obstacleTo(
+    document: LayoutDocument,
+    entry: MemberEntry,
+    terms: JoinTerms,
+    absence: Absence,
+  ): string | null {
+    const { layouts, newcomers } = this.#parts;
+    if (layouts.reuniting) return REUNITING;
+    const obstacle = majorityObstacle(document, absence) ?? newcomers.obstacle(document, entry);
+    if (obstacle !== null) return obstacle;
+    if (terms.act === "wait") return terms.reason;
+    if (!document.formed || entry.role !== "storage") return null;
+    const next =
+      terms.act === "replace" ? { ...document, change: terms.document.change } : document;
+    return storageObstacle(next, newcomers.joinByRebalance(next, [entry]), absence);
+  }
+
+  #isDown(node: NodeId): boolean {
+    const { env, self, members, reachability } = this.#parts;
+    if (node === self) return false;
+    const member = members.get(node);
+    if (member === undefined || reachability.isDisplaced(node)) return true;
+    return (
+      reachability.problem(node) !== null ||
+      reportedState(member, env.clock.monotonicMs()) === "down"
+    );
+  }
+
+  /** Stricter than "not down", which also holds for a member that has just died, recovers, or cannot store a vote. */
+  #isSoundSince(node: NodeId, sinceMs: number): boolean {
+    const { self, members } = this.#parts;
+    const member =
+      node === self ? { entry: this.#parts.own(), roseMs: sinceMs } : members.get(node);
+    if (member === undefined || member.roseMs < sinceMs) return false;
+    const serving = member.entry.report?.serving;
+    return serving?.isReady !== false && serving?.space?.isFull !== true;
   }
 
   #askers(document: LayoutDocument, freshMs: number): MemberEntry[] {
@@ -153,13 +227,17 @@ export class JoinAdmission {
    * first. Each later voter waits longer, and acts only if the earlier ones do not.
    */
   #dueMs({ document }: AdoptedLayout, joiners: readonly MemberEntry[]): number {
-    const { members, self } = this.#parts;
-    const able = document.voters.filter(
-      (node) => node === self || members.get(node)?.state === "up",
-    );
-    const position = able.indexOf(self);
+    const position = this.#position(document);
     if (position < 0) return Number.POSITIVE_INFINITY;
     return this.#quietUntilMs(document, joiners) + position * ORPHAN_MS;
+  }
+
+  /** This node's place among the live voters, or -1. */
+  #position({ voters }: LayoutDocument): number {
+    const { members, self } = this.#parts;
+    return voters
+      .filter((node) => node === self || members.get(node)?.state === "up")
+      .indexOf(self);
   }
 
   /** Until this time more nodes may join in the same change. */
@@ -182,10 +260,10 @@ export class JoinAdmission {
     return Math.min(this.#askingSinceMs + joinPauseMs, latestMs);
   }
 
-  /** Decides one replacement if there is any, and otherwise adds the nodes. */
-  async #admit(reached: readonly MemberEntry[]): Promise<void> {
+  /** Decides one replacement if there is any, and otherwise adds the nodes. Returns an obstacle, or null. */
+  async #admit(reached: readonly MemberEntry[]): Promise<string | null> {
     const current = this.#parts.layouts.current();
-    if (current === undefined) return;
+    if (current === undefined) return null;
     // The layout may have changed during the probes.
     const joiners = reached.filter(
       (entry) =>
@@ -197,11 +275,12 @@ export class JoinAdmission {
     const added = joiners.filter((_, i) => terms[i]?.act === "add");
     if (replacement !== undefined) {
       const { document } = replacement;
-      if (await this.#sendNotice(current, document)) await this.#decide(document, 1);
-    } else if (added.length > 0) await this.#add(current, added);
+      return (await this.#sendNotice(current, document)) ?? (await this.#decide(document, 1));
+    }
+    return added.length > 0 ? await this.#add(current, added) : null;
   }
 
-  async #add(current: AdoptedLayout, joiners: readonly MemberEntry[]): Promise<void> {
+  async #add(current: AdoptedLayout, joiners: readonly MemberEntry[]): Promise<string | null> {
     const { env, newcomers } = this.#parts;
     const { document, hash } = current;
     const byRebalance = document.formed && newcomers.joinByRebalance(document, joiners);
@@ -211,26 +290,30 @@ export class JoinAdmission {
       : withMembers(document, members, [], hash);
     if (change.status === "invalid") {
       env.logger.error("joiners-not-admitted", { reason: change.reason });
+      return change.reason;
     }
-    if (change.status !== "next") return;
-    const mayDecide = byRebalance
-      ? await this.#sendNotice(current, change.document)
-      : await this.#isSafeAtOnce(current, change, members);
-    if (mayDecide) await this.#decide(change.document, members.length);
+    if (change.status !== "next") return null;
+    if (byRebalance) {
+      const obstacle = await this.#sendNotice(current, change.document);
+      if (obstacle !== null) return obstacle;
+    } else if (!(await this.#isSafeAtOnce(current, change, members)))
+      return this.#parts.freezer.failure;
+    return await this.#decide(change.document, members.length);
   }
 
-  async #decide(document: LayoutDocument, joiners: number): Promise<void> {
+  async #decide(document: LayoutDocument, joiners: number): Promise<string | null> {
     const { env, proposer } = this.#parts;
     const deadlineMs = env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
     const decision = await proposer.decide(document, deadlineMs);
     env.logger.info("joiners-decided", { decision, joiners });
+    if (decision !== "unavailable") return null;
+    return `${proposer.whyUnavailable()}. Mend what \`gyre doctor\` finds at a member`;
   }
 
-  async #sendNotice(current: AdoptedLayout, next: LayoutDocument): Promise<boolean> {
-    this.#obstacle = await this.#parts.sendNotice(current, next);
-    if (this.#obstacle === null) return true;
-    this.#parts.env.logger.warn("joiners-wait", { reason: this.#obstacle });
-    return false;
+  async #sendNotice(current: AdoptedLayout, next: LayoutDocument): Promise<string | null> {
+    const reason = await this.#parts.sendNotice(current, next);
+    if (reason !== null) this.#parts.env.logger.warn("joiners-wait", { reason });
+    return reason;
   }
 
   /**

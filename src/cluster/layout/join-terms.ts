@@ -1,4 +1,5 @@
 /** Decides whether a node that asks to join is added, takes a member's place, or waits for an operator. */
+import { AWAITS_ORDER } from "../../core/base/admission-text.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { describeNode, idPrefix, type NamedNode, nodesNamed } from "../../core/base/node-names.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
@@ -40,7 +41,7 @@ export function joinTerms(
     );
   }
   if (!newcomer.joinsOnOrder) return { act: "add" };
-  return wait("It was started with --auto-join=false, and joins when a plan is applied");
+  return wait(AWAITS_ORDER);
 }
 
 /**
@@ -79,7 +80,10 @@ function replacement(
   }
   const command = `gyre cluster replace ${idPrefix(old.id)} ${idPrefix(newcomer.id)}`;
   const successor = document.change?.leaving.find(({ id }) => id === old.id)?.successor ?? null;
-  if (successor !== null) return cannot(`node ${idPrefix(successor)} is already replacing it`);
+  if (successor !== null)
+    return cannot(
+      `node ${idPrefix(successor)} is already replacing it. Stop this node, or start it without --replace`,
+    );
   if (!known.isDown(old.id)) {
     return cannot(`that node is not down. To have it hand off its data and leave: ${command}`);
   }

@@ -21,6 +21,8 @@ import { LogLimiter } from "../peers/log-limiter.ts";
 import { PeerError } from "../peers/peer-channel.ts";
 import { BadMessageError } from "../peers/wire-read.ts";
 import {
+  appended,
+  boolean,
   count,
   list,
   nullable,
@@ -33,6 +35,7 @@ import {
 import { refusal } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
 import { WAITS_FOR_MORE, type Waiting } from "./join-admission.ts";
+import { JoinOutlook, type Outlook } from "./join-outlook.ts";
 import { layoutBytes } from "./layout-codec.ts";
 import { type Newcomers, versionObstacle } from "./newcomers.ts";
 
@@ -45,6 +48,8 @@ interface Welcome {
   readonly waitMs: number | null;
   /** Why the node must wait. */
   readonly reason: string | null;
+  /** See Waiting. Versions up to 0.4.0 do not check that. */
+  readonly isCleared: boolean;
 }
 
 export const JOIN = controlMessage({
@@ -58,10 +63,11 @@ export const JOIN = controlMessage({
     entries: list(memberEntry, KNOWN_MEMBERS_MAX + 1),
     waitMs: nullUnless("number", count),
     reason: nullUnless("string", text(JOIN_REASON_CHARACTERS_MAX)),
+    isCleared: appended(boolean, false),
   }),
 });
 
-/** Older nodes omit the fields about the wait. They are only logged, so one of another type is ignored too. */
+/** Older nodes omit the fields about the wait. They are only reported, so one of another type is ignored too. */
 function nullUnless<T>(type: "number" | "string", field: WireField<T>): WireField<T | null> {
   return {
     read: (fields, at, name) => (typeof fields[at] === type ? field.read(fields, at, name) : null),
@@ -97,7 +103,19 @@ export interface JoiningParts
 
 type Outcome = "welcome" | "refused" | "unanswered";
 
+function outlookOf(
+  url: string,
+  { layout, waitMs, reason, isCleared }: Welcome,
+  isMember: boolean,
+): Outlook {
+  if (layout === null) return { kind: "unanswered", reason: `${url} (recovering its layout)` };
+  if (!isMember) return { kind: "unanswered", reason: `${url} (not a member yet)` };
+  if (waitMs === null && reason !== null) return { kind: "blocked", reason };
+  return { kind: isCleared ? "cleared" : "unknown" };
+}
+
 export class Joining {
+  readonly outlook: JoinOutlook;
   readonly #parts: JoiningParts;
   readonly #logLimiter: LogLimiter;
   #nextSeed = 0;
@@ -112,6 +130,7 @@ export class Joining {
   constructor(parts: JoiningParts) {
     this.#parts = parts;
     this.#logLimiter = new LogLimiter(parts.env.clock);
+    this.outlook = new JoinOutlook(parts.env.clock);
     this.#startedMs = parts.env.clock.monotonicMs();
   }
 
@@ -223,20 +242,36 @@ export class Joining {
   }
 
   async #ask(url: string): Promise<Outcome> {
-    const { env, channel, own } = this.#parts;
+    const { env, channel, own, layouts } = this.#parts;
     try {
       const entry = own(true);
       const response = await channel.sendTo(url, JOIN, JOIN.request.encode(entry), JOIN_TIMEOUT_MS);
-      await this.#welcome(JOIN.response.decode(response, entry));
+      const welcome = JOIN.response.decode(response, entry);
+      await this.#welcome(welcome);
+      const responder = welcome.entries[0] && layouts.known()?.active.member(welcome.entries[0].id);
+      this.outlook.note(url, outlookOf(url, welcome, responder !== undefined));
       return "welcome";
     } catch (error) {
       // The cluster accepted this node, but the disk has no space for the layout yet.
-      if (error instanceof DiskFullError) return "welcome";
+      if (error instanceof DiskFullError) {
+        this.outlook.note(url, {
+          kind: "blocked",
+          reason: "Its disk is too full to store the layout. Free some space",
+        });
+        return "welcome";
+      }
       if (!(error instanceof PeerError)) throw error;
       const { code, message } = error;
       const isFinal = FINAL_REFUSALS.has(code);
       this.#reasons.set(url, code);
-      if (MEMBER_REFUSALS.has(code)) this.#refusal = `${url} refuses this node: ${message}`;
+      if (MEMBER_REFUSALS.has(code)) {
+        this.#refusal = `${url} refuses this node: ${message}`;
+        this.outlook.note(url, { kind: "blocked", reason: this.#refusal });
+      } else
+        this.outlook.note(url, {
+          kind: "unanswered",
+          reason: `${url} (${isFinal ? message : code})`,
+        });
       if (this.#logLimiter.allow(`${url} ${code}`)) {
         const advice = code === "wrong_cluster" ? { advice: WRONG_CLUSTER_ADVICE } : {};
         if (isFinal) env.logger.error("join-refused", { url, code, reason: message, ...advice });
@@ -301,6 +336,7 @@ export class Joining {
     const wait = isMember ? undefined : waitOf(entry.id);
     const reason = wait?.reason.slice(0, JOIN_REASON_CHARACTERS_MAX) ?? null;
     const layout = layouts.current()?.encoded ?? null;
-    return { clusterId: id, layout, entries, waitMs: wait?.takenInMs ?? null, reason };
+    const { takenInMs: waitMs = null, isCleared = false } = wait ?? {};
+    return { clusterId: id, layout, entries, waitMs, reason, isCleared };
   }
 }

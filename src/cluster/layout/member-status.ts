@@ -76,7 +76,7 @@ function withLinks(status: MemberStatus, isDown: (node: NodeId) => boolean): Mem
 }
 
 /** The last running node keeps routing to the others, since the fault may be its own. The operator must still know. */
-function reportedState({ state, isUnanswered, roseMs }: Member, nowMs: number): Liveness {
+export function reportedState({ state, isUnanswered, roseMs }: Member, nowMs: number): Liveness {
   return isUnanswered === true && nowMs - roseMs >= UNANSWERED_DOWN_MS ? "down" : state;
 }
 

@@ -57,7 +57,7 @@ export class Newcomers {
       const entry = this.#parts.members.get(node)?.entry;
       if (entry === undefined || document.members.some(({ id }) => id === node)) continue;
       const tooOld = versionObstacle(document, entry);
-      if (tooOld !== null) return `Node ${this.#name(node)} cannot join. ${tooOld}`;
+      if (tooOld !== null) return `Node ${this.name(node)} cannot join. ${tooOld}`;
     }
     return null;
   }
@@ -68,7 +68,7 @@ export class Newcomers {
     if (old.length === 0) return null;
     return (
       "The cluster holds data, so all nodes must support rebalancing. Upgrade these, and start them once if they " +
-      `are down, or remove together all that will never return: ${old.map((node) => this.#name(node)).join(", ")}`
+      `are down, or remove together all that will never return: ${old.map((node) => this.name(node)).join(", ")}`
     );
   }
 
@@ -82,7 +82,7 @@ export class Newcomers {
       );
   }
 
-  #name(node: NodeId): string {
+  name(node: NodeId): string {
     const url = this.#parts.members.get(node)?.entry.peerUrl;
     return url === undefined ? node : `${node} (${url})`;
   }

@@ -50,6 +50,8 @@ export interface MemberStatus {
   readonly isOpenAnyway: boolean;
   /** False for a node that only asks to join. */
   readonly inLayout: boolean;
+  /** Set if it asks to join and something prevents that, with the cause and the remedy. */
+  readonly notAdmitted?: string;
 }
 
 export interface Membership {

@@ -95,7 +95,6 @@ function adminSchemas({ text, int, number, flag } = primitives()) {
 }
 
 function clusterSchemas({ text, int, number, flag } = primitives()) {
-  const state = z.enum(["up", "suspect", "down"]);
   const placement = admin.placement().nullable();
   return {
     Cluster: z.object({
@@ -133,7 +132,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         zone: text,
         role: text,
         url: text,
-        state,
+        state: z.enum(["up", "suspect", "down"]),
         unreachable: text.optional().describe("Why a running node cannot be reached by its peers"),
         refused: text
           .optional()
@@ -145,6 +144,7 @@ function clusterSchemas({ text, int, number, flag } = primitives()) {
         keys: int,
         bytes: int,
         inLayout: flag,
+        notAdmitted: text.optional().describe("Why a new node cannot join, and the remedy."),
         clockIsOff: flag,
         openAnyway: flag,
         roundTripMs: number,

@@ -96,6 +96,7 @@ export class ClusterRoutes {
       keys: member.keys,
       bytes: member.bytes,
       inLayout: member.inLayout,
+      ...(member.notAdmitted !== undefined && { notAdmitted: member.notAdmitted }),
       clockIsOff: member.clockIsOff,
       openAnyway: member.isOpenAnyway,
       roundTripMs: isSelf ? 0 : Math.round(membership.roundTripMs(member.id) * 10) / 10,

@@ -227,6 +227,15 @@ test("a node at the address of a member that is down is offered as its successor
   expect((await run("doctor")).out).toContain(`    gyre cluster replace ${idOf(2)} ${idOf(3)}\n`);
 });
 
+test("doctor and status say why a node is not admitted, and what to do", async () => {
+  const { cluster, run } = await start(configured({ autoJoin: false }));
+  cluster.live.add("ap");
+  await cluster.pass(3_000);
+  for (const command of ["doctor", "status"]) {
+    expect((await run(command)).out).toMatch(/--auto-join=false.*: gyre cluster plan/);
+  }
+});
+
 test("an open cluster without a backup", async () => {
   expect(await (await start(undefined, REGIONS, true)).examine()).toEqual(
     like(/^warning access: .* every local program /, /^warning backup: No cluster backup/),
@@ -533,7 +542,7 @@ const UNJOINED: [string, Partial<NodeConfig>, string, RegExp][] = [
     "requires a token and finds nothing to join",
     { join: ["http://127.0.0.1:2"], loopbackOnly: false },
     "",
-    /^This node is not ready: no layout yet/,
+    /^This node is not ready: no layout yet: It finds no working member: http:\S+:2 /,
   ],
 ];
 

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { readVariables } from "../../../src/cli/setup/options-file.ts";
+import { ADMISSION_DUE } from "../../../src/core/base/admission-text.ts";
 import { commandsUntilPut, pageBlocks } from "../../harness/production-page.ts";
 import { createFakeHost, type FakeHost } from "../../support/cli-machine.ts";
 
@@ -171,7 +172,7 @@ describe("a join token", () => {
   test("from a file adds a further node, which must name its address", async () => {
     const host = createFakeHost("10.0.0.4");
     host.write("token", TOKEN);
-    host.reasons = ["not in the layout yet"];
+    host.reasons = [ADMISSION_DUE];
     const args = ["--join-token", "token", "--region", "us"];
     await expectRefusal(host, () => host.setup(...args), "give --address");
     expect(await host.setup(...args, "--address", "10.0.0.4")).toBe(0);

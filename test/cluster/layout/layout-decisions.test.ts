@@ -553,6 +553,11 @@ describe("a whole cluster restored from backups of different ages", () => {
       expect(await create(node, "news")).toBe("unavailable");
     }
     expect(world.logged("reuniting-layout")[0]?.fields["missing"]).toContain(newest.id);
+    const late = world.add({ join: older.map(({ config }) => config.peerUrl) });
+    await world.runFor(1_000);
+    expect(JSON.stringify(late.cluster.outlook())).toContain("gyre cluster force NODE");
+    world.kill(late);
+    world.nodes.pop();
     world.restart(newest);
     await world.runFor(10_000);
     for (const node of world.nodes) expect(names(node)).toEqual(["default", "orders"]);

@@ -153,7 +153,7 @@ test("after two founders have lost their disks, a forced layout takes their succ
   for (const node of [0, 1]) world.loseDisk(node);
   world.start(0, 1);
   await world.run(20_000);
-  expect(await world.whyNotReady(0)).toBe("not in the layout yet");
+  expect(await world.whyNotReady(0)).toMatch(/^not admitted: No majority of the voters/);
   void world.at(2).process?.node?.rebalancer.force(lost);
   await expectReady(world, 60_000);
 });
