@@ -1,5 +1,6 @@
 import { SqliteError } from "../../src/env/sqlite.ts";
 import { lackOfFiles } from "../system/open-files.ts";
+import { userSuffix } from "../system/process-user.ts";
 
 type Kind = SqliteError["kind"];
 
@@ -54,7 +55,8 @@ export function toSqliteError(error: unknown, hasSpace: () => boolean = () => tr
   const kind = isFailedWrite(error) && !hasSpace() ? "full" : kindOf(error, message);
   // SQLite does not say why it could not open a file.
   const lack = message.includes("unable to open database") ? lackOfFiles(DATABASE_FILES) : null;
-  const text = lack === null ? message : `${message}: ${lack.message}`;
+  const user = /unable to open database|readonly database/.test(message) ? userSuffix() : "";
+  const text = lack === null ? message + user : `${message}: ${lack.message}`;
   return new SqliteError(kind, text, { cause: error });
 }
 

@@ -7,6 +7,7 @@ import { CountingLogger } from "../../src/env/counting-logger.ts";
 import type { Env } from "../../src/env/env.ts";
 import type { Files } from "../../src/env/files.ts";
 import type { Transport } from "../../src/env/transport.ts";
+import { startWorker } from "../../src/env/worker.ts";
 import {
   BODY_LIMITS,
   createNode,
@@ -31,6 +32,8 @@ import { warmUpIfDue, warmUpWhileWaiting } from "./warm-up.ts";
 
 /** For the messages that peers had already queued when they learned of the stop. */
 const PEERS_SETTLE_MS = 100;
+/** An idle node notices within this time that its data directory was replaced. */
+const PATH_CHECK_MS = 1_000;
 
 export interface World {
   readonly env: Omit<Env, "transport">;
@@ -90,7 +93,7 @@ export async function runNode(
     });
     const abandon = (): void => data.abandon();
     const closeData = { stop: () => data.close(), abandon };
-    opened.push(closeData);
+    opened.push(closeData, monitorPath(env, data.checkPath));
     const secrets = readSecrets(config, files, data.ownSecret);
     const tls =
       config.peerTls && (await PeerTls.open(config.peerTls, env, { crypto: env.crypto, secrets }));
@@ -176,6 +179,17 @@ async function openHttps(
   const https = await HttpsCertificate.open(given, env);
   opened.push({ stop: () => https.close() });
   return { https, url: given.choosesUrl ? https.named(url) : url };
+}
+
+/** Commits use open descriptors, so they would go on in a directory that the next start does not find. */
+function monitorPath({ clock, logger }: World["env"], check: () => void): Opened {
+  const step = (): Promise<number> => {
+    check();
+    return Promise.resolve(PATH_CHECK_MS);
+  };
+  const worker = startWorker(clock, logger, { name: "data-path", step }, PATH_CHECK_MS);
+  // SQLite removes its log by path when it closes.
+  return { stop: () => worker.stop().then(check), abandon: () => worker.stop() };
 }
 
 function withWan(transport: Transport, clock: Env["clock"], config: ServeConfig): Transport {

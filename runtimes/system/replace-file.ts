@@ -14,16 +14,18 @@ export function replaceDurably(
 ): void {
   const temporary = `${path}.new`;
   const isNew = !existsSync(path);
+  let isRenamed = false;
   try {
     make(temporary);
     sync.file(temporary);
     renameSync(temporary, path);
+    isRenamed = true;
     sync.directory(dirname(path));
   } catch (error) {
     // On a full disk the partial file would waste space, and it would obstruct a restore.
     rmSync(temporary, { force: true });
     // The next start would use the file, such as a secret, although its name may never reach the disk.
-    if (isNew) rmSync(path, { force: true });
+    if (isNew && isRenamed) rmSync(path, { force: true });
     throw error;
   }
 }

@@ -20,11 +20,13 @@ import {
 } from "node:fs";
 import { chmod, copyFile, link, open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
-import { type Files, LockedError } from "../../src/env/files.ts";
-import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../src/env/sqlite.ts";
+import type { Files } from "../../src/env/files.ts";
+import type { SqliteDriver } from "../../src/env/sqlite.ts";
 import { destinationFault } from "./destination-fault.ts";
+import { idOf, isDatabaseOpen, takeLock } from "./file-lock.ts";
 import { makeDirectory, syncDirectory, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
+import { userSuffix } from "./process-user.ts";
 import { replaceDurably, syncFile } from "./replace-file.ts";
 import { isFdatasyncDurable, openSyncedFile, rewriteFile } from "./synced-file.ts";
 import { openValueFiles } from "./value-files.ts";
@@ -34,8 +36,6 @@ const OWNER_DIRECTORY = 0o700;
 const READABLE_BY_ALL = 0o004;
 /** Errors that rule out a hard link: another file system, one without links, or too many links. */
 const NO_LINK: readonly unknown[] = ["EXDEV", "EPERM", "ENOTSUP", "ENOSYS", "EMLINK"];
-/** The first round creates the file and the second locks it. More are needed only in a race with a stopping process. */
-const LOCK_ROUNDS_MAX = 16;
 
 /** File access for a data directory, through node:fs on all runtimes. */
 export function createSystemFiles(driver: SqliteDriver): Files {
@@ -50,8 +50,11 @@ export function createSystemFiles(driver: SqliteDriver): Files {
       appendFileSync(path, bytes, { mode: OWNER_FILE });
       syncFile(path);
     },
-    write: (path, bytes) =>
-      replaceDurably(path, (file) => writeFileSync(file, bytes, { mode: OWNER_FILE })),
+    write: (path, bytes, beforeRename) =>
+      replaceDurably(path, (file) => {
+        writeFileSync(file, bytes, { mode: OWNER_FILE });
+        beforeRename?.();
+      }),
     openMark,
     list: (path) => (existsSync(path) ? readdirSync(path).sort() : []),
     sync: syncFile,
@@ -78,13 +81,16 @@ export function createSystemFiles(driver: SqliteDriver): Files {
     },
     valueFiles: openValueFiles,
     removeDirectory: (path) => rm(path, { recursive: true, force: true }),
+    idOf,
+    isDatabaseOpen: (path) => isDatabaseOpen(driver, path),
     lock: (path) => takeLock(driver, path),
   });
 }
 
-/** Makes every operation throw OpenFilesError when no file descriptor is left. */
+/** Makes every operation throw OpenFilesError when no file descriptor is left, and name the user who is denied. */
 function withNamedErrors(files: Files): Files {
   const rethrow = (error: unknown): never => {
+    if (error instanceof Error && codeOf(error) === "EACCES") error.message += userSuffix();
     throw nameOpenFiles(error);
   };
   const wrap =
@@ -173,59 +179,6 @@ async function sha256Of(path: string): Promise<string> {
   const hash = createHash("sha256");
   for await (const chunk of createReadStream(path)) hash.update(chunk as Uint8Array);
   return hash.digest("hex");
-}
-
-/**
- * node:fs has no flock, and a pid file survives kill -9 and misleads once the pid is reused. SQLite takes a kernel lock
- * that ends with the process, so the lock is an empty database held in an exclusive transaction. Nothing else in this
- * process may open the file: closing any descriptor drops a POSIX lock (https://www.sqlite.org/howtocorrupt.html, 2.2).
- * @throws LockedError if another process, or this one, holds the lock.
- */
-function takeLock(driver: SqliteDriver, path: string): { release(): void } {
-  for (let round = 0; round < LOCK_ROUNDS_MAX; round++) {
-    const before = inodeOf(path);
-    const database = driver.open(path);
-    try {
-      if (before !== undefined) {
-        holdExclusively(database, path);
-        // The previous holder may have removed the file as we opened it. We would then hold an unlinked file, and the
-        // next process would lock a different one.
-        if (before === inodeOf(path)) return held(database, path);
-      }
-    } catch (error) {
-      database.close();
-      throw error;
-    }
-    database.close();
-  }
-  throw new LockedError(`Cannot lock ${path}: other processes keep creating and removing it`);
-}
-
-function holdExclusively(database: SqliteDatabase, path: string): void {
-  try {
-    database.exec(
-      "PRAGMA busy_timeout=0; PRAGMA journal_mode=MEMORY; PRAGMA locking_mode=EXCLUSIVE; BEGIN EXCLUSIVE",
-    );
-  } catch (error) {
-    if (error instanceof SqliteError && error.kind === "busy") {
-      throw new LockedError(`Cannot lock ${path}: another process holds it`, { cause: error });
-    }
-    throw error;
-  }
-}
-
-function held(database: SqliteDatabase, path: string): { release(): void } {
-  return {
-    release: () => {
-      // Unlink while holding the lock. A process that has opened the old file notices by the check in takeLock.
-      rmSync(path, { force: true });
-      database.close();
-    },
-  };
-}
-
-function inodeOf(path: string): number | undefined {
-  return statSync(path, { throwIfNoEntry: false })?.ino;
 }
 
 function isNotFound(error: unknown): boolean {

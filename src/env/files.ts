@@ -31,8 +31,8 @@ export interface Files {
   readPart(path: string, from: number, bytesMax: number): Uint8Array | undefined;
   /** Durably appends to a file, creating it (0600) if needed. @throws Error, possibly after a partial write. */
   append(path: string, bytes: Uint8Array): void;
-  /** Atomic and durable: temporary file (0600), fsync, rename, fsync of the directory. */
-  write(path: string, bytes: Uint8Array): void;
+  /** Atomic and durable: temporary file (0600), fsync, rename, fsync of the directory. `beforeRename` may throw. */
+  write(path: string, bytes: Uint8Array, beforeRename?: () => void): void;
   /**
    * Opens or creates (0600) a small file that each write overwrites from offset 0, without fsync. It survives a process
    * crash, but a power cut may leave stale or torn contents.
@@ -71,6 +71,10 @@ export interface Files {
   remove(path: string): void;
   /** Removes recursively, without blocking the event loop. Does nothing if the directory is missing. */
   removeDirectory(path: string): Promise<void>;
+  /** The device and inode that the path leads to, or undefined if there is nothing. Opens no descriptor. */
+  idOf(path: string): string | undefined;
+  /** Whether any process has this SQLite database open. Changes neither the file nor its log, and drops no lock. */
+  isDatabaseOpen(path: string): boolean;
   /**
    * Takes an exclusive lock that ends with the process, also on kill -9.
    * @throws LockedError when another live process holds it.

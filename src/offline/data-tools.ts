@@ -35,11 +35,12 @@ export type OnProgress = (rowsDone: number, rowsTotal: number) => Promise<void>;
 
 /** @throws DataDirectoryError if there is no data directory at `path`, or a node is running on it. */
 export async function verifyData(
-  world: DataWorld,
+  unlocked: DataWorld,
   path: string,
   onProgress: OnProgress,
 ): Promise<DirectoryReport> {
-  return await whileStopped({ path, files: world.files }, async () => {
+  return await whileStopped({ ...unlocked, path }, async (access) => {
+    const world = { ...unlocked, ...access };
     const report = await verifyDirectory({ ...world, path, onProgress });
     const fault = report.database === null ? null : await layoutFault(world, path);
     if (fault === null) return report;
@@ -69,13 +70,13 @@ export interface BackupRequest {
 
 /** Backs up a stopped node. @throws DataDirectoryError */
 export async function backupData(
-  world: DataWorld,
+  unlocked: DataWorld,
   request: BackupRequest,
   onProgress: OnProgress,
 ): Promise<Manifest> {
-  const { files, clock } = world;
   const { data, target } = request;
-  return await whileStopped({ path: data, files }, async () => {
+  return await whileStopped({ ...unlocked, path: data }, async (access) => {
+    const world = { ...unlocked, ...access };
     const before = await verifyDirectory({ ...world, path: data, onProgress });
     const damage = before.findings.find((finding) => finding.kind === "damage");
     if (damage !== undefined || before.identity === null) {
@@ -89,7 +90,7 @@ export async function backupData(
       makeBackup({
         ...world,
         version: VERSION,
-        nowMs: clock.wallMs(),
+        nowMs: world.clock.wallMs(),
         nodeId,
         clusterId,
         boots,

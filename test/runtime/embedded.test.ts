@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, symlinkSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, symlinkSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { dirname, join } from "node:path";
 import { serve } from "@hono/node-server";
@@ -45,6 +45,18 @@ async function started(options: NodeOptions = {}): Promise<EmbeddedNode> {
   await node.ready();
   return node;
 }
+
+test("an idle node stops when another directory takes its path, and keeps its data", async () => {
+  const data = newDirectory();
+  const node = await started({ data });
+  await node.client().put("k", "v");
+  renameSync(data, `${data}.moved`);
+  mkdirSync(data);
+  expect((await node.failed).message).toContain("no longer the data directory");
+  expect(readdirSync(data)).toEqual([]);
+  const again = await started({ data: `${data}.moved` });
+  expect(await again.client().getText("k")).toBe("v");
+});
 
 test("a mounted handler wants an access token unless the node is open, and the node's own client none", async () => {
   const node = await started({ open: false });

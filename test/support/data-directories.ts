@@ -1,4 +1,5 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createSystemFiles } from "../../runtimes/system/system-files.ts";
 import { createSystemRandom } from "../../runtimes/system/system-random.ts";
@@ -40,6 +41,14 @@ export function openTestDirectory(
     ...(freeSpace !== undefined && { freeSpace }),
   });
   return Object.assign(Object.create(directory), { logger }) as OpenedDirectory;
+}
+
+/** The SHA-256 of every file below `path`. Reading them drops this process's locks on them. */
+export function contentsOf(path: string): Record<string, string> {
+  const names = readdirSync(path, { recursive: true, encoding: "utf8" });
+  const sumOf = (file: string): string =>
+    statSync(file).isFile() ? createHash("sha256").update(readFileSync(file)).digest("hex") : "";
+  return Object.fromEntries(names.map((name) => [name, sumOf(join(path, name))]));
 }
 
 /**

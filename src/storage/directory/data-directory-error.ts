@@ -5,6 +5,9 @@ export class DataDirectoryError extends Error {
   override readonly name = "DataDirectoryError";
 }
 
+/** The path no longer leads to the directory that this process has locked. */
+export class DirectoryLostError extends DataDirectoryError {}
+
 /** Calls `run`, and wraps any error in a DataDirectoryError: "Cannot <act>: <reason>. <remedy>". */
 export function attempt<T>(act: string, remedy: string, run: () => T): T {
   try {
@@ -15,6 +18,7 @@ export function attempt<T>(act: string, remedy: string, run: () => T): T {
 }
 
 export function failure(act: string, remedy: string, cause: unknown): DataDirectoryError {
+  if (cause instanceof DirectoryLostError) return cause;
   const reason = cause instanceof Error ? cause.message : String(cause);
   const advice = cause instanceof OpenFilesError ? "" : remedy;
   return new DataDirectoryError(

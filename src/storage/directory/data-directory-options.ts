@@ -1,6 +1,7 @@
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { DiskSpace } from "../../env/disk.ts";
+import type { Env } from "../../env/env.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
@@ -18,6 +19,8 @@ export interface DataDirectoryOptions {
   readonly logger: Logger;
   readonly durability: Durability;
   readonly hasher: Hasher;
+  /** Called once if `path` no longer leads to the locked directory. File operations throw from then on. */
+  readonly failStop?: Env["failStop"];
   /** Meta rows that are needed to interpret the records. The others may be dropped if damaged. */
   readonly vitalMeta?: readonly string[];
   /** Meta rows that assert that no promise was lost. They are removed when one may have been. */

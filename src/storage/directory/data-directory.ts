@@ -1,7 +1,7 @@
 import { utf8Encode } from "../../core/base/bytes.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import type { Disk, DiskSpace } from "../../env/disk.ts";
-import { type Files, LockedError } from "../../env/files.ts";
+import type { Files } from "../../env/files.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import { nextTurn, sleep } from "../../env/worker.ts";
@@ -9,11 +9,13 @@ import { ACTOR_META, NODE_META, REBUILDING_META } from "../contract/meta-names.t
 import { Reserve, reserveBytesOf } from "../space/reserve.ts";
 import type { SqliteDisk } from "../sqlite/sqlite-disk.ts";
 import { makeBackup } from "./backup.ts";
-import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
+import { attempt, DataDirectoryError, DirectoryLostError } from "./data-directory-error.ts";
 import type { DatabaseFileOptions, DataDirectoryOptions } from "./data-directory-options.ts";
 import { BIRTH_META, birthOf } from "./database-birth.ts";
 import { DatabaseFile, type OpenedDatabase } from "./database-file.ts";
+import { DirectoryLock } from "./directory-lock.ts";
 import { damageBehind } from "./escalation.ts";
+import { settleOwner } from "./foreign-database.ts";
 import { HighWater } from "./high-water.ts";
 import type { DatabaseState } from "./identity.ts";
 import { IdentityFile } from "./identity-file.ts";
@@ -51,6 +53,8 @@ export interface DataDirectory {
    * @throws DataDirectoryError
    */
   backup(version: string, commitNow: () => boolean): Promise<BackedUp>;
+  /** Calls `failStop` if the path no longer leads to this directory. Every file operation by path does so too. */
+  checkPath(): void;
   /** Closes the disk, if the store has not, and releases the lock. Idempotent. */
   close(): void;
   /** Like `close`, but writes no clean-stop mark. For errors that leave it unknown what is durable. */
@@ -86,12 +90,13 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
       `Cannot use ${path}/gyre.db: it is a symbolic link. Move the whole directory, and pass its new path to --data.`,
     );
   }
-  const space = spaceOf(options);
-  // First, because the lock is a file and needs space too.
-  space.reserve?.releaseForStart();
-  const lock = takeLock(options);
+  // The lock is a file, and may need space too.
+  const lock = new DirectoryLock(options, () => spaceOf(options).reserve?.releaseForStart());
   try {
-    return openLocked(options, lock, space);
+    const locked = { ...options, ...lock.access };
+    const space = spaceOf(locked);
+    space.reserve?.releaseForStart();
+    return openLocked(locked, lock, space);
   } catch (error) {
     lock.release();
     throw error;
@@ -113,20 +118,25 @@ function isNearlyFull({ freeSpace }: DataDirectoryOptions, { reserve }: Space): 
   return bytes > 0 && freeBytes < reserve.bytes;
 }
 
-function openLocked(
-  options: DataDirectoryOptions,
-  lock: { release(): void },
-  space: Space,
-): DataDirectory {
-  const { path, files, random } = options;
+/** Older releases left the database and its damaged copies world-readable. */
+function restrictDatabases({ path, files }: DataDirectoryOptions): void {
   attempt(`restrict access to ${path}`, "Make this user own its files.", () => {
-    // Older releases left the database and its damaged copies world-readable.
     for (const name of files.list(path)) {
       if (name.startsWith("gyre.db")) files.closeToOthers(`${path}/${name}`);
     }
   });
+}
+
+function openLocked(
+  options: DataDirectoryOptions,
+  lock: DirectoryLock,
+  space: Space,
+): DataDirectory {
+  const { path, files, random } = options;
+  restrictDatabases(options);
   const valuesPath = pathOfValues(path, files);
   const file = new IdentityFile(options);
+  settleOwner(options, file);
   const highWater = attempt(
     `open ${path}/high-water`,
     "Make it readable and writable.",
@@ -142,7 +152,12 @@ function openLocked(
   const close = (closeDisk: () => void): void => {
     if (closed) return;
     closed = true;
-    closeDisk();
+    try {
+      closeDisk();
+    } catch (error) {
+      // The connection is closed, and only the cleanup of files was refused.
+      if (!(error instanceof DirectoryLostError)) throw error;
+    }
     highWater.close();
     lock.release();
   };
@@ -192,6 +207,7 @@ function openLocked(
         backingUp = false;
       }
     },
+    checkPath: lock.check,
     close: () => close(() => disk.close()),
     abandon: () => close(() => disk.abandon()),
   };
@@ -255,27 +271,6 @@ function openDatabase(
 
 function mayHaveForgotten(state: DatabaseState): boolean {
   return state !== "none" && state !== "ready";
-}
-
-/** @throws DataDirectoryError if another process holds the lock. */
-export function takeLock({ path, files }: Pick<DataDirectoryOptions, "path" | "files">): {
-  release(): void;
-} {
-  try {
-    return files.lock(`${path}/lock`);
-  } catch (cause) {
-    if (cause instanceof LockedError) {
-      throw new DataDirectoryError(
-        `Cannot open data directory ${path}: another process is using it. Stop that one, or choose another directory.`,
-        { cause },
-      );
-    }
-    throw failure(
-      `lock data directory ${path}`,
-      "Make it readable and writable for this user.",
-      cause,
-    );
-  }
 }
 
 /** Writes the meta rows that must exist before the database is used. */

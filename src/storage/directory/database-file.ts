@@ -1,5 +1,6 @@
 import { utf8Decode } from "../../core/base/bytes.ts";
 import type { Files } from "../../env/files.ts";
+import { SqliteError } from "../../env/sqlite.ts";
 import { NODE_META, RESTORED_MARK, RESTORED_META } from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { openLogFile, persistLog } from "../sqlite/log-file.ts";
@@ -9,8 +10,10 @@ import { hasWalResetDefect, NewerSchemaError } from "../tables/schema.ts";
 import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts";
 import type { DatabaseFileOptions } from "./data-directory-options.ts";
 import { isExpectedDatabase } from "./database-birth.ts";
+import { inUseError } from "./directory-lock.ts";
 import { damageAfterRepair, logDiscard, onlyCopyError } from "./escalation.ts";
 import { bytesByHeader, HEADER_BYTES } from "./file-header.ts";
+import { foreignError } from "./foreign-database.ts";
 import type { HighWater } from "./high-water.ts";
 import type { DatabaseState, Identity } from "./identity.ts";
 import { hidesCommits } from "./log-scan.ts";
@@ -84,6 +87,8 @@ export class DatabaseFile {
   /** Call when the start has succeeded. */
   started(state: DatabaseState): void {
     this.#nextStart.history.started(state === "lost");
+    // A read-only connection leaves it if it is killed.
+    this.#options.files.remove(`${this.#file}-shm`);
   }
 
   #knownDamage(): string | null {
@@ -307,7 +312,7 @@ export class DatabaseFile {
     onDropped?: (names: readonly string[]) => void,
     onOrdered?: (lost: number) => void,
   ): SqliteDisk | string {
-    const { driver, durability, hasher, logger, vitalMeta = [] } = this.#options;
+    const { path, driver, durability, hasher, logger, vitalMeta = [] } = this.#options;
     const { openSynced } = this.#options.files;
     const mayDrop = this.#owner.onlyCopy === true && onDropped !== undefined;
     let disk: SqliteDisk | null = null;
@@ -330,15 +335,19 @@ export class DatabaseFile {
     } catch (error) {
       disk?.abandon();
       if (isDamage(error)) return error.message;
+      if (error instanceof SqliteError && error.kind === "busy") throw inUseError(path, error);
       const remedy =
         error instanceof NewerSchemaError
           ? ""
           : "Make the directory and its files writable for this user.";
       throw failure(`open database ${this.#file}`, remedy, error);
     }
-    if (expectData && (owner === undefined || utf8Decode(owner) !== this.#owner.nodeId)) {
+    const { nodeId } = this.#owner;
+    if (owner === undefined ? expectData : utf8Decode(owner) !== nodeId) {
       disk.abandon();
-      return "it belongs to another node";
+      if (owner === undefined || !disk.isMetaComplete) return "its node id is missing or stale";
+      // On a full disk, `settleOwner` cannot read the database.
+      throw foreignError(path, utf8Decode(owner), nodeId);
     }
     if (hasWalResetDefect(disk.sqliteVersion)) {
       logger.warn("sqlite-version-old", {

@@ -1,10 +1,15 @@
 /** Read-only examinations of a closed database, before a start decides to move it aside. */
+
+import { byteString } from "../../core/base/bytes.ts";
+import { type NodeId, parseNodeId } from "../../core/base/ids.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
+import { NODE_META } from "../contract/meta-names.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { RowChecksum } from "../tables/checksum.ts";
 import { formatByTables } from "../tables/format-by-tables.ts";
 import { bytesOf, numberOf, unpackHead } from "../tables/row-bytes.ts";
 import { pragmaNumber, SCHEMA_VERSION } from "../tables/schema.ts";
+import { damagedMeta, isMetaComplete } from "../tables/sqlite-meta.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { HEADER_BYTES, hasUnknownVersions } from "./file-header.ts";
 import { TableWalk } from "./table-walk.ts";
@@ -38,6 +43,22 @@ export function countSideRows(parts: Parts): number | null {
   }
 }
 
+/** The node that the database `name` belongs to. Null if it cannot be read, or its meta rows are damaged. */
+export function ownerOf(parts: Parts, name: string): NodeId | null {
+  const read = (database: SqliteDatabase): NodeId | null => {
+    if (damagedMeta(database, parts.hasher).length > 0 || !isMetaComplete(database)) return null;
+    const row = database.prepare("SELECT value FROM meta WHERE name = ?").get(NODE_META);
+    return row === undefined ? null : parseNodeId(byteString(bytesOf(row["value"])));
+  };
+  try {
+    return reading(parts, read, name);
+  } catch (error) {
+    // A column of the wrong type can break the code that reads it.
+    if ([SqliteError, TypeError, RangeError].some((kind) => error instanceof kind)) return null;
+    throw error;
+  }
+}
+
 function damageIn(database: SqliteDatabase, { hasher }: Parts): string | null {
   if (pragmaNumber(database, "user_version") > SCHEMA_VERSION) return null;
   if (formatByTables(database) === null) return "the definitions of its tables are damaged";
@@ -64,8 +85,9 @@ function damageIn(database: SqliteDatabase, { hasher }: Parts): string | null {
 function reading<T>(
   { path, files, driver }: Parts,
   run: (database: SqliteDatabase) => T,
+  name = "gyre.db",
 ): T | null {
-  const file = `${path}/gyre.db`;
+  const file = `${path}/${name}`;
   if ((files.sizeBytes(file) ?? 0) < HEADER_BYTES) return null;
   const made = ["-wal", "-shm"].filter((suffix) => !files.exists(file + suffix));
   const database = driver.open(file, { readOnly: true });

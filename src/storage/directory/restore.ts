@@ -10,8 +10,8 @@ import {
   RESTORED_META,
 } from "../contract/meta-names.ts";
 import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
-import { takeLock } from "./data-directory.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
+import { DirectoryLock } from "./directory-lock.ts";
 import { encodeIdentity, type Identity } from "./identity.ts";
 import { IDENTITY_FILES } from "./identity-file.ts";
 import { type BackupMeta, decodeManifest, MANIFEST_FILE, type Manifest } from "./manifest.ts";
@@ -67,10 +67,10 @@ export async function restoreBackup(parts: RestoreParts): Promise<Manifest> {
   attempt(`create ${target}`, "Choose another directory.", () => files.makeDirectory(target));
   refuseUnlessEmpty(files, target);
   // The lock keeps a node from starting on a half-restored directory.
-  const lock = takeLock({ path: target, files });
+  const lock = new DirectoryLock({ ...parts, path: target });
   try {
     refuseUnlessEmpty(files, target);
-    await fill(parts, manifest);
+    await fill({ ...parts, ...lock.access }, manifest);
   } finally {
     lock.release();
   }

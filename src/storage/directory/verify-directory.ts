@@ -6,7 +6,9 @@ import { type Files, LockedError } from "../../env/files.ts";
 import { type SqliteDatabase, type SqliteDriver, SqliteError } from "../../env/sqlite.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import { NODE_META } from "../contract/meta-names.ts";
-import { DataDirectoryError, failure } from "./data-directory-error.ts";
+import { DataDirectoryError } from "./data-directory-error.ts";
+import { DirectoryLock, type LockedAccess } from "./directory-lock.ts";
+import { setAsideAdvice } from "./foreign-database.ts";
 import { decodeHighWater } from "./high-water.ts";
 import type { DatabaseState, Identity } from "./identity.ts";
 import { findIdentity, IDENTITY_FILES } from "./identity-file.ts";
@@ -58,23 +60,21 @@ const LAST_EXIT: Readonly<Record<LastExit["stage"], string>> = {
 
 /** Holds the lock of a stopped node's directory while `run` runs. @throws DataDirectoryError */
 export async function whileStopped<T>(
-  { path, files }: Pick<VerifyParts, "path" | "files">,
-  run: () => Promise<T>,
+  { path, files, driver }: Pick<VerifyParts, "path" | "files" | "driver">,
+  run: (access: LockedAccess) => Promise<T>,
 ): Promise<T> {
   if (!files.exists(`${path}/gyre.db`) && !IDENTITY_FILES.some((f) => files.exists(`${path}/${f}`)))
     throw new DataDirectoryError(`Cannot find a data directory at ${path}`);
-  let lock: { release(): void };
+  let lock: DirectoryLock;
   try {
-    lock = files.lock(`${path}/lock`);
+    lock = new DirectoryLock({ path, files, driver });
   } catch (cause) {
-    if (!(cause instanceof LockedError)) {
-      throw failure(`lock ${path}`, "Make it readable and writable for this user.", cause);
-    }
+    if (!(cause instanceof Error && cause.cause instanceof LockedError)) throw cause;
     const message = `Cannot use ${path}: a node is running on it. Stop the node first.`;
     throw new DataDirectoryError(message, { cause });
   }
   try {
-    return await run();
+    return await run(lock.access);
   } finally {
     lock.release();
   }
@@ -96,7 +96,10 @@ export async function verifyDirectory(parts: VerifyParts): Promise<DirectoryRepo
     if (!name.startsWith("gyre.db.") || name.endsWith("-wal") || name.endsWith("-shm")) continue;
     // The next start removes it (database-renewal.ts).
     if (name.startsWith("gyre.db.smaller")) continue;
-    findings.push(leftBehind(parts, identity, name));
+    const what = identity && setAsideAdvice(parts, name, identity.nodeId);
+    findings.push(
+      what === null ? leftBehind(parts, identity, name) : { kind: "note", where: name, what },
+    );
   }
   const databaseBytes = files.sizeBytes(`${path}/gyre.db`) ?? 0;
   const logBytes = files.sizeBytes(`${path}/gyre.db-wal`) ?? 0;
@@ -117,6 +120,9 @@ function leftBehind(
   if (name === "gyre.db.suspect") {
     const what = "a running node found a damaged row: the next start checks the whole structure";
     return { kind: "note", where: name, what };
+  }
+  if (/\.adopt(?:ing)?$/.test(name)) {
+    return { kind: "note", where: name, what: "the next start takes that database's identity" };
   }
   if (name === REPAIR_HISTORY_FILE) {
     const last = decodeLastExit(files.read(`${path}/${name}`));

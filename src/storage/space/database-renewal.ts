@@ -146,6 +146,8 @@ export class DatabaseRenewal {
 
   #begin(): void {
     const database = this.#database;
+    // SQLite opens the copy by path. This throws first if the path has left the locked directory.
+    this.#removeCopy();
     database.prepare(`ATTACH ? AS ${COPY}`).run(this.#newPath);
     this.#parts.files.closeToOthers(this.#newPath);
     // A copy left by a crash is removed anyway, so one fsync at the end is enough.

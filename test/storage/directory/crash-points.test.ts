@@ -92,6 +92,7 @@ function watchedFiles(watch: Watch): Files {
 function watchedDriver(watch: Watch): SqliteDriver {
   const open: SqliteDriver["open"] = (file, options) => {
     const database = driver.open(file, options);
+    if (options?.readOnly === true) return database;
     let isFull = true;
     const step = <T>(sql: string, run: () => T): T => {
       isFull = /synchronous=(\w+)/.exec(sql)?.[1]?.startsWith("FULL") ?? isFull;

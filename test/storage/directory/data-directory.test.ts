@@ -219,7 +219,6 @@ describe("a database that is gone", () => {
     ],
     ["of another program", "another program", () => replaceBy("CREATE TABLE t(a)")],
     ["of a newer format, foreign", "another program", () => replaceBy("PRAGMA user_version=99")],
-    ["of another node", "another node", () => copyForeign()],
     [
       "condemned while it ran",
       "found broken",
@@ -258,13 +257,6 @@ describe("a database that is gone", () => {
     const database = driver.open(file("gyre.db"));
     database.exec(sql);
     database.close();
-  }
-  function copyForeign(): void {
-    const mine = path;
-    path = join(temporary.path, "other");
-    used();
-    copyFileSync(join(temporary.path, "other", "gyre.db"), join(mine, "gyre.db"));
-    path = mine;
   }
 
   test("takes its log with it, and a second loss keeps the first's evidence", () => {
@@ -473,8 +465,8 @@ describe("a database that has lost its newest commits", () => {
   function failingAtMeta(): SqliteDriver {
     return {
       name: driver.name,
-      open: (name) => {
-        const database = driver.open(name);
+      open: (name, options) => {
+        const database = driver.open(name, options);
         return {
           exec: (sql) => database.exec(sql),
           backupTo: (file) => database.backupTo(file),

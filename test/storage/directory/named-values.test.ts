@@ -51,7 +51,7 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
     }
 
     const verify = (): Promise<DirectoryReport> =>
-      whileStopped({ path, files }, () =>
+      whileStopped({ path, files, driver }, () =>
         verifyDirectory({ path, files, driver, hasher, onProgress: () => Promise.resolve() }),
       );
 

@@ -67,7 +67,7 @@ for (const driver of drivers) {
   }
 
   function verify(): Promise<DirectoryReport> {
-    return whileStopped({ path, files }, () =>
+    return whileStopped({ path, files, driver }, () =>
       verifyDirectory({ path, files, driver, hasher, onProgress: () => Promise.resolve() }),
     );
   }

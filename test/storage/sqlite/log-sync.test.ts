@@ -59,7 +59,7 @@ test("an fsync that is under way when the directory closes ends without an error
   expect(directory.logger.lines).toEqual([]);
 });
 
-test("a start after a kill writes the log again before it opens the database", () => {
+test("a start after a kill writes the log again before it opens the database for writing", () => {
   const running = openTestDirectory(driver, path);
   commitInBackground(running);
   const killed = join(temporary.path, "killed");
@@ -71,11 +71,11 @@ test("a start after a kill writes the log again before it opens the database", (
     rewrite: (name) => void steps.push(`rewrite ${basename(name)}`),
   };
   const open: typeof driver.open = (name, options) => {
-    steps.push(`open ${basename(name)}`);
+    steps.push(`${options?.readOnly === true ? "read" : "open"} ${basename(name)}`);
     return driver.open(name, options);
   };
   openTestDirectory({ ...driver, open }, killed, "power", files).close();
-  expect(steps.slice(0, 2)).toEqual(["rewrite gyre.db-wal", "open gyre.db"]);
+  expect(steps.slice(0, 3)).toEqual(["read gyre.db", "rewrite gyre.db-wal", "open gyre.db"]);
 });
 
 test("a start gives up the reserve if writing the log again needs space, and fails if that does not help", () => {
