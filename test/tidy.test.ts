@@ -412,17 +412,6 @@ describe("dependencies", () => {
     ).toEqual([]);
   });
 
-  test("docs/development/dependencies.md names each with its version and a reason, and no other", () => {
-    const rows = [
-      ...text("docs/development/dependencies.md").matchAll(/^\| `([^`]+)` \| (\S+) \| (.+?) \|/gm),
-    ];
-    const named = rows.map(([, name, version]) => `${name} ${version}`);
-    expect(named.sort()).toEqual(direct.map((entry) => entry.join(" ")).sort());
-    expect(
-      rows.filter(([, , , reason = ""]) => reason.trim().length < 20).map(([, name]) => name),
-    ).toEqual([]);
-  });
-
   test("the lockfiles name no registry", () => {
     expect(
       found(

@@ -36,7 +36,7 @@ const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const PINNED = join(ROOT, "node_modules", ".bin");
 /** The oldest Node that Gyre starts on, for which better-sqlite3 has no addon, and the newest 22. */
 const OTHER_NODES = ["22.13.1", "22.23.3"] as const;
-/** As in docs/development/dependencies.md. */
+/** Its module loader needs the CommonJS build of the client. */
 const JEST = "jest@30.5.2";
 const VITE = join(ROOT, "node_modules/vite/dist/node/index.js");
 
