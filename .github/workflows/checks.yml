@@ -23,12 +23,12 @@ jobs:
       image: node:24-bookworm
       options: --init --tmpfs /dev/shm:exec,size=10g
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           # The upgrade tests take the older versions from the history.
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: git config --global --add safe.directory '*'
       - run: .ci/run
 
@@ -41,18 +41,18 @@ jobs:
       # Chaos creates network namespaces and mounts disks.
       options: --init --privileged --tmpfs /dev/shm:exec,size=10g
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: git config --global --add safe.directory '*'
       # Without --again, the runs in the committed record would not be repeated.
       - run: .ci/run release --again
         # Leaves time to upload the results.
         timeout-minutes: 345
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: evidence
           path: .cache/release/
