@@ -11,12 +11,14 @@ import { bindServer } from "../http-server/bind-server.ts";
 import { CLOSE_GRACE_MS, type Listener, type PeerListenOptions } from "../http-server/listener.ts";
 import { takeBytes } from "../system/send-slab.ts";
 import {
+  HEAD_BYTES_MAX,
   parseHead,
   type RequestHead,
   SWITCHING_PROTOCOLS,
   TLS_HEADER,
   UPGRADE_HEADERS,
   WANTS_TLS,
+  WANTS_TLS_HEADERS,
 } from "./peer-head.ts";
 import { plain, UpgradedSocket } from "./upgraded-socket.ts";
 
@@ -26,7 +28,6 @@ const REQUEST_MS = 60_000;
 /** Peers close idle connections after 30 s. A server that closed first could race with their next request. */
 const IDLE_MS = 65_000;
 const SWEEP_MS = 1_000;
-const HEAD_BYTES_MAX = 16_384;
 /** A peer reads each response before it sends again. A client that leaves this much unread is not a peer. */
 const UNREAD_BYTES_MAX = 65_536;
 /** Up to this size, head and body are copied into one write. Above it, the copy costs more than a second write. */
@@ -285,7 +286,8 @@ class IncomingConnection {
     this.#sinceMs = performance.now();
     const isCurrent = this.#tlsReloads === this.#listener.options.tls?.reloads;
     const keeps = keepsConnection && !this.#closing && isCurrent;
-    this.#send(response, keeps ? "" : "connection: close\r\n");
+    const upgrade = response.status === WANTS_TLS ? WANTS_TLS_HEADERS : "";
+    this.#send(response, keeps ? upgrade : `${upgrade}connection: close\r\n`);
     if (keeps) return;
     this.#over = true;
     this.#socket.destroySoon();

@@ -4,9 +4,19 @@
 export const TLS_HEADER = "gyre-tls: 1\r\n";
 /** Upgrade Required: the request was not processed, and should be sent again over TLS. */
 export const WANTS_TLS = 426;
+/** RFC 9110, 7.8 requires them with that status. */
+export const WANTS_TLS_HEADERS = "connection: upgrade\r\nupgrade: TLS/1.3, HTTP/1.1\r\n";
 /** In the request for a stream, and in the response that accepts it. */
 export const UPGRADE_HEADERS = "connection: upgrade\r\nupgrade: gyre-frames/1\r\n";
 export const SWITCHING_PROTOCOLS = 101;
+/** A longer head ends its connection without being parsed. */
+export const HEAD_BYTES_MAX = 16_384;
+
+/** A first line, then fields without folding or control characters (RFC 9112, 5). A proxy could read others differently. */
+const WELL_FORMED = /^.*\r\n(?:[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n)*$/;
+const AUTH = /\r\ngyre-auth: *([!-~]+) *\r/i;
+const CLOSES = /\r\nconnection:(?:.*,)?[ \t]*close[ \t]*[,\r]/i;
+const TLS_LINE = `\n${TLS_HEADER}`;
 
 export interface RequestHead {
   readonly path: string;
@@ -24,17 +34,16 @@ export function parseHead(text: string, bodyBytesMax: number): RequestHead | num
   if (line === null) return 400;
   if (line[1] !== "POST") return 405;
   if (/\r\ntransfer-encoding:/i.test(text)) return 411;
-  const lengths = text.match(/\r\ncontent-length:[^\r]*/gi) ?? [];
-  if (lengths.length > 1) return 400;
-  const length = lengths[0] === undefined ? "0" : /: *(\d{1,15}) *$/.exec(lengths[0])?.[1];
-  if (length === undefined) return 400;
-  if (Number(length) > bodyBytesMax) return 413;
+  const length = lengthOf(text);
+  if (length === "malformed") return 400;
+  const bodyBytes = length ?? 0;
+  if (bodyBytes > bodyBytesMax) return 413;
   return {
     path: line[2] ?? "",
-    auth: /\r\ngyre-auth: *([!-~]*) *(?=\r\n)/i.exec(text)?.[1] ?? "",
-    bodyBytes: Number(length),
-    keepsConnection: !/\r\nconnection: *close *(?=\r\n)/i.test(text),
-    knowsTls: text.includes(TLS_HEADER),
+    auth: AUTH.exec(text)?.[1] ?? "",
+    bodyBytes,
+    keepsConnection: !CLOSES.test(text),
+    knowsTls: text.includes(TLS_LINE),
     asksUpgrade: /\r\nupgrade: *gyre-frames\/1 *(?=\r\n)/i.test(text),
   };
 }
@@ -53,12 +62,22 @@ export interface ResponseHead {
 export function parseResponseHead(text: string): ResponseHead | undefined {
   const status = /^HTTP\/1\.1 (101|[2-5]\d\d)(?: |\r\n)/.exec(text)?.[1];
   if (status === undefined || /\r\ntransfer-encoding:/i.test(text)) return undefined;
-  const length = /\r\ncontent-length: *(\d{1,10})(?=\r\n)/i.exec(text)?.[1];
+  const length = lengthOf(text);
+  if (length === "malformed") return undefined;
   return {
     status: Number(status),
-    auth: /\r\ngyre-auth: *([!-~]*)(?=\r\n)/i.exec(text)?.[1] ?? "",
-    bodyBytes: length === undefined ? 0 : Number(length),
-    keepsConnection: length !== undefined && !/\r\nconnection: *close(?=\r\n)/i.test(text),
-    offersTls: text.includes(TLS_HEADER),
+    auth: AUTH.exec(text)?.[1] ?? "",
+    bodyBytes: length ?? 0,
+    keepsConnection: length !== null && !CLOSES.test(text),
+    offersTls: text.includes(TLS_LINE),
   };
+}
+
+/** Null if the head announces none. */
+function lengthOf(text: string): number | null | "malformed" {
+  if (!WELL_FORMED.test(text)) return "malformed";
+  const fields = text.match(/\r\ncontent-length:.*/gi);
+  if (fields === null) return null;
+  const digits = /^[^:]+: *(\d{1,15}) *$/.exec(fields[0])?.[1];
+  return digits === undefined || fields.length > 1 ? "malformed" : Number(digits);
 }

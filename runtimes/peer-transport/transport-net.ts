@@ -17,6 +17,7 @@ import {
 import { takeBytes } from "../system/send-slab.ts";
 import type { PeerTls, TlsAttempt } from "../tls/peer-tls.ts";
 import {
+  HEAD_BYTES_MAX,
   parseResponseHead,
   type ResponseHead,
   SWITCHING_PROTOCOLS,
@@ -46,7 +47,6 @@ const CONNECT_TIMEOUT_MS = 3_000;
 /** Shorter than the idle timeout of the peer's listener, so that no request races with its close. */
 const IDLE_MS = 30_000;
 const SWEEP_MS = 10_000;
-const HEAD_BYTES_MAX = 16_384;
 /** Up to this size, head and body are copied into one write. Above it, the copy costs more than a second write. */
 const ONE_WRITE_BYTES_MAX = 16_384;
 /** A body that spans several reads is preallocated only up to this size, because its length is unauthenticated. */
@@ -329,7 +329,7 @@ class OutgoingConnection {
     if (received === undefined) return false;
     this.#chunks = [received];
     const end = received.indexOf("\r\n\r\n", 0, "latin1");
-    if (end < 0) {
+    if (end < 0 || end > HEAD_BYTES_MAX) {
       if (received.length > HEAD_BYTES_MAX) this.close("the response head is too large");
       return false;
     }

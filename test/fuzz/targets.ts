@@ -3,6 +3,9 @@ import type { Target } from "./target.ts";
 /** Loaded on demand, so that a bug can be planted first. */
 export const TARGETS = {
   msgpack: async () => (await import("./targets/msgpack.ts")).msgpack,
+  "peer-request": async () => (await import("./targets/peer-heads.ts")).peerRequest,
+  "peer-response": async () => (await import("./targets/peer-heads.ts")).peerResponse,
+  "peer-frames": async () => (await import("./targets/peer-frames.ts")).peerFrames,
   "fast-path": async () => (await import("./targets/fast-path.ts")).fastPath,
   "batch-json": async () => (await import("./targets/batch.ts")).batchJson,
   "batch-msgpack": async () => (await import("./targets/batch.ts")).batchMsgpack,
