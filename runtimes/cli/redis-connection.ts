@@ -9,6 +9,7 @@ import type {
   RedisConnection,
   RedisServer,
 } from "../../src/cli/kit/source-access.ts";
+import { hasPassphrase } from "../../src/config/pem.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** The longest wait for the next byte of a reply. */
@@ -89,7 +90,7 @@ function checkCertificate({ cert, key }: ClientCertificate): void {
     "Cannot use --source-cert-file: want a certificate in PEM",
   );
   // OpenSSL would ask for the passphrase on the terminal.
-  if (/^(?:-----BEGIN |Proc-Type: 4,)ENCRYPTED/m.test(key))
+  if (hasPassphrase(key))
     throw usageError("Cannot use the private key: it is encrypted. Decrypt it with `openssl pkey`");
   const privateKey = parsed(
     () => createPrivateKey(key),

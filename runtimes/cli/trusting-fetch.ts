@@ -2,6 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import process from "node:process";
 import type { Fetches } from "../../src/cli/kit/platform.ts";
+import { certificatesIn } from "../../src/config/pem.ts";
 import { fetchPatiently } from "./patient-fetch.ts";
 
 /** Both functions are missing before Node 22.19. */
@@ -14,20 +15,19 @@ interface DenoApi {
   createHttpClient(options: { readonly caCerts: readonly string[] }): unknown;
 }
 
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
-
 /** A command may connect many times, and should keep its connections. */
 const made = new Map<string, Fetches>();
 
 /** As Platform.trusting. */
 export function trusting(pem: string): Fetches {
-  const fetches = made.get(pem) ?? create(certificatesIn(pem));
+  const fetches = made.get(pem) ?? create(authoritiesIn(pem));
   made.set(pem, fetches);
   return fetches;
 }
 
-function certificatesIn(pem: string): string[] {
-  const certificates = pem.match(CERTIFICATE) ?? [];
+function authoritiesIn(pem: string): string[] {
+  // OpenSSL's TRUSTED form can also mark an authority as distrusted, which would be lost here.
+  const certificates = certificatesIn(pem).filter((each) => !each.includes("BEGIN TRUSTED"));
   if (certificates.length === 0) throw new Error('it has no "-----BEGIN CERTIFICATE-----" line');
   return certificates.map((certificate, index) => {
     try {

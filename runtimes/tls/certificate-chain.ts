@@ -96,8 +96,10 @@ function isRoot(certificate: FiledCertificate): boolean {
   return hasSigned(certificate, certificate);
 }
 
-function hasSigned({ x509: issuer }: FiledCertificate, { x509 }: FiledCertificate): boolean {
-  return x509.issuer === issuer.subject && x509.verify(issuer.publicKey);
+function hasSigned({ x509: issuer }: FiledCertificate, { x509, flag }: FiledCertificate): boolean {
+  if (x509.issuer !== issuer.subject) return false;
+  // Only clients verify an HTTPS chain. They know signatures that Deno (P-521, RSA-PSS) and Bun (some RSA-PSS) do not.
+  return flag === "--https-cert" || x509.verify(issuer.publicKey);
 }
 
 /** Node gives no name at all for an empty one. */

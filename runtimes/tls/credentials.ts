@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
+import { certificatesIn, hasPassphrase, privateKeyIn } from "../../src/config/pem.ts";
 import { encodingFault } from "../../src/config/text-encoding.ts";
 import {
   ambiguousIssuer,
@@ -22,16 +23,15 @@ export interface Credentials {
   readonly ambiguity: string | null;
 }
 
-const CERTIFICATE = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----[^-]*(?:-----END [^-]+-----)?/g;
 /** In DER: the algorithm id-ecPublicKey, followed by a SEQUENCE of parameters instead of a curve's name (RFC 5480). */
 const EXPLICIT_CURVE = Buffer.from("06072a8648ce3d020130", "hex");
 
 /** @throws Error that names the file. */
 export function readPems({ certFile, keyFile, caFile }: PeerTlsConfig): Pems {
   return {
-    cert: readPem("--peer-cert", certFile),
-    key: readPem("--peer-key", keyFile),
-    ca: readPem("--peer-ca", caFile),
+    cert: certificatesIn(readPem("--peer-cert", certFile)).join(""),
+    key: privateKeyIn(readPem("--peer-key", keyFile)),
+    ca: certificatesIn(readPem("--peer-ca", caFile)).join(""),
   };
 }
 
@@ -96,7 +96,7 @@ export function readPem(flag: string, file: string): string {
   } catch (cause) {
     throw new Error(`Cannot read ${flag} ${file}: ${(cause as Error).message}`, { cause });
   }
-  if (text.includes("-----BEGIN ")) return text.replace(/^\ufeff/, "");
+  if (text.includes("-----BEGIN ")) return text;
   const isPem = text.replaceAll("\0", "").includes("-----BEGIN ");
   const reason = isPem ? encodingFault(text) : 'it is not a PEM file (no "-----BEGIN ..." line)';
   throw new Error(`Cannot use ${flag} ${file}: ${reason}`);
@@ -107,7 +107,7 @@ export function parseCertificates(
   file: string,
   text: string,
 ): Chain {
-  const [first, ...rest] = (text.match(CERTIFICATE) ?? []).map((pem, index) => {
+  const [first, ...rest] = certificatesIn(text).map((pem, index) => {
     try {
       return { x509: new X509Certificate(pem), flag, file };
     } catch (cause) {
@@ -121,7 +121,7 @@ export function parseCertificates(
 
 export function parseKey(flag: string, file: string, text: string): KeyObject {
   const refusal = `Cannot use ${flag} ${file}`;
-  if (/BEGIN ENCRYPTED|^Proc-Type: 4,ENCRYPTED/m.test(text)) {
+  if (hasPassphrase(text)) {
     throw new Error(`${refusal}: it has a passphrase. Remove that with \`openssl pkey\``);
   }
   try {

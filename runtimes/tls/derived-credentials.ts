@@ -4,6 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import {
+  createHash,
   createPrivateKey,
   createPublicKey,
   generateKeyPairSync,
@@ -34,7 +35,7 @@ interface Party {
   readonly privateKey: KeyObject;
 }
 
-/** DER tags (X.690). The last two are the fields [0] and [3] of a certificate (RFC 5280, 4.1). */
+/** DER tags (X.690). The last three are numbered fields of RFC 5280 (4.1 and 4.2.1.1). */
 const TAG = {
   boolean: 0x01,
   integer: 0x02,
@@ -48,11 +49,18 @@ const TAG = {
   set: 0x31,
   version: 0xa0,
   extensions: 0xa3,
+  keyIdentifier: 0x80,
 } as const;
 
 const ED25519 = sequence(objectId("2b6570"));
 const COMMON_NAME = objectId("550403");
 const BASIC_CONSTRAINTS = objectId("551d13");
+const KEY_USAGE = objectId("551d0f");
+const SUBJECT_KEY_ID = objectId("551d0e");
+const AUTHORITY_KEY_ID = objectId("551d23");
+/** Key usages: the number of unused bits, then the bits. */
+const KEY_CERT_SIGN = der(TAG.bits, Buffer.of(2, 0x04));
+const DIGITAL_SIGNATURE = der(TAG.bits, Buffer.of(7, 0x80));
 const TRUE = der(TAG.boolean, Buffer.of(0xff));
 /** From 1970 to the time that means "no expiry" (RFC 5280, 4.1.2.5), so that no clock is wrong enough to matter. */
 const ALWAYS = sequence(
@@ -85,7 +93,6 @@ function authorityOf({ keyId, key }: { keyId: string; key: Uint8Array }): Party 
 
 /** As PEM. A self-signed certificate is an authority, and no other can sign. */
 function certificate(subject: Party, issuer: Party): string {
-  const constraints = subject === issuer ? sequence(TRUE) : sequence();
   const signed = sequence(
     der(TAG.version, integer(2)),
     // The first byte keeps the serial number positive.
@@ -94,12 +101,32 @@ function certificate(subject: Party, issuer: Party): string {
     nameOf(issuer),
     ALWAYS,
     nameOf(subject),
-    createPublicKey(subject.privateKey).export({ type: "spki", format: "der" }),
-    der(TAG.extensions, sequence(sequence(BASIC_CONSTRAINTS, TRUE, der(TAG.octets, constraints)))),
+    publicKeyOf(subject),
+    der(TAG.extensions, extensions(subject, issuer)),
   );
   const signature = der(TAG.bits, Buffer.of(0), sign(null, signed, issuer.privateKey));
   const base64 = sequence(signed, ED25519, signature).toString("base64");
   return `-----BEGIN CERTIFICATE-----\n${base64.replace(/.{1,64}/g, "$&\n")}-----END CERTIFICATE-----\n`;
+}
+
+/** Those that RFC 5280, 4.2.1 requires. TRUE after an id marks the extension as critical. */
+function extensions(subject: Party, issuer: Party): Buffer {
+  const isAuthority = subject === issuer;
+  const value = (content: Uint8Array): Buffer => der(TAG.octets, content);
+  return sequence(
+    sequence(BASIC_CONSTRAINTS, TRUE, value(isAuthority ? sequence(TRUE) : sequence())),
+    sequence(KEY_USAGE, TRUE, value(isAuthority ? KEY_CERT_SIGN : DIGITAL_SIGNATURE)),
+    sequence(SUBJECT_KEY_ID, value(der(TAG.octets, keyIdentifier(subject)))),
+    sequence(AUTHORITY_KEY_ID, value(sequence(der(TAG.keyIdentifier, keyIdentifier(issuer))))),
+  );
+}
+
+function keyIdentifier(party: Party): Buffer {
+  return createHash("sha256").update(publicKeyOf(party)).digest().subarray(0, 20);
+}
+
+function publicKeyOf({ privateKey }: Party): Buffer {
+  return createPublicKey(privateKey).export({ type: "spki", format: "der" });
 }
 
 function nameOf({ name }: Party): Buffer {

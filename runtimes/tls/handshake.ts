@@ -16,7 +16,8 @@ export interface Pems {
   readonly ca: string;
 }
 
-const MIN_VERSION = "TLSv1.3";
+/** By default, NODE_TLS_REJECT_UNAUTHORIZED=0 would turn the check of the peer off. */
+const STRICT = { minVersion: "TLSv1.3", rejectUnauthorized: true } as const;
 const UNKNOWN_AUTHORITY = "is not signed by an authority in this node's --peer-ca";
 
 /** By OpenSSL's verification error. Each completes "the certificate ...". */
@@ -33,13 +34,12 @@ const VERIFY_ERRORS: Readonly<Record<string, string>> = {
 };
 
 export function tlsClient(pems: Pems, to: ConnectionOptions): TLSSocket {
-  return connect({ ...to, ...pems, minVersion: MIN_VERSION, checkServerIdentity: () => undefined });
+  return connect({ ...to, ...pems, ...STRICT, checkServerIdentity: () => undefined });
 }
 
 /** This server never listens: sockets are handed to it as `connection` events. */
 export function tlsServer(pems: Pems, more: Pick<TlsOptions, "ALPNProtocols"> = {}): Server {
-  const options = { minVersion: MIN_VERSION, requestCert: true, rejectUnauthorized: true } as const;
-  return createServer({ ...more, ...pems, ...options });
+  return createServer({ ...more, ...pems, ...STRICT, requestCert: true });
 }
 
 /** Why this side refused the other's certificate, as the end of "the certificate ...". Null if it did not. */

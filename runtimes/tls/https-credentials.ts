@@ -4,6 +4,7 @@ import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { connect, createServer, type Server } from "node:tls";
 import type { HttpsConfig } from "../../src/config/config-https.ts";
+import { certificatesIn, isTruncated, privateKeyIn } from "../../src/config/pem.ts";
 import { buildChain, type Chain, describe } from "./certificate-chain.ts";
 import { isKeyOf, parseCertificates, parseKey, readPem } from "./credentials.ts";
 import { pipeTo } from "./handshake.ts";
@@ -18,7 +19,11 @@ export interface KeyPair {
 
 /** @throws Error that names the file. */
 export function readKeyPair({ certFile, keyFile }: HttpsFiles): KeyPair {
-  return { cert: readPem("--https-cert", certFile), key: readPem("--https-key", keyFile) };
+  const chain = readPem("--https-cert", certFile);
+  // A file that is cut off within a BEGIN line parses, but lacks an intermediate.
+  if (isTruncated(chain)) throw new Error(`Cannot use --https-cert ${certFile}: it is truncated`);
+  const key = privateKeyIn(readPem("--https-key", keyFile));
+  return { cert: certificatesIn(chain).join(""), key };
 }
 
 /** Does not check dates. @throws Error that names the file and the cause. */
@@ -28,10 +33,6 @@ export async function checkKeyPair(
   nowMs: number,
 ): Promise<Chain> {
   const [own, ...intermediates] = parseCertificates("--https-cert", certFile, pair.cert);
-  // A file that is cut off within a BEGIN line parses, but lacks an intermediate.
-  const lastMarker = pair.cert.match(/^-.*/gm)?.at(-1) ?? "";
-  if (!lastMarker.startsWith("-----END "))
-    throw new Error(`Cannot use --https-cert ${certFile}: it is truncated`);
   const refusal = `Cannot use --https-cert ${certFile} with --https-key ${keyFile}`;
   if (!isKeyOf(own, parseKey("--https-key", keyFile, pair.key))) {
     throw new Error(
@@ -45,7 +46,7 @@ export async function checkKeyPair(
 
 /** This server never listens: sockets are handed to it as `connection` events. */
 export function httpsServer(pair: KeyPair): Server {
-  return createServer({ ...pair, minVersion: "TLSv1.2", ALPNProtocols: ["http/1.1"] });
+  return createServer({ ...pair, minVersion: "TLSv1.2", ALPNProtocols: ["http/1.1", "http/1.0"] });
 }
 
 /** Each runtime has kinds of keys that it loads but cannot sign with. Resolves to the error, or null. */

@@ -3,7 +3,7 @@
  * be signed by the cluster's authority; its names are not checked, because node addresses change. Authentication with
  * the cluster secret still applies on top.
  */
-import type { Socket } from "node:net";
+import { isIP, type Socket } from "node:net";
 import type { Server, TLSSocket } from "node:tls";
 import type { PeerTlsOptions } from "../../src/config/config-peer-tls.ts";
 import type { Env } from "../../src/env/env.ts";
@@ -90,7 +90,10 @@ export class PeerTls implements PeerTlsStatus {
   #attempt(peer: Peer, derived: DerivedCredentials | null): TlsAttempt {
     const { url, host, port } = peer;
     const offer = derived && { ALPNProtocols: [AUTO_PROTOCOL, derived.issuer] };
-    const socket = tlsClient(this.#pems(derived), { host, port, ...offer }).setNoDelay(true);
+    // For proxies that route by name. SNI allows neither an address nor a trailing dot (RFC 6066, 3).
+    const name = isIP(host) === 0 && { servername: host.replace(/\.$/, "") };
+    const to = { host, port, ...name, ...offer };
+    const socket = tlsClient(this.#pems(derived), to).setNoDelay(true);
     const hasFallback = derived !== null && this.#files !== null;
     return {
       socket,

@@ -1,13 +1,17 @@
 import { describe, expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import { systemCrypto as crypto } from "../../runtimes/system/system-crypto.ts";
 import { announcedAuthority, onFirstRecord } from "../../runtimes/tls/client-hello.ts";
 import { deriveCredentials } from "../../runtimes/tls/derived-credentials.ts";
+import { type Pems, trialHandshake } from "../../runtimes/tls/handshake.ts";
 import { NO_EXPIRY_MS } from "../../src/env/peer-tls-status.ts";
-import { RUNTIME } from "../support/sqlite-drivers.ts";
+import { RUNTIME, temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 /** That of the worked example in docs/internals/protocol/authentication.md. */
 const SECRET = Uint8Array.from({ length: 32 }, (_, index) => index);
@@ -29,6 +33,33 @@ describe.skipIf(RUNTIME === "deno")("credentials from the cluster secret", () =>
     expect(one.key).not.toBe(other.key);
     const [own, authority] = [new X509Certificate(one.cert), new X509Certificate(other.ca)];
     expect([own.verify(authority.publicKey), own.ca, authority.ca]).toEqual([true, false, true]);
+  });
+
+  // The file has what 0.4.0 derived from SECRET: certificates without key identifiers or key usage.
+  test("are accepted by the authority of 0.4.0, and accept its certificate", async () => {
+    const file = join(import.meta.dirname, "derived-by-0.4.0.json");
+    const released: Pems = JSON.parse(readFileSync(file, "utf8"));
+    const { pems } = derive();
+    expect(await trialHandshake({ ...pems, ca: released.ca })).toBeNull();
+    expect(await trialHandshake({ ...released, ca: pems.ca })).toBeNull();
+  });
+
+  // A peer whose authority has another identifier would refuse the certificate.
+  test("name their authority by the key identifier of the worked example", () => {
+    const { raw } = new X509Certificate(derive().pems.cert);
+    expect(raw.toString("hex")).toContain("8014d7267285a9aaba8d1e8c4e87035c0cd3c8abcf8c");
+  });
+
+  test("pass OpenSSL's strict check of RFC 5280", () => {
+    const directory = temporaryDirectory();
+    try {
+      const [{ cert, ca }, file] = [derive().pems, join(directory.path, "ca.pem")];
+      writeFileSync(file, ca);
+      const args = ["verify", "-x509_strict", "-CAfile", file];
+      expect(execFileSync("openssl", args, { input: cert, encoding: "utf8" })).toContain("OK");
+    } finally {
+      directory.remove();
+    }
   });
 
   test("are valid whatever the clock says", () => {

@@ -13,9 +13,11 @@ import { HttpsCertificate } from "../../runtimes/tls/https-certificate.ts";
 import { freePorts } from "../harness/ports.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
+import { PEM_LAYOUTS } from "../support/pem-layouts.ts";
 import { temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 const DAY_MS = 86_400_000;
+const MAY_SIGN = ["-addext", "basicConstraints=critical,CA:TRUE"];
 const directory = temporaryDirectory();
 const at = (name: string) => join(directory.path, name);
 const read = (name: string) => readFileSync(at(name), "utf8");
@@ -28,6 +30,8 @@ beforeAll(() => {
   makeCertificate(directory.path, "renewed", "ca", { days: 20 }, "IP:127.0.0.1");
   makeCertificate(directory.path, "expired", "ca", { days: -1 }, "IP:127.0.0.1");
   makeCertificate(directory.path, "named", "ca", {}, "DNS:*.kv.example,DNS:one.example");
+  makeCertificate(directory.path, "middle", "ca", { request: MAY_SIGN });
+  makeCertificate(directory.path, "low", "middle", {}, "IP:127.0.0.1");
   makeAuthority(directory.path, "other-ca");
   makeCertificate(directory.path, "stranger", "other-ca", {}, "IP:127.0.0.1");
 });
@@ -104,6 +108,27 @@ describe("the certificate", () => {
     expect(Math.round((beforeMs - certificate.expiresAtMs) / DAY_MS)).toBe(10);
   });
 
+  test.each(PEM_LAYOUTS)("is served and trusted from combined files with %s", async (_, layOut) => {
+    const [chain, key] = [read("low.pem") + read("middle.pem"), read("low.key")];
+    writeFileSync(at("laid-out.pem"), layOut(key + chain));
+    writeFileSync(at("laid-out.key"), layOut(chain + key));
+    const { url } = await serve("laid-out");
+    const { fetch } = trusting(layOut(read("named.pem") + read("ca.pem")));
+    expect((await fetch(url, {})).status).toBe(204);
+  });
+
+  test.each([
+    ["P-521", ["ec", "-pkeyopt", "ec_paramgen_curve:P-521"], []],
+    ["RSA-PSS", ["rsa:2048"], ["-sigopt", "rsa_padding_mode:pss"]],
+  ])("expires with an intermediate that signs with %s", async (_, kind, signing) => {
+    const key = ["-nodes", "-newkey", ...kind];
+    makeCertificate(directory.path, "brief", "ca", { days: 2, key, request: MAY_SIGN });
+    makeCertificate(directory.path, "lasting", "brief", { signing });
+    writeFileSync(at("lasting.pem"), read("lasting.pem") + read("brief.pem"));
+    const { certificate } = await serve("lasting");
+    expect(Math.round((certificate.expiresAtMs - Date.now()) / DAY_MS)).toBe(2);
+  });
+
   const cut = (file: string, text: () => string) => () => {
     install("renewed");
     writeFileSync(file, text());
@@ -159,6 +184,22 @@ describe("the listener", () => {
     expect(await ask(plain(port))).toMatch(/^HTTP\/1.1 400 .*This port serves HTTPS/s);
     expect(await ask(await secure(plain(port)))).toMatch(/^HTTP\/1.1 204/);
     expect(seen.requests).toBe(1);
+  });
+
+  test.each([
+    ["http/1.0", "http/1.0"],
+    ["h2 http/1.0 http/1.1", "http/1.1"],
+  ])("serves a client that offers %s with %s", async (offers, chosen) => {
+    const { port } = await serve("first");
+    const to = { socket: plain(port), host: "127.0.0.1", ca: read("ca.pem") };
+    const socket = connectTls({ ...to, ALPNProtocols: offers.split(" ") }).on(
+      "error",
+      () => undefined,
+    );
+    await once(socket, "secureConnect");
+    expect(socket.alpnProtocol).toBe(chosen);
+    socket.write(`GET / ${chosen.toUpperCase()}\r\nhost: x\r\n\r\n`);
+    expect(String((await once(socket, "data"))[0])).toMatch(/^HTTP\/1.[01] 204/);
   });
 
   test("closes a handshake that is silent, or that trickles", async () => {

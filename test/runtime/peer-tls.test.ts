@@ -11,6 +11,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
+import process from "node:process";
 import { setImmediate } from "node:timers/promises";
 import { listenPeer } from "../../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../../runtimes/peer-transport/transport-net.ts";
@@ -22,6 +23,7 @@ import type { PeerTlsConfig } from "../../src/config/config-peer-tls.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { freePorts } from "../harness/ports.ts";
 import { makeAsDocumented, makeAuthority, makeCertificate } from "../support/certificates.ts";
+import { PEM_LAYOUTS } from "../support/pem-layouts.ts";
 import { RUNTIME, temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 const directory = temporaryDirectory();
@@ -161,6 +163,8 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
   test("is refused where one of two has none and the other wants it", async () => {
     const strict = await listening(await tlsOf("strict"));
     expect(await calling(strict.url, null)("x".repeat(200_000))).toBe("426 ");
+    const { headers } = await fetch(strict.url, { method: "POST" });
+    expect(headers.get("upgrade")).toBe("TLS/1.3, HTTP/1.1");
     const plain = await listening(null);
     expect(await calling(plain.url, await tlsOf("strict"))("a secret")).toContain(
       "needs --peer-allow-plain",
@@ -185,6 +189,34 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     expect([ours.failedHandshakes, theirs.failedHandshakes]).toEqual([2, 1]);
     expect(theirs.trouble([here.url])).toContain(`TLS fails with every peer. ${here.url}`);
     expect(ours.trouble([there.url, "http://127.0.0.1:1"])).toBeNull();
+  });
+
+  test("checks both sides although NODE_TLS_REJECT_UNAUTHORIZED is 0", async () => {
+    process.env["NODE_TLS_REJECT_UNAUTHORIZED"] = "0";
+    undo.push(() => Object.assign(process.env, { NODE_TLS_REJECT_UNAUTHORIZED: "1" }));
+    write("both.pem", "ca.pem", "other-ca.pem");
+    const [ours, theirs] = [await open("node"), await open("stranger", "both")];
+    expect(await calling((await listening(theirs)).url, ours)("x")).toContain("is not signed");
+    expect(await calling((await listening(ours)).url, theirs)("x")).toContain("refuses this node");
+  });
+
+  test.each(["localhost", "127.0.0.1"])("sends a name as SNI, but no address: %s", async (host) => {
+    const { url, passed } = await listening(await open("node"));
+    const named = url.replace("127.0.0.1", host);
+    expect(await calling(named, await open("node"))("x")).toBe("200 x");
+    expect(passed().includes(host)).toBe(host === "localhost");
+    write("both.pem", "ca.pem", "other-ca.pem");
+    expect(await calling(named, await open("stranger", "both"))("x")).toContain(
+      "refuses this node",
+    );
+  });
+
+  test.each(PEM_LAYOUTS)("starts with combined files that have %s", async (_, layOut) => {
+    write("all.pem", "low.pem", "low.key", "middle.pem");
+    write("roots.pem", "other-ca.pem", "ca.pem");
+    for (const file of ["all.pem", "roots.pem"].map(at))
+      writeFileSync(file, layOut(readFileSync(file, "utf8")));
+    await open("all", "roots", { keyFile: at("all.pem") });
   });
 
   test("cuts a node off only until a handshake succeeds", async () => {

@@ -16,6 +16,10 @@ interface CertificateOptions {
   readonly days?: number;
   /** More arguments of `openssl req`, such as `-addext`. */
   readonly request?: readonly string[];
+  /** Replaces the arguments that choose a P-256 key. Not for an authority. */
+  readonly key?: readonly string[];
+  /** More arguments of `openssl x509`, such as `-sigopt`. Not for an authority. */
+  readonly signing?: readonly string[];
 }
 
 /** An authority, whose certificate is `<name>.pem` in the directory. */
@@ -43,15 +47,15 @@ export function makeCertificate(
   directory: string,
   name: string,
   authority: string,
-  { days = 30, request = [] }: CertificateOptions = {},
+  { days = 30, request = [], key = CURVE, signing = [] }: CertificateOptions = {},
   altName = `DNS:${name}`,
 ): void {
   const at = (file: string) => join(directory, file);
   const csr = at(`${name}.csr`);
   const names = ["-subj", `/CN=${name}`, "-addext", `subjectAltName=${altName}`];
-  openssl("req", ...CURVE, "-keyout", at(`${name}.key`), "-out", csr, ...names, ...request);
+  openssl("req", ...key, "-keyout", at(`${name}.key`), "-out", csr, ...names, ...request);
   const signer = ["-CA", at(`${authority}.pem`), "-CAkey", at(`${authority}.key`)];
-  const signed = [...signer, "-copy_extensions", "copy", "-days", `${days}`];
+  const signed = [...signer, ...signing, "-copy_extensions", "copy", "-days", `${days}`];
   openssl("x509", "-req", "-in", csr, ...signed, "-out", at(`${name}.pem`));
 }
 

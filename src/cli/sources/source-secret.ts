@@ -1,4 +1,5 @@
 /** The credentials of a source. They have their own flags and variable, so Gyre's token is never sent instead. */
+import { certificatesIn, privateKeyIn } from "../../config/pem.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
 import { usageError } from "../kit/errors.ts";
 import { terminalName } from "../kit/output.ts";
@@ -7,7 +8,6 @@ import type { ClientCertificate } from "../kit/source-access.ts";
 
 export const SECRET_PLACES = "GYRE_SOURCE_SECRET or the file of --source-secret-file";
 const QUOTED_CHARS_MAX = 300;
-const PRIVATE_KEY = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----.*?-----END \1-----/s;
 
 /** @throws CliError (usage), which names neither the secret nor the path: one may be given in place of the other. */
 export async function readSecret(
@@ -37,8 +37,7 @@ export async function readClientCertificate(
   const cert = await readFlagFile(platform, "--source-cert-file", certPath);
   const key =
     keyPath === undefined ? cert : await readFlagFile(platform, "--source-key-file", keyPath);
-  // Deno looks for a key only in the first block of a text.
-  return { cert, key: PRIVATE_KEY.exec(key)?.[0] ?? "" };
+  return { cert: certificatesIn(cert).join(""), key: privateKeyIn(key) };
 }
 
 async function readFlagFile({ files }: Platform, flag: string, path: string): Promise<string> {
