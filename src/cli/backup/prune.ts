@@ -178,10 +178,16 @@ async function deleteExpired(
   repository: Repository,
   verdicts: readonly Verdict[],
 ): Promise<void> {
+  let hasDeleted = false;
   for (const { generation, isKept } of verdicts.toReversed()) {
     if (isKept || (await deleteGeneration(repository, generation)) === 0) continue;
     await platform.stderr.write(`deleted the generation ${generation}, as --keep says\n`);
+    hasDeleted = true;
   }
+  if (!hasDeleted || repository.store.keepsVersions !== true) return;
+  await platform.stderr.write(
+    "warning: the bucket keeps old versions, so the deleted files take space until a lifecycle rule with NoncurrentVersionExpiration removes them. Never let a rule expire current objects\n",
+  );
 }
 
 type Sized = Verdict & { readonly bytes: number };

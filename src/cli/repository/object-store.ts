@@ -30,6 +30,8 @@ export interface ObjectStore {
   timeMs(): number | undefined;
   /** A missing object is no error. */
   remove(name: string): Promise<void>;
+  /** Set once a removal has only hidden its object, as in a bucket with versioning. */
+  readonly keepsVersions?: boolean;
   /** Does nothing unless the folder is empty. */
   removeFolder(folder: string): Promise<void>;
 }

@@ -1,4 +1,5 @@
 /** Carries signed requests to a bucket, and explains why one got no response. */
+import { certificatesIn } from "../../config/pem.ts";
 import { BucketFetchError, type BucketRequest } from "../kit/bucket-fetch.ts";
 import { usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
@@ -59,7 +60,8 @@ export class S3Connection {
     const text = await this.#platform.files.readText(path).catch((cause: Error) => {
       throw usageError(`Cannot use AWS_CA_BUNDLE. ${cause.message}`, cause);
     });
-    if (text?.includes("CERTIFICATE-----")) return text;
+    const certificates = certificatesIn(text ?? "");
+    if (certificates.length > 0) return certificates.join("");
     const fault = text === undefined ? "does not exist" : "holds no certificate in PEM format";
     throw usageError(`Cannot use AWS_CA_BUNDLE: ${path} ${fault}`);
   }

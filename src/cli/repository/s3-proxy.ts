@@ -33,22 +33,33 @@ export function proxyFor(
   );
 }
 
-/** An entry is `*`, a range of IPv4 addresses, or a host with an optional port. A name covers its subdomains. */
+/** An entry is `*`, a range of addresses, or a host with an optional port. A name covers its subdomains. */
 function matches(entry: string, { hostname, port, protocol }: URL): boolean {
-  if (entry === "*" || `[${entry}]` === hostname) return true;
-  const [, network = "", bits] = /^(.+)\/(\d|[12]\d|3[0-2])$/.exec(entry) ?? [];
-  if (bits !== undefined) {
-    const size = 2 ** (32 - Number(bits));
-    return Math.floor(ipv4Of(network) / size) === Math.floor(ipv4Of(hostname) / size);
+  if (entry === "*") return true;
+  const address = bitsOf(hostname);
+  const [, start = "", length] = /^(.*?)(?:\/(\d+))?$/.exec(entry) ?? [];
+  const network = bitsOf(start);
+  if (network !== null) {
+    const bits = Number(length ?? network.length);
+    if (address?.length !== network.length || bits > network.length) return false;
+    return address.startsWith(network.slice(0, bits));
   }
-  const [, name = "", wantedPort] = /^(?:\*?\.)?(.*?)(?::(\d+))?$/.exec(entry) ?? [];
+  const [, name = "", wantedPort] = /^(?:\*?\.)?(.*?)\.?(?::(\d+))?$/.exec(entry) ?? [];
   const usualPort = protocol === "https:" ? "443" : "80";
   if (name === "" || (wantedPort !== undefined && wantedPort !== (port || usualPort))) return false;
-  return hostname === name || (Number.isNaN(ipv4Of(hostname)) && hostname.endsWith(`.${name}`));
+  if (address !== null) return address === bitsOf(name);
+  return `.${hostname.replace(/\.$/, "")}`.endsWith(`.${name}`);
 }
 
-/** NaN for any other text. */
-function ipv4Of(text: string): number {
-  if (!/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) return Number.NaN;
-  return text.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
+/** An IP address as 32 or 128 binary digits. Null for any other text. */
+function bitsOf(text: string): string | null {
+  const binary = (parts: readonly string[], radix: number, bits: number): string =>
+    parts.map((part) => Number.parseInt(part, radix).toString(2).padStart(bits, "0")).join("");
+  if (/^\d{1,3}(\.\d{1,3}){3}$/.test(text)) return binary(text.split("."), 10, 8);
+  const ipv6 = orNull(() => new URL(`http://[${text.replace(/^\[(.*)\]$/, "$1")}]`).hostname);
+  if (ipv6 === null) return null;
+  const [high = "", low = ""] = ipv6
+    .split("::")
+    .map((half) => binary(half.match(/\w+/g) ?? [], 16, 16));
+  return high + low.padStart(128 - high.length, "0");
 }

@@ -1,7 +1,7 @@
 /** The objects of a repository in an S3 bucket. It uses four requests, which all compatible servers have. */
 import { AwsV4Signer } from "aws4fetch";
 import { md5 } from "hash-wasm";
-import { base64Encode, hexToBytes } from "../../core/base/bytes.ts";
+import { base64Encode, equalBytes, hexToBytes } from "../../core/base/bytes.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import { terminalName } from "../kit/output.ts";
@@ -44,6 +44,7 @@ interface S3Request {
 
 export class S3Store implements ObjectStore {
   readonly name: string;
+  keepsVersions = false;
   readonly #platform: Platform;
   readonly #address: S3Address;
   readonly #options: S3Options;
@@ -120,9 +121,10 @@ export class S3Store implements ObjectStore {
     return entries;
   }
 
-  /** Undefined if there is no such object. All four requests can be repeated. */
+  /** Undefined if there is no such object. */
   async #send(request: S3Request): Promise<Uint8Array | undefined> {
     const backoff = createBackoff(this.#platform, this.#options.retryBudgetMs);
+    let isRetry = false;
     for (let mayAdjustClock = true; ; ) {
       const skewMs = this.#skewMs;
       const outcome = await this.#attempt(request);
@@ -131,10 +133,9 @@ export class S3Store implements ObjectStore {
         mayAdjustClock = false;
         continue;
       }
-      const act = { GET: "read", PUT: "write", DELETE: "delete" }[request.method];
-      const what =
-        request.name === null ? `list ${this.name}` : `${act} ${this.name}/${request.name}`;
-      const message = `Cannot ${what}: ${terminalName(outcome.reason)}`;
+      if (isRetry && !outcome.isTransient && (await this.#isStored(request))) return undefined;
+      isRetry = true;
+      const message = `Cannot ${this.#describe(request)}: ${terminalName(outcome.reason)}`;
       if (outcome.isTransient && !this.#options.isStopped() && (await backoff.pause())) {
         if (outcome.isStall) await this.#platform.stderr.write(`retrying: ${message}\n`, "warning");
         continue;
@@ -145,6 +146,19 @@ export class S3Store implements ObjectStore {
     }
   }
 
+  /** Whether an earlier attempt of a put has succeeded. A locked bucket then refuses the retry as an overwrite. */
+  async #isStored({ name, body }: S3Request): Promise<boolean> {
+    if (body === undefined || this.#options.isStopped()) return false;
+    // If the read fails too, the caller reports why the put was refused.
+    const stored = await this.#send({ method: "GET", name }).catch(() => undefined);
+    return stored !== undefined && equalBytes(stored, body);
+  }
+
+  #describe({ method, name }: S3Request): string {
+    const act = { GET: "read", PUT: "write", DELETE: "delete" }[method];
+    return name === null ? `list ${this.name}` : `${act} ${this.name}/${name}`;
+  }
+
   async #attempt(request: S3Request): Promise<Uint8Array | undefined | Failure> {
     const { method, body } = request;
     const { url, headers } = await this.#sign(request);
@@ -152,9 +166,7 @@ export class S3Store implements ObjectStore {
     const sent = await this.#connection.send(url.href, { method, headers, body });
     if ("reason" in sent) return sent;
     const { response, bytes } = sent;
-    const dateMs = Date.parse(response.headers.get("date") ?? "");
-    // Not `dateMs || ...`: once optimized, Bun 1.4 can take this NaN for true.
-    if (!Number.isNaN(dateMs)) this.#timeMs = dateMs;
+    this.#observe(method, response);
     const isObject = method === "GET" && request.name !== null;
     if (response.ok && isObject) return bytes;
     const xml = textOf(bytes);
@@ -176,6 +188,13 @@ export class S3Store implements ObjectStore {
         EDGE_STATUSES.includes(response.status) ||
         TRANSIENT_CODES.includes(code ?? ""),
     };
+  }
+
+  #observe(method: S3Request["method"], { headers }: Response): void {
+    const dateMs = Date.parse(headers.get("date") ?? "");
+    // Not `dateMs || ...`: once optimized, Bun 1.4 can take this NaN for true.
+    if (!Number.isNaN(dateMs)) this.#timeMs = dateMs;
+    this.keepsVersions ||= method === "DELETE" && headers.get("x-amz-delete-marker") === "true";
   }
 
   async #sign({ method, name, query = {}, body }: S3Request): ReturnType<AwsV4Signer["sign"]> {
@@ -210,6 +229,7 @@ export class S3Store implements ObjectStore {
     const right = headers.get("x-amz-bucket-region") ?? elements(xml, "Region")[0] ?? region;
     if (right !== region) return `the bucket is in the region ${right}. Set AWS_REGION=${right}`;
     if (code === "InvalidObjectState") return "it is archived, and must be retrieved first";
+    if (code === "ObjectLockedByBucketPolicy") return "a lock rule of the bucket still protects it";
     const advice = this.#endpointAdvice();
     if (code === "NoSuchBucket") {
       return `there is no bucket ${bucket} at ${new URL(url).origin}${advice}`;

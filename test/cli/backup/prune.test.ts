@@ -31,6 +31,20 @@ test.each([
   expect(made.platform.errText()).not.toContain("warning");
 });
 
+test("pruning warns once if the bucket only hides what is deleted", async () => {
+  const made = new MadeUpPoints();
+  const all = await fulls(made, 60, 50, 40);
+  made.s3.intercept = ({ method }, serve) => {
+    const response = made.dated(serve());
+    if (method === "DELETE") response.headers.set("x-amz-delete-marker", "true");
+    return response;
+  };
+  expect(await pruned(made)).toEqual(all.slice(2));
+  expect(made.platform.errText().match(/^warning: .*NoncurrentVersionExpiration/gm)).toHaveLength(
+    1,
+  );
+});
+
 test("a point that ended within the period does not replace the one before it", async () => {
   const made = new MadeUpPoints();
   const before = await made.add(40);

@@ -37,6 +37,18 @@ test.each([
   ["0.0.0.0/0", "s3.test", false],
   ["2.3", "10.1.2.3", false],
   ["::1", "[::1]:9000", true],
+  ["0:0::1", "[::1]", true],
+  ["[::1]:9000", "[::1]:9000", true],
+  ["[::1]:9000", "[::1]", false],
+  ["10.1.2.3:443", "10.1.2.3", true],
+  ["fc00::/7", "[fd12::1]", true],
+  ["fc00::/8", "[fd12::1]", false],
+  ["[fd00::10]/124", "[fd00::1f]", true],
+  ["fd00::10/124", "[fd00::20]", false],
+  ["::/0", "10.1.2.3", false],
+  ["10.1.2.3/33", "10.1.2.3", false],
+  ["s3.test", "b.s3.test.", true],
+  ["s3.test.:443", "s3.test", true],
   [",", "s3.test.", false],
 ])("NO_PROXY=%s exempts %s: %j", (list, host, isDirect) => {
   const proxy = chosen(`https://${host}`, { HTTPS_PROXY: "http://proxy", NO_PROXY: list });

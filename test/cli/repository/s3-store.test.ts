@@ -84,6 +84,19 @@ test.each<[string, () => Response]>([
   expect((await store.list("f")).objects).toEqual(["1"]);
 });
 
+test.each([
+  ["the same bytes", BYTES, "stored"],
+  ["other bytes", Uint8Array.of(1, 2, 4), "a lock rule"],
+  ["nothing", undefined, "a lock rule"],
+])("the refused retry of a put is judged by the object: %s", async (_, stored, outcome) => {
+  const { s3, store } = open("s3://bucket");
+  if (stored !== undefined) s3.objects.set("1", stored);
+  const responses = [new Response("", { status: 524 }), s3Error(403, "ObjectLockedByBucketPolicy")];
+  s3.intercept = (_, serve) => responses.shift() ?? serve();
+  expect(await store.put("1", BYTES).then(() => "stored", String)).toContain(outcome);
+  expect(s3.requests.map(({ method }) => method)).toEqual(["PUT", "PUT", "GET"]);
+});
+
 test("a wrong clock is corrected by the server's", async () => {
   const { s3, store } = open();
   const date = "Fri, 01 Jan 2027 12:00:00 GMT";
@@ -163,6 +176,14 @@ describe("a request without a response", () => {
     expect(said + platform.errText()).not.toContain("hunter2");
     expect(requests[0]).toMatchObject({ proxy: `${SECURE.HTTPS_PROXY}/`, stallMs: 5_000 });
     expect([requests.length > 1, platform.errText() !== ""]).toEqual([isRetried, isRetried]);
+  });
+
+  test("has trusted the certificates of AWS_CA_BUNDLE in their strict form", async () => {
+    const run = failing(new Error("sent"), { ...SECURE, AWS_CA_BUNDLE: "ca.pem" });
+    const block = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
+    await run.platform.files.writeText("ca.pem", `${block}\ufeff${block}`);
+    await run.message();
+    expect(run.requests[0]?.authorities).toBe(`${block}\n${block}\n`);
   });
 
   test.each([
