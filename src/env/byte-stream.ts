@@ -1,5 +1,5 @@
 /** Reads lines and counted bytes from a source of chunks, holding one chunk at a time. */
-import { concatBytes } from "../core/base/bytes.ts";
+import { joinBytes } from "../core/base/bytes.ts";
 import { FormatError } from "../core/base/errors.ts";
 
 const LINE_FEED = 0x0a;
@@ -30,7 +30,7 @@ export class ByteStream {
       const part = this.#take(end === 0 ? this.#chunk.length : end);
       parts.push(part);
       bytes += part.length;
-      if (end > 0 && bytes <= bytesMax) return parts.length === 1 ? part : concatBytes(...parts);
+      if (end > 0 && bytes <= bytesMax) return parts.length === 1 ? part : joinBytes(parts);
     }
     throw new FormatError(`A line is longer than ${bytesMax} bytes`);
   }

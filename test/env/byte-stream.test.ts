@@ -26,6 +26,11 @@ describe("ByteStream", () => {
     }
   });
 
+  test("joins a line of more chunks than a call can take arguments", async () => {
+    const line = `${"x".repeat(200_000)}\n`;
+    expect((await chunked(line, 1).line(line.length))?.length).toBe(line.length);
+  });
+
   test("refuses a line that is too long or unfinished, and bytes that are not there", async () => {
     for (const chunkBytes of [1, 100]) {
       const reads = [

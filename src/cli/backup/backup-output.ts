@@ -1,6 +1,6 @@
 /** Writes the directory of a cluster backup, and the state that lets an unfinished one resume. */
 import { z } from "zod";
-import { concatBytes } from "../../core/base/bytes.ts";
+import { joinBytes } from "../../core/base/bytes.ts";
 import { beginsAsWritten, readState, SummedWriter } from "../bulk/resume.ts";
 import { CliError, usageError } from "../kit/errors.ts";
 import { isoTime } from "../kit/output.ts";
@@ -100,7 +100,7 @@ export class BackupOutput {
   async add(page: Page, gaps: readonly string[]): Promise<void> {
     const { state } = this;
     const entries = page.entries.filter(({ entry }) => state.totals[entry.namespace] !== undefined);
-    await this.#writer.write(concatBytes(...entries.map((entry) => entry.bytes)));
+    await this.#writer.write(joinBytes(entries.map((entry) => entry.bytes)));
     for (const {
       entry: { namespace },
       valueBytes,

@@ -271,7 +271,7 @@ class ImportRun {
       if (earlier === undefined) continue;
       // Journal the failed items too: importing them later would overwrite the newer value.
       this.#failedByKey.delete(item.key);
-      voided.push(...earlier);
+      for (const failed of earlier) voided.push(failed);
     }
     const news = [...done, ...voided].filter((item) => !this.#putAgain.delete(item));
     await this.#options.journal.record(news.map((item) => item.raw));

@@ -12,7 +12,7 @@ export const WIDTH_MAX = 120;
 export function table(head: readonly string[], given: readonly (readonly string[])[]): string {
   const rows = given.map((row) => row.map(terminalName));
   const widths = head.map((title, column) =>
-    Math.max(title.length, ...rows.map((row) => (row[column] ?? "").length)),
+    rows.reduce((width, row) => Math.max(width, (row[column] ?? "").length), title.length),
   );
   const line = (cells: readonly string[]): string =>
     cells

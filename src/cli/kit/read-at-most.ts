@@ -18,7 +18,7 @@ export async function readAtMost(
   return null;
 }
 
-/** Not `concatBytes(...parts)`: a slow pipe can deliver more chunks than a call can take arguments. */
+/** Unlike `joinBytes`, gives the result a buffer of its own. */
 export function concatChunks(parts: readonly Uint8Array[]): Uint8Array {
   const all = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;

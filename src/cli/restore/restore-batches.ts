@@ -1,5 +1,5 @@
 /** Cuts the records of a backup into batches, and loads one into the cluster. */
-import { concatBytes } from "../../core/base/bytes.ts";
+import { joinBytes } from "../../core/base/bytes.ts";
 import {
   type BackupEntry,
   encodeBackupEntry,
@@ -72,7 +72,7 @@ export async function loadItems(
     encodeBackupEntry({ ...entry, namespace: into.id }),
     ...values,
   ]);
-  const body = concatBytes(...parts) as Uint8Array<ArrayBuffer>;
+  const body = joinBytes(parts) as Uint8Array<ArrayBuffer>;
   const target = `${BACKUP_PATH}/records?restore=${restoreId}`;
   const headers = { "content-type": "application/octet-stream" };
   await session.retry(() =>

@@ -1,5 +1,5 @@
 /** Response bodies that are streamed at the client's pace, a few pieces at a time. */
-import { base64Digits, concatBytes } from "../../core/base/bytes.ts";
+import { base64Digits, concatBytes, joinBytes } from "../../core/base/bytes.ts";
 import { PIECE_BYTES, READER_SILENCE_MAX_MS } from "../../core/base/limits.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { ValueLostError, type ValueReader } from "../../replication/replica/requests.ts";
@@ -48,7 +48,7 @@ export function bytesOfSegments(segments: readonly Segment[]): Uint8Array | unde
     const bytes = source.subarray(start, end);
     parts.push(isBase64 ? base64Digits(bytes) : bytes);
   }
-  return concatBytes(...parts);
+  return joinBytes(parts);
 }
 
 export interface StreamOptions {
@@ -141,12 +141,12 @@ async function* piecesOf(segments: readonly Segment[]): AsyncGenerator<Uint8Arra
       gathered.push(part);
       bytes += part.length;
       if (bytes < PIECE_BYTES) continue;
-      yield gathered.length === 1 ? part : concatBytes(...gathered);
+      yield gathered.length === 1 ? part : joinBytes(gathered);
       gathered = [];
       bytes = 0;
     }
   }
-  if (bytes > 0) yield concatBytes(...gathered);
+  if (bytes > 0) yield joinBytes(gathered);
 }
 
 async function* readSegment(segment: ValueSegment): AsyncGenerator<Uint8Array, void, void> {

@@ -89,7 +89,8 @@ export async function verifyDirectory(parts: VerifyParts): Promise<DirectoryRepo
   const values = new NamedValues(parts.hasher, files, path);
   const database = await verifyTables(parts, identity, values, findings);
   // Without a readable database it is unknown which files are referenced.
-  if (database !== null) findings.push(...(await values.unreferenced(database.damagedRows > 0)));
+  if (database !== null)
+    for (const note of await values.unreferenced(database.damagedRows > 0)) findings.push(note);
   verifyHighWater(parts, database, findings);
   verifySecret(parts, findings);
   for (const name of files.list(path)) {

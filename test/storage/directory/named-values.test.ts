@@ -90,6 +90,19 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       ]);
     });
 
+    test("reports more damaged files than a call can take arguments", async () => {
+      await stopped();
+      const names = Array.from(
+        { length: 200_000 },
+        (_, at) => `${`${at}`.padStart(24, "0")}.damaged`,
+      );
+      const list = (folder: string) =>
+        files.list(folder).concat(folder.endsWith("values") ? names : []);
+      const parts = { path, files: { ...files, list }, driver, hasher };
+      const { findings } = await verifyDirectory({ ...parts, onProgress: () => Promise.resolve() });
+      expect(findings.length).toBe(names.length);
+    });
+
     test("reports unreferenced files as a note, not as damage", async () => {
       const [first] = await stopped();
       writeFileSync(join(path, "values", "f".repeat(24)), readFileSync(first));
