@@ -12,7 +12,7 @@ export const SWITCHING_PROTOCOLS = 101;
 /** A longer head ends its connection without being parsed. */
 export const HEAD_BYTES_MAX = 16_384;
 
-/** A first line, then fields without folding or control characters (RFC 9112, 5). A proxy could read others differently. */
+/** A first line, then fields without folding or control characters (RFC 9112, 5). Others are ambiguous. */
 const WELL_FORMED = /^.*\r\n(?:[\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*\r\n)*$/;
 const AUTH = /\r\ngyre-auth: *([!-~]+) *\r/i;
 const CLOSES = /\r\nconnection:(?:.*,)?[ \t]*close[ \t]*[,\r]/i;

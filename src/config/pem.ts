@@ -1,5 +1,5 @@
 /**
- * Finds the blocks of a PEM file, and rewrites them in the strict form of RFC 7468. Each runtime's TLS library tolerates
+ * Finds the blocks of a PEM file, and rewrites them in the strict form of RFC 7468. Each TLS library tolerates
  * other deviations, and may skip a block without an error, so none is given the text of a file.
  */
 
