@@ -4,7 +4,8 @@ import { join, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dirname, "..");
 
-const entries = ["gyre.service", "gyre-backup.service", "gyre-https.conf"].map((name) => {
+const FILES = ["gyre.service", "gyre-backup.service", "gyre-https.conf", "gyre-user.conf"];
+const entries = FILES.map((name) => {
   const text = readFileSync(join(ROOT, "deploy", name), "utf8");
   return `  "${name}": \`${text.replaceAll(/[\\`]|\$(?=\{)/g, "\\$&")}\`,\n`;
 });

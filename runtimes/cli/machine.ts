@@ -7,8 +7,10 @@ import {
   chmod,
   chown,
   link,
+  lstat,
   mkdir,
   open,
+  readlink,
   realpath,
   rename,
   rm,
@@ -19,7 +21,7 @@ import { isIP } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { dirname } from "node:path";
 import process from "node:process";
-import type { InstalledFile, Machine, Permissions } from "../../src/cli/kit/machine.ts";
+import type { FileEntry, InstalledFile, Machine, Permissions } from "../../src/cli/kit/machine.ts";
 import { syncDirectoryIfPossible } from "../system/make-directory.ts";
 import { dateFault, firstToExpire } from "../tls/certificate-chain.ts";
 import { checkKeyPair, readKeyPair, urlNamedBy } from "../tls/https-credentials.ts";
@@ -40,6 +42,12 @@ export function createMachine(program: Program): Machine {
     resolve: async (host) =>
       (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address),
     realPath: (path) => realpath(path).catch(() => undefined),
+    inspect: (path) => named("access", path, () => inspect(path)),
+    rename: (from, to) =>
+      named("rename", from, async () => {
+        await rename(from, to);
+        for (const path of [to, from]) await syncDirectoryIfPossible(dirname(path));
+      }),
     run,
     isInstalled: (file) => named("read", file.path, () => isInstalled(file)),
     install: (file) => named("write", file.path, () => install(file)),
@@ -50,6 +58,18 @@ export function createMachine(program: Program): Machine {
       }),
     readCertificate,
   };
+}
+
+async function inspect(path: string): Promise<FileEntry | undefined> {
+  try {
+    const found = await lstat(path, { bigint: true });
+    const entry = { userId: Number(found.uid), device: found.dev, inode: found.ino };
+    return found.isSymbolicLink() ? { ...entry, link: await readlink(path) } : entry;
+  } catch (error) {
+    const { code = "" } = error as NodeJS.ErrnoException;
+    if (["ENOENT", "ENOTDIR", "EACCES"].includes(code)) return undefined;
+    throw error;
+  }
 }
 
 function run([program = "", ...args]: readonly string[]): ReturnType<Machine["run"]> {

@@ -340,6 +340,8 @@ describe("gyre.service", () => {
       mkdirSync(join(directory, "gyre.service.d"));
       const https = readFileSync(join(DEPLOY, "gyre-https.conf"), "utf8");
       writeFileSync(join(directory, "gyre.service.d", "https.conf"), https);
+      const user = readFileSync(join(DEPLOY, "gyre-user.conf"), "utf8");
+      writeFileSync(join(directory, "gyre.service.d", "10-user.conf"), user);
       verify(directory, "gyre.service");
       const backups = readFileSync(join(DEPLOY, "gyre-backup.service"), "utf8");
       writeFileSync(join(directory, "gyre-backup.service"), runnable(backups));

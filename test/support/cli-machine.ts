@@ -1,4 +1,5 @@
 /** A machine for `gyre setup` in memory. Its files are those of a fake platform, and its node is a list of answers. */
+import { expect } from "bun:test";
 import type { InstalledFile, Machine } from "../../src/cli/kit/machine.ts";
 import { connectionRefused, createFakePlatform } from "./cli-platform.ts";
 
@@ -16,7 +17,10 @@ export function createFakeHost(address = "10.0.0.1") {
     program: { kind: "executable", path: "/release/gyre" },
     resolve: (name) => Promise.resolve(/:|^[\d.]+$/.test(name) ? [name] : (host.names[name] ?? [])),
     realPath: (path) => Promise.resolve(host.links[path] ?? (stored.has(path) ? path : undefined)),
-    run: (command) => Promise.resolve(execute(command.join(" "))),
+    inspect: async (path) =>
+      (await files.list(path)).length === 0 ? undefined : { userId: 0, device: 1n, inode: 1n },
+    rename: () => Promise.reject(new Error("This machine has no directory to rename")),
+    run: (command) => Promise.resolve(execute(host, command.join(" "))),
     isInstalled: async (file) => (await files.readText(file.path)) === (await textOf(file)),
     install: async (file) => {
       if (file.path === host.unwritable) throw new Error(`Cannot write ${file.path}: no space`);
@@ -47,21 +51,6 @@ export function createFakeHost(address = "10.0.0.1") {
     write: (path: string, text: string) => void stored.set(path, new TextEncoder().encode(text)),
     setup: (...args: string[]) => platform.run("setup", ...args),
   };
-  function execute(line: string): { isOk: boolean; output: string } {
-    const ok = (output: string) => ({ isOk: true, output });
-    if (line === "systemctl --version") return ok(`systemd ${host.systemdVersion} (fake)`);
-    if (line === "systemctl is-active gyre") return ok(host.unitState);
-    if (line.startsWith("journalctl ")) return ok(host.crash);
-    if (line.startsWith("getent "))
-      return { isOk: host.commands.some((each) => each.startsWith("groupadd ")), output: "" };
-    host.commands.push(line);
-    const isStart = line === "systemctl start gyre" && host.unitState !== "active";
-    if (isStart || line === "systemctl restart gyre") {
-      host.starts += 1;
-      host.unitState = host.crash === "" ? "active" : "failed";
-    }
-    return ok("");
-  }
   host.write("/release/gyre", "version 1");
   platform.openMachine = () => Promise.resolve(machine);
   platform.servers.set("http://127.0.0.1:7070", ({ url }) => {
@@ -73,3 +62,37 @@ export function createFakeHost(address = "10.0.0.1") {
 }
 
 export type FakeHost = ReturnType<typeof createFakeHost>;
+
+function execute(host: FakeHost, line: string): { isOk: boolean; output: string } {
+  const ok = (output: string) => ({ isOk: true, output });
+  if (line === "systemctl --version") return ok(`systemd ${host.systemdVersion} (fake)`);
+  if (line === "systemctl is-active gyre") return ok(host.unitState);
+  if (line.startsWith("systemctl show ")) return ok("[not set]");
+  if (line.startsWith("journalctl ")) return ok(host.crash);
+  if (line.includes("getent ")) {
+    const added = new RegExp(`add --system.* ${line.split(" ").at(-1)}$`);
+    return { isOk: host.commands.some((each) => added.test(each)), output: "" };
+  }
+  host.commands.push(line);
+  if (line === "systemctl stop gyre") host.unitState = "inactive";
+  const isStart = line === "systemctl start gyre" && host.unitState !== "active";
+  if (isStart || line === "systemctl restart gyre") {
+    host.starts += 1;
+    host.unitState = host.crash === "" ? "active" : "failed";
+  }
+  return ok("");
+}
+
+/** The command fails with this cause, has changed nothing, and does not print the tests' secret. */
+export async function expectRefusal(
+  host: FakeHost,
+  run: () => Promise<number>,
+  cause: string,
+): Promise<void> {
+  const [files, commands] = [new Map(host.platform.stored), [...host.commands]];
+  const printed = host.platform.errText().length;
+  expect(await run()).toBeGreaterThan(0);
+  expect(host.platform.errText().slice(printed)).toContain(cause);
+  expect(host.platform.errText()).not.toContain("ab".repeat(8));
+  expect([host.platform.stored, host.commands]).toEqual([files, commands]);
+}

@@ -29,6 +29,14 @@ export interface Certificate {
   readonly url: string | null;
 }
 
+export interface FileEntry {
+  readonly userId: number;
+  readonly device: bigint;
+  readonly inode: bigint;
+  /** The target, if the entry is a symbolic link. */
+  readonly link?: string;
+}
+
 export interface Machine {
   readonly isRoot: boolean;
   readonly hostName: string;
@@ -39,6 +47,10 @@ export interface Machine {
   resolve(host: string): Promise<readonly string[]>;
   /** With all links followed. Undefined if there is no such file or directory. */
   realPath(path: string): Promise<string | undefined>;
+  /** Does not follow a link at the end of the path. Undefined if the entry is missing, or hidden from this user. */
+  inspect(path: string): Promise<FileEntry | undefined>;
+  /** Atomic and durable. Replaces an empty directory, and never copies. */
+  rename(from: string, to: string): Promise<void>;
   /** Runs a program without a shell. Never rejects: `output` has its stdout and stderr, or why it did not run. */
   run(command: readonly string[]): Promise<{ readonly isOk: boolean; readonly output: string }>;
   /** True if the file exists with this content and these permissions. */

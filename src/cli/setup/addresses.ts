@@ -49,6 +49,7 @@ export async function findOwnAddress(
   machine: Machine,
   founders: readonly string[],
   given: string | undefined,
+  isBehindNat: boolean,
 ): Promise<OwnAddress> {
   const candidates = given === undefined ? founders : [parseAddress("--address", given)];
   const found = await Promise.all(candidates.map((url) => onThisMachine(machine, url)));
@@ -63,10 +64,16 @@ export async function findOwnAddress(
     throw usageError(`Cannot use --address ${given}: other machines cannot reach it`);
   }
   const [url = ""] = candidates;
-  if (given !== undefined && founders.includes(url)) {
-    // The operator says that the address leads here, as through NAT.
-    const hasIpv4 = (await machine.resolve(hostOf(url))).some((ip) => !ip.includes(":"));
-    return { peerUrl: url, listenHost: hasIpv4 ? "0.0.0.0" : "[::]", port: portOf(url) };
+  if (given !== undefined) {
+    const ips = await machine.resolve(hostOf(url));
+    if (ips.length === 0)
+      throw usageError(`Cannot use --address ${given}: the name does not resolve`);
+    // A founder's address was typed twice, and a name for loopback is this machine's own. Any other may be a typo.
+    const leadsHere = isBehindNat || ips.every(isLoopback);
+    if (founders.includes(url) || (leadsHere && !isLoopback(hostOf(url)))) {
+      const hasIpv4 = ips.some((ip) => !ip.includes(":"));
+      return { peerUrl: url, listenHost: hasIpv4 ? "0.0.0.0" : "[::]", port: portOf(url) };
+    }
   }
   const usable = machine.addresses.filter((ip) => !isLoopback(ip) && !ip.startsWith("fe80:"));
   const has = `This machine has ${usable.join(", ") || "only loopback addresses"}`;
@@ -75,7 +82,7 @@ export async function findOwnAddress(
     given === undefined
       ? `${has}, and so is none of the peers ${peers}. Correct the list, or give --address: this machine's own, ` +
           "to add it as a further node, or the peer that it is behind NAT or under a name that resolves to loopback here"
-      : `Cannot use --address ${given}. ${has}, and the peers are ${peers}`,
+      : `Cannot use --address ${given}. ${has}, and the peers are ${peers}. If that address leads here through NAT, add --behind-nat`,
   );
 }
 

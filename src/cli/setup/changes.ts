@@ -3,6 +3,7 @@ import { shellLine } from "../kit/command-line.ts";
 import { CliError } from "../kit/errors.ts";
 import type { InstalledFile, Machine } from "../kit/machine.ts";
 import type { CliFiles } from "../kit/platform.ts";
+import { type Change, running, withoutRestart, writing, writingIfChanged } from "./change.ts";
 import { readVariables } from "./options-file.ts";
 import {
   CERT_FILE,
@@ -11,20 +12,10 @@ import {
   HTTPS_DROP_IN,
   KEY_FILE,
   OPTIONS_FILE,
-  SECRET_FILE,
   UNIT_DIRECTORY,
 } from "./paths.ts";
 import type { Plan } from "./plan.ts";
-import { runOrFail } from "./service.ts";
 import { UNITS } from "./units.ts";
-
-export interface Change {
-  /** In the imperative. Never has a secret. */
-  readonly text: string;
-  /** A running node would not notice it. */
-  readonly needsRestart: boolean;
-  apply(): Promise<void>;
-}
 
 const HTTPS_GROUP = "gyre-https";
 /** The unit's ProtectHome and PrivateTmp hide these from the node. */
@@ -38,7 +29,7 @@ export async function changesFor(
   hasSystemd: boolean,
 ): Promise<readonly Change[]> {
   const content = plan.secrets.map((secret) => `${secret}\n`).join("");
-  const secret = { path: SECRET_FILE, content, mode: 0o600, isExclusive: true } as const;
+  const secret = { path: plan.secretFile, content, mode: 0o600, isExclusive: true } as const;
   const unit = (name: keyof typeof UNITS, path = `${UNIT_DIRECTORY}/${name}`) =>
     hasSystemd ? unitChanges(files, machine, path, name) : [];
   return [
@@ -48,15 +39,11 @@ export async function changesFor(
     ...(plan.certificate === null ? [] : await unit("gyre-https.conf", HTTPS_DROP_IN)),
     ...(await optionChanges(files, machine, plan)),
     ...(await unit("gyre.service")),
-    ...(await unit("gyre-backup.service")),
+    ...(await unit("gyre-backup.service")).map(withoutRestart),
   ];
 }
 
-function writing(machine: Machine, file: InstalledFile, needsRestart = true): Change {
-  return { text: `write ${file.path}`, needsRestart, apply: () => machine.install(file) };
-}
-
-async function programChanges(machine: Machine, hasSystemd: boolean): Promise<Change[]> {
+export async function programChanges(machine: Machine, hasSystemd: boolean): Promise<Change[]> {
   const { program } = machine;
   let content: InstalledFile["content"];
   if (program.kind === "executable") content = { copyOf: program.path };
@@ -73,11 +60,10 @@ async function programChanges(machine: Machine, hasSystemd: boolean): Promise<Ch
     if ((await machine.realPath(EXECUTABLE))?.startsWith(program.root)) return [];
     content = `#!/bin/sh\nexec ${shellLine(program.command)} "$@"\n`;
   }
-  const file = { path: EXECUTABLE, content, mode: 0o755 };
-  return (await machine.isInstalled(file)) ? [] : [writing(machine, file)];
+  return writingIfChanged(machine, EXECUTABLE, content, 0o755);
 }
 
-async function certificateChanges(
+export async function certificateChanges(
   machine: Machine,
   { certificate }: Plan,
   hasSystemd: boolean,
@@ -86,9 +72,7 @@ async function certificateChanges(
   const changes: Change[] = [];
   const group = hasSystemd ? { group: HTTPS_GROUP } : {};
   if (hasSystemd && !(await machine.run(["getent", "group", HTTPS_GROUP])).isOk) {
-    const command = ["groupadd", "--system", HTTPS_GROUP];
-    const apply = () => runOrFail(machine, command);
-    changes.push({ text: `run ${shellLine(command)}`, needsRestart: true, apply });
+    changes.push(running(machine, ["groupadd", "--system", HTTPS_GROUP]));
   }
   const contents = { [CERT_FILE]: certificate.cert, [KEY_FILE]: certificate.key };
   for (const [path, content] of Object.entries(contents)) {
@@ -99,7 +83,7 @@ async function certificateChanges(
       await machine.install(file);
     };
     // The node reloads these files.
-    changes.push({ ...writing(machine, file, false), apply });
+    changes.push({ ...withoutRestart(writing(machine, file)), apply });
   }
   return changes;
 }
@@ -118,7 +102,7 @@ async function optionChanges(files: CliFiles, machine: Machine, plan: Plan): Pro
   return [{ ...change, text: change.text + lines.join("") }];
 }
 
-async function unitChanges(
+export async function unitChanges(
   files: CliFiles,
   machine: Machine,
   path: string,
@@ -127,23 +111,24 @@ async function unitChanges(
   const before = await files.readText(path);
   const content = UNITS[name];
   if (before === content) return [];
-  const change = writing(machine, { path, content, mode: 0o644 }, name !== "gyre-backup.service");
+  const change = writing(machine, { path, content, mode: 0o644 });
   if (before === undefined) return [change];
   refuseEdits(path, before, content);
   // The operator may have removed lines, or added comments. systemd ignores a file with this ending.
-  const copy = writing(machine, { path: `${path}.old`, content: before, mode: 0o600 }, false);
+  const copy = writing(machine, { path: `${path}.old`, content: before, mode: 0o600 });
   return [{ ...copy, text: `keep the previous file as ${path}.old` }, change];
 }
 
 /**
  * Without a setting such as GYRE_DATA, the node would start on an empty directory. Today's units have every line of
- * those of earlier versions, so any other line is the operator's. @throws CliError
+ * those of earlier versions, which wrote `%d` for the credentials. So any other line is the operator's.
+ * @throws CliError
  */
 function refuseEdits(path: string, before: string, content: string): void {
   const linesOf = (unit: string): string[] => unit.split("\n").map((line) => line.trim());
   const known = new Set(linesOf(content));
-  const numbers = linesOf(before).flatMap((line, index) =>
-    known.has(line) || /^(?:[#;]|$)/.test(line) ? [] : [index + 1],
+  const numbers = linesOf(before.replaceAll("%d/", "/run/credentials/%n/")).flatMap(
+    (line, index) => (known.has(line) || /^(?:[#;]|$)/.test(line) ? [] : [index + 1]),
   );
   if (numbers.length === 0) return;
   // The lines themselves may hold secrets.

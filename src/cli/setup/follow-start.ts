@@ -1,12 +1,11 @@
 /** Follows a started node until it is ready or waits for other machines, and says what to do next. */
-import type { ServeConfig } from "../../config/config.ts";
 import { isWildcard, urlOf } from "../../config/config-values.ts";
 import { ADMISSION_DUE, AWAITS_ORDER, NOT_ADMITTED } from "../../core/base/admission-text.ts";
+import { shellWord } from "../../core/base/shell-word.ts";
 import { sleep } from "../../env/worker.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
 import type { Platform } from "../kit/platform.ts";
-import { SECRET_FILE } from "./paths.ts";
 import type { Plan } from "./plan.ts";
 import { stopped, unitState } from "./service.ts";
 
@@ -35,7 +34,7 @@ type Started =
 export async function followStart(
   platform: Platform,
   machine: Machine,
-  { listen, peerListen }: ServeConfig,
+  { config: { listen, peerListen }, secretFile }: Plan,
 ): Promise<Started> {
   const { clock } = platform;
   const { host, port } = listen ?? peerListen;
@@ -53,7 +52,7 @@ export async function followStart(
       const state = await unitState(machine);
       if (state !== "active") throw await stopped(machine, `its unit is ${state}`);
     } else if (isBlocked) {
-      if (clock.monotonicMs() - unblockedMs >= OBSTACLE_MS) throw notAdmitted(reason);
+      if (clock.monotonicMs() - unblockedMs >= OBSTACLE_MS) throw notAdmitted(reason, secretFile);
     } else if (MISCONFIGURED.test(reason)) {
       throw new CliError(
         `The node runs, but is not ready: ${reason}. Use --peers on one machine only, and its newest ` +
@@ -71,10 +70,10 @@ export async function followStart(
   }
 }
 
-function notAdmitted(reason: string): CliError {
+function notAdmitted(reason: string, secretFile: string): CliError {
   return new CliError(
     `The node runs, but the cluster does not admit it: ${reason.replace(NOT_ADMITTED, "")}\n` +
-      `The node keeps asking. To see whether it has joined: gyre status --cluster-secret-file ${SECRET_FILE}`,
+      `The node keeps asking. To see whether it has joined: gyre status --cluster-secret-file ${shellWord(secretFile)}`,
   );
 }
 
@@ -94,8 +93,8 @@ async function whyNotReady(platform: Platform, url: string): Promise<string | nu
   }
 }
 
-export function nextSteps(started: Started, { config, certificate }: Plan): string {
-  const secret = `--cluster-secret-file ${SECRET_FILE}`;
+export function nextSteps(started: Started, { config, certificate, secretFile }: Plan): string {
+  const secret = `--cluster-secret-file ${shellWord(secretFile)}`;
   switch (started.kind) {
     case "waiting":
       return [

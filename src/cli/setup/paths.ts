@@ -9,3 +9,21 @@ export const HTTPS_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/https.conf`;
 export const HTTPS_DIRECTORY = "/etc/gyre/https";
 export const CERT_FILE = `${HTTPS_DIRECTORY}/fullchain.pem`;
 export const KEY_FILE = `${HTTPS_DIRECTORY}/privkey.pem`;
+export const BACKUP_OPTIONS_FILE = "/etc/gyre/backup.env";
+/** Holds the data of a unit without the drop-in gyre-user.conf. `DATA_DIRECTORY` is then a link to it. */
+export const PRIVATE_DIRECTORY = "/var/lib/private/gyre";
+export const BIND_UNIT = `${UNIT_DIRECTORY}/var-lib-gyre.mount`;
+
+export type UnitName = "gyre" | "gyre-backup";
+
+/** The number sorts a drop-in before the operator's, whose settings therefore win. */
+export const userDropIn = (unit: UnitName): string =>
+  `${UNIT_DIRECTORY}/${unit}.service.d/10-user.conf`;
+export const DISK_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-disk.conf`;
+export const HOLD_DROP_IN = `${UNIT_DIRECTORY}/gyre.service.d/10-setup-unfinished.conf`;
+export const OWN_DROP_INS: readonly string[] = [
+  userDropIn("gyre"),
+  userDropIn("gyre-backup"),
+  DISK_DROP_IN,
+  HOLD_DROP_IN,
+];

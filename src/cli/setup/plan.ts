@@ -6,6 +6,7 @@ import { CliError, usageError } from "../kit/errors.ts";
 import type { Certificate, Machine } from "../kit/machine.ts";
 import type { Platform } from "../kit/platform.ts";
 import { findOwnAddress, parsePeers } from "./addresses.ts";
+import { environmentOf, readDropIns, type Setting, valuesOf } from "./drop-ins.ts";
 import { type JoinToken, readJoinToken } from "./join-token.ts";
 import { readVariables, type Variables, withVariables } from "./options-file.ts";
 import {
@@ -14,8 +15,10 @@ import {
   HTTPS_DROP_IN,
   KEY_FILE,
   OPTIONS_FILE,
+  PRIVATE_DIRECTORY,
   SECRET_FILE,
 } from "./paths.ts";
+import { hasData } from "./private-directory.ts";
 
 export interface SetupFlags {
   readonly peers: string | undefined;
@@ -23,6 +26,7 @@ export interface SetupFlags {
   readonly region: string | undefined;
   readonly zone: string | undefined;
   readonly address: string | undefined;
+  readonly "behind-nat": boolean | undefined;
   readonly "https-cert": string | undefined;
   readonly "https-key": string | undefined;
 }
@@ -30,9 +34,11 @@ export interface SetupFlags {
 export interface Plan {
   /** The whole options file. */
   readonly options: string;
-  /** The node's variables: those of the units and of that file. */
+  /** The node's variables: those of the unit, its drop-ins and that file. */
   readonly environment: Variables;
   readonly config: ServeConfig;
+  readonly dropIns: readonly Setting[];
+  readonly secretFile: string;
   /** In hex. */
   readonly secrets: readonly string[];
   readonly isSecretNew: boolean;
@@ -42,6 +48,8 @@ export interface Plan {
 
 const HEALTH_PORT = 7072;
 const SECRET_BYTES = 32;
+const CREDENTIALS = "/run/credentials/gyre.service";
+const HTTPS_FILES = { GYRE_HTTPS_CERT: CERT_FILE, GYRE_HTTPS_KEY: KEY_FILE };
 const OPTIONS_HEADER =
   "# The options of `gyre serve`. After a change: systemctl restart gyre. `gyre setup` keeps your lines.\n";
 
@@ -60,28 +68,36 @@ export async function makePlan(
   const founders =
     flags.peers === undefined ? token?.founders : await parsePeers(machine, flags.peers);
   const { region, zone, "https-cert": certFile, "https-key": keyFile } = flags;
-  checkFits(present, founders !== undefined, certFile !== undefined);
-  const wanted: Record<string, string> = {
-    // Only a first run applies defaults: later they would move the node, or cut it off from its peers.
-    ...(present === undefined && firstOptions(machine, flags, token)),
-    ...(region !== undefined && { GYRE_REGION: region }),
-    ...(zone !== undefined && { GYRE_ZONE: zone }),
-    ...(await addressOptions(machine, present ?? {}, founders, flags.address)),
-  };
   const hasHttps =
     certFile !== undefined ||
     (await files.sizeBytes(hasSystemd ? HTTPS_DROP_IN : CERT_FILE)) !== undefined;
-  const chosen = { ...present, ...wanted };
+  const dropIns = hasSystemd ? await readDropIns(files, "gyre", machine.hostName) : [];
+  const ofUnit = {
+    GYRE_DATA: DATA_DIRECTORY,
+    GYRE_CLUSTER_SECRET_FILE: hasSystemd ? `${CREDENTIALS}/cluster-secret` : SECRET_FILE,
+    ...(hasHttps && HTTPS_FILES),
+  };
+  const withOptions = (variables: Variables) =>
+    environmentOf(files, dropIns, ofUnit, { path: OPTIONS_FILE, variables });
+  const current = await withOptions(present ?? {});
+  checkFits(present && current, founders !== undefined);
+  const wanted: Record<string, string> = {
+    // Only a first run applies defaults: later they would move the node, or cut it off from its peers.
+    ...(present === undefined && firstOptions(machine, flags, current, token)),
+    ...(region !== undefined && { GYRE_REGION: region }),
+    ...(zone !== undefined && { GYRE_ZONE: zone }),
+    ...(await addressOptions(machine, current, founders, flags)),
+  };
+  // A listener that a drop-in chooses stays.
+  for (const name of ["GYRE_PEER_LISTEN", "GYRE_HEALTH_LISTEN"])
+    if (current[name] !== present?.[name]) delete wanted[name];
+  const chosen = { ...current, ...wanted };
   // The default listener takes only IPv4.
   if (hasHttps && chosen["GYRE_PEER_LISTEN"]?.startsWith("[") && !chosen["GYRE_HTTPS_LISTEN"])
     wanted["GYRE_HTTPS_LISTEN"] = "[::]:7443";
-  const environment: Variables = {
-    GYRE_DATA: DATA_DIRECTORY,
-    GYRE_CLUSTER_SECRET_FILE: SECRET_FILE,
-    ...(hasHttps && { GYRE_HTTPS_CERT: CERT_FILE, GYRE_HTTPS_KEY: KEY_FILE }),
-    ...present,
-    ...wanted,
-  };
+  const environment = await withOptions({ ...present, ...wanted });
+  checkTakesEffect({ ...wanted, ...(certFile !== undefined && HTTPS_FILES) }, environment);
+  const secretFile = secretFileOf(environment, dropIns);
   const path = environment["GYRE_CONFIG"];
   const file = path ? { path, text: (await files.readText(path)) ?? "" } : null;
   const config = resolveServeConfig({ flags: { region, zone }, environment, file });
@@ -89,7 +105,15 @@ export async function makePlan(
     options: withVariables(before ?? OPTIONS_HEADER, wanted),
     environment,
     config,
-    ...(await chooseSecrets(platform, token, flags.peers !== undefined, config.dataDirectory)),
+    dropIns,
+    secretFile,
+    ...(await chooseSecrets(
+      platform,
+      machine,
+      { config, secretFile },
+      token,
+      flags.peers !== undefined,
+    )),
     certificate:
       certFile === undefined || keyFile === undefined
         ? null
@@ -98,7 +122,7 @@ export async function makePlan(
 }
 
 /** Refuses flags that would have no effect with the present options, or a harmful one. */
-function checkFits(present: Variables | undefined, hasPeers: boolean, hasCert: boolean): void {
+function checkFits(present: Variables | undefined, hasPeers: boolean): void {
   if (present === undefined) {
     if (hasPeers) return;
     throw usageError(
@@ -111,20 +135,41 @@ function checkFits(present: Variables | undefined, hasPeers: boolean, hasCert: b
         "join token have. Leave the flag out to keep the options, or switch the cluster first (docs/operations/encryption.md)",
     );
   }
-  const paths = {
-    GYRE_CLUSTER_SECRET_FILE: SECRET_FILE,
-    ...(hasCert && { GYRE_HTTPS_CERT: CERT_FILE, GYRE_HTTPS_KEY: KEY_FILE }),
-  };
-  for (const [name, path] of Object.entries(paths)) {
-    if ((present[name] ?? path) === path) continue;
-    throw new CliError(`Cannot use ${path}, because ${OPTIONS_FILE} sets ${name} to another file`);
+}
+
+function checkTakesEffect(wanted: Variables, environment: Variables): void {
+  for (const [name, value] of Object.entries(wanted)) {
+    if (environment[name] === value) continue;
+    throw new CliError(
+      `Cannot set ${name}=${value}, because ${OPTIONS_FILE} or a drop-in overrides it. ` +
+        "Remove that setting (see: systemctl cat gyre), and run this again",
+    );
   }
 }
 
-function firstOptions(machine: Machine, flags: SetupFlags, token?: JoinToken): Variables {
+/** The file that the node reads, or from which systemd copies the node's credential. */
+function secretFileOf(environment: Variables, dropIns: readonly Setting[]): string {
+  const path = environment["GYRE_CLUSTER_SECRET_FILE"] ?? SECRET_FILE;
+  if (!path.startsWith(`${CREDENTIALS}/`)) return path;
+  const prefix = `${path.slice(CREDENTIALS.length + 1)}:`;
+  const source = valuesOf(dropIns, "LoadCredential").findLast((each) => each.startsWith(prefix));
+  return source?.slice(prefix.length) ?? SECRET_FILE;
+}
+
+function firstOptions(
+  machine: Machine,
+  flags: SetupFlags,
+  ofDropIns: Variables,
+  token?: JoinToken,
+): Variables {
   const region = flags.region ?? token?.region;
-  if (region === undefined) throw usageError("Missing --region: where this machine is, such as eu");
-  return { GYRE_REGION: region, GYRE_ZONE: flags.zone ?? zoneOf(machine), GYRE_PEER_TLS: "auto" };
+  if ((region ?? ofDropIns["GYRE_REGION"]) === undefined)
+    throw usageError("Missing --region: where this machine is, such as eu");
+  return {
+    ...(!ofDropIns["GYRE_REGION"] && region !== undefined && { GYRE_REGION: region }),
+    ...(!ofDropIns["GYRE_ZONE"] && { GYRE_ZONE: flags.zone ?? zoneOf(machine) }),
+    GYRE_PEER_TLS: "auto",
+  };
 }
 
 function zoneOf({ hostName }: Machine): string {
@@ -139,12 +184,17 @@ async function addressOptions(
   machine: Machine,
   present: Variables,
   given: readonly string[] | undefined,
-  address: string | undefined,
+  { address, "behind-nat": isBehindNat = false }: SetupFlags,
 ): Promise<Variables> {
   const known = present["GYRE_FOUNDERS"]?.split(",") ?? [];
   const founders = given ?? known;
   if (address === undefined && founders.join() === known.join()) return {};
-  const { peerUrl, listenHost, port } = await findOwnAddress(machine, founders, address);
+  const { peerUrl, listenHost, port } = await findOwnAddress(
+    machine,
+    founders,
+    address,
+    isBehindNat,
+  );
   return {
     ...(given !== undefined && { GYRE_FOUNDERS: given.join() }),
     GYRE_ADVERTISE_PEER: peerUrl,
@@ -155,28 +205,31 @@ async function addressOptions(
 
 async function chooseSecrets(
   { files, random }: Platform,
+  machine: Machine,
+  { config, secretFile }: Pick<Plan, "config" | "secretFile">,
   token: JoinToken | undefined,
   mayGenerate: boolean,
-  dataDirectory: string,
 ): Promise<Pick<Plan, "secrets" | "isSecretNew">> {
-  const text = await files.readText(SECRET_FILE);
+  const text = await files.readText(secretFile);
   if (text !== undefined) {
-    const secrets = parseSecrets(SECRET_FILE, text).map(bytesToHex);
+    const secrets = parseSecrets(secretFile, text).map(bytesToHex);
     if (token === undefined || token.secrets.some((secret) => secrets.includes(secret)))
       return { secrets, isSecretNew: false };
     throw new CliError(
-      `The join token has another secret than ${SECRET_FILE}, which is never overwritten. The token is of another ` +
+      `The join token has another secret than ${secretFile}, which is never overwritten. The token is of another ` +
         "cluster or from before a rotation, or this machine was set up with --peers or a wrong token. " +
         "If its node has never been in a cluster, move that file away and run this again",
     );
   }
   if (token !== undefined) return { secrets: token.secrets, isSecretNew: true };
-  const hasData = (await files.list(dataDirectory)).some(({ name }) => name !== "lost+found");
-  if (mayGenerate && !hasData)
+  let used: string | undefined;
+  for (const path of [PRIVATE_DIRECTORY, config.dataDirectory])
+    if (await hasData(files, machine, path)) used = path;
+  if (mayGenerate && used === undefined)
     return { secrets: [bytesToHex(random.bytes(SECRET_BYTES))], isSecretNew: true };
   throw new CliError(
-    `There is no ${SECRET_FILE}, and a new secret would not fit the node that ` +
-      `${hasData ? dataDirectory : OPTIONS_FILE} belongs to. Put its cluster's secret there, or give --join-token`,
+    `There is no ${secretFile}, and a new secret would not fit the node that ` +
+      `${used ?? OPTIONS_FILE} belongs to. Put its cluster's secret there, or give --join-token`,
   );
 }
 

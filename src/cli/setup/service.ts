@@ -5,8 +5,8 @@ import { CliError } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
 import type { Platform } from "../kit/platform.ts";
 
-/** The units name their credentials with `%d`, which is new in this version. */
-const SYSTEMD_VERSION_MIN = 251;
+/** That of Ubuntu 22.04. */
+const SYSTEMD_VERSION_MIN = 249;
 
 /** Why the units cannot be used here, or null. */
 export async function systemdFault(machine: Machine): Promise<string | null> {

@@ -5,12 +5,13 @@ import { shellLine } from "../kit/command-line.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
 import type { Platform } from "../kit/platform.ts";
-import { changesFor } from "./changes.ts";
+import { certificateChanges, changesFor, programChanges } from "./changes.ts";
+import { userChanges } from "./fixed-user.ts";
 import { followStart, nextSteps } from "./follow-start.ts";
 import { formatJoinToken } from "./join-token.ts";
-import { EXECUTABLE, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
+import { EXECUTABLE, HTTPS_DROP_IN, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
 import { joinTokenOf, makePlan, type Plan, type SetupFlags } from "./plan.ts";
-import { checkPortsFree, startService, systemdFault } from "./service.ts";
+import { checkPortsFree, startService, systemdFault, unitState } from "./service.ts";
 
 /** Exists from the first change until the restart, so that the run after an interrupted one still restarts. */
 const RESTART_DUE = "/run/gyre-restart-due";
@@ -41,6 +42,10 @@ const ARGS = {
     type: "string",
     valueHint: "ADDRESS",
     description: "Where other nodes reach this machine (default: its address among the peers)",
+  },
+  "behind-nat": {
+    type: "boolean",
+    description: "--address is on none of this machine's interfaces, so listen on all of them",
   },
   "https-cert": {
     type: "string",
@@ -73,6 +78,7 @@ export function setupCommand(platform: Platform): Command {
         refuseFlags(args, ["join-token"], "does not go with --peers: the token has the peers");
       if ((args["https-cert"] === undefined) !== (args["https-key"] === undefined))
         throw usageError("Give both --https-cert and --https-key, or neither");
+      if (args.address === undefined) refuseFlags(args, ["behind-nat"], "needs --address");
       const machine = await platform.openMachine();
       await checkMachine(platform, machine, isDryRun);
       if (isPrintOnly)
@@ -116,17 +122,25 @@ async function setUp(
   const noSystemd = await systemdFault(machine);
   const hasSystemd = noSystemd === null;
   const plan = await makePlan(platform, machine, flags, hasSystemd);
-  const changes = await changesFor(files, machine, plan, hasSystemd);
-  if (hasSystemd) await checkPortsFree(platform, machine, plan.config);
+  const isRenewal = hasSystemd && (await onlyRenews(platform, machine, flags));
+  const mayStart = hasSystemd && !isRenewal;
+  const ofUsers = mayStart
+    ? await userChanges(files, machine, plan)
+    : { changes: [], warnings: [] };
+  const changes = isRenewal
+    ? await certificateChanges(machine, plan, hasSystemd)
+    : [...(await changesFor(files, machine, plan, hasSystemd)), ...ofUsers.changes];
+  if (mayStart) await checkPortsFree(platform, machine, plan.config);
   const needsRestart =
-    changes.some((change) => change.needsRestart) ||
-    (await files.sizeBytes(RESTART_DUE)) !== undefined;
-  const verb = needsRestart ? "restart" : "start";
+    mayStart &&
+    (changes.some((change) => change.needsRestart) ||
+      (await files.sizeBytes(RESTART_DUE)) !== undefined);
 
   await say(summaryOf(plan));
+  for (const warning of ofUsers.warnings) await say(`Warning: ${warning}`);
   if (changes.length === 0) await say("All files are up to date.");
   else await say(isDryRun ? "Without --dry-run, this would:" : "Changes:");
-  if (hasSystemd && needsRestart && !isDryRun) await files.writeText(RESTART_DUE, "");
+  if (needsRestart && !isDryRun) await files.writeText(RESTART_DUE, "");
   for (const change of changes) {
     await say(`  ${change.text}`);
     if (!isDryRun) await change.apply();
@@ -138,9 +152,28 @@ async function setUp(
   }
   if (needsRestart) await say("  enable gyre.service, and start or restart it");
   if (isDryRun) return;
-  await startService(machine, verb);
-  await files.remove(RESTART_DUE);
-  await say(nextSteps(await followStart(platform, machine, plan.config), plan));
+  if (mayStart) {
+    await startService(machine, needsRestart ? "restart" : "start");
+    await files.remove(RESTART_DUE);
+  } else if ((await unitState(machine)) !== "active") {
+    await say("The node is stopped, and a renewal does not start it. To start it, run: gyre setup");
+    return;
+  }
+  await say(nextSteps(await followStart(platform, machine, plan), plan));
+}
+
+/** A renewal comes from a hook at any time, even during a restore, so it must not start or stop the node. */
+async function onlyRenews(
+  { files }: Platform,
+  machine: Machine,
+  flags: SetupFlags,
+): Promise<boolean> {
+  const others = [flags.peers, flags["join-token"], flags.region, flags.zone, flags.address];
+  if (flags["https-cert"] === undefined || others.some((flag) => flag !== undefined)) return false;
+  if ((await files.sizeBytes(HTTPS_DROP_IN)) === undefined) return false;
+  const isInterrupted = (await files.sizeBytes(RESTART_DUE)) !== undefined;
+  if (isInterrupted && (await unitState(machine)) === "active") return false;
+  return (await programChanges(machine, true)).length === 0;
 }
 
 async function printJoinToken(platform: Platform, plan: Plan): Promise<void> {

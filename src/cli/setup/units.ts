@@ -1,6 +1,6 @@
 /** Generated from deploy/ by `npm run build:units`. Do not edit. */
 export const UNITS = {
-  "gyre.service": `# One node under systemd 251 or newer. \`gyre setup\` installs and upgrades this file, so put changes into a drop-in.
+  "gyre.service": `# One node under systemd 249 or newer. \`gyre setup\` installs and upgrades this file, so put changes into a drop-in.
 #
 #   /usr/local/bin/gyre         the single executable (one of a release, or npm run build:node)
 #   /etc/gyre/gyre.env          the options, with this machine's private address and the same founders everywhere:
@@ -10,18 +10,20 @@ export const UNITS = {
 #                                 GYRE_FOUNDERS=http://10.0.0.1:7071,http://10.0.0.2:7071,http://10.0.0.3:7071
 #   /etc/gyre/cluster-secret    the same on all nodes: openssl rand -hex 32; mode 0600, owner root
 #
-# The data is in /var/lib/gyre. The drop-in gyre-https.conf adds HTTPS for clients.
+# The data is in /var/lib/gyre. The drop-in gyre-user.conf adds a fixed user, and gyre-https.conf HTTPS for clients.
 [Unit]
 Description=Gyre, a multi-region key-value store
 Wants=network-online.target
 After=network-online.target time-sync.target
+# StateDirectory waits for a disk at /var/lib/gyre. For a dynamic user, that path is a link to one of these.
+RequiresMountsFor=%S/private/gyre %S/private/gyre-%i
 
 [Service]
 Type=exec
 ExecStart=/usr/local/bin/gyre serve
 EnvironmentFile=/etc/gyre/gyre.env
 Environment=GYRE_DATA=%S/gyre GYRE_LOG_FORMAT=json
-Environment=GYRE_CLUSTER_SECRET_FILE=%d/cluster-secret
+Environment=GYRE_CLUSTER_SECRET_FILE=/run/credentials/%n/cluster-secret
 LoadCredential=cluster-secret:/etc/gyre/cluster-secret
 
 # A node exits when it cannot trust its disk. The restart recovers from what is actually stored.
@@ -33,6 +35,7 @@ RestartPreventExitStatus=2
 TimeoutStopSec=20s
 LimitNOFILE=65536
 
+# gyre-user.conf overrides this. A node that was installed without that file still finds its data.
 DynamicUser=yes
 StateDirectory=gyre
 StateDirectoryMode=0700
@@ -90,7 +93,7 @@ After=network-online.target time-sync.target
 
 [Service]
 Type=exec
-ExecStart=/usr/local/bin/gyre backup --cluster \${REPOSITORY} --every \${EVERY} --keep \${KEEP} --encrypt-to \${ENCRYPT_TO} --token-file %d/backup-token --quiet
+ExecStart=/usr/local/bin/gyre backup --cluster \${REPOSITORY} --every \${EVERY} --keep \${KEEP} --encrypt-to \${ENCRYPT_TO} --token-file /run/credentials/%n/backup-token --quiet
 Environment=EVERY=15m KEEP=30d
 EnvironmentFile=/etc/gyre/backup.env
 LoadCredential=backup-token:/etc/gyre/backup-token
@@ -98,9 +101,10 @@ LoadCredential=backup-token:/etc/gyre/backup-token
 # A failed backup does not end the command: it is logged, and the next one is tried.
 Restart=on-failure
 RestartSec=1min
-# Invalid options, or another cluster's repository: a restart would not help.
+# Invalid options, or a repository that can never work: a restart would not help.
 RestartPreventExitStatus=2
 
+# gyre-user.conf overrides this. A directory as repository needs that file, and a drop-in with ReadWritePaths.
 DynamicUser=yes
 UMask=0077
 
@@ -142,10 +146,25 @@ WantedBy=multi-user.target
 #   /etc/gyre/https                                   mode 0750, owner root, group gyre-https; /etc/gyre has 0755
 #   /etc/gyre/https/fullchain.pem, privkey.pem        mode 0640, owner root, group gyre-https
 #
-# The node's user changes from start to start, so a fixed group lets it read the files. It reloads them when they
-# change, which it could not with LoadCredential: those copies are made once, at the start.
+# The group lets the node read the files, whichever user it has. It reloads them when they change, which it could not
+# with LoadCredential: those copies are made once, at the start.
 [Service]
 SupplementaryGroups=gyre-https
 Environment=GYRE_HTTPS_CERT=/etc/gyre/https/fullchain.pem GYRE_HTTPS_KEY=/etc/gyre/https/privkey.pem
+`,
+  "gyre-user.conf": `# A fixed user with the unit's name: a drop-in for gyre.service, gyre@.service and gyre-backup.service.
+#
+#   /etc/systemd/system/gyre.service.d/10-user.conf     this file
+#   the user gyre                                       useradd --system --user-group --home-dir / --shell /usr/sbin/nologin gyre
+#
+# Without this file, systemd keeps the data in /var/lib/private, and /var/lib/gyre is only a link. \`gyre setup\` converts
+# such a node. The assertions stop systemd from trying that: with a mounted disk, the node would start empty.
+[Unit]
+AssertPathIsSymbolicLink=!%S/%p
+AssertPathIsSymbolicLink=!%S/%p-%i
+
+[Service]
+DynamicUser=no
+User=%p
 `,
 };

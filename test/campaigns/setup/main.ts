@@ -86,8 +86,8 @@ function followPage(): void {
 
 /** The third machine loses all its files, and the operator makes mistakes while setting it up again. */
 function makeMistakes(): void {
-  const wipe = "systemctl stop gyre; mv /etc/gyre /run/etc; mv /var/lib/private/gyre /run/data";
-  must(THIRD, `${wipe}; rm -r /var/lib/gyre /etc/systemd/system/*`);
+  const wipe = "systemctl stop gyre; mv /etc/gyre /run/etc; mv /var/lib/gyre /run/data";
+  must(THIRD, `${wipe}; rm -r /etc/systemd/system/*`);
   const token = "../10.0.0.1/join-token";
   mustFail(THIRD, `head -c 100 ${token} | ./gyre setup --join-token -`, /incomplete/);
   mustFail(THIRD, "./gyre setup --peers 10.0.0.1,10.0.0.4 --region eu", /none of the peers/);
@@ -129,9 +129,26 @@ async function checkTraffic(): Promise<void> {
     must(address, "sed -i /GYRE_PEER_TLS/d /etc/gyre/gyre.env; systemctl start gyre");
   for (const address of ADDRESSES) must(address, "gyre setup");
   assert.deepEqual(shown(await capturePut()), [KEY, VALUE]);
+  for (const address of ADDRESSES) must(address, "systemctl stop gyre");
+  for (const address of ADDRESSES)
+    must(address, "echo GYRE_PEER_TLS=auto >> /etc/gyre/gyre.env; systemctl start gyre");
   console.log(
     `${encrypted.length} bytes of peer traffic show neither key nor value; without TLS, both`,
   );
+}
+
+/** No interface has 10.0.0.44, which a route leads to the fourth machine. The fifth resolves its own name to loopback. */
+async function addMachines(): Promise<void> {
+  const [fourth, fifth] = ["10.0.0.4", "10.0.0.5"];
+  await machines.start([fourth, fifth]);
+  for (const address of [...ADDRESSES, fourth])
+    must(address, `echo ${fifth} machine-5 >> /etc/hosts`);
+  const setup = `../${FIRST}/gyre setup --join-token ../${FIRST}/join-token --address`;
+  mustFail(fourth, `ip route add local 10.0.0.44 dev lo; ${setup} 10.0.0.44`, /--behind-nat/);
+  must(fourth, `${setup} 10.0.0.44 --behind-nat`);
+  must(fifth, `echo 127.0.1.1 machine-5 >> /etc/hosts; ${setup} machine-5`);
+  for (const address of [fourth, fifth])
+    must(address, "until curl -fs 127.0.0.1:7070/readyz; do sleep 1; done");
 }
 
 try {
@@ -140,6 +157,7 @@ try {
   followPage();
   makeMistakes();
   await checkTraffic();
+  await addMachines();
   const secret = machines.run(FIRST, "cat /etc/gyre/cluster-secret").stdout.trim();
   const logs = ADDRESSES.map(
     (address) => machines.run(address, "cat /run/stand-in/gyre.log").stdout,

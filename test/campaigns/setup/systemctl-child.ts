@@ -1,6 +1,6 @@
 /**
  * Stands in for systemctl on a machine of machines.ts. It reads the installed unit and its drop-ins as of the last
- * daemon-reload. It runs ExecStart as an unprivileged user that changes with each start, with the unit's environment,
+ * daemon-reload. It runs ExecStart as the unit's fixed user, with the unit's environment,
  * credentials, groups, state directory and umask. It applies none of the sandbox settings, and restarts nothing.
  */
 import { execFileSync, spawn } from "node:child_process";
@@ -14,7 +14,6 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import process from "node:process";
@@ -38,7 +37,8 @@ function settings(key: string): string[] {
       line
         .slice(key.length + 1)
         .replaceAll("%S", "/var/lib")
-        .replaceAll("%d", credentials),
+        .replaceAll("%p", name)
+        .replaceAll("%n", `${name}.service`),
     );
 }
 
@@ -60,15 +60,14 @@ async function stop(): Promise<void> {
 
 function start(): void {
   if (runningPid() !== undefined) return;
-  if (settings("DynamicUser").at(-1) !== "yes") throw new Error("The unit would run as root");
-  const user = 61_184 + (process.pid % 4_000);
+  const user = settings("User").at(-1);
+  if (user === undefined) throw new Error("The unit has no fixed user");
   process.umask(0o022);
   mkdirSync(credentials, { recursive: true });
   for (const [id, file = ""] of settings("LoadCredential").map((each) => each.split(":")))
     copyFileSync(file, `${credentials}/${id}`);
-  const state = `/var/lib/private/${settings("StateDirectory").at(-1)}`;
-  if (mkdirSync(state, { recursive: true }) !== undefined)
-    symlinkSync(state, state.replace("/private", ""));
+  const state = `/var/lib/${settings("StateDirectory").at(-1)}`;
+  mkdirSync(state, { recursive: true });
   chmodSync(state, Number.parseInt(settings("StateDirectoryMode").at(-1) ?? "755", 8));
   execFileSync("chown", ["-R", `${user}:${user}`, state, credentials]);
   const variables = [
@@ -98,6 +97,9 @@ switch (verb) {
   case "daemon-reload":
     rmSync(`${STATE}/units`, { recursive: true, force: true });
     cpSync("/etc/systemd/system", `${STATE}/units`, { recursive: true });
+    break;
+  case "show":
+    console.log("[not set]");
     break;
   case "enable":
   case "reset-failed":

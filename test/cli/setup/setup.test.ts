@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { readVariables } from "../../../src/cli/setup/options-file.ts";
 import { ADMISSION_DUE } from "../../../src/core/base/admission-text.ts";
 import { commandsUntilPut, pageBlocks } from "../../harness/production-page.ts";
-import { createFakeHost, type FakeHost } from "../../support/cli-machine.ts";
+import { createFakeHost, expectRefusal, type FakeHost } from "../../support/cli-machine.ts";
 
 const FIRST = ["--peers", "10.0.0.1,10.0.0.2,10.0.0.3", "--region", "eu"];
 const HTTPS = ["--https-cert", "cert 1", "--https-key", "key 1"];
@@ -25,18 +25,10 @@ function join(host: FakeHost, token: string, ...args: string[]): Promise<number>
   return host.setup("--join-token", "-", ...args);
 }
 
-/** The command fails with this cause, and has changed nothing. */
-async function expectRefusal(host: FakeHost, run: () => Promise<number>, cause: string) {
-  const [files, commands] = [new Map(host.platform.stored), [...host.commands]];
-  expect(await run()).toBeGreaterThan(0);
-  expect(host.platform.errText()).toContain(cause);
-  expect(host.platform.errText()).not.toContain(SECRET.slice(0, 16));
-  expect([host.platform.stored, host.commands]).toEqual([files, commands]);
-}
-
 describe("the first machine", () => {
   test("gets the program, the secret, the options and the units of deploy/", async () => {
     const host = createFakeHost();
+    host.systemdVersion = 249;
     expect(await host.setup(...FIRST, ...HTTPS)).toBe(0);
     expect(optionsOf(host)).toEqual({
       GYRE_REGION: "eu",
@@ -49,6 +41,7 @@ describe("the first machine", () => {
     });
     // If these differ, run `npm run build:units`.
     expect(host.text(UNIT)).toBe(fileText("deploy/gyre.service"));
+    expect(host.text(`${UNIT}.d/10-user.conf`)).toBe(fileText("deploy/gyre-user.conf"));
     expect(host.text(`${UNIT}.d/https.conf`)).toBe(fileText("deploy/gyre-https.conf"));
     expect(host.text("/etc/systemd/system/gyre-backup.service")).toBe(
       fileText("deploy/gyre-backup.service"),
@@ -180,6 +173,23 @@ describe("a join token", () => {
     expect(host.platform.errText()).toContain("admits it");
   });
 
+  test("adds a machine behind NAT, or by a name that resolves to loopback there", async () => {
+    const host = createFakeHost("10.0.0.4");
+    host.names = { debian: ["127.0.1.1"] };
+    const add = (...args: string[]) => join(host, TOKEN, "--address", ...args);
+    await expectRefusal(host, () => add("192.0.2.4"), "add --behind-nat");
+    await expectRefusal(host, () => add("typo", "--behind-nat"), "does not resolve");
+    await expectRefusal(host, () => add("127.0.1.1", "--behind-nat"), "Cannot use --address");
+    await expectRefusal(host, () => join(host, TOKEN, "--behind-nat"), "needs --address");
+    for (const args of [["192.0.2.4", "--behind-nat"], ["debian"]]) {
+      expect(await add(...args)).toBe(0);
+      expect(optionsOf(host)).toMatchObject({
+        GYRE_ADVERTISE_PEER: `http://${args[0]}:7071`,
+        GYRE_PEER_LISTEN: "0.0.0.0:7071",
+      });
+    }
+  });
+
   test("carries both secrets of a rotation", async () => {
     const [first, second] = [createFakeHost(), createFakeHost("10.0.0.2")];
     first.write(SECRET_FILE, `${"12".repeat(32)}\n${SECRET}\n`);
@@ -219,6 +229,16 @@ describe("running again", () => {
     expect(host.installed).toEqual([]);
     expect(await host.setup("--https-cert", "cert 2", "--https-key", "key 2")).toBe(0);
     expect([host.text("/etc/gyre/https/privkey.pem"), host.starts]).toEqual(["key 2", 1]);
+  });
+
+  test("to renew a certificate leaves a stopped node stopped, whatever else is out of date", async () => {
+    const host = createFakeHost();
+    await host.setup(...FIRST, ...HTTPS);
+    host.write(UNIT, "# older");
+    Object.assign(host, { unitState: "inactive", commands: ["groupadd --system gyre-https"] });
+    expect(await host.setup("--https-cert", "cert 2", "--https-key", "key 2")).toBe(0);
+    expect([host.text("/etc/gyre/https/privkey.pem"), host.commands.length]).toEqual(["key 2", 1]);
+    expect(host.platform.errText()).toContain("The node is stopped");
   });
 
   test("changes only the options that are given", async () => {
@@ -294,12 +314,12 @@ test.each([
   expect(host.platform.errText()).toContain(reason);
 });
 
-test.each(["does not run systemd", "this machine has 249"])(
+test.each(["does not run systemd", "this machine has 245"])(
   "it prints the command to run, and installs no unit: %s",
   async (cause) => {
     const host = createFakeHost();
-    host.systemdVersion = 249;
-    if (!cause.includes("249")) host.links = {};
+    host.systemdVersion = 245;
+    if (!cause.includes("245")) host.links = {};
     expect(await host.setup(...FIRST, ...HTTPS)).toBe(0);
     expect([host.commands, host.platform.stored.has(UNIT)]).toEqual([[], false]);
     expect(host.platform.errText()).toContain(cause);

@@ -64,6 +64,7 @@ const NOT_RUN: Readonly<Record<string, { readonly why: string; readonly check: C
     check: commandOf,
   },
   groupadd: { why: "would change this machine: `npm run e2e:setup` runs it", check: () => [] },
+  useradd: { why: "would change this machine: `npm run e2e:setup` runs it", check: () => [] },
   "age-keygen": { why: "may not be installed: `npm run e2e:s3` runs it", check: () => [] },
   "gyre-with-secrets": {
     why: "the first token would close the cluster that all pages share: tokens.test.ts and proxies.test.ts create some at nodes of their own",

@@ -1,0 +1,82 @@
+/** Finds the disk that holds the data, and makes the unit depend on it. */
+import { shellLine } from "../kit/command-line.ts";
+import { CliError } from "../kit/errors.ts";
+import type { Machine } from "../kit/machine.ts";
+import type { CliFiles } from "../kit/platform.ts";
+import { readVariables } from "./options-file.ts";
+import { DISK_DROP_IN, UNIT_DIRECTORY } from "./paths.ts";
+
+export const FSTAB = "/etc/fstab";
+
+export interface Mounts {
+  /** The present mount points. */
+  readonly mounted: readonly string[];
+  /** The mount points that the machine's configuration expects, each with the file that names it. */
+  readonly expected: ReadonlyMap<string, string>;
+}
+
+export async function readMounts(files: CliFiles): Promise<Mounts> {
+  const textOf = async (path: string) => (await files.readText(path)) ?? "";
+  const expected = new Map<string, string>();
+  const asserted = readVariables(await textOf(DISK_DROP_IN))["AssertPathIsMountPoint"];
+  if (asserted !== undefined) expected.set(asserted.replaceAll("%%", "%"), DISK_DROP_IN);
+  for (const point of mountPointsIn(await textOf(FSTAB))) expected.set(point, FSTAB);
+  for (const { name } of await files.list(UNIT_DIRECTORY)) {
+    const path = `${UNIT_DIRECTORY}/${name}`;
+    const where = name.endsWith(".mount") && readVariables(await textOf(path))["Where"];
+    if (where) expected.set(where, path);
+  }
+  return { mounted: mountPointsIn(await textOf("/proc/self/mounts")), expected };
+}
+
+/** `table` has the format of fstab(5). */
+function mountPointsIn(table: string): string[] {
+  return Array.from(table.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*?)\/*[ \t]/gm), ([, point = ""]) =>
+    point.replaceAll(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))),
+  );
+}
+
+export function isWithin(path: string, directory: string): boolean {
+  return directory === "/" || `${path}/`.startsWith(`${directory}/`);
+}
+
+/** REQUIRES: a path without links. */
+export function mountPointOf({ mounted }: Mounts, path: string): string {
+  return ["/", ...mounted.filter((point) => isWithin(path, point))].sort().at(-1) ?? "/";
+}
+
+/** Follows the links in the part of the path that exists. A service's relative paths begin at the root. */
+export async function resolvePath(machine: Machine, path: string): Promise<string> {
+  let resolved = "";
+  for (const name of path.split("/").filter((each) => each !== ""))
+    resolved = (await machine.realPath(`${resolved}/${name}`)) ?? `${resolved}/${name}`;
+  return resolved;
+}
+
+/** @throws CliError if a disk belongs at or above one of the paths, and is not mounted. */
+export async function checkMounted(
+  machine: Machine,
+  { mounted, expected }: Mounts,
+  paths: readonly string[],
+): Promise<void> {
+  for (const [point, file] of expected) {
+    const real = await resolvePath(machine, point);
+    if (point === "/" || mounted.includes(real)) continue;
+    if (!paths.some((path) => isWithin(path, real))) continue;
+    const how = file === FSTAB ? ` (${shellLine(["mount", point])})` : "";
+    throw new CliError(
+      `${file} expects a disk at ${point}, and none is mounted there, so the node would start without its data. ` +
+        `Mount the disk${how}, and run this again. If the node no longer uses that disk, remove it from that file`,
+    );
+  }
+}
+
+/** The assertion also covers disks that systemd does not mount, such as those of ZFS or of a script. */
+export function diskDropIn(mountPoint: string): string {
+  const path = mountPoint.replaceAll("%", "%%");
+  return `# Written by \`gyre setup\`: the node waits for the disk with its data, and does not start without it.
+[Unit]
+RequiresMountsFor=${JSON.stringify(path)}
+AssertPathIsMountPoint=${path}
+`;
+}

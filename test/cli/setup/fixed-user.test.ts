@@ -1,0 +1,240 @@
+/** Conversions on a model of the two directories and their mounts. `npm run e2e:systemd` runs them under systemd. */
+import { describe, expect, test } from "bun:test";
+import {
+  BIND_UNIT,
+  DATA_DIRECTORY as DATA,
+  DISK_DROP_IN,
+  HOLD_DROP_IN,
+  OPTIONS_FILE,
+  PRIVATE_DIRECTORY as PRIVATE,
+  SECRET_FILE,
+  userDropIn,
+} from "../../../src/cli/setup/paths.ts";
+import { UNITS } from "../../../src/cli/setup/units.ts";
+import { createFakeHost, expectRefusal } from "../../support/cli-machine.ts";
+
+const UNIT = "/etc/systemd/system/gyre.service";
+const FIRST = ["--peers", "10.0.0.1", "--region", "eu"];
+
+interface Directory {
+  readonly inode: bigint;
+  readonly names: readonly string[];
+}
+const NODE: Directory = { inode: 1n, names: ["gyre.db"] };
+/** What a start without the disk has left under the mount point. */
+const STRAY: Directory = { inode: 2n, names: ["gyre.db"] };
+const EMPTY: Directory = { inode: 3n, names: ["lost+found"] };
+
+/** A machine that 0.4.0 has set up. */
+class OldMachine {
+  readonly host = createFakeHost();
+  readonly directories = new Map<string, Directory>();
+  readonly mounts = new Map<string, Directory>();
+  hasLink = true;
+  /** Setup is interrupted after this many more changes. */
+  changesLeft = Number.POSITIVE_INFINITY;
+  readonly #fstab: string | null;
+
+  /** `fstab` is the mount point of the data disk in that file. */
+  constructor(fstab: string | null) {
+    this.#fstab = fstab;
+    this.directories.set("/var/lib", EMPTY).set(PRIVATE, fstab === null ? NODE : STRAY);
+    if (fstab !== null)
+      this.host.write("/etc/fstab", `#x /var/lib y\nLABEL=d\t${fstab}/ ext4 nofail\n`);
+    this.host.write(UNIT, UNITS["gyre.service"].replace("/run/credentials/%n", "%d"));
+    this.host.write(OPTIONS_FILE, "GYRE_REGION=eu\n");
+    this.host.write(SECRET_FILE, "ab".repeat(32));
+    this.reboot();
+    this.#fakeReads();
+    this.#fakeChanges();
+  }
+
+  has(path: string): boolean {
+    return this.host.platform.stored.has(path);
+  }
+
+  at(path: string): Directory | undefined {
+    return this.mounts.get(this.#real(path)) ?? this.directories.get(this.#real(path));
+  }
+
+  reboot(): void {
+    this.mounts.clear();
+    if (this.#fstab !== null) this.mounts.set(this.#real(this.#fstab), NODE);
+    if (this.has(BIND_UNIT) && !this.hasLink) this.mounts.set(DATA, NODE);
+    this.host.platform.stored.delete("/run/gyre-restart-due");
+    this.host.unitState = this.has(HOLD_DROP_IN) ? "inactive" : "active";
+  }
+
+  #real(path: string): string {
+    return (this.hasLink ? path.replace(DATA, PRIVATE) : path).replace(/\/\.$/, "");
+  }
+
+  #fakeReads(): void {
+    const {
+      machine,
+      platform: { files },
+    } = this.host;
+    const { realPath, list, readText } = { ...machine, ...files };
+    machine.realPath = async (path) => (this.at(path) ? this.#real(path) : await realPath(path));
+    machine.inspect = (path) => {
+      const link = { userId: 0, device: 1n, inode: 9n, link: "private/gyre" };
+      const found = this.at(path);
+      return Promise.resolve(
+        path === DATA && this.hasLink
+          ? link
+          : found && { userId: 62_000, device: 1n, inode: found.inode },
+      );
+    };
+    files.list = async (path) =>
+      this.at(path)?.names.map((name) => ({ name, isFolder: false })) ?? (await list(path));
+    files.readText = async (path) =>
+      path === "/proc/self/mounts"
+        ? [...this.mounts.keys()].map((point) => `d ${point} ext4\n`).join("")
+        : await readText(path);
+  }
+
+  #fakeChanges(): void {
+    const {
+      machine,
+      platform: { files },
+    } = this.host;
+    const { install, run, remove } = { ...machine, ...files };
+    const change = async <T>(act: () => T | Promise<T>): Promise<T> => {
+      if (this.changesLeft-- <= 0) throw new Error("interrupted");
+      return await act();
+    };
+    const move = (act: () => unknown): Promise<void> =>
+      change(() => {
+        expect(this.host.unitState).toBe("inactive");
+        act();
+      });
+    machine.install = (file) => change(() => install(file));
+    machine.installDirectory = (path) => move(() => this.directories.set(path, EMPTY));
+    machine.rename = (from, to) =>
+      move(() => this.directories.set(to, this.directories.get(from) ?? EMPTY).delete(from));
+    files.remove = (path) =>
+      path === DATA
+        ? move(() => Object.assign(this, { hasLink: false }))
+        : change(() => remove(path));
+    machine.run = async (command) => {
+      const [program, verb = "", from = "", to = ""] = command;
+      if (program === "mount") await move(() => this.mounts.set(to, this.at(from) ?? EMPTY));
+      if (program === "umount") await move(() => this.mounts.delete(from));
+      return /reload|stop|start/.test(verb) ? change(() => run(command)) : run(command);
+    };
+  }
+}
+
+describe.each([
+  ["the system's disk", null, []],
+  ["a disk mounted through the link", DATA, [DATA]],
+  ["a disk mounted at the private directory", PRIVATE, [PRIVATE, DATA]],
+])("data of 0.4.0 on %s", (_name, fstab, mounted) => {
+  test.each([false, true])(
+    "is converted, wherever setup is interrupted (reboot: %j)",
+    async (reboots) => {
+      for (let changes = 0; ; changes++) {
+        const old = new OldMachine(fstab);
+        old.changesLeft = changes;
+        const code = await old.host.setup();
+        if (reboots) old.reboot();
+        // A unit that can start has the node's data, and the kind of user that fits the directory.
+        if (!old.has(HOLD_DROP_IN))
+          expect([old.at(DATA), old.hasLink]).toEqual([NODE, !old.has(userDropIn("gyre"))]);
+        old.changesLeft = Number.POSITIVE_INFINITY;
+        expect([await old.host.setup(), old.host.unitState]).toEqual([0, "active"]);
+        expect([old.at(DATA), old.hasLink, [...old.mounts.keys()]]).toEqual([
+          NODE,
+          false,
+          [...mounted],
+        ]);
+        expect([old.has(HOLD_DROP_IN), old.has(DISK_DROP_IN)]).toEqual([false, fstab !== null]);
+        old.reboot();
+        const { starts } = old.host;
+        expect([old.at(DATA), await old.host.setup(), old.host.starts]).toEqual([NODE, 0, starts]);
+        if (code !== 0) continue;
+        expect(changes).toBeGreaterThan(12);
+        return;
+      }
+    },
+  );
+});
+
+test("the fixed user takes over the id of the dynamic one", async () => {
+  const { host } = new OldMachine(null);
+  expect(await host.setup()).toBe(0);
+  expect(host.commands.join("\n")).toMatch(/useradd --system --uid 62000 .* gyre$/m);
+});
+
+test.each([DATA, PRIVATE])(
+  "a disk that is missing at %s is refused, before and after the conversion",
+  async (point) => {
+    const old = new OldMachine(point);
+    for (let round = 0; round < 2; round++) {
+      old.mounts.clear();
+      await expectRefusal(old.host, () => old.host.setup(), "expects a disk at /var/lib/");
+      old.reboot();
+      expect(await old.host.setup()).toBe(0);
+    }
+  },
+);
+
+test("data that an incomplete uninstall has left gets no new secret, and no empty node beside it", async () => {
+  const old = new OldMachine(null);
+  const { host } = old;
+  old.hasLink = false;
+  for (const path of [SECRET_FILE, OPTIONS_FILE]) host.platform.stored.delete(path);
+  await expectRefusal(host, () => host.setup(...FIRST), `the node that ${PRIVATE} belongs to`);
+  host.write(SECRET_FILE, "ab".repeat(32));
+  old.mounts.set(DATA, EMPTY);
+  await expectRefusal(host, () => host.setup(...FIRST), "is an empty disk");
+  old.mounts.set(DATA, STRAY);
+  await expectRefusal(host, () => host.setup(...FIRST), "has too");
+  old.mounts.clear();
+  expect([await host.setup(...FIRST), old.at(DATA)]).toEqual([0, NODE]);
+});
+
+test.each([
+  "DynamicUser=yes",
+  "StateDirectory=other",
+  `BindPaths=/mnt/d:${PRIVATE}`,
+  `Environment=GYRE_DATA=${PRIVATE}`,
+])("a drop-in with %s keeps the node as it is, with a warning", async (line) => {
+  const old = new OldMachine(null);
+  old.host.write(`${UNIT}.d/override.conf`, `[Service]\n${line}\n`);
+  expect([await old.host.setup(), old.hasLink, old.has(userDropIn("gyre"))]).toEqual([
+    0,
+    true,
+    false,
+  ]);
+  expect(old.host.platform.errText()).toMatch(/Warning: .*override\.conf/);
+});
+
+test("a conversion that a drop-in had put off succeeds later", async () => {
+  const old = new OldMachine(DATA);
+  old.host.write(`${UNIT}.d/override.conf`, "[Service]\nDynamicUser=yes\n");
+  expect(await old.host.setup()).toBe(0);
+  old.host.platform.stored.delete(`${UNIT}.d/override.conf`);
+  expect([await old.host.setup(), [...old.mounts.keys()], old.has(BIND_UNIT)]).toEqual([
+    0,
+    [DATA],
+    false,
+  ]);
+  expect(old.host.platform.errText()).not.toContain("does not list");
+});
+
+test("the unit depends on the disk of GYRE_DATA, also if /etc/fstab lacks it", async () => {
+  const host = createFakeHost();
+  host.write(`${UNIT}.d/data.conf`, '[Service]\nEnvironment="GYRE_DATA=/mnt/my disk/gyre"\n');
+  host.write(
+    "/proc/self/mounts",
+    "a / ext4\nb /mnt/my\\040disk ext4\nc /mnt/my ext4\nd /mnt ext4\n",
+  );
+  expect(await host.setup(...FIRST)).toBe(0);
+  expect(host.text(DISK_DROP_IN)).toContain(
+    'RequiresMountsFor="/mnt/my disk"\nAssertPathIsMountPoint=/mnt/my disk\n',
+  );
+  expect(host.platform.errText()).toContain("/etc/fstab does not list /mnt/my disk");
+  host.write("/proc/self/mounts", "a / ext4\n");
+  await expectRefusal(host, () => host.setup(), "expects a disk at /mnt/my disk");
+});
