@@ -315,6 +315,13 @@ function operationSteps(size: Size): Step[] {
       "setpriv",
     ]),
     step(
+      "systemd",
+      "data disks, reboots, upgrades and the image under a real systemd",
+      40,
+      size("", "--only convert"),
+      [...["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"]],
+    ),
+    step(
       "upgrade",
       "a rolling upgrade from each older version, under load",
       19,

@@ -13,15 +13,20 @@ export interface PageBlock {
   readonly lines: readonly string[];
 }
 
-export function pageBlocks(): readonly PageBlock[] {
-  const page = readFileSync(
-    new URL("../../docs/operations/production.md", import.meta.url),
-    "utf8",
-  );
+export function pageBlocks(name = "production"): readonly PageBlock[] {
+  const page = readFileSync(new URL(`../../docs/operations/${name}.md`, import.meta.url), "utf8");
   return [...page.matchAll(/^```sh\n([\s\S]*?)\n```$/gm)]
     .map(([, text = ""]) => text.replaceAll("\\\n", "").split("\n"))
     .filter(([first = ""]) => ON_MACHINES.test(first))
     .map(([first = "", ...lines]) => ({ addresses: first.match(/10[\d.]+\d/g) ?? [], lines }));
+}
+
+/** The block of systemd.md that contains this text. */
+export function systemdBlock(text: string): string {
+  const scripts = pageBlocks("systemd").map(({ lines }) => lines.join("\n"));
+  const script = scripts.find((each) => each.includes(text));
+  if (script === undefined) throw new Error(`systemd.md has no block with ${text}`);
+  return script;
 }
 
 /** Each command on each machine, up to the first put over HTTPS with a token. Copying files does not count. */

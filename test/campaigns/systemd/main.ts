@@ -1,0 +1,89 @@
+/**
+ * `npm run e2e:systemd [-- --only PART,...]`: runs the release's files under a real systemd and a real Docker, in an
+ * emulated guest. It needs root on Linux for x64, the programs of `NEEDS`, and a Debian mirror for its first run.
+ */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import process from "node:process";
+import { parseArgs } from "node:util";
+import { lackOf } from "../../evidence/needs.ts";
+import { takeReleased } from "../../harness/released-program.ts";
+import { ADDRESSES, Machines } from "../setup/machines.ts";
+import { buildGuest, Guest } from "./guest.ts";
+import { runImage } from "./image.ts";
+import { goToProduction } from "./production.ts";
+import {
+  convertWithDisk,
+  convertWithoutDisk,
+  convertWithPrivateDisk,
+  uninstall,
+  upgradeByHand,
+} from "./upgrades.ts";
+
+const ROOT = resolve(import.meta.dirname, "../../..");
+const NEEDS = ["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"];
+
+type Part = (guest: Guest, machines: Machines, program: string) => void | Promise<void>;
+const PARTS: Readonly<Record<string, Part>> = {
+  production: goToProduction,
+  convert: convertWithoutDisk,
+  "convert-disk": convertWithDisk,
+  "convert-private-disk": convertWithPrivateDisk,
+  "by-hand": upgradeByHand,
+  image: runImage,
+};
+
+const { values } = parseArgs({ options: { only: { type: "string" }, help: { type: "boolean" } } });
+const chosen = values.only?.split(",") ?? Object.keys(PARTS);
+if (values.help || chosen.some((name) => !Object.hasOwn(PARTS, name))) {
+  console.log(`Usage: npm run e2e:systemd [-- --only ${Object.keys(PARTS).join()}]`);
+  process.exit(values.help ? 0 : 2);
+}
+const missing = NEEDS.flatMap((need) => lackOf(need) ?? []);
+if (missing.length > 0) {
+  console.error(`Cannot run: this needs ${missing.join(", ")}`);
+  process.exit(2);
+}
+
+/** Builds today's release and the executable of 0.4.0. Returns the path of today's executable. */
+function buildPayload(payload: string): string {
+  const [release, before] = [join(payload, "release"), join(payload, "old")];
+  execFileSync(process.execPath, [join(ROOT, "scripts/release.mjs"), "--out", release]);
+  const old = takeReleased("0.4.0", "scripts", "deploy");
+  assert.ok(old !== null);
+  try {
+    mkdirSync(before);
+    execFileSync(process.execPath, [`${old.root}scripts/build-node.ts`, join(before, "gyre")]);
+    copyFileSync(`${old.root}deploy/one-a-core.conf`, join(before, "one-a-core.conf"));
+  } finally {
+    old.remove();
+  }
+  return join(release, readdirSync(release).find((name) => name.includes("-node-")) ?? "");
+}
+
+buildGuest();
+const payload = mkdtempSync(join(tmpdir(), "gyre-payload-"));
+const machines = new Machines();
+let guest: Guest | undefined;
+try {
+  const program = buildPayload(payload);
+  await machines.start(ADDRESSES.slice(1));
+  guest = new Guest(machines, payload);
+  await guest.boot("with-disk");
+  for (const name of chosen) {
+    const startMs = performance.now();
+    await PARTS[name]?.(guest, machines, program);
+    if (name !== "image") uninstall(guest);
+    console.log(`${name}: passed in ${Math.round((performance.now() - startMs) / 1000)} s\n`);
+  }
+  console.log(`${chosen.length} passed, 0 failed`);
+} catch (error) {
+  console.error(guest?.run("journalctl --lines 60").stdout ?? "");
+  throw error;
+} finally {
+  machines.close();
+  rmSync(payload, { recursive: true, force: true });
+}
