@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
@@ -11,6 +10,7 @@ import { announcedAuthority, onFirstRecord } from "../../runtimes/tls/client-hel
 import { deriveCredentials } from "../../runtimes/tls/derived-credentials.ts";
 import { type Pems, trialHandshake } from "../../runtimes/tls/handshake.ts";
 import { NO_EXPIRY_MS } from "../../src/env/peer-tls-status.ts";
+import { openssl } from "../support/certificates.ts";
 import { RUNTIME, temporaryDirectory } from "../support/sqlite-drivers.ts";
 
 /** That of the worked example in docs/internals/protocol/authentication.md. */
@@ -53,10 +53,11 @@ describe.skipIf(RUNTIME === "deno")("credentials from the cluster secret", () =>
   test("pass OpenSSL's strict check of RFC 5280", () => {
     const directory = temporaryDirectory();
     try {
-      const [{ cert, ca }, file] = [derive().pems, join(directory.path, "ca.pem")];
-      writeFileSync(file, ca);
-      const args = ["verify", "-x509_strict", "-CAfile", file];
-      expect(execFileSync("openssl", args, { input: cert, encoding: "utf8" })).toContain("OK");
+      const at = (name: string): string => join(directory.path, name);
+      for (const [name, text] of Object.entries(derive().pems)) writeFileSync(at(name), text);
+      expect(() =>
+        openssl("verify", "-x509_strict", "-CAfile", at("ca"), at("cert")),
+      ).not.toThrow();
     } finally {
       directory.remove();
     }

@@ -7,7 +7,8 @@ const CURVE = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
 
 const PROGRAM = "openssl";
 
-function openssl(...args: string[]): void {
+/** @throws Error with its stderr if it fails. */
+export function openssl(...args: string[]): void {
   execFileSync(PROGRAM, args, { stdio: ["ignore", "ignore", "pipe"] });
 }
 
