@@ -29,7 +29,7 @@ import {
   writeOutcome,
 } from "./outcomes.ts";
 import type { ServiceParts } from "./parts.ts";
-import { checkQuota, type GrowthCheck } from "./quota.ts";
+import { checkQuota } from "./quota.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
   findNamespace,
@@ -266,25 +266,6 @@ class BatchRun<Result> {
     const intake = running.hold(
       new ValueIntake(this.#parts, target, valueBytesMaxOf(view), needsDigest),
     );
-    const growth = checkQuota(this.#parts, view);
-    if (growth !== null) return this.#putAboveQuota(target, item, intake, growth);
-    return this.#put(target, item, intake);
-  }
-
-  async #putAboveQuota(
-    target: KeyTarget,
-    item: BatchItemInput,
-    intake: ValueIntake,
-    growth: GrowthCheck,
-  ): Promise<Result> {
-    const head = keyRequest(target, this.#batch.writes, this.#timeLeftMs(), this.#isBulk);
-    const context = contextOf(this.#parts, target, item);
-    const { metadata } = new PutDraft(this.#parts, target, context, item);
-    intake.restrict(await growth.allowPut(head, context, metadata), 0);
-    return await this.#put(target, item, intake);
-  }
-
-  #put(target: KeyTarget, item: BatchItemInput, intake: ValueIntake): Promise<Result> {
     const { value = [] } = item;
     const received =
       value instanceof Uint8Array ? intake.whole(value) : this.#receive(intake, value);
@@ -340,7 +321,8 @@ class BatchRun<Result> {
     const request =
       target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, fields) : plain;
     refuseIfLate(request, this.#batch.source);
-    const done = await parts.store.put(request);
+    const quota = received === null ? null : checkQuota(parts, target);
+    const done = await (quota ?? parts.store).put(request);
     this.#noteUnsettled(target, done);
     return this.#finish(writeOutcome(parts, target, this.#session, request, done));
   }
@@ -350,16 +332,11 @@ class BatchRun<Result> {
     const { permit, source, writes } = this.#batch;
     demandChanges(target);
     const head = keyRequest(target, writes, this.#timeLeftMs(), this.#isBulk);
-    let request = changeRequest(parts, permit, target, head, fields);
-    const growth = fields.kind === "add" ? checkQuota(parts, target) : null;
-    if (growth !== null) {
-      await growth.allowAdd(head);
-      request = { ...request, timeoutMs: this.#timeLeftMs() };
-    }
+    const request = changeRequest(parts, permit, target, head, fields);
     // A value that was taken must be delivered, even beyond the limit. So a take is refused before it starts, or never.
     if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX) throw responseTooLarge();
     refuseIfLate(request, source);
-    const done = await parts.resentAdds.change(request, fields);
+    const done = await parts.resentAdds.change(request, fields, checkQuota(parts, target));
     if (done.status === "taken") {
       this.#responseBytes +=
         RESULT_OVERHEAD_BYTES + source.valueCost(done.value.length) + 2 * done.metadata.length;

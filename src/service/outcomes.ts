@@ -18,7 +18,8 @@ import type {
 } from "../replication/replica/requests.ts";
 import type { AuditLog } from "./audit.ts";
 import type { ServiceParts } from "./parts.ts";
-import { type Refusal, refusalOfFailure } from "./refusal.ts";
+import { atomicConditionsHold } from "./quota.ts";
+import { quotaWasExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
 import type { Sealer } from "./sealer.ts";
 import type { KeyTarget } from "./targets.ts";
 
@@ -148,12 +149,16 @@ function auditWrite(
 
 function failedWrite(
   { entry }: KeyTarget,
-  { context, ifMatch, ifNoneMatch }: PutRequest | ChangeRequest,
+  request: PutRequest | ChangeRequest,
   failure: Failure,
 ): ConditionFailed | Refusal {
   if (failure.status !== "precondition-failed")
     return refusalOfFailure(failure, entry.name, entry.kind);
   const { etag } = failure;
+  const { context, ifMatch, ifNoneMatch, retry } = request;
+  // The condition that failed was not the client's, but the one by which quota.ts refused an earlier attempt.
+  if (retry !== undefined && atomicConditionsHold(request, etag))
+    return quotaWasExceeded(entry.name);
   const failed = { kind: "condition-failed", etag, ifMatch, ifNoneMatch } as const;
   if (entry.kind !== "atomic" || context === null) return failed;
   const seen = context.newestStamp === SEEN_ABSENT ? null : etagOfRevision(context.newestStamp);

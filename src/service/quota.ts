@@ -1,68 +1,184 @@
 /**
  * Above its quota, a namespace takes only writes that do not enlarge their key. A sign-out or a limiter must go on
- * working there. Each check costs a read, so it runs only above the quota.
+ * working there. Size is judged last: a retry gets the result of its first attempt, and a failed condition gets 412.
+ * Each check costs a read, so it runs only above the quota.
  */
+import { conditionsHold } from "../core/atomic/apply.ts";
+import { etagOfRevision } from "../core/atomic/revision.ts";
 import { utf8Length } from "../core/base/bytes.ts";
+import { LARGE_VALUE_BYTES, RECEIPT_LIFE_MS } from "../core/base/limits.ts";
 import { covers } from "../core/records/context.ts";
 import { liveSiblings } from "../core/records/record.ts";
-import type { GetFound, GetRequest } from "../replication/replica/requests.ts";
+import {
+  firstAttempt,
+  isConditional,
+  preconditionHolds,
+  presentEtag,
+} from "../replication/replica/precondition.ts";
+import type {
+  ChangeOutcome,
+  ChangeRequest,
+  Failure,
+  GetFound,
+  GetOutcome,
+  GetRequest,
+  PutOutcome,
+  PutRequest,
+} from "../replication/replica/requests.ts";
+import type { PutInput } from "./inputs.ts";
 import type { ServiceParts } from "./parts.ts";
-import { quotaExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
-import type { ContextValue } from "./sealer.ts";
+import { NOT_ADMITTED, quotaExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
 import type { NamespaceView } from "./targets.ts";
 import type { ValueAllowance } from "./value-intake.ts";
 
-type Parts = Pick<ServiceParts, "store" | "usedBytes" | "nowForExpiryMs">;
+type Parts = Pick<ServiceParts, "env" | "store" | "usedBytes" | "nowForExpiryMs">;
+type Write = Omit<PutRequest, "content">;
+
+/** No value has one of these tags. */
+const NEVER_HOLDS = { ifMatch: { tags: [] } } as const;
 
 /** Null unless the namespace is above its quota. */
-export function checkQuota(parts: Parts, { entry, settings }: NamespaceView): GrowthCheck | null {
+export function checkQuota(parts: Parts, { entry, settings }: NamespaceView): QuotaGuard | null {
   const { bytesMax } = settings;
   if (bytesMax === null) return null;
   const bytes = parts.usedBytes(entry.id);
   if (bytes <= bytesMax) return null;
-  return new GrowthCheck(parts, () => quotaExceeded(entry.name, bytes, bytesMax));
+  return new QuotaGuard(parts, () => quotaExceeded(entry.name, bytes, bytesMax));
 }
 
-/** `request` has the write's own consistency, so the read needs no more owners than the write. */
-class GrowthCheck {
+/** Whether the value may be large, and nothing but its size decides the put. */
+export function isRefusableEarly({ entry }: NamespaceView, put: PutInput): boolean {
+  if (entry.kind !== undefined) return false;
+  if ((put.idempotencyKey ?? put.ifMatch ?? put.ifNoneMatch ?? null) !== null) return false;
+  return (put.announcedBytes ?? Number.POSITIVE_INFINITY) > LARGE_VALUE_BYTES;
+}
+
+/** Whether the conditions of an atomic write hold for the value with this tag. Null means that there is no value. */
+export function atomicConditionsHold(write: Write, etag: string | null): boolean {
+  const seenRevision = write.context?.newestStamp ?? null;
+  const value = { deleted: etag === null, stamp: Number(etag?.slice(1, -1) ?? 0) };
+  return conditionsHold({ ...write, seenRevision }, value);
+}
+
+/** Takes the store's place for one write. Its reads count against the write's timeout. All methods throw a Refusal. */
+class QuotaGuard {
   readonly #parts: Parts;
   readonly #refuse: () => Refusal;
+  #readMs = 0;
 
   constructor(parts: Parts, refuse: () => Refusal) {
     this.#parts = parts;
     this.#refuse = refuse;
   }
 
-  /** A put may take the bytes of the values that it replaces. @throws Refusal */
-  async allowPut(
-    request: GetRequest,
-    context: ContextValue | null,
-    metadata: string,
-  ): Promise<ValueAllowance> {
-    const { chosen, record } = await this.#read(request);
-    const nowMs = this.#parts.nowForExpiryMs(request.session?.newestStamp);
-    const isPlain = request.namespace.kind === undefined;
+  /** Lets an upload be refused before it is on disk. REQUIRES: `isRefusableEarly`. */
+  async allowance(request: GetRequest, context: Write["context"]): Promise<ValueAllowance> {
+    const found = await this.#read({ ...request, conflict: "latest" });
+    if (found.status !== "ok") throw refusalOfFailure(found, request.namespace.name);
+    return { bytesMax: this.#replacedBytes({ ...request, context }, found), refuse: this.#refuse };
+  }
+
+  /** The first read has the put's own consistency, so a put that fits needs no more owners than below the quota. */
+  async put(request: PutRequest, consistency = request.consistency): Promise<PutOutcome> {
+    const { env, store } = this.#parts;
+    const { content } = request;
+    const hasKey = content.idempotencyKey !== "";
+    const conflict = isConditional(request) ? request.conflict : "latest";
+    const found = await this.#read({ ...request, consistency, conflict });
+    // An earlier attempt may be stored at an owner that did not respond.
+    if (found.status === "quorum-not-reached") return { ...found, indeterminate: hasKey };
+    if (found.status !== "ok") return found;
+    const { value, metadata } = content;
+    const valueBytes = value instanceof Uint8Array ? value.length : value.valueBytes;
+    const fits = valueBytes + utf8Length(metadata) <= this.#replacedBytes(request, found);
+    if (fits || firstAttempt(content, found.record) !== undefined) {
+      return await store.put(this.#inTimeLeft(request));
+    }
+    if (request.namespace.kind === "atomic") {
+      return await this.#refuseAtomic(request, found, (write) => store.put(write));
+    }
+    // Retries and conditions are judged by a quorum, whatever the put's consistency.
+    const isWeak = consistency === request.consistency && 2 * found.acks.primary <= found.acks.of;
+    if (isWeak && (hasKey || isConditional(request)))
+      return await this.put(request, { level: "quorum" });
+    const etag = presentEtag(env.hasher, found);
+    if (preconditionHolds(request, found, etag)) throw this.#refuse();
+    return { status: "precondition-failed", etag };
+  }
+
+  /** An add may change a number, but not create one. */
+  async change(request: ChangeRequest): Promise<ChangeOutcome> {
+    const { store } = this.#parts;
+    if (!mayCreate(request)) return await store.change(request);
+    const found = await this.#read(request);
+    if (found.status !== "ok") return found;
+    if (found.chosen.length > 0) return await store.change(this.#inTimeLeft(request));
+    if (request.namespace.kind !== "atomic") throw this.#refuse();
+    return await this.#refuseAtomic(request, found, (write) => store.change(write));
+  }
+
+  /**
+   * Only a write can look up a receipt, so this one is sent under a condition that never holds. That returns the result
+   * of an earlier attempt. If there was none, it leaves a receipt that refuses the attempts still under way.
+   */
+  async #refuseAtomic<Request extends Write, Outcome extends PutOutcome | ChangeOutcome>(
+    request: Request,
+    found: GetFound,
+    send: (request: Request) => Promise<Outcome>,
+  ): Promise<Outcome | Failure> {
+    const [value] = found.chosen;
+    const etag = value === undefined ? null : etagOfRevision(value.stamp);
+    const outcome: Outcome | Failure = this.#mayBeRetry(request, found)
+      ? await send(this.#inTimeLeft({ ...request, ...NEVER_HOLDS }))
+      : { status: "precondition-failed", etag };
+    if (outcome.status === "precondition-failed" && atomicConditionsHold(request, outcome.etag)) {
+      throw this.#refuse();
+    }
+    return outcome;
+  }
+
+  /** A key without a revision has stored no recent write. Receipts for such keys would grow the namespace without limit. */
+  #mayBeRetry({ retry }: Write, { record }: GetFound): boolean {
+    if (retry === undefined) return false;
+    const nowMs = this.#parts.nowForExpiryMs();
+    return record !== null || nowMs - (retry.issuedMs ?? nowMs) > RECEIPT_LIFE_MS;
+  }
+
+  /** The bytes of the values that a put replaces, which it may take. -1 if it would create the key. */
+  #replacedBytes(
+    { namespace, session, context }: Pick<Write, "namespace" | "session" | "context">,
+    { chosen, record }: GetFound,
+  ): number {
+    const nowMs = this.#parts.nowForExpiryMs(session?.newestStamp);
+    const isPlain = namespace.kind === undefined;
     const live = isPlain && record !== null ? liveSiblings(record, nowMs) : chosen;
-    let bytesMax = -utf8Length(metadata);
+    let bytes = 0;
     for (const sibling of live) {
       // The context of an atomic key is only a condition.
       if (isPlain && context !== null && !covers(context.entries, sibling.dot)) continue;
-      bytesMax += sibling.valueBytes + utf8Length(sibling.metadata);
+      bytes += sibling.valueBytes + utf8Length(sibling.metadata);
     }
-    if (live.length === 0 || bytesMax < 0) throw this.#refuse();
-    return { bytesMax, refuse: this.#refuse };
+    return live.length === 0 ? -1 : bytes;
   }
 
-  /** An add may change a number, but not create one. @throws Refusal */
-  async allowAdd(request: GetRequest): Promise<void> {
-    if ((await this.#read(request)).chosen.length === 0) throw this.#refuse();
-  }
-
-  async #read(request: GetRequest): Promise<GetFound> {
-    const found = await this.#parts.store.get({ ...request, conflict: "latest" });
-    if (found.status !== "ok") throw refusalOfFailure(found, request.namespace.name);
+  async #read(request: GetRequest): Promise<GetOutcome> {
+    const { env, store } = this.#parts;
+    const startMs = env.clock.monotonicMs();
+    const found = await store.get(this.#inTimeLeft(request));
+    this.#readMs += env.clock.monotonicMs() - startMs;
     return found;
+  }
+
+  #inTimeLeft<Request extends GetRequest>(request: Request): Request {
+    const timeoutMs = Math.floor(request.timeoutMs - this.#readMs);
+    if (timeoutMs <= 0) throw NOT_ADMITTED;
+    return { ...request, timeoutMs };
   }
 }
 
-export type { GrowthCheck };
+/** An add whose bounds exclude its own amount fails on an absent key. */
+function mayCreate({ change }: ChangeRequest): boolean {
+  if (change.op !== "add") return false;
+  const { by, min, max } = change;
+  return by >= (min ?? by) && by <= (max ?? by);
+}

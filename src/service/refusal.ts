@@ -116,6 +116,14 @@ export function quotaExceeded(namespace: string, bytes: number, bytesMax: number
   );
 }
 
+export function quotaWasExceeded(namespace: string): Refusal {
+  return new Refusal(
+    "quota_exceeded",
+    `The namespace "${namespace}" was above its quota at another attempt of this write. Nothing was stored: send it with a new idempotency key or a higher sequence`,
+    { indeterminate: false },
+  );
+}
+
 /** REQUIRES: it is certain that nothing was done. */
 export function notReady(message: string): Refusal {
   return new Refusal("not_ready", message, { indeterminate: false });

@@ -41,16 +41,18 @@ export class ResentAdds {
   async change(
     request: ChangeRequest,
     fields: { readonly writeId?: WriteId | null },
+    quota: Pick<ReplicatedStore, "change"> | null = null,
   ): Promise<ChangeOutcome> {
+    const store = quota ?? this.#store;
     const id = request.namespace.kind === "counters" ? (fields.writeId ?? null) : null;
-    if (id === null) return await this.#store.change(request);
+    if (id === null) return await store.change(request);
     const name = JSON.stringify([request.namespace.id, request.key.text, id, request.change]);
     const known = this.#outcomes.get(name);
     if (known !== undefined) {
       // The copy may have waited longer for admission than the first, and so have the earlier deadline.
       return (await within(this.#clock, request.timeoutMs, known)) ?? UNKNOWN;
     }
-    const outcome = Promise.resolve(this.#store.change(request));
+    const outcome = Promise.resolve(store.change(request));
     this.#outcomes.set(name, outcome);
     let mayCount = false;
     try {

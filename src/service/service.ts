@@ -56,8 +56,8 @@ import {
 import { pacedReader } from "./paced-reader.ts";
 import type { ServiceParts } from "./parts.ts";
 import { authorizeUsage } from "./permissions.ts";
-import { checkQuota } from "./quota.ts";
-import { NOT_ADMITTED, neededFor, notFormed, Refusal, refused } from "./refusal.ts";
+import { checkQuota, isRefusableEarly } from "./quota.ts";
+import { neededFor, notFormed, Refusal, refused } from "./refusal.ts";
 import { ResentAdds } from "./resent-adds.ts";
 import { Sealer } from "./sealer.ts";
 import { type AgedOutcome, StaleCache } from "./stale-cache.ts";
@@ -228,6 +228,7 @@ export class Service {
       const context = contextOf(parts, target, input);
       const { ifMatch = null, ifNoneMatch = null } = input;
       let timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+      const quota = put === null ? null : checkQuota(parts, target);
       let content: PutContent;
       if (put === null) content = tombstone(parts.env, input);
       else {
@@ -238,15 +239,9 @@ export class Service {
         if (isLarge && parts.membership.refusesWrites()) throw notFormed();
         const needsDigest = draft.idempotencyKey !== "" || hasWriteId(target, put);
         const intake = new ValueIntake(parts, target, valueBytesMaxOf(target), needsDigest);
-        const growth = checkQuota(parts, target);
-        if (growth !== null) {
-          const read = growth.allowPut(
-            keyRequest(target, terms, timeoutMs),
-            context,
-            draft.metadata,
-          );
-          intake.restrict(await this.#charged(running, read), put.announcedBytes ?? 0);
-          timeoutMs = parts.requestTimeoutMs - running.waitedMs;
+        if (quota !== null && isRefusableEarly(target, put)) {
+          const allowance = await quota.allowance(keyRequest(target, terms, timeoutMs), context);
+          intake.restrict(allowance, put.announcedBytes ?? 0);
         }
         running.receiving();
         const received = put.receive(running.hold(intake));
@@ -261,20 +256,11 @@ export class Service {
       const request =
         target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, input) : plain;
       refuseIfLate(request, input);
-      return writeOutcome(parts, target, target.session, request, await parts.store.put(request));
+      const done = await (quota ?? parts.store).put(request);
+      return writeOutcome(parts, target, target.session, request, done);
     } catch (error) {
       return refused(error);
     }
-  }
-
-  /** Counts the time of a read before a write against the write's timeout. @throws Refusal if none is left. */
-  async #charged<Result>(running: Running, read: Promise<Result>): Promise<Result> {
-    const { env, requestTimeoutMs } = this.#parts;
-    const startMs = env.clock.monotonicMs();
-    const result = await read;
-    running.noteLookup(env.clock.monotonicMs() - startMs);
-    if (running.waitedMs >= requestTimeoutMs) throw NOT_ADMITTED;
-    return result;
   }
 
   /** An add, a touch or a take. Add and take need the right to read as well. */
@@ -296,16 +282,11 @@ export class Service {
       demandChanges(target);
       const timeoutMs = parts.requestTimeoutMs - running.waitedMs;
       const head = keyRequest(target, termsOf(input.options, target, "w"), timeoutMs);
-      let request = changeRequest(parts, permit, target, head, input);
-      const growth = request.change.op === "add" ? checkQuota(parts, target) : null;
-      if (growth !== null) {
-        await this.#charged(running, growth.allowAdd(head));
-        request = { ...request, timeoutMs: parts.requestTimeoutMs - running.waitedMs };
-      }
+      const request = changeRequest(parts, permit, target, head, input);
       const finished = input.finish?.();
       if (finished !== undefined) await finished;
       refuseIfLate(request, input);
-      const done = await parts.resentAdds.change(request, input);
+      const done = await parts.resentAdds.change(request, input, checkQuota(parts, target));
       return changeOutcome(parts, target, target.session, request, done);
     } catch (error) {
       return neededFor(refused(error), input.named ?? null);

@@ -28,10 +28,13 @@ let outdated: Record<string, string>;
 beforeAll(async () => {
   cluster = await ClientCluster.start();
   for (const name of ["default", "atomic"]) {
-    for (const key of ["single", "batch", "meta", "cf"]) await put(`${name}/${key}`, 10);
+    for (const key of ["single", "batch", "meta", "cf", "race", "taken", "kept"])
+      await put(`${name}/${key}`, 10);
     await put(`${name}/expired?ttl=1`, 10);
   }
-  await put("default/large", LARGE);
+  for (const key of ["large", "upload"]) await put(`default/${key}`, LARGE);
+
+  for (const name of ["atomic", "counters"]) await send("POST", `/v1/kv/${name}/gone?add=1`);
   await put("default/siblings", 10);
   outdated = await contextOf("default/siblings");
   for (const bytes of [20, 30]) await put("default/siblings", bytes, outdated);
@@ -52,6 +55,21 @@ describe.each(["default", "atomic"])("above its quota, the namespace %s", (name)
 
   test("takes no new key, however small, and none whose value has expired", async () => {
     expect([await put(`${name}/new`, 0), await put(`${name}/expired`, 1)]).toEqual([409, 409]);
+  });
+
+  test("judges a condition before the size", async () => {
+    const path = `${name}/race`;
+    const etag = (await send("GET", `/v1/kv/${path}`)).headers.get("etag");
+    const seen = { ...(await contextOf(path)), "if-match": etag };
+    expect([await put(path, 11, seen), await put(path, 5, seen)]).toEqual([409, 204]);
+    expect(await put(path, 10, seen)).toBe(412);
+    expect(await put(path, 10, { ...seen, "idempotency-key": "loser" })).toBe(412);
+    expect(await put(path, 10, { "if-none-match": "*" })).toBe(412);
+    expect(await put(`${name}/new`, 1, { "if-match": "*" })).toBe(412);
+    expect(await put(`${name}/new`, 1, { "if-none-match": "*" })).toBe(409);
+    const ops = [{ op: "put", key: "race", value: btoa("123456"), ifMatch: etag }];
+    const batch = await sendJson("POST", `/v1/batch/${name}`, { ops });
+    expect(await batch.json()).toMatchObject({ results: [{ status: 412 }] });
   });
 
   test("counts metadata", async () => {
@@ -94,4 +112,63 @@ test.each(["atomic", "counters"])("an add in %s changes a number, but makes none
   expect(await (await sendJson("POST", `/v1/batch/${name}`, { ops })).json()).toMatchObject({
     results: [{ number: 11 }, { status: 409 }],
   });
+});
+
+test.each([
+  ["kept", 10],
+  ["upload", LARGE],
+])("the retry of the plain put %s gets its first result, also in a batch", async (key, bytes) => {
+  const path = `default/${key}`;
+  const seen = await contextOf(path);
+  const same = { ...seen, "idempotency-key": key };
+  const statuses = [];
+  for (const more of [1, 0, 0, 1]) statuses.push(await put(path, bytes + more, same));
+  expect(statuses).toEqual([409, 204, 204, 422]);
+  const value = btoa("x".repeat(bytes));
+  const ops = [{ op: "put", key, value, context: seen["gyre-context"], idempotencyKey: key }];
+  const batch = await sendJson("POST", "/v1/batch/default", { ops });
+  expect(await batch.json()).toMatchObject({ results: [{ status: 204 }] });
+});
+
+test("the retry of an atomic put whose value was taken gets its first result, and stores nothing", async () => {
+  const same = { "idempotency-key": "job" };
+  expect(await put("atomic/taken", 10, same)).toBe(204);
+  await send("POST", "/v1/kv/atomic/taken?take=true");
+  expect(await put("atomic/taken", 10, same)).toBe(204);
+  expect(await put("atomic/taken", 10, { "idempotency-key": "next" })).toBe(409);
+  expect((await send("GET", "/v1/kv/atomic/taken")).status).toBe(404);
+});
+
+test.each(["atomic", "counters"])(
+  "a resent add in %s gets its sum after a delete",
+  async (name) => {
+    const path = `/v1/kv/${name}/gone`;
+    const id = { "gyre-write-id": `lane.1.${Math.floor(cluster.nodes.clock.wallMs())}` };
+    const add = async () => (await send("POST", `${path}?add=1`, undefined, id)).text();
+    expect(await add()).toBe("2");
+    await send("DELETE", path);
+    expect([await add(), (await send("GET", path)).status]).toEqual(["2", 404]);
+  },
+);
+
+test("an add's bounds and condition are judged before its size", async () => {
+  const path = "/v1/kv/atomic/misses?add=2";
+  expect((await send("POST", `${path}&max=1`)).status).toBe(412);
+  expect((await send("POST", path, undefined, { "if-match": "*" })).status).toBe(412);
+  expect((await send("POST", `${path}&max=2`)).status).toBe(409);
+});
+
+test("a late retry on an atomic key without a row is not told that nothing was stored", async () => {
+  const late = { "idempotency-key": "late", "gyre-issued": "1" };
+  const response = await send("PUT", "/v1/kv/atomic/reaped", "x", late);
+  expect(await response.json()).toMatchObject({ code: "receipt_dropped" });
+});
+
+test("an atomic key remembers a refusal when the quota is lifted, but a new key gets no row for it", async () => {
+  const same = { "idempotency-key": "refused" };
+  const both = async () => [await put("atomic/kept", 11, same), await put("atomic/fresh", 1, same)];
+  expect(await both()).toEqual([409, 409]);
+  await sendJson("PUT", "/v1/namespaces/atomic", { bytesMax: null });
+  expect(await both()).toEqual([409, 204]);
+  expect(await put("atomic/kept", 11, { "idempotency-key": "new" })).toBe(204);
 });

@@ -246,6 +246,14 @@ export const STATE_GROUPS: readonly StateGroup[] = [
     },
   },
   {
+    title: "quotas",
+    states: {
+      "write refused quota_exceeded": "plain put refused",
+      "atomic refused quota_exceeded": "atomic write refused",
+      "counter refused quota_exceeded": "add to a counter refused",
+    },
+  },
+  {
     title: "watch",
     states: {
       "watch plain put": "put of a plain key",

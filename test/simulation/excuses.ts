@@ -108,9 +108,9 @@ export const EXCUSES = {
       "a second copy of the write, with a TTL of its own, from a node that had not seen the first",
   },
   "forward under way": {
-    page: "docs/decisions/0088-route-by-unanswered-requests.md",
+    page: "docs/guides/consistency.md",
     sentence:
-      "Plain puts that are forwarded to a node in the moment before it is found to lag, or on a connection that is dead, still wait for their deadline and are indeterminate.",
+      "For 200 to 400 ms after the failure, puts may still be forwarded to the silent owner. Those puts wait for their deadline, and are [indeterminate]",
     accepts: "such a put that is late or fails, in the check of latency",
   },
   "sloppy condition": {

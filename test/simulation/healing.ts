@@ -12,6 +12,7 @@ import type { Faults } from "./faults/faults.ts";
 import { FORM_LIMIT_MS, membersNotUp, untilReady } from "./forming.ts";
 import type { KeyState } from "./key-state.ts";
 import { copiesOf } from "./ring/owner-sets.ts";
+import { setQuotas } from "./quotas.ts";
 import { ringComesToRest } from "./ring/rest.ts";
 import { majority, STRICT_READ, type Terms } from "./terms.ts";
 import type { Workload } from "./workload/workload.ts";
@@ -28,6 +29,7 @@ const REAP_LIVES = 8;
 export async function heal(world: World, workload: Workload, faults: Faults): Promise<void> {
   faults.operator.goOn();
   await untilReady(world, FORM_LIMIT_MS);
+  if (world.options.hasQuotas) await setQuotas(world, null);
   await strictOperationsSucceed(world, workload);
   if (world.ring !== null) {
     await ringComesToRest(world, faults);

@@ -29,6 +29,7 @@ const SMOKE_SEEDS: Partial<Record<Profile, number>> = {
   atomic: 30,
   watch: 30,
   expiry: 8,
+  quota: 4,
 };
 const FRESH_SEEDS_MIN = 2;
 /** Results are saved in portions of this size, so an interrupted run with --table loses fewer seeds than this. */

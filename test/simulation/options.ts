@@ -234,6 +234,8 @@ export interface SimOptions {
   readonly reaping: ReapingOptions | null;
   /** Values are freed `keptMs` after their expiry, as above a quota. The TTLs of plain keys are at most `ttlMaxMs`. */
   readonly freeing?: { readonly keptMs: number; readonly ttlMaxMs: number };
+  /** Each namespace has a quota of one byte until healing. */
+  readonly hasQuotas?: true;
   /** Null: no rebalancing. */
   readonly ring: RingOptions | null;
   /** Overrides the probability of the availability check after healing (availability.ts). */

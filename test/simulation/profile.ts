@@ -3,7 +3,7 @@
  * `smoke` and `ring-smoke` are their small versions. `backup` adds cluster backups to `full` and `ring` worlds,
  * and `chain` adds restore points to `full` worlds and the small ones.
  * `atomic` has small worlds with atomic keys and counters, and `watch` adds readers to such worlds and to plain ones.
- * `expiry` frees the expired values of worlds of all those.
+ * `expiry` frees the expired values of worlds of all those. `quota` puts `smoke` and `atomic` worlds above a quota.
  */
 import { withWrongClocks } from "./clocks/draw-clocks.ts";
 import { drawExpiry } from "./draw-expiry.ts";
@@ -16,6 +16,7 @@ import { drawSmoke } from "./draw-smoke.ts";
 import { drawWatch } from "./draw-watch.ts";
 import type { SimOptions } from "./options.ts";
 import { withOverload } from "./overload.ts";
+import { drawQuota } from "./quotas.ts";
 
 export type Profile =
   | "full"
@@ -26,7 +27,8 @@ export type Profile =
   | "chain"
   | "atomic"
   | "watch"
-  | "expiry";
+  | "expiry"
+  | "quota";
 
 export const PROFILES = [
   "full",
@@ -38,6 +40,7 @@ export const PROFILES = [
   "atomic",
   "watch",
   "expiry",
+  "quota",
 ] as const satisfies readonly Profile[];
 
 const BACKUPS = 24;
@@ -71,6 +74,7 @@ function drawProfile(seed: number, profile: Profile): SimOptions {
   if (profile === "atomic") return drawKinds(seed);
   if (profile === "watch") return drawWatch(seed);
   if (profile === "expiry") return drawExpiry(seed);
+  if (profile === "quota") return drawQuota(seed);
   if (profile === "ring") return drawRing(seed);
   if (profile === "ring-smoke") return drawRingSmoke(seed);
   return profile === "full" ? drawOptions(seed) : drawSmoke(seed);

@@ -19,6 +19,7 @@ import { Lateness } from "./late/lateness.ts";
 import { narrowListsStayAvailable } from "./narrow-lists.ts";
 import type { SimOptions } from "./options.ts";
 import { drawWorld, type Profile } from "./profile.ts";
+import { setQuotas } from "./quotas.ts";
 import { Readers } from "./watch/readers.ts";
 import { Token } from "./watch/token.ts";
 import { Backups } from "./workload/backups.ts";
@@ -80,6 +81,7 @@ async function run(world: World): Promise<void> {
   if (options.partitionKeys !== undefined) world.count("partition keys");
   const token = options.watch?.hasToken ? await Token.create(world) : null;
   await checkLatency(world, workload);
+  if (options.hasQuotas) await setQuotas(world, 1);
   world.network.beginFaults();
   const faults = new Faults(world, workload);
   faults.start();

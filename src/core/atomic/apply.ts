@@ -215,7 +215,10 @@ function withTtlStarted({ change, ttlMs }: AtomicWrite, startMs: number): Atomic
   return { ...change, expiresAtMs: Math.min(startMs + ttlMs, EXPIRES_AT_LAST_MS) };
 }
 
-function conditionsHold(write: AtomicWrite, { deleted, stamp }: Sibling): boolean {
+export function conditionsHold(
+  write: Pick<AtomicWrite, "ifMatch" | "ifNoneMatch" | "seenRevision">,
+  { deleted, stamp }: Pick<Sibling, "deleted" | "stamp">,
+): boolean {
   const { ifMatch, ifNoneMatch, seenRevision } = write;
   const matches = (wanted: Tags): boolean =>
     !deleted && ("any" in wanted || wanted.tags.includes(etagOfRevision(stamp)));

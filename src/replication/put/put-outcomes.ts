@@ -3,6 +3,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { sumOf } from "../../core/records/counter.ts";
 import { etagOf } from "../../core/records/etag.ts";
+import { freedDot } from "../../core/records/freed.ts";
 import { liveSiblings, newestStamp } from "../../core/records/record.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
@@ -41,7 +42,9 @@ export function putDone(
   if (addBy !== undefined) return addDone(record, sibling, acks);
   // A context cannot say "my write, but not its siblings", so the client gets one only if there are no siblings.
   const alone = record.siblings.length === 1 && record.siblings[0] === sibling;
-  const { dot, stamp, contentType, expiresAtMs } = sibling;
+  const { dot, stamp, deleted, expiresAtMs } = sibling;
+  // A retry may find its value freed. The tombstone has another dot, and no content type.
+  const { contentType } = deleted ? content : sibling;
   return {
     status: "ok",
     dot,
@@ -53,6 +56,11 @@ export function putDone(
     acks,
     etag: content.deleted
       ? ""
-      : etagOf(r.env.hasher, { kind: "value", dots: [dot], contentType, expiresAtMs }),
+      : etagOf(r.env.hasher, {
+          kind: "value",
+          dots: [deleted ? freedDot(dot) : dot],
+          contentType,
+          expiresAtMs,
+        }),
   };
 }

@@ -5,6 +5,7 @@ import { Limits } from "./limits.ts";
 import { Locks } from "./locks.ts";
 import { Counters, ManagedNumbers, UniqueNumbers } from "./numbers.ts";
 import { OwnKeyNumbers } from "./own-keys.ts";
+import { Quotas } from "./quotas.ts";
 import { Registers } from "./registers.ts";
 import { Scene } from "./scene.ts";
 import { Windows } from "./windows.ts";
@@ -31,6 +32,8 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
     new Limits(scene),
     new Windows(scene, "fixed"),
     new Windows(scene, "sliding"),
+    await new Quotas(scene, "plain").fill(),
+    await new Quotas(scene, "atomic").fill(),
     new Availability(scene),
   ];
   const running = Promise.all(workloads.map((workload) => workload.run()));

@@ -52,7 +52,7 @@ test("above the quota, values are freed ten minutes after they expire, once ever
     send("PUT", "/v1/kv/default/retry?ttl=1&consistency=all", "1234", {
       "idempotency-key": "once",
     });
-  await retry();
+  const etag = (await retry()).headers.get("etag");
   await send("PUT", "/v1/kv/default/stays", "1234");
   await nodes.pass(3_000);
   // Only together do the live and the expired bytes pass the first quota.
@@ -72,7 +72,8 @@ test("above the quota, values are freed ten minutes after they expire, once ever
   // Only `stays` and the keys of `roomy` have a value, at both owners.
   expect(await nodes.total("gyre_keys")).toBe(2 * 11);
   // A late retry is still recognized, and does not bring the value back.
-  expect((await retry()).status).toBe(204);
+  const { status, headers } = await retry();
+  expect([status, headers.get("etag")]).toEqual([204, etag]);
   expect((await send("GET", "/v1/kv/default/retry")).status).toBe(404);
   const { body } = await send("GET", "/v1/watch/default?key=retry&state=true");
   const watch = (body as ReadableStream<Uint8Array>).getReader();

@@ -8,6 +8,7 @@ import {
   type Attempts,
   type HttpCall,
   hadNoEffect,
+  isAboveQuota,
   isUnavailable,
   type Reply,
 } from "./attempts.ts";
@@ -102,7 +103,15 @@ export class AtomicCall {
       if (lane !== undefined) this.#parts.lateCopies.taken({ key, op, lane, issuedMs });
     };
     const call = { ...callOf(op), headers, onTaken };
-    this.#parts.attempts.send(op.id, key, node, call, (reply) => this.#replied(number, reply));
+    const { world, attempts } = this.#parts;
+    const { result } = op;
+    attempts.send(op.id, key, node, call, (reply) => {
+      if (result !== null && isAboveQuota(world, reply)) {
+        const text = `op ${op.id} of ${key.name} got ${JSON.stringify(result)}, then quota_exceeded`;
+        world.kinds.contradictions.push({ key, op: op.id, atMs: world.kinds.wallMs, text });
+      }
+      this.#replied(number, reply);
+    });
   }
 
   #replied(number: number, reply: Reply): void {
@@ -126,7 +135,7 @@ export class AtomicCall {
         this.#issuedMs = horizonMs + 1;
         this.attempt(pickNode());
       }
-    } else if (isUnavailable(reply)) {
+    } else if (isUnavailable(reply) || isAboveQuota(world, reply)) {
       if (hadNoEffect(reply)) this.#unsure--;
       world.clock.after(random.between(0, 50), () => this.#moveOn(number, reply));
     } else if (

@@ -118,7 +118,11 @@ export function isUnavailable({ response }: Reply): boolean {
   return response.status === 503 || response.status === 507;
 }
 
-/** Only a missed quorum leaves the outcome open, and it may say that it does not. REQUIRES: `isUnavailable`. */
+export function isAboveQuota({ options }: World, { problem }: Reply): boolean {
+  return options.hasQuotas === true && problem.code === "quota_exceeded";
+}
+
+/** Only a missed quorum leaves the outcome open, and it may say that it does not. REQUIRES: `isUnavailable` or `isAboveQuota`. */
 export function hadNoEffect({ problem }: Reply): boolean {
   return problem.code !== "quorum_not_reached" || problem.indeterminate === false;
 }

@@ -2,7 +2,7 @@
 import type { KeyState } from "../key-state.ts";
 import { STRICT_READ } from "../terms.ts";
 import type { CallParts } from "./atomic-call.ts";
-import { hadNoEffect, isUnavailable, type Reply } from "./attempts.ts";
+import { hadNoEffect, isAboveQuota, isUnavailable, type Reply } from "./attempts.ts";
 import { ADDS_MAX, addsOf, amountOf, type CounterOp } from "./kind-history.ts";
 
 export interface CounterCall {
@@ -58,7 +58,8 @@ export function callCounter(
       end("ok", reply);
       return;
     }
-    if (!isUnavailable(reply)) world.violate("honest-responses", `op ${id} got ${body}`);
+    if (kind === "add" && isAboveQuota(world, reply)) world.count("counter refused quota_exceeded");
+    else if (!isUnavailable(reply)) world.violate("honest-responses", `op ${id} got ${body}`);
     end(hadNoEffect(reply) ? "fail" : "info", reply);
   });
   world.clock.after(attempts.limitMs, () => {
