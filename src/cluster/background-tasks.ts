@@ -9,6 +9,7 @@ import {
   REBALANCE_TICK_MS,
   SUSPICION_TICK_MS,
 } from "./members/cluster-limits.ts";
+import { SuccessorCheck } from "./members/successor-check.ts";
 
 /** How often a node logs that it cannot find its layout. */
 const COMPLAINT_MS = 30_000;
@@ -36,11 +37,14 @@ const ALONE_ADVICE =
 
 export class BackgroundTasks {
   readonly #parts: ClusterParts;
+  readonly #successor: SuccessorCheck;
   #workers: RunningWorker[] = [];
   #complainAtMs = 0;
 
   constructor(parts: ClusterParts) {
+    const { options, identity, members } = parts;
     this.#parts = parts;
+    this.#successor = new SuccessorCheck({ ...options, identity, members });
   }
 
   start(): void {
@@ -86,7 +90,8 @@ export class BackgroundTasks {
 
   async #membership(): Promise<number> {
     const { identity, layouts, joining, recovery, admission, finisher, options } = this.#parts;
-    if (identity.superseded || layouts.isRemoved) return MEMBERSHIP_IDLE_MS;
+    if (layouts.isRemoved) return MEMBERSHIP_IDLE_MS;
+    if (identity.superseded) return await this.#successor.step();
     this.#saveAddresses();
     if (layouts.recovering) {
       await joining.step(false);

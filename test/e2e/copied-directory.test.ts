@@ -34,15 +34,7 @@ function expectAll(value: string): Promise<void> {
   });
 }
 
-/** Returns the event that the node logs after it has contacted its peers. */
-async function verdict(): Promise<string> {
-  return until("the node to notice", async () => {
-    const { output } = cluster.node(SET_BACK);
-    return /database-is-a-copy|superseded-by-another-process/.exec(output)?.[0];
-  });
-}
-
-test("a node on an older copy of its directory stops, starts under a new actor id and loses nothing", async () => {
+test("a node on an older copy of its directory exits, starts under a new actor id and loses nothing", async () => {
   const directory = cluster.dataOf(SET_BACK);
   await putAll("first");
   await cluster.node(SET_BACK).stop();
@@ -55,13 +47,9 @@ test("a node on an older copy of its directory stops, starts under a new actor i
   renameSync(`${directory}-copy`, directory);
 
   const copy = await cluster.restartFor(SET_BACK, 0);
-  if ((await verdict()) === "superseded-by-another-process") {
-    // Gossip about its later self arrived before its own check. It takes that for a running process, and only stops serving.
-    expect((await ask(`${copy.url}/readyz`)).status).toBe(503);
-    await copy.stop();
-  }
-  // Its rows may predate a reap. The next start moves them to a side table.
+  // Its rows may predate a reap, so it exits. The next start moves them to a side table.
   await copy.ended;
+  expect(copy.output).toContain("database-is-a-copy");
   await cluster.restart(SET_BACK);
   await cluster.untilAllUp();
   await until("the rebuild to end", async () =>

@@ -12,10 +12,10 @@ import { PROBE_TIMEOUT_MS } from "./cluster-limits.ts";
 import type { Liveliness } from "./member-entry.ts";
 
 /** The peer waits PROBE_TIMEOUT_MS for the other process. The rest is for the network. */
-const CHECK_TIMEOUT_MS = 2 * PROBE_TIMEOUT_MS;
+export const CHECK_TIMEOUT_MS = 2 * PROBE_TIMEOUT_MS;
 
 /** The original of a restored backup is probably alive and may just be paused, so probe again after this. */
-const SECOND_PROBE_MS = 1_500;
+export const SECOND_PROBE_MS = 1_500;
 
 export interface FirstContactParts {
   readonly self: NodeId;

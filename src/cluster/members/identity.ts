@@ -12,6 +12,10 @@ const INCARNATION = "cluster/incarnation";
 const ADVICE =
   "Two processes must not share a node id. To test a backup, use `gyre restore BACKUP --data DIR --new-cluster NAME`. " +
   "If this process should be the node, stop the other one and restart this one";
+export const COPY_ADVICE =
+  "another process was this node after this database was last used: a backup, a copy or a newer directory. " +
+  "The node stops now. After a restart it uses a new actor id, and quarantines its rows until it has checked " +
+  "them against the other replicas";
 
 export class ProcessIdentity {
   readonly #env: Env;
@@ -22,6 +26,7 @@ export class ProcessIdentity {
   #counter = 0;
   #rises = 0;
   #superseded = false;
+  #successor: Liveliness | null = null;
   readonly #onReplaced: () => void;
 
   /** `incarnation` is raised above any that this database has used. For `onReplaced` see ClusterOptions. */
@@ -49,6 +54,11 @@ export class ProcessIdentity {
     return this.#superseded;
   }
 
+  /** The later process of which gossip has told, until a peer has reached it. It may have ended long ago. */
+  get unconfirmedSuccessor(): Liveliness | null {
+    return this.#successor;
+  }
+
   beat(): void {
     this.#counter++;
   }
@@ -60,14 +70,16 @@ export class ProcessIdentity {
    */
   observe(other: Liveliness & { readonly peerUrl?: string }, isRecovering: boolean): void {
     if (!this.#isLater(other) || this.#rose(other, isRecovering)) return;
+    this.#successor = other;
     this.#giveWay(other, "superseded-by-another-process", {
       otherAddress: other.peerUrl,
-      advice: `another process with this node's id started later and has replaced this one. ${ADVICE}`,
+      advice: `another process with this node's id started later and has replaced this one. If it has ended, this one exits shortly. ${ADVICE}`,
     });
   }
 
-  /** `reporter` reached another process with this id before this one announced itself. The other process wins. */
+  /** `reporter` reached another process with this id. The other process wins. */
   foundTwin(twin: Liveliness, reporter: NodeId): void {
+    this.#successor = null;
     if (this.#superseded) return;
     this.#giveWay(twin, "node-id-in-use", {
       teller: reporter,
@@ -81,12 +93,7 @@ export class ProcessIdentity {
    */
   foundFormer(former: Liveliness, isRecovering: boolean): boolean {
     if (!this.#isLater(former) || this.#rose(former, isRecovering)) return false;
-    this.#giveWay(former, "database-is-a-copy", {
-      advice:
-        "another process was this node after this database was last used: a backup, a copy or a newer directory. " +
-        "The node stops now. After a restart it uses a new actor id, and quarantines its rows until it has checked " +
-        "them against the other replicas",
-    });
+    this.#giveWay(former, "database-is-a-copy", { advice: COPY_ADVICE });
     return true;
   }
 

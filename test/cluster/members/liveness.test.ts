@@ -370,6 +370,33 @@ describe("failure detection", () => {
     expect(created.status).toBe("created");
   });
 
+  // Regression: it neither served nor exited.
+  test("a process that gossip tells of a later, ended one exits, and serves after a restart", async () => {
+    const world = await steadyWorld(3);
+    const original = nodeAt(world, 1);
+    const twin = world.clone(original, false);
+    world.interfere = (from, to) => (from === 1 || to === 1 ? null : undefined);
+    await world.runFor(5_000);
+    world.kill(twin);
+    world.interfere = () => undefined;
+    await world.until(() => !original.running, 20_000, "it ended");
+    expect(world.logged("superseded-by-another-process").length).toBe(1);
+    expect([world.logged("database-is-a-copy").length, original.replaced]).toEqual([1, 1]);
+    world.restart(original);
+    await world.until(() => !original.cluster.refusesWrites(), 20_000, "it serves");
+  });
+
+  test("a duplicate stays out of service if one peer has reached its successor, also once that stops", async () => {
+    const world = await steadyWorld(3);
+    const original = nodeAt(world, 1);
+    const twin = world.clone(original, false);
+    world.interfere = (from, to) => (from === 0 && to === twin.index ? null : undefined);
+    await world.runFor(20_000);
+    world.kill(twin);
+    await world.runFor(20_000);
+    expect([original.running, original.cluster.refusesWrites()]).toEqual([true, true]);
+  });
+
   // Regression: its probe was taken for one from the old process to itself.
   test("of the only node, moved by a copy of its directory while the old process still runs, one process goes on", async () => {
     const world = await steadyWorld(1);

@@ -1,0 +1,65 @@
+/**
+ * Gossip about a later process with this node's id does not say whether that process still runs. If it has ended, this
+ * database is an old copy, which only a restart repairs. If a peer reaches it, this process stays out of service for
+ * good: a supervisor would otherwise restart a duplicate until it takes the node's place.
+ */
+import type { NodeId } from "../../core/base/ids.ts";
+import type { Env } from "../../env/env.ts";
+import { call } from "../peers/control-message.ts";
+import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
+import { PROBE } from "../peers/probe-message.ts";
+import { CHECK_TIMEOUT_MS, SECOND_PROBE_MS } from "./first-contact.ts";
+import { COPY_ADVICE, type ProcessIdentity } from "./identity.ts";
+import { compareLiveliness, type Liveliness } from "./member-entry.ts";
+import type { MemberList } from "./member-list.ts";
+
+interface Parts {
+  readonly env: Env;
+  readonly channel: PeerChannel;
+  readonly self: NodeId;
+  readonly identity: ProcessIdentity;
+  readonly members: MemberList;
+}
+
+export class SuccessorCheck {
+  readonly #parts: Parts;
+  /** The other process may just be paused, so one miss is not enough. */
+  #wasMissed = false;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Asks all peers once, and may end the process. Returns the delay until the next time. */
+  async step(): Promise<number> {
+    const { env, identity, members } = this.#parts;
+    const successor = identity.unconfirmedSuccessor;
+    if (successor === null) return SECOND_PROBE_MS;
+    const asked = [...members.others()].map(({ entry }) => this.#misses(entry.id, successor));
+    const isMissed = (await Promise.all(asked)).includes(true);
+    if (isMissed && this.#wasMissed && identity.unconfirmedSuccessor !== null) {
+      const numbers = {
+        incarnation: identity.incarnation,
+        otherIncarnation: successor.incarnation,
+      };
+      env.logger.error("database-is-a-copy", { ...numbers, advice: COPY_ADVICE });
+      env.failStop("another process was this node after this database was last used");
+    }
+    this.#wasMissed ||= isMissed;
+    return SECOND_PROBE_MS;
+  }
+
+  /** True if the peer knows of the successor, and so of its address, but cannot reach it. */
+  async #misses(peer: NodeId, successor: Liveliness): Promise<boolean> {
+    const { channel, self, identity } = this.#parts;
+    try {
+      const options = { timeoutMs: CHECK_TIMEOUT_MS, lane: "direct" } as const;
+      const known = await call(channel, peer, PROBE, self, options);
+      if (known.isReached) identity.foundTwin(known, peer);
+      return !known.isReached && compareLiveliness(known, { ...successor, counter: 0 }) >= 0;
+    } catch (error) {
+      if (!(error instanceof PeerError)) throw error;
+      return false;
+    }
+  }
+}
