@@ -11,8 +11,8 @@ import type { ExcuseName } from "./excuses.ts";
 import type { Faults } from "./faults/faults.ts";
 import { FORM_LIMIT_MS, membersNotUp, untilReady } from "./forming.ts";
 import type { KeyState } from "./key-state.ts";
-import { copiesOf } from "./ring/owner-sets.ts";
 import { setQuotas } from "./quotas.ts";
+import { copiesOf } from "./ring/owner-sets.ts";
 import { ringComesToRest } from "./ring/rest.ts";
 import { majority, STRICT_READ, type Terms } from "./terms.ts";
 import type { Workload } from "./workload/workload.ts";
@@ -55,7 +55,7 @@ export async function heal(world: World, workload: Workload, faults: Faults): Pr
 }
 
 /** Retries a strict put of each key, and a strict get at each of its owners, until all succeed. */
-async function strictOperationsSucceed(world: World, workload: Workload): Promise<void> {
+export async function strictOperationsSucceed(world: World, workload: Workload): Promise<void> {
   // A new write of every key would hide the events that a reader has missed.
   const keys = [...world.ledger.keys.values()].filter(
     (key) => world.options.watch === undefined || isLastCopyUnreadable(world, key),

@@ -5,12 +5,9 @@ import { askAndWait, FORM_LIMIT_MS } from "./forming.ts";
 import type { SimOptions } from "./options.ts";
 import type { World } from "./world.ts";
 
-/** Several polls of the usage, so that the nodes pass the quota in both directions. */
-const FAULTS_MIN_MS = 8_000;
-
 export function drawQuota(seed: number): SimOptions {
   const drawn = (seed % 2 === 0 ? drawKinds : drawSmoke)(seed);
-  return { ...drawn, hasQuotas: true, safetyMs: Math.max(drawn.safetyMs, FAULTS_MIN_MS) };
+  return { ...drawn, hasQuotas: true };
 }
 
 /** Returns once every node has the setting. */

@@ -1,5 +1,6 @@
 /** Runs one seed: forms a cluster, runs clients and faults, heals the world, and checks the final state. */
 import type { Hasher } from "../../src/core/base/hasher.ts";
+import { QUOTA_POLL_MS } from "../../src/core/base/limits.ts";
 import { judgeCaches } from "./checkers/caches.ts";
 import { judgeStrayRows } from "./checkers/convergence.ts";
 import { judgeFinalState } from "./checkers/final-state.ts";
@@ -12,7 +13,7 @@ import { withSyncs } from "./faults/slow-disks.ts";
 import { formCluster } from "./forming.ts";
 import { withGrayFaults } from "./gray/draw-gray.ts";
 import { checkLatency } from "./gray/latency-trial.ts";
-import { converge, heal } from "./healing.ts";
+import { converge, heal, strictOperationsSucceed } from "./healing.ts";
 import { judgeKinds } from "./kinds/judge-kinds.ts";
 import { withLateness } from "./late/draw-lateness.ts";
 import { Lateness } from "./late/lateness.ts";
@@ -81,7 +82,11 @@ async function run(world: World): Promise<void> {
   if (options.partitionKeys !== undefined) world.count("partition keys");
   const token = options.watch?.hasToken ? await Token.create(world) : null;
   await checkLatency(world, workload);
-  if (options.hasQuotas) await setQuotas(world, 1);
+  if (options.hasQuotas) {
+    await strictOperationsSucceed(world, workload);
+    await setQuotas(world, 1);
+    await clock.run(world.nowMs + 2 * QUOTA_POLL_MS);
+  }
   world.network.beginFaults();
   const faults = new Faults(world, workload);
   faults.start();
