@@ -329,6 +329,7 @@ export class ClusterParts {
       newcomers,
       own: (bump) => this.#ownAfter(bump),
       waitOf: (node) => this.#waitOf(node),
+      hasFounders: (this.options.config.founders ?? []).length > 0,
       seeds: () => [...join, ...this.founding.seeds.filter((url) => !join.includes(url))],
       clusterId: () => this.clusterId,
       onClusterId: (clusterId) => this.belongTo(clusterId),

@@ -20,6 +20,8 @@ export interface ClusterConfig {
   readonly join: readonly string[];
   /** Further seed addresses, of nodes that create the cluster together if none of them has one. Default: none. */
   readonly founders?: readonly string[];
+  /** Replaces FOUNDERS_LISTEN_MS. Only the simulator sets it. */
+  readonly foundersListenMs?: number;
   /** False: a new node waits until an operator admits it to a formed cluster. Default: true. */
   readonly autoJoin?: boolean;
   /** Names the dead member whose shards a new node takes over. Ignored once the node is a member. */

@@ -9,6 +9,7 @@ import { bytesToHex } from "../../core/base/bytes.ts";
 import { type ClusterId, type NodeId, parseClusterId } from "../../core/base/ids.ts";
 import type { Random } from "../../env/random.ts";
 import {
+  FOUNDERS_LISTEN_MS,
   FOUNDERS_ORPHANED_MS,
   FOUNDERS_POLL_MS,
   JOIN_REASON_CHARACTERS_MAX,
@@ -59,6 +60,8 @@ export class Founding {
   #caller: string | null = null;
   #reason: string | null = null;
   #orphanedSinceMs: number | null = null;
+  /** When another node first reached this one, or all founders agreed. Its name may not have resolved before. */
+  #reachableSinceMs: number | null = null;
 
   constructor(parts: FoundingParts) {
     const { env, config } = parts;
@@ -100,7 +103,8 @@ export class Founding {
 
   /** Handles `founders`. The response leaves only when the reservation is durable. @throws DiskFullError */
   respond({ founders, reserve }: FoundersRequest, from: NodeId): FounderReport {
-    const { meta, joining } = this.#parts;
+    const { env, self, meta, joining } = this.#parts;
+    if (from !== self) this.#reachableSinceMs ??= env.clock.monotonicMs();
     const report = this.#report();
     if (reserve === null || report.state !== "empty" || report.reservation !== null) return report;
     if (!this.isUsed || founders.join() !== this.#founders.join()) return report;
@@ -140,9 +144,18 @@ export class Founding {
     const replies = await this.#askAll(null);
     const verdict = judgeFounders(replies);
     const isFirst = this.#isSelf(replies[0]?.report ?? null);
-    if (verdict.kind === "agreed" && isFirst) await this.#create();
+    if (verdict.kind === "agreed" && isFirst && this.#hasListened()) await this.#create();
     else this.#explain(verdict);
     return FOUNDERS_POLL_MS;
+  }
+
+  /** Whether a surviving member has had the time to call. After a reservation, its call would be ignored. */
+  #hasListened(): boolean {
+    const { env, config } = this.#parts;
+    const nowMs = env.clock.monotonicMs();
+    this.#reachableSinceMs ??= nowMs;
+    const listenMs = config.foundersListenMs ?? FOUNDERS_LISTEN_MS;
+    return nowMs - this.#reachableSinceMs >= listenMs || this.#reservation() !== null;
   }
 
   /** Reserves only after all have agreed: from then on, the loss of this node's disk needs an operator. */
@@ -206,7 +219,7 @@ export class Founding {
     if (reason === null) return;
     if (reason !== before && verdict.kind === "exists") joining.hurry();
     if (reason === before && this.#logLimiter.allow(reason)) {
-      env.logger.warn("waiting-for-founders", { reason });
+      env.logger[verdict.kind === "agreed" ? "info" : "warn"]("waiting-for-founders", { reason });
     }
   }
 
@@ -223,6 +236,6 @@ export class Founding {
     if (this.#parts.clusterId() !== undefined) return null;
     if (verdict.kind === "exists")
       return `${verdict.url} has a cluster, which this node is joining`;
-    return `all respond, but the first, ${first}, has not created the cluster yet. Its log says why`;
+    return `all respond, but the first, ${first}, has not created the cluster yet. It first waits ${FOUNDERS_LISTEN_MS / 1000} s for a call from a member of an existing one. If this lasts, its log says why`;
   }
 }

@@ -15,6 +15,7 @@ import {
   KNOWN_MEMBERS_MAX,
 } from "../members/cluster-limits.ts";
 import { type MemberEntry, memberEntry } from "../members/member-entry.ts";
+import type { Member } from "../members/member-list.ts";
 import { WRONG_CLUSTER_ADVICE } from "../members/peer-rejections.ts";
 import { controlMessage } from "../peers/control-message.ts";
 import { LogLimiter } from "../peers/log-limiter.ts";
@@ -96,6 +97,7 @@ export interface JoiningParts
   readonly own: (bump: boolean) => MemberEntry;
   readonly clusterId: () => ClusterId | undefined;
   readonly onClusterId: (clusterId: ClusterId) => void;
+  readonly hasFounders: boolean;
   readonly newcomers: Newcomers;
   /** When the cluster admits a joining node, or why it does not. Undefined if there is nothing to report. */
   readonly waitOf: (node: NodeId) => Waiting | undefined;
@@ -180,7 +182,12 @@ export class Joining {
     const { layouts, members, own } = this.#parts;
     const self = own(false).id;
     const present = layouts.known()?.document.members ?? [];
-    return present.some(({ id }) => id !== self && members.get(id)?.state !== "up");
+    return present.some(({ id }) => id !== self && !this.#isUp(members.get(id)));
+  }
+
+  /** A node that hears from nobody suspects nobody. It must still call the founders, or they create a second cluster. */
+  #isUp(member: Member | undefined): boolean {
+    return member?.state === "up" && !(this.#parts.hasFounders && member.isUnanswered);
   }
 
   /**
@@ -202,7 +209,9 @@ export class Joining {
   #round(isSettled: boolean): string[] {
     const { members } = this.#parts;
     const { seeds } = this;
-    const known = [...members.others()].filter((m) => m.state === "up").map((m) => m.entry.peerUrl);
+    const known = [...members.others()]
+      .filter((m) => (isSettled ? this.#isUp(m) : m.state === "up"))
+      .map((m) => m.entry.peerUrl);
     // Gossip already talks to the members that are up.
     const urls = isSettled
       ? seeds.filter((url) => !known.includes(url))
@@ -241,7 +250,7 @@ export class Joining {
     return delayMs;
   }
 
-  async #ask(url: string): Promise<Outcome> {
+  async #ask(url: string, mayRepeat = this.#parts.hasFounders): Promise<Outcome> {
     const { env, channel, own, layouts } = this.#parts;
     try {
       const entry = own(true);
@@ -262,6 +271,8 @@ export class Joining {
       }
       if (!(error instanceof PeerError)) throw error;
       const { code, message } = error;
+      // The session may have been with a founder that has lost its disk. The new one does not wait for another round.
+      if (code === "unauthenticated_answer" && mayRepeat) return await this.#ask(url, false);
       const isFinal = FINAL_REFUSALS.has(code);
       this.#reasons.set(url, code);
       if (MEMBER_REFUSALS.has(code)) {

@@ -91,6 +91,11 @@ export const JOIN_REASON_CHARACTERS_MAX = 2_000;
 export const FOUNDERS_MAX = 32;
 /** How often a node asks the founders while the cluster is not formed. */
 export const FOUNDERS_POLL_MS = 500;
+/**
+ * How long the first founder is reachable before it creates a cluster. A member that has outlived the founders' disks
+ * calls within this time, even if its last call has just timed out. The last second covers its jitter and its tick.
+ */
+export const FOUNDERS_LISTEN_MS = JOIN_TIMEOUT_MS + JOIN_RETRY_MAX_MS + 1_000;
 /** A node advises starting over only if the creator stays lost for this long. The others may finish without it. */
 export const FOUNDERS_ORPHANED_MS = 15_000;
 /** How long a storage member has to respond to a freeze. */

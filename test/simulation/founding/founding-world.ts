@@ -247,6 +247,8 @@ export class FoundingWorld {
       open: false,
       loopbackOnly: true,
       antiEntropyIntervalMs: 60_000,
+      // Most faults aim at the first seconds, in which the founders must then reserve.
+      foundersListenMs: 0,
       ...this.#options.config,
       ...config,
     };

@@ -1,5 +1,6 @@
 /** The schedules and a few random worlds of `npm run sim:founders`, and what a waiting node tells its operator. */
 import { expect, test } from "bun:test";
+import { FOUNDERS_LISTEN_MS } from "../../../src/cluster/members/cluster-limits.ts";
 import type { NodeConfig } from "../../../src/node/node-config.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { peerUrlOf } from "../sim-network.ts";
@@ -48,6 +49,33 @@ test("all nodes name the missing founder, and are ready within seconds of its st
     Array(3).fill({ reason }),
   );
   expect([...logged(world, "not-joined"), ...logged(world, "no-peer-found")]).toEqual([]);
+});
+
+// Regression: they created a second cluster beside the running member. After 40 s, its one call met a stale session.
+test.each([0, 40_000])(
+  "founders that all return empty after %d ms find the only surviving member",
+  async (awayMs) => {
+    const config = { bootstrapExpect: 4, foundersListenMs: FOUNDERS_LISTEN_MS };
+    const world = worldOf({ others: 1, config });
+    world.start(0, 1, 2, 3);
+    await expectReady(world, FOUNDERS_LISTEN_MS + 5_000);
+    await world.run(5_000);
+    for (const node of [0, 1, 2]) world.loseDisk(node);
+    await world.run(awayMs);
+    world.start(0, 1, 2);
+    await world.run(20_000, () => world.machines.every(({ clusterId }) => clusterId !== undefined));
+    expect(world.machines.map(({ clusterId }) => clusterId)).toEqual(
+      Array(4).fill(world.at(3).clusterId),
+    );
+  },
+);
+
+test("founders that are started one after another do not wait again for the last", async () => {
+  const world = worldOf({ config: { foundersListenMs: FOUNDERS_LISTEN_MS } });
+  world.start(0, 1);
+  await world.run(FOUNDERS_LISTEN_MS);
+  world.start(2);
+  await expectReady(world);
 });
 
 const MISTAKES: [string, Partial<NodeConfig>][] = [

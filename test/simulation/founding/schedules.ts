@@ -80,7 +80,7 @@ export const FOUNDING_SCHEDULES = [
     },
   },
   {
-    // The same, but D is the only member left. It hears from nobody, so it suspects nobody and calls no founder.
+    // The same, but D is the only member left. It hears from nobody, so it suspects nobody.
     name: "lone-member",
     world: { others: 1 },
     play: async (world) => {
