@@ -137,7 +137,7 @@ class QuotaGuard {
     return outcome;
   }
 
-  /** A key without a revision has stored no recent write. Receipts for such keys would grow the namespace without limit. */
+  /** A key without a revision has stored no recent write. A receipt would add a row for each refused key. */
   #mayBeRetry({ retry }: Write, { record }: GetFound): boolean {
     if (retry === undefined) return false;
     const nowMs = this.#parts.nowForExpiryMs();

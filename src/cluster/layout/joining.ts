@@ -185,7 +185,7 @@ export class Joining {
     return present.some(({ id }) => id !== self && !this.#isUp(members.get(id)));
   }
 
-  /** A node that hears from nobody suspects nobody. It must still call the founders, or they create a second cluster. */
+  /** A node that hears from nobody suspects nobody. It must still call, or the founders may start over. */
   #isUp(member: Member | undefined): boolean {
     return member?.state === "up" && !(this.#parts.hasFounders && member.isUnanswered);
   }
