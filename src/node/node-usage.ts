@@ -6,18 +6,21 @@ import { counterOf, type NamespaceUsage, UsagePoll } from "../cluster/usage/usag
 import type { NamespaceId } from "../core/base/ids.ts";
 import { QUOTA_POLL_MS } from "../core/base/limits.ts";
 import type { Metric } from "../core/base/metrics.ts";
-import type { Worker } from "../env/worker.ts";
+import { nextTurn, type Worker } from "../env/worker.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import type { Service } from "../service/service.ts";
-import type { NamespaceSizes } from "../storage/rows/namespace-sizes.ts";
+import type { NamespaceSize, NamespaceSizes } from "../storage/rows/namespace-sizes.ts";
 import type { Late } from "./late.ts";
 import { UsageMetrics } from "./usage-metrics.ts";
+
+/** Storage has a count for each namespace and partition. This many are added up in one turn, in some milliseconds. */
+const COUNTS_PER_TURN = 65_536;
 
 interface Parts {
   readonly cluster: Cluster;
   readonly client: PeerChannel;
   readonly store: { readonly sizes: NamespaceSizes };
-  readonly replication: Pick<Replication, "clock" | "may">;
+  readonly replication: Pick<Replication, "clock" | "env" | "may">;
   readonly service: Late<Service>;
 }
 
@@ -28,6 +31,9 @@ export class NodeUsage implements Worker {
   readonly #metrics = new UsageMetrics();
   /** Of the namespaces with a quota, as of the last poll. */
   #polled = new Map<NamespaceId, NamespaceUsage>();
+  /** For `/metrics`, which cannot wait: sizes that take more than one turn are those of the previous scrape. */
+  readonly #shown = new Map<NamespaceId, NamespaceSize>();
+  #isRefreshing = false;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -69,38 +75,59 @@ export class NodeUsage implements Worker {
     const { cluster, service } = this.#parts;
     const { members = [], namespaces = [] } = cluster.layout()?.document ?? {};
     const excluded = members.map(({ id }) => id).filter((id) => cluster.liveness(id) === "down");
-    const { rows } = this.#own({ namespaces: null, excluded });
-    const sizes = new Map(rows.map((row) => [row.namespace, row]));
+    if (!this.#isRefreshing) void this.#refresh({ namespaces: null, excluded });
     return this.#metrics.collect(
       namespaces.map(({ id, name }) => ({
         id,
         name,
-        size: sizes.get(id),
+        size: this.#shown.get(id),
         totals: service.get().limiter.totals(id),
         bytesMax: cluster.settings.get(id).bytesMax,
       })),
     );
   }
 
-  #own({ namespaces, excluded }: UsageRequest): MemberUsage {
+  async #refresh(request: UsageRequest): Promise<void> {
+    const layout = this.#parts.cluster.layout();
+    for (const id of this.#shown.keys()) if (!layout?.namespaceById(id)) this.#shown.delete(id);
+    this.#isRefreshing = true;
+    await this.#own(request, this.#shown);
+    this.#isRefreshing = false;
+  }
+
+  /** Never rejects. `sizes` gets each size as soon as it is known. */
+  async #own(
+    { namespaces, excluded }: UsageRequest,
+    sizes?: Map<NamespaceId, NamespaceSize>,
+  ): Promise<MemberUsage> {
     const { cluster, store, replication, service } = this.#parts;
     const layout = cluster.layout();
     if (layout === undefined) return { hasSizes: false, rows: [] };
     this.#expire();
-    const { may } = replication;
-    const hasSizes = store.sizes.isCounted && may.showRows && may.countForScans && may.showAsAll;
+    const { env, may } = replication;
+    const mayCount = (): boolean =>
+      store.sizes.isCounted && may.showRows && may.countForScans && may.showAsAll;
+    const hasSizes = mayCount();
     const entries =
       namespaces?.flatMap((id) => layout.namespaceById(id as NamespaceId) ?? []) ??
       layout.document.namespaces;
-    const rows = entries.flatMap((entry) => {
-      const size = store.sizes.of(
-        entry.id,
-        (partition) => hasSizes && counterOf(layout, entry, partition, excluded) === cluster.self,
-      );
+    const rows: MemberUsage["rows"][number][] = [];
+    let counts = 0;
+    for (const entry of entries) {
+      if (counts >= COUNTS_PER_TURN) {
+        counts = 0;
+        await nextTurn(env.clock);
+        if (hasSizes && !mayCount()) return this.#own({ namespaces, excluded }, sizes);
+      }
+      const size = store.sizes.of(entry.id, (partition) => {
+        counts++;
+        return hasSizes && counterOf(layout, entry, partition, excluded) === cluster.self;
+      });
+      sizes?.set(entry.id, size);
       const perSecond = service.get().limiter.perSecond(entry.id);
       const isIdle = Object.values({ ...size, ...perSecond }).every((figure) => figure === 0);
-      return isIdle ? [] : [{ namespace: entry.id, ...size, perSecond }];
-    });
+      if (!isIdle) rows.push({ namespace: entry.id, ...size, perSecond });
+    }
     return { hasSizes, rows };
   }
 

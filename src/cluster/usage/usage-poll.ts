@@ -48,7 +48,7 @@ export interface ClusterHotSpots extends Readonly<Record<keyof HotSpots, readonl
 
 /** This node's own figures. */
 export interface LocalUsage {
-  usage(request: UsageRequest): MemberUsage;
+  usage(request: UsageRequest): MemberUsage | Promise<MemberUsage>;
   hotSpots(): HotSpots;
 }
 
@@ -135,13 +135,13 @@ export class UsagePoll {
     nodes: readonly NodeId[],
     message: ControlMessage<Request, Response>,
     request: Request,
-    own: (request: Request) => Response,
+    own: (request: Request) => Response | Promise<Response>,
   ): Promise<Responses<Response>> {
     const { channel, membership } = this.#parts;
     const ask = async (id: NodeId): Promise<readonly [NodeId, Response | Silence]> => [
       id,
       id === membership.self
-        ? own(request)
+        ? await own(request)
         : await askMember(channel, { id, state: membership.liveness(id) }, message, request),
     ];
     return new Map(await Promise.all(nodes.map(ask)));

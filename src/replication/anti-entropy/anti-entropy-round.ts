@@ -9,7 +9,7 @@ import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { ANTI_ENTROPY_WHOLE_ROWS_MAX, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Shard } from "../../core/layout/shard-owners.ts";
-import { sleep } from "../../env/worker.ts";
+import { nextTurn, sleep } from "../../env/worker.ts";
 import { DIGEST_BYTES, digestToBytes } from "../../storage/contract/row-digest.ts";
 import type { TreeShape } from "../../storage/trees/tree-shape.ts";
 import { READ } from "../messages/data-messages.ts";
@@ -82,16 +82,19 @@ export class AntiEntropyRound {
 
   async #differingShards(policies: readonly string[]): Promise<readonly number[][]> {
     const { r, trees } = this.#parts;
-    const lists = await committed(r, () =>
-      policies.map((policy): PolicyRoots => {
+    const lists: PolicyRoots[] = [];
+    for (const policy of policies) {
+      if (lists.length > 0) await nextTurn(r.env.clock);
+      const list = await committed(r, (): PolicyRoots => {
         const partitions = this.#comparable(policy);
         const roots = new Uint8Array(partitions.length * DIGEST_BYTES);
         partitions.forEach((partition, i) => {
           roots.set(digestToBytes(trees.root(policy, partition)), i * DIGEST_BYTES);
         });
         return { policy, partitions, roots };
-      }),
-    );
+      });
+      lists.push(list);
+    }
     if (lists.every((list) => list.partitions.length === 0)) return [];
     const response = await this.#ask(TREE_ROOTS, encodeRoots(this.#head, lists));
     return decodeRootsResponse(response, policies.length);
@@ -108,7 +111,7 @@ export class AntiEntropyRound {
   }
 
   async #repairShards(policy: string, shards: readonly number[]): Promise<void> {
-    const { figures } = this.#parts;
+    const { r, figures } = this.#parts;
     const differing = await this.#differingGroups(policy, shards);
     const { whole, cut } = await this.#wholeOrCut(policy, differing);
     const first = await this.#differingLeaves(policy, cut);
@@ -124,6 +127,7 @@ export class AntiEntropyRound {
       .filter((partition) => !done.has(partition))
       .map((partition) => this.#rangeOf(partition, 0, this.#shape.partitionBits));
     for (const [partition, leaves] of second) {
+      await nextTurn(r.env.clock);
       const both: ShardLeaves = new Map();
       for (const [group, mask] of leaves) {
         const twice = mask & (first.get(partition)?.get(group) ?? 0);
@@ -287,7 +291,11 @@ export class AntiEntropyRound {
   }
 
   async #isShort(policy: string, range: PositionRange): Promise<boolean> {
-    const { r, trees } = this.#parts;
+    const { r, trees, busy, isStopping } = this.#parts;
+    // Up to one scan for each shard would be in vain.
+    if (isStopping()) throw new RoundAborted("the node is stopping");
+    if (!busy.mayBegin(r.self, this.#peer))
+      throw new RoundAborted("another exchange goes on", true);
     const limit = ANTI_ENTROPY_WHOLE_ROWS_MAX + 1;
     // The scan also reads rows of other policies. If there are many of those, compare by leaves.
     const scanned = { rows: 0, max: 4 * limit };

@@ -39,11 +39,16 @@ export class Busy {
     return (this.#own !== null && this.#own !== peer) || (other !== null && other !== peer);
   }
 
-  /** Claims the exchange for this node's round. False if it must yield. In a tie, the lower node id wins. */
-  begin(self: NodeId, peer: NodeId): boolean {
+  /** False if this node's round must give way. In a tie, the lower node id wins. */
+  mayBegin(self: NodeId, peer: NodeId): boolean {
     if (this.isPullingAll) return false;
     const { other } = this;
-    if (other !== null && (other !== peer || self > peer)) return false;
+    return other === null || (other === peer && self < peer);
+  }
+
+  /** Claims the exchange for this node's round, if it may begin. */
+  begin(self: NodeId, peer: NodeId): boolean {
+    if (!this.mayBegin(self, peer)) return false;
     this.#own = peer;
     return true;
   }

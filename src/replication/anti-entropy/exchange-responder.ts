@@ -18,6 +18,7 @@ import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.
 import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import { nextTurn } from "../../env/worker.ts";
 import { digestToBytes } from "../../storage/contract/row-digest.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { badMessage } from "../messages/data-messages.ts";
@@ -135,10 +136,17 @@ export class ExchangeResponder {
     }
   }
 
-  #roots({ policies }: RootsMessage, from: NodeId, layout: ActiveLayout): Promise<number[][]> {
-    return committed(this.#r, () =>
-      policies.map((policy) => this.#differingRoots(policy, from, layout)),
-    );
+  async #roots(
+    { policies }: RootsMessage,
+    from: NodeId,
+    layout: ActiveLayout,
+  ): Promise<number[][]> {
+    const differing: number[][] = [];
+    for (const policy of policies) {
+      if (differing.length > 0) await nextTurn(this.#r.env.clock);
+      differing.push(await committed(this.#r, () => this.#differingRoots(policy, from, layout)));
+    }
+    return differing;
   }
 
   #differingRoots(asked: PolicyRoots, from: NodeId, layout: ActiveLayout): number[] {

@@ -37,7 +37,7 @@ export interface ScanCount {
 
 type Parts = Needs<"store" | "env" | "rebuild" | "membership">;
 
-/** Up to `limit` rows of the policy (or one slice more) in ring order. Yields to the event loop between slices. */
+/** Up to `limit` rows of the policy (or one slice more) in ring order. Yields to the event loop after each slice. */
 export async function rowsOfRange(
   r: Parts,
   trees: Trees,
@@ -64,12 +64,13 @@ export async function rowsOfRange(
       else if (policyOf(r, row.namespace) === policy)
         rows.push({ ...row, digest: trees.digestOf(row) });
     }
+    // Also after the last slice, because callers go through thousands of short ranges.
+    await nextTurn(r.env.clock);
     after = slice.next;
     scanned.rows += slice.rows.length;
     if (after === null || rows.length >= limit || scanned.rows >= (scanned.max ?? Infinity)) {
       return rows;
     }
-    await nextTurn(r.env.clock);
   }
 }
 

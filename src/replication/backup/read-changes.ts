@@ -147,6 +147,7 @@ async function scanRows(
       for (const row of rows) addRow(r, layout, owned, row, found);
       // The rows of the other pass count too, so that both passes end at about the same key.
       count += rows.length;
+      await nextTurn(r.env.clock);
       if (last === null) break;
       const end = { namespace, keyBytes: last };
       if (compareKeys(end, from) < 0) {
@@ -156,7 +157,6 @@ async function scanRows(
       slices += rows.length < BACKUP_SLICE_ROWS ? 1 : 0;
       if (count >= rowsMax || slices >= CHANGES_SCAN_SLICES_MAX) return end;
       start = keyAfter(last);
-      await nextTurn(r.env.clock);
     }
   }
   return null;

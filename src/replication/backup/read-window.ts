@@ -82,6 +82,7 @@ export async function readWindow(
   let end: PositionCursor | null = null;
   let used = 0;
   for (const table of tables) {
+    if (table !== tables[0]) await nextTurn(r.env.clock);
     const read = await readTable(r, table, request, request.bytesMax / tables.length, rows);
     end = earlier(end, read.end, compareCursors);
     used = Math.max(used, read.used);
