@@ -5,6 +5,7 @@ import {
   PeerError,
   type WireFields,
 } from "../cluster/peers/peer-channel.ts";
+import { wouldWait } from "../cluster/peers/read-bypass.ts";
 import { FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
 import { RecentMap } from "../core/base/recent-map.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
@@ -16,6 +17,7 @@ import type { DataGuard } from "./data-guard.ts";
 import { notFormed, notReady, tooOld } from "./messages/refusals.ts";
 import { deadlineOf, HOP_SHARE } from "./messages/travel-time.ts";
 import type { Needs } from "./replica/context.ts";
+import { isUnsynced } from "./replica/rows.ts";
 
 type Deps = Voter & Needs<"env" | "membership">;
 
@@ -34,16 +36,17 @@ export class AtomicService {
 
   handlers(): MessageHandlers {
     return [
-      this.#guard.serveEncoded(VOTE, (message) => this.#vote(message)),
+      this.#guard.serveEncoded(VOTE, (message, context) => this.#vote(message, context)),
       this.#guard.serve(PASS, (message, context) => this.#pass(message, context)),
     ];
   }
 
-  #vote(message: VoteMessage): WireFields | Promise<WireFields> {
+  #vote(message: VoteMessage, { mustNotWait }: MessageContext): WireFields | Promise<WireFields> {
     const r = this.#r;
     const { key, proposal } = message;
     const route = this.#guard.owner(key);
     if (proposal !== null && r.membership.refusesWrites()) throw notFormed();
+    if (mustNotWait && isUnsynced(r, key)) throw wouldWait();
     r.counters[proposal === null ? "replicaReads" : "replicaWrites"]++;
     const vote =
       proposal === null

@@ -6,6 +6,7 @@ import {
   PeerError,
   type WireFields,
 } from "../cluster/peers/peer-channel.ts";
+import { wouldWait } from "../cluster/peers/read-bypass.ts";
 import { BoundedMap } from "../core/base/bounded-map.ts";
 import { byteString } from "../core/base/bytes.ts";
 import type { NodeId } from "../core/base/ids.ts";
@@ -47,7 +48,7 @@ import { handleWriteSlice, WRITE_SLICE } from "./put/write-slice-message.ts";
 import { handleIntroduction, INTRODUCE } from "./recovery/introduction.ts";
 import type { LocalRead, Needs, RecordMerge } from "./replica/context.ts";
 import type { PutOutcome } from "./replica/requests.ts";
-import { holdsDurably } from "./replica/rows.ts";
+import { holdsDurably, isUnsynced } from "./replica/rows.ts";
 import { hasForeignValue, isForeignGiven, takeGiven, withOwnValues } from "./values/own-values.ts";
 import { pieceHandlers } from "./values/piece-messages.ts";
 import { pushHandlers } from "./values/push-handlers.ts";
@@ -90,8 +91,8 @@ export class PeerService {
       guard.serveEncoded(WRITE_SLICE, (message, { from }) =>
         handleWriteSlice(r, guard, message, from),
       ),
-      guard.serveEncoded(READ_SLICE, (message, { timeoutMs }) =>
-        handleReadSlice(r, guard, message, timeoutMs),
+      guard.serveEncoded(READ_SLICE, (message, context) =>
+        handleReadSlice(r, guard, message, context),
       ),
       ...pieceHandlers(r, guard),
       ...pushHandlers(r, guard),
@@ -180,9 +181,10 @@ export class PeerService {
 
   #read(
     message: ReadMessage,
-    { from, timeoutMs }: MessageContext,
+    { from, timeoutMs, mustNotWait }: MessageContext,
   ): WireFields | Promise<WireFields> {
     const { owners } = this.#guard.route(message.key);
+    if (mustNotWait && isUnsynced(this.#r, message.key)) throw wouldWait();
     this.#r.counters.replicaReads++;
     const isOwner = owners.all.includes(this.#r.self);
     const read = isOwner ? localRead : fallbackRead;

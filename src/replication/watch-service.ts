@@ -1,5 +1,11 @@
 /** Both ends of the peer messages of watch: asks sources and owners for this node's watchers, and responds to peers. */
-import { type MessageHandlers, PeerError, type WireFields } from "../cluster/peers/peer-channel.ts";
+import {
+  type MessageContext,
+  type MessageHandlers,
+  PeerError,
+  type WireFields,
+} from "../cluster/peers/peer-channel.ts";
+import { wouldWait } from "../cluster/peers/read-bypass.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import { majorityOf } from "../core/layout/consistency.ts";
@@ -12,6 +18,7 @@ import { ask } from "./messages/ask.ts";
 import type { ReadMessage } from "./messages/data-messages.ts";
 import { notReady } from "./messages/refusals.ts";
 import type { Replication } from "./replica/context.ts";
+import { isUnsynced } from "./replica/rows.ts";
 import { routeOf } from "./routing/route.ts";
 import { ChangeSource } from "./watch/changes.ts";
 import { CHANGES, type ChangesPage, type ChangesQuestion } from "./watch/changes-message.ts";
@@ -51,7 +58,7 @@ export class WatchService implements WatchSources {
   handlers(): MessageHandlers {
     return [
       this.#guard.serve(CHANGES, (question, { from }) => this.#page(question, from)),
-      this.#guard.serveEncoded(CONFIRM, (message) => this.#showRow(message)),
+      this.#guard.serveEncoded(CONFIRM, (message, context) => this.#showRow(message, context)),
     ];
   }
 
@@ -110,8 +117,12 @@ export class WatchService implements WatchSources {
     }
   }
 
-  #showRow(message: ReadMessage): WireFields | Promise<WireFields> {
+  #showRow(
+    message: ReadMessage,
+    { mustNotWait }: MessageContext,
+  ): WireFields | Promise<WireFields> {
     const { key } = message;
+    if (mustNotWait && isUnsynced(this.#r, key)) throw wouldWait();
     this.#r.counters.replicaReads++;
     const row = showRow(this.#r, key, this.#guard.owner(key));
     if (row instanceof Promise) return row.then((durable) => encodeHeldRow(durable, message));

@@ -14,6 +14,7 @@ import type {
   MessageKind,
 } from "../../src/cluster/peers/peer-channel.ts";
 import { PROBE } from "../../src/cluster/peers/probe-message.ts";
+import { NO_WAIT } from "../../src/cluster/peers/read-bypass.ts";
 import { RING } from "../../src/cluster/rebalance/proposal.ts";
 import { PROPOSE } from "../../src/cluster/settings/namespaces.ts";
 import { SETTINGS } from "../../src/cluster/settings/settings-message.ts";
@@ -109,6 +110,7 @@ export const MESSAGES = kindsOnly({
   position: POSITION,
   changedKeys: CHANGED_KEYS,
   keyRows: KEY_ROWS,
+  noWait: NO_WAIT,
 });
 
 /** Hides the codecs, whose types are private to their modules. */

@@ -11,6 +11,8 @@ const PAUSE_MAX_MS = 1_000;
  * would be a second failure detector.
  */
 export class LoadShedder {
+  /** How long the latest failed request had been under way. */
+  failedAfterMs = 0;
   readonly #env: Pick<DeadlineEnv, "clock" | "random">;
   #failures = 0;
   #failedMs = Number.NEGATIVE_INFINITY;
@@ -41,6 +43,7 @@ export class LoadShedder {
     if (sentMs < this.#failedMs) return;
     const nowMs = this.#env.clock.monotonicMs();
     this.#failedMs = nowMs;
+    this.failedAfterMs = nowMs - sentMs;
     this.#failures++;
     if (!this.isProbing) return;
     const doublings = Math.min(this.#failures - FAILURES_TO_SHED, 10);

@@ -24,6 +24,11 @@ export interface MessageKind<Name extends string = string> {
    * refusal then has the outcome `timeout`, because the other copy may have been executed.
    */
   readonly isRepeatable?: true;
+  /**
+   * Whether the request changes nothing, so that it may overtake a blocked batch lane (read-bypass.ts).
+   * REQUIRES: its handler obeys `mustNotWait`.
+   */
+  readonly isRead?: (fields: WireFields) => boolean;
   /** A client waits for it in the direct lane, so its peer is pinged if it takes unusually long. */
   readonly isAwaited?: true;
   /** A client waits for the response, which may hold values of any size. To a distant peer it avoids the stream. */
@@ -119,6 +124,8 @@ export interface MessageContext {
   readonly timeoutMs: number;
   /** Local monotonic time after which the message must not be acted on: D after it began, see MESSAGE_LIFE_MS. */
   readonly diesMs: number;
+  /** Only for reads: leave out a row that is not durable, or throw `wouldWait()`, instead of waiting for the disk. */
+  readonly mustNotWait?: true;
   /** Calls `act` once the handler's result has been copied into the response, and its bytes may be reused. */
   readonly whenEncoded?: (act: () => void) => void;
 }

@@ -17,6 +17,7 @@ import type { CallerIdentity } from "./peer-sessions.ts";
 import { newPeerStats, type PeerStats, peerMetrics } from "./peer-stats.ts";
 import { Pinger } from "./pinger.ts";
 import { PROBE } from "./probe-message.ts";
+import { ReadBypass } from "./read-bypass.ts";
 
 /** Sessions with addresses whose node id is not known yet. The oldest is evicted. */
 const ADDRESSES_MAX = 64;
@@ -53,6 +54,8 @@ interface Peer {
   readonly lane: PeerLane;
   readonly direct: DirectLane;
   readonly heavy: PeerLane;
+  /** The lane of ReadBypass. */
+  readonly copies: PeerLane;
   readonly pinger: Pinger;
   /** A batch lane and a direct lane for the slices of batches. */
   readonly bulk: PeerLane;
@@ -218,6 +221,7 @@ export class PeerClient implements PeerChannel, PeerLag {
       peer.lane.close();
       peer.heavy.close();
       peer.bulk.close();
+      peer.copies.close();
       peer.pinger.close();
       peer.caller.close();
     }
@@ -242,7 +246,9 @@ export class PeerClient implements PeerChannel, PeerLag {
     const caller = this.#newCaller(node, () => addressOf(node), onSession);
     const pinger = new Pinger({ clock: env.clock, caller, ping });
     const laneOptions = { env, caller, clusterId, stats: this.stats, shedder, pinger };
-    const lane = new PeerLane({ ...laneOptions, mayStream: true });
+    const copies = new PeerLane({ ...laneOptions, shedder: new LoadShedder(env) });
+    const bypass = new ReadBypass(env.clock, copies);
+    const lane = new PeerLane({ ...laneOptions, bypass, mayStream: true });
     const peer: Peer = {
       caller,
       shedder,
@@ -250,7 +256,8 @@ export class PeerClient implements PeerChannel, PeerLag {
       lane,
       direct: new DirectLane(laneOptions),
       heavy: new PeerLane(laneOptions),
-      bulk: new PeerLane(laneOptions),
+      copies,
+      bulk: new PeerLane({ ...laneOptions, bypass }),
       bulkDirect: new DirectLane(laneOptions, BULK_LIMITS),
     };
     this.#peers.set(node, peer);

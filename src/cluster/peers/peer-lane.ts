@@ -32,6 +32,7 @@ import {
   settleWith,
   tooLarge,
 } from "./peer-message.ts";
+import { BLOCKED_AFTER_MS, type ReadBypass } from "./read-bypass.ts";
 import type { RacedResponse } from "./resender.ts";
 
 /** Larger batches save nothing more, and block the receiver for long. */
@@ -46,6 +47,8 @@ const CONCLUSIVE_MS = 1_000;
 const STALL_MS = 400;
 /** A response that is too large for a frame costs a second round trip, which only a peer this near may risk. */
 const NEAR_MS = 5;
+/** How often a lane with unanswered reads checks whether it is blocked. */
+const BLOCKED_CHECK_MS = 50;
 const MESSAGE_OVERHEAD_BYTES = 8;
 
 interface Batch extends Listed {
@@ -69,10 +72,17 @@ function operationsIn(kind: MessageKind, fields: WireFields): number {
   return kind.operationsIn === undefined ? 1 : Math.max(1, kind.operationsIn(fields));
 }
 
+async function responseOr(error: PeerError, copy: Promise<WireFields | null>): Promise<WireFields> {
+  const response = await copy;
+  if (response === null) throw error;
+  return response;
+}
+
 export interface PeerLaneOptions extends AloneLaneOptions {
   readonly shedder: LoadShedder;
   /** Its small repeatable requests may travel on the peer's stream. */
   readonly mayStream?: true;
+  readonly bypass?: ReadBypass;
 }
 
 export class PeerLane {
@@ -96,6 +106,8 @@ export class PeerLane {
   #queuedOperations = 0;
   #flushing = false;
   #greeting = false;
+  /** The latest check found the lane blocked, so each new read checks too. */
+  #wasBlocked = false;
   #paceTimer: Timer | null = null;
   #lastSentMs = Number.NEGATIVE_INFINITY;
   #roundTripMs: number | undefined;
@@ -143,25 +155,36 @@ export class PeerLane {
     timeoutMs: number,
     gather: "jobs" | "turn" = "jobs",
   ): Promise<WireFields> {
-    const { env, stats } = this.#options;
+    const { env, stats, bypass } = this.#options;
     const nowMs = env.clock.monotonicMs();
+    const mayBypass = bypass !== undefined && kind.isRead?.(fields) === true;
     if (this.#shedder.isClosed(nowMs)) {
       stats.shed++;
-      return Promise.reject(
-        new PeerError("unreachable", "peer_failing", "Not sent: the peer failed several times"),
+      const error = new PeerError(
+        "unreachable",
+        "peer_failing",
+        "Not sent: the peer failed several times",
       );
+      // Requests that have timed out may only have waited for the peer's disk.
+      if (!mayBypass || this.#shedder.failedAfterMs < BLOCKED_AFTER_MS)
+        return Promise.reject(error);
+      return responseOr(error, bypass.send(kind, fields, timeoutMs));
     }
     const bytes = estimateWireBytes(fields) + MESSAGE_OVERHEAD_BYTES;
     if (bytes > PEER_MESSAGE_BYTES_MAX) return Promise.reject(tooLarge(bytes));
     if (this.#isFull(bytes)) {
       stats.overloaded++;
-      return Promise.reject(
-        new PeerError("refused", "overloaded", "Not sent: the queue for this peer is full"),
+      const error = new PeerError(
+        "refused",
+        "overloaded",
+        "Not sent: the queue for this peer is full",
       );
+      if (!mayBypass || !this.#isBlocked(bypass, nowMs)) return Promise.reject(error);
+      return responseOr(error, bypass.send(kind, fields, timeoutMs));
     }
     return new Promise((resolve, reject) => {
       const deadlineMs = nowMs + timeoutMs;
-      this.#queue.push({
+      const message: PendingMessage = {
         kind,
         fields,
         bytes,
@@ -170,12 +193,42 @@ export class PeerLane {
         resolve,
         reject,
         settled: false,
-      });
+        mayBypass,
+      };
+      this.#queue.push(message);
       this.#queuedBytes += bytes;
       this.#queuedOperations += operationsIn(kind, fields);
-      this.#deadlines.arm(deadlineMs, nowMs);
+      const isCheckedFirst = mayBypass && timeoutMs > BLOCKED_CHECK_MS;
+      this.#deadlines.arm(isCheckedFirst ? nowMs + BLOCKED_CHECK_MS : deadlineMs, nowMs);
+      if (mayBypass && this.#wasBlocked && this.#isBlocked(bypass, nowMs))
+        bypass.copy(message, nowMs);
       if (!this.#flushing) this.#schedule(nowMs, gather);
     });
+  }
+
+  #isBlocked(bypass: ReadBypass, nowMs: number): boolean {
+    const { distanceMs, resender } = this.#options.caller;
+    const afterMs = bypass.blockedAfterMs(distanceMs, nowMs);
+    this.#wasBlocked = this.#batches.items.some(
+      ({ sentMs }) => resender.timer.awakeMs(sentMs, nowMs) >= afterMs,
+    );
+    return this.#wasBlocked;
+  }
+
+  /** Copies the unanswered reads if the lane is blocked. Returns the time of the next check. */
+  #bypassReads(bypass: ReadBypass, nowMs: number): number {
+    const isBlocked = this.#isBlocked(bypass, nowMs);
+    for (const { messages } of [...this.#batches.items, { messages: this.#queue }]) {
+      for (const message of messages) {
+        if (message.settled || !message.mayBypass) continue;
+        if (!isBlocked) return nowMs + BLOCKED_CHECK_MS;
+        bypass.copy(message, nowMs);
+      }
+    }
+    // A later check removes the answered reads from the queue.
+    return isBlocked && this.#queue.length > 0
+      ? nowMs + BLOCKED_CHECK_MS
+      : Number.POSITIVE_INFINITY;
   }
 
   #isFull(bytes: number): boolean {
@@ -355,13 +408,15 @@ export class PeerLane {
     }
   }
 
+  /** Also drops the reads whose copies have been answered. */
   #dropExpired(nowMs: number): void {
-    const alive = this.#queue.filter((message) => message.deadlineMs > nowMs);
+    const alive = this.#queue.filter((message) => message.deadlineMs > nowMs && !message.settled);
     if (alive.length === this.#queue.length) return;
     for (const message of this.#queue) {
-      if (message.deadlineMs > nowMs) continue;
+      if (message.deadlineMs > nowMs && !message.settled) continue;
       this.#queuedBytes -= message.bytes;
       this.#queuedOperations -= operationsIn(message.kind, message.fields);
+      if (message.settled) continue;
       this.#options.stats.expired++;
       fail(message, expired());
     }
@@ -380,7 +435,7 @@ export class PeerLane {
     }
   }
 
-  /** Fails the expired messages and returns the next deadline. */
+  /** Fails the expired messages and returns the next deadline or check. */
   #onDeadline(nowMs: number): number {
     this.#dropExpired(nowMs);
     let nextMs = this.#alone.expire(nowMs);
@@ -392,6 +447,7 @@ export class PeerLane {
         else fail(message, new PeerError("timeout", "timeout", "The peer did not respond in time"));
       }
     }
-    return nextMs;
+    const { bypass } = this.#options;
+    return bypass === undefined ? nextMs : Math.min(nextMs, this.#bypassReads(bypass, nowMs));
   }
 }

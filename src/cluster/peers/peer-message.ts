@@ -14,6 +14,8 @@ export interface PendingMessage {
   readonly resolve: (fields: WireFields) => void;
   readonly reject: (error: PeerError) => void;
   settled: boolean;
+  /** A read of which no copy has been sent (read-bypass.ts). */
+  mayBypass?: boolean;
 }
 
 export function fail(message: PendingMessage, error: PeerError): void {

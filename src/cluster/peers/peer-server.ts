@@ -22,6 +22,7 @@ import { EXPIRED_STATUS, HELLO_PATH, MESSAGES_PATH, STREAM_PATH } from "./peer-a
 import { type Origin, PeerAuthenticator, unsigned } from "./peer-authenticator.ts";
 import {
   type MessageContext,
+  type MessageHandler,
   type MessageHandlers,
   type MessageKind,
   PeerError,
@@ -35,9 +36,10 @@ import {
   UnsupportedVersionError,
 } from "./peer-codec.ts";
 import { PeerResponses } from "./peer-responses.ts";
+import { NO_WAIT, wouldWait } from "./read-bypass.ts";
 import { type Respond, ServedStream } from "./served-stream.ts";
 
-/** Messages being handled, over all peers. Further ones are refused with `overloaded`. */
+/** Messages being handled, over all peers. Further ones are refused with `overloaded`, except reads that need not wait. */
 const IN_FLIGHT_MAX = 16_384;
 
 export interface PeerServerOptions {
@@ -81,6 +83,7 @@ class PeerServer {
     const { crypto, random, clock, logger } = env;
     this.#authenticator = new PeerAuthenticator({ crypto, random, clock, logger, keyring, self });
     this.#logLimiter = new LogLimiter(clock);
+    this.#handlers.set(NO_WAIT.id, [NO_WAIT, (fields, context) => this.#noWait(fields, context)]);
     for (const [kind, handler] of handlers) {
       assert(!this.#handlers.has(kind.id), `two handlers for peer message ${kind.id}`);
       const waits = barrier !== undefined && kind.skipsBarrier !== "both";
@@ -180,12 +183,13 @@ class PeerServer {
       responses.refuse(index, "expired", "The message had expired when it arrived");
       return;
     }
-    if (this.#inFlight >= IN_FLIGHT_MAX) {
+    const isFull = this.#inFlight >= IN_FLIGHT_MAX;
+    if (isFull && kind !== NO_WAIT && kind.isRead?.(fields) !== true) {
       responses.refuse(index, "overloaded", "This node is handling too many messages");
       return;
     }
     try {
-      const response = handler(fields, context);
+      const response = isFull ? withoutWaiting(handler, fields, context) : handler(fields, context);
       if (!(response instanceof Promise)) {
         responses.set(index, response);
         return;
@@ -204,6 +208,16 @@ class PeerServer {
     } catch (error) {
       this.#refuseWith(responses, index, kind, context, error);
     }
+  }
+
+  /** @throws PeerError */
+  #noWait(request: WireFields, context: MessageContext): WireFields {
+    const { kind: id, fields } = NO_WAIT.request.decode(request);
+    const [kind, handler] = this.#handlers.get(id) ?? [];
+    if (handler === undefined || kind?.isRead?.(fields) !== true) {
+      throw new PeerError("refused", "unknown_kind", `This node knows no such read of kind ${id}`);
+    }
+    return withoutWaiting(handler, fields, context);
   }
 
   #refuseWith(
@@ -284,6 +298,19 @@ class PeerServer {
     }
     refuseAll(respond, 421, "wrong_cluster", `This node belongs to cluster ${own}`);
   }
+}
+
+/** @throws PeerError */
+function withoutWaiting(
+  read: MessageHandler,
+  fields: WireFields,
+  context: MessageContext,
+): WireFields {
+  const response = read(fields, { ...context, mustNotWait: true });
+  if (!(response instanceof Promise)) return response;
+  // It waits for something other than the disk, such as a layout. A read may be abandoned.
+  response.catch(() => undefined);
+  throw wouldWait();
 }
 
 function refuseAll(respond: Respond, status: number, code: string, message: string): void {

@@ -25,6 +25,7 @@ export const VOTE = dataMessage({
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
   isRepeatable: true,
+  isRead: (fields) => fields[3] === null,
   layout: "key-owners",
   // An old copy of the database may also have forgotten promises.
   showsRows: true,

@@ -1,5 +1,5 @@
 /** The reads of several gets in one message (docs/internals/protocol/data-messages.md). */
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { MessageContext, WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
 import { readArray, readBoolean, readBytesOrNull, readInt } from "../../cluster/peers/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
@@ -18,6 +18,7 @@ import {
 } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
 import type { LocalRead, Needs } from "../replica/context.ts";
+import { isUnsynced } from "../replica/rows.ts";
 import type { Route } from "../routing/route.ts";
 import { localRead } from "./local-read.ts";
 
@@ -27,6 +28,7 @@ export const READ_SLICE = dataMessage({
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
   isRepeatable: true,
+  isRead: () => true,
   layout: "key-owners",
   showsRows: true,
   // Digests include small values, which add up if the sender has no records to compare.
@@ -124,23 +126,30 @@ function plainOf(response: ReadResponse | null): PlainRead {
   return response.record === null || isPlain(response.record) ? response.record : undefined;
 }
 
-/** Null after a failure, which the single read that follows reports. */
-function readOrNull(r: LocalRead, key: Key, keptMs: number): ReturnType<typeof localRead> | null {
+/** Null after a failure, which the single read that follows reports, or instead of a forbidden wait. */
+function readOrNull(
+  r: LocalRead,
+  key: Key,
+  keptMs: number,
+  mayWait = true,
+): ReturnType<typeof localRead> | null {
   try {
-    return localRead(r, key, keptMs);
+    return mayWait || !isUnsynced(r, key) ? localRead(r, key, keptMs) : null;
   } catch {
     return null;
   }
 }
 
-/** Responds when all rows are durable. REQUIRES: the message's layout version was admitted. @throws PeerError */
+/** Shows only durable rows. REQUIRES: the message's layout version was admitted. @throws PeerError */
 export function handleReadSlice(
   r: LocalRead & Needs<"self">,
   guard: { route(key: Key): Route },
   message: ReadSliceMessage,
-  timeoutMs: number,
+  { timeoutMs, mustNotWait }: MessageContext,
 ): WireFields | Promise<WireFields> {
   const { namespace, flat, bodyBytesMax } = message;
+  // Version 0.3.0 sends no copy that could overtake this message.
+  const mayWait = !mustNotWait && bodyBytesMax !== null;
   const encoded: WireValue[] = [];
   const pending: Promise<void>[] = [];
   let bytes = 0;
@@ -156,7 +165,7 @@ export function handleReadSlice(
     const key = decodeKeyText(r.env.hasher, namespace, flat, 2 * at);
     encoded.push(null);
     if (bytes > RESPONSE_BYTES_MAX || !guard.route(key).owners.all.includes(r.self)) continue;
-    const response = readOrNull(r, key, bodyBytesMax ? timeoutMs : 0);
+    const response = readOrNull(r, key, bodyBytesMax ? timeoutMs : 0, mayWait);
     if (!(response instanceof Promise)) put(at, response);
     else pending.push(response.then((late) => put(at, late)).catch(() => undefined));
   }

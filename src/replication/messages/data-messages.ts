@@ -205,6 +205,7 @@ export const READ = dataMessage({
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
   isRepeatable: true,
+  isRead: () => true,
   layout: "key-owners",
   showsRows: true,
   asksForValues: allowsValues,

@@ -7,6 +7,7 @@ import { recordDescends } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs } from "./context.ts";
+import { sideRowsIfHints, withHints } from "./hint-rows.ts";
 
 /** The result of `read` once it is durable. Reads again if the commit batch that it saw was rolled back. */
 export async function committed<T>(r: Needs<"store">, read: () => T): Promise<T> {
@@ -30,6 +31,12 @@ export function holdsDurably(r: Needs<"store">, key: Key, record: CausalRecord):
   const stored = r.store.peek(key);
   if (stored.state !== "record" || !r.store.isDurable(stored.sequence)) return false;
   return recordDescends(stored.record, record);
+}
+
+/** True if a read of the key would wait for the disk. Unlike such a read, this leaves nothing waiting. */
+export function isUnsynced({ store }: Needs<"store">, key: Key): boolean {
+  const { sequence } = withHints(null, store.read(key).sequence, sideRowsIfHints(store, key));
+  return !store.isDurable(sequence);
 }
 
 /** Schedules the recovery of the row from the other owners. */

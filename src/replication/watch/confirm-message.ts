@@ -24,6 +24,7 @@ export const CONFIRM = dataMessage({
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
   isRepeatable: true,
+  isRead: () => true,
   layout: "key-owners",
   showsRows: true,
   asksForValues: allowsValues,

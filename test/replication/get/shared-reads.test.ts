@@ -1,9 +1,15 @@
 import { describe, expect, test } from "bun:test";
 import type { MessageHandler } from "../../../src/cluster/peers/peer-channel.ts";
+import { encodeVoteMessage } from "../../../src/replication/atomic/vote-message.ts";
 import { singlePath } from "../../../src/replication/bulk/bulk-path.ts";
-import { decodeReadSlice } from "../../../src/replication/get/read-slice-message.ts";
+import {
+  decodeReadSlice,
+  encodeReadSlice,
+} from "../../../src/replication/get/read-slice-message.ts";
+import { encodeRead } from "../../../src/replication/messages/data-messages.ts";
 import type { GetOutcome, GetRequest } from "../../../src/replication/replica/requests.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
+import { Sources } from "../../support/watch-sources.ts";
 
 const THREE = ["eu", "eu", "eu"];
 const KEYS = Array.from({ length: 20 }, (_, index) => `k${index}`);
@@ -154,4 +160,37 @@ describe("the gets of a slice", () => {
   test("are refused as a bad message if there are too many", () => {
     expect(() => decodeReadSlice([1, 1, true, new Array(514).fill("k")])).toThrow("keys");
   });
+});
+
+test("a read that must not wait shows durable rows at once, and no others", async () => {
+  const cluster = await filled();
+  new Sources(cluster);
+  const { handlers, store, coordinator, replication } = cluster.node(1);
+  store.autoCommit = false;
+  void coordinator.put(cluster.putRequest("hot", "hot"));
+  await cluster.clock.run(cluster.clock.monotonicMs() + 10);
+  const version = replication.membership.layout()?.version ?? 0;
+  const [hot, old] = [cluster.key("hot"), cluster.key("k0")];
+  const patient = { from: cluster.node(0).id, timeoutMs: 1_000, diesMs: 60_000 };
+  const context = { ...patient, mustNotWait: true } as const;
+  for (const kind of ["read", "confirm", "vote"] as const) {
+    const read = (key = old) =>
+      handlers[kind]?.(
+        kind === "vote"
+          ? encodeVoteMessage(version, key, null, null)
+          : encodeRead(version, key, 99, null),
+        context,
+      );
+    expect(read(old)).toBeInstanceOf(Array);
+    expect(() => read(hot)).toThrow("without waiting");
+  }
+  const slice = encodeReadSlice(
+    version,
+    old.namespace,
+    99,
+    [hot, old].map((key) => ({ key, known: null })),
+  );
+  expect(handlers.readSlice?.(slice, context)).toEqual([null, expect.any(Array)]);
+  // As 0.3.0 sends it.
+  expect(handlers.readSlice?.(slice.slice(0, 4), patient)).toEqual([null, expect.any(Array)]);
 });

@@ -213,8 +213,8 @@ export class Stage {
   }
 
   /** Returns a function that waits for the response. */
-  beginRead(node: number): () => Promise<boolean> {
-    const call = { key: this.key, node, terms: this.#termsOf(STRICT_READ) };
+  beginRead(node: number, key = this.key): () => Promise<boolean> {
+    const call = { key, node, terms: this.#termsOf(STRICT_READ) };
     return this.#begin((onResponse) => this.workload.read({ ...call, onResponse }));
   }
 

@@ -94,6 +94,25 @@ export const SYNC_SCHEDULES = [
     },
   },
   {
+    // Puts and gets of one key wait for B's disk, and fill A's lane. Gets of another key share their messages.
+    name: "hung-fsync-of-neighbour",
+    owners: [A, B],
+    world: { nodes: 3, workload: { ...WORKLOAD, keys: 2 } },
+    async play(stage) {
+      const old = stage.world.ledger.key("key-1");
+      await stage.write([A, B], STRICT_READ, "put", { key: old });
+      await hang(stage, B);
+      for (let i = 0; i < 12; i++) {
+        stage.beginWrite([A, B]);
+        await stage.allow(undefined, 20);
+        stage.beginRead(A);
+        if (!(await stage.beginRead(A, old)())) throw new Error("A get has waited for another key");
+      }
+      cutPower(stage, B);
+      await stage.allow();
+    },
+  },
+  {
     // Two puts share their message to B, whose disk hangs. Neither may be acknowledged.
     name: "hung-fsync-of-shared-write",
     owners: [A, B],

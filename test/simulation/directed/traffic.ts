@@ -2,6 +2,7 @@
 import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
 import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
 import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
+import { NO_WAIT } from "../../../src/cluster/peers/read-bypass.ts";
 import { MESSAGES, type MessageName } from "../../support/peer-messages.ts";
 import { isResent, type Passage } from "../sim-network.ts";
 
@@ -13,7 +14,7 @@ export interface Message {
   readonly fields: WireFields;
   /** Null in a request. In a response `done`, or the error code. */
   readonly response: string | null;
-  /** The second copy of an overdue request, or its response. It would overtake a first one that is held. */
+  /** The second copy of an overdue request or read, or its response. It would overtake a first one that is held. */
   readonly isResent: boolean;
 }
 
@@ -79,7 +80,8 @@ export class Traffic {
 
   #add(barrier: Barrier): Rule {
     this.#barriers.add(barrier);
-    const met = (): number => barrier.stopped.filter(({ request }) => !isResent(request)).length;
+    const met = (): number =>
+      barrier.stopped.filter(({ request }) => !this.#asked.get(request)?.[0]?.isResent).length;
     return { met, lift: () => this.#lift(barrier) };
   }
 
@@ -110,6 +112,14 @@ function questionsOf({ from, to, request }: Passage): readonly Message[] {
   const { flat } = decodeRequest(request.body);
   return Array.from({ length: flat.length / 3 }, (_, at) => {
     const kind = KINDS.get(flat[3 * at]) as MessageName;
-    return { ...common, kind, fields: flat[3 * at + 2] as WireFields };
+    const fields = flat[3 * at + 2] as WireFields;
+    if (kind !== "noWait") return { ...common, kind, fields };
+    const read = NO_WAIT.request.decode(fields);
+    return {
+      ...common,
+      kind: KINDS.get(read.kind) as MessageName,
+      fields: read.fields,
+      isResent: true,
+    };
   });
 }
