@@ -39,7 +39,7 @@ import { PeerResponses } from "./peer-responses.ts";
 import { NO_WAIT, wouldWait } from "./read-bypass.ts";
 import { type Respond, ServedStream } from "./served-stream.ts";
 
-/** Messages being handled, over all peers. Further ones are refused with `overloaded`, except reads that need not wait. */
+/** Messages being handled, over all peers. Further ones get `overloaded`, except reads that need not wait. */
 const IN_FLIGHT_MAX = 16_384;
 
 export interface PeerServerOptions {

@@ -496,9 +496,7 @@ test("shards that the two nodes do not share are left alone", async () => {
   const asked = [{ policy: "default", partitions, roots: new Uint8Array(16 * 16).fill(1) }];
   const head = { layoutVersion: layout?.version ?? 0, keyId: "key-1" };
   const context = { from: cluster.node(1).id, timeoutMs: 1000, diesMs: 60_000 };
-  const response = await cluster.settle(
-    Promise.resolve(handlers.treeRoots?.(encodeRoots(head, asked), context)),
-  );
+  const response = await handlers.treeRoots?.(encodeRoots(head, asked), context);
   const [differing] = decodeRootsResponse(response ?? [], 1);
   for (const partition of differing ?? []) {
     const owners = layout?.owners("default", partition as never).all;
@@ -516,7 +514,7 @@ test("an unknown policy has no shards to compare, whatever its name", async () =
     return { policy, partitions: [0], roots: new Uint8Array(16).fill(1) };
   });
   const context = { from: cluster.node(1).id, timeoutMs: 1000, diesMs: 60_000 };
-  const response = await handlers.treeRoots?.(encodeRoots(head, asked), context);
+  const response = await cluster.settle(handlers.treeRoots?.(encodeRoots(head, asked), context));
   expect(decodeRootsResponse(response ?? [], 2)).toEqual([[], []]);
 });
 
