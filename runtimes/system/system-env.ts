@@ -1,5 +1,5 @@
 import process from "node:process";
-import type { Env } from "../../src/env/env.ts";
+import { type Env, PATH_REPLACED } from "../../src/env/env.ts";
 import type { Logger } from "../../src/env/logger.ts";
 import { systemClock } from "./system-clock.ts";
 import { systemCrypto } from "./system-crypto.ts";
@@ -29,6 +29,9 @@ function failStop(logger: Logger, reason: string, cause: unknown): never {
   logger.error("fail-stop", { reason, cause: describe(cause) });
   logger.flush?.();
   try {
+    // This signal is as abrupt, and tells deploy/gyre.service not to restart the node.
+    if (cause === PATH_REPLACED && process.platform === "linux")
+      process.kill(process.pid, "SIGALRM");
     process.kill(process.pid, "SIGKILL");
   } catch {
     // Deno may lack the permission to send signals. Fall back to a normal exit.

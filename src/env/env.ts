@@ -22,3 +22,6 @@ export interface Env<Time extends Clock = MachineClock> {
 
 /** For code that waits for other nodes or checks the age of their messages. */
 export type DeadlineEnv = Env<DeadlineClock>;
+
+/** A cause for `failStop` after which the node should stay down, because it might start on an empty directory. */
+export const PATH_REPLACED = "the data directory was replaced";

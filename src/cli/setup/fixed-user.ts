@@ -17,6 +17,7 @@ import {
 import { readVariables } from "./options-file.ts";
 import {
   BACKUP_OPTIONS_FILE,
+  BIND_UNIT,
   DATA_DIRECTORY,
   DISK_DROP_IN,
   HOLD_DROP_IN,
@@ -25,7 +26,7 @@ import {
   userDropIn,
 } from "./paths.ts";
 import type { Plan } from "./plan.ts";
-import { hasData, type Move, NO_MOVE, planMove } from "./private-directory.ts";
+import { checkLinkHasData, hasData, type Move, NO_MOVE, planMove } from "./private-directory.ts";
 
 /** The ids that systemd gives to dynamic users (systemd.exec(5)). */
 const DYNAMIC_IDS = { first: 61_184, last: 65_519 };
@@ -80,10 +81,15 @@ export async function userChanges(
   const listed = await Promise.all(
     [...mounts.expected.keys()].map((point) => resolvePath(machine, point)),
   );
-  if (disk !== "/" && !move.isMounting && !listed.includes(disk))
+  const source = move.isMounting ? mountPointOf(mounts, PRIVATE_DIRECTORY) : disk;
+  if (source !== "/" && !isHeld && !listed.includes(source)) {
+    const remedy = move.isMounting
+      ? ` To mount it at ${DATA_DIRECTORY} instead, delete ${BIND_UNIT}.`
+      : "";
     warnings.push(
-      `${FSTAB} does not list ${disk}. After a reboot, the node starts only if that disk is mounted.`,
+      `${FSTAB} does not list ${source}. After a reboot, the node starts only if its disk is mounted there.${remedy}`,
     );
+  }
   return { changes, warnings };
 }
 
@@ -119,6 +125,8 @@ async function findDisk(
   // An empty directory may mean that the data is on a disk which belongs at the private one.
   const mayBePrivate = isMoving || !(await hasData(files, machine, data));
   await checkMounted(machine, after, mayBePrivate ? [data, PRIVATE_DIRECTORY] : [data]);
+  if (isMoving && isWithin(config.dataDirectory, DATA_DIRECTORY))
+    await checkLinkHasData(files, machine, mounts);
   return mountPointOf(after, isMoving ? data.replace(PRIVATE_DIRECTORY, DATA_DIRECTORY) : data);
 }
 

@@ -1,6 +1,11 @@
 /** Follows a started node until it is ready or waits for other machines, and says what to do next. */
 import { isWildcard, urlOf } from "../../config/config-values.ts";
-import { ADMISSION_DUE, AWAITS_ORDER, NOT_ADMITTED } from "../../core/base/admission-text.ts";
+import {
+  ADMISSION_DUE,
+  AWAITS_ORDER,
+  NOT_ADMITTED,
+  NOT_IN_LAYOUT,
+} from "../../core/base/admission-text.ts";
 import { shellWord } from "../../core/base/shell-word.ts";
 import { sleep } from "../../env/worker.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
@@ -11,6 +16,8 @@ import { stopped, unitState } from "./service.ts";
 
 /** After this time the command ends with the node's reason, and the node keeps trying. */
 const START_TIMEOUT_MS = 60_000;
+/** Members of 0.4.0 promise nothing, and admit a node within two minutes. */
+const ADMISSION_TIMEOUT_MS = 150_000;
 const REQUEST_TIMEOUT_MS = 2_000;
 const POLL_MS = 250;
 /** An obstacle must last this long, because members need some seconds to notice that one of them is gone or back. */
@@ -39,7 +46,7 @@ export async function followStart(
   const { clock } = platform;
   const { host, port } = listen ?? peerListen;
   const url = urlOf({ host: isWildcard(host) ? "127.0.0.1" : host, port });
-  const endMs = clock.monotonicMs() + START_TIMEOUT_MS;
+  const startMs = clock.monotonicMs();
   let unblockedMs = clock.monotonicMs();
   for (;;) {
     const reason = await whyNotReady(platform, url);
@@ -59,9 +66,10 @@ export async function followStart(
           "join token on all others. The node keeps trying, and this command can be run again",
       );
     } else if (FOUNDER_ABSENT.test(reason)) return { kind: "waiting", reason };
-    if (clock.monotonicMs() >= endMs) {
+    const timeoutMs = reason === NOT_IN_LAYOUT ? ADMISSION_TIMEOUT_MS : START_TIMEOUT_MS;
+    if (clock.monotonicMs() - startMs >= timeoutMs) {
       throw new CliError(
-        `The node runs, but is not ready after ${START_TIMEOUT_MS / 1000} s: ${reason ?? `${url} does not respond`}. ` +
+        `The node runs, but is not ready after ${timeoutMs / 1000} s: ${reason ?? `${url} does not respond`}. ` +
           "It keeps trying. See: journalctl --unit gyre",
         { exitCode: EXIT.notReached },
       );

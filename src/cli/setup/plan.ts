@@ -221,6 +221,10 @@ async function chooseSecrets(
         "If its node has never been in a cluster, move that file away and run this again",
     );
   }
+  if (secretFile !== SECRET_FILE)
+    throw new CliError(
+      `There is no ${secretFile}, which your settings name as the cluster secret. Create it, or remove that setting`,
+    );
   if (token !== undefined) return { secrets: token.secrets, isSecretNew: true };
   let used: string | undefined;
   for (const path of [PRIVATE_DIRECTORY, config.dataDirectory])

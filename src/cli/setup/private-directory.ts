@@ -16,6 +16,8 @@ export interface Move {
   readonly isMounting: boolean;
 }
 
+const NOBODY = 65_534;
+
 export const NO_MOVE: Move = { changes: [], isMounting: false };
 
 export async function hasData(files: CliFiles, machine: Machine, path: string): Promise<boolean> {
@@ -47,6 +49,8 @@ export async function planMove(
   if (unlink.length === 0 && !(await isLeftBehind(files, machine, mounts, progress)))
     return NO_MOVE;
 
+  // systemd 257 stores a dynamic user's files as nobody's, and would leave them so. It does take over those of root.
+  if (origin.userId === NOBODY) unlink.unshift(running(machine, ["chown", "0:0", source]));
   const parent = await resolvePath(machine, "/var/lib");
   const disk = mountPointOf(mounts, source);
   const isRenamable =
@@ -69,6 +73,21 @@ export async function planMove(
   return { changes, isMounting: true };
 }
 
+/** A node that has run leaves files, so an empty directory may be the mount point of a disk that nothing lists. */
+export async function checkLinkHasData(
+  files: CliFiles,
+  machine: Machine,
+  { mounted }: Mounts,
+): Promise<void> {
+  if ((await machine.inspect(DATA_DIRECTORY))?.link === undefined) return;
+  if (mounted.includes(PRIVATE_DIRECTORY) || (await hasData(files, machine, PRIVATE_DIRECTORY)))
+    return;
+  throw new CliError(
+    `${DATA_DIRECTORY} is a link to ${PRIVATE_DIRECTORY}, which has no data. If the node has a disk, mount it there. ` +
+      "If the node should start empty, remove the link. Then run this again",
+  );
+}
+
 function removingLink(files: CliFiles, target: string): Change {
   if (["private/gyre", PRIVATE_DIRECTORY].includes(target))
     return step(`remove the link ${DATA_DIRECTORY}`, () => files.remove(DATA_DIRECTORY));
@@ -87,7 +106,7 @@ async function isLeftBehind(
 ): Promise<boolean> {
   const isInUse = await hasData(files, machine, DATA_DIRECTORY);
   // Such files lay hidden under the disk that a conversion has moved.
-  if (isInUse && progress !== "not-begun") return false;
+  if (isInUse && progress !== "not-begun" && !mounted.includes(PRIVATE_DIRECTORY)) return false;
   const hasPrivateData = await hasData(files, machine, PRIVATE_DIRECTORY);
   if (!isInUse && !mounted.includes(DATA_DIRECTORY))
     return hasPrivateData || mounted.includes(PRIVATE_DIRECTORY);

@@ -3,20 +3,34 @@ import type { ServeConfig } from "../../config/config.ts";
 import { shellLine } from "../kit/command-line.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";
-import type { Platform } from "../kit/platform.ts";
+import type { CliFiles, Platform } from "../kit/platform.ts";
+import { readVariables } from "./options-file.ts";
+import { DATA_DIRECTORY, OPTIONS_FILE, UNIT_DIRECTORY } from "./paths.ts";
 
 /** That of Ubuntu 22.04. */
 const SYSTEMD_VERSION_MIN = 249;
+/** With an older systemd, 0.4.0 installed no unit, and told the operator to write a service. */
+const SYSTEMD_VERSION_MIN_OF_0_4 = 251;
 
 /** Why the units cannot be used here, or null. */
-export async function systemdFault(machine: Machine): Promise<string | null> {
+export async function systemdFault(files: CliFiles, machine: Machine): Promise<string | null> {
   if ((await machine.realPath("/run/systemd/system")) === undefined)
     return "This machine does not run systemd";
   const { output } = await machine.run(["systemctl", "--version"]);
   const version = Number(/^systemd (\d+)/.exec(output)?.[1]);
-  return version < SYSTEMD_VERSION_MIN
-    ? `The unit needs systemd ${SYSTEMD_VERSION_MIN}, and this machine has ${version}`
+  if (version < SYSTEMD_VERSION_MIN)
+    return `The unit needs systemd ${SYSTEMD_VERSION_MIN}, and this machine has ${version}`;
+  return version < SYSTEMD_VERSION_MIN_OF_0_4 && (await hasOwnService(files))
+    ? "The node has a service of your own (to switch, see docs/operations/systemd.md)"
     : null;
+}
+
+async function hasOwnService(files: CliFiles): Promise<boolean> {
+  const options = await files.readText(OPTIONS_FILE);
+  const unit = await files.readText(`${UNIT_DIRECTORY}/gyre.service`);
+  if (options === undefined || unit?.includes("\nDynamicUser=")) return false;
+  const data = readVariables(options)["GYRE_DATA"] ?? DATA_DIRECTORY;
+  return unit !== undefined || (await files.sizeBytes(`${data}/identity.json`)) !== undefined;
 }
 
 export async function runOrFail(machine: Machine, command: readonly string[]): Promise<void> {

@@ -119,7 +119,7 @@ async function setUp(
 ): Promise<void> {
   const { files } = platform;
   const say = (text: string) => (isDryRun ? platform.stdout : platform.stderr).write(`${text}\n`);
-  const noSystemd = await systemdFault(machine);
+  const noSystemd = await systemdFault(files, machine);
   const hasSystemd = noSystemd === null;
   const plan = await makePlan(platform, machine, flags, hasSystemd);
   const isRenewal = hasSystemd && (await onlyRenews(platform, machine, flags));

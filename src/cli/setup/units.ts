@@ -31,6 +31,8 @@ Restart=on-failure
 RestartSec=2s
 # Invalid options: a restart would not help, and the error should stay the last line in the log.
 RestartPreventExitStatus=2
+# The data directory was moved or replaced: a restart might create an empty node.
+RestartPreventExitStatus=SIGALRM
 # On SIGTERM, the node finishes requests in flight and commits.
 TimeoutStopSec=20s
 LimitNOFILE=65536

@@ -1,4 +1,5 @@
 /** Ties a process to the directory that it has locked. A lock holds a file, but the path may later lead elsewhere. */
+import { PATH_REPLACED } from "../../env/env.ts";
 import { type Files, LockedError } from "../../env/files.ts";
 import type { SqliteDriver } from "../../env/sqlite.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
@@ -56,7 +57,7 @@ export class DirectoryLock {
       `${this.#parts.path} is no longer the data directory that this process locked: a disk was mounted or unmounted ` +
       "there, or it was moved, replaced or emptied. Put the right directory at that path, and start again";
     this.#lost = new DirectoryLostError(reason);
-    this.#parts.failStop?.(reason);
+    this.#parts.failStop?.(reason, PATH_REPLACED);
     throw this.#lost;
   };
 

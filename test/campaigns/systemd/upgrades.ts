@@ -47,8 +47,11 @@ export function convertWithoutDisk(guest: Guest): void {
   convert(guest);
   expectData();
   guest.must("gyre backup; ls /mnt/old-backups/backup-*");
-  // A downgrade replaces only the program.
-  guest.must("install /opt/payload/old/gyre /usr/local/bin/gyre; systemctl restart gyre");
+  guest.must("mv /var/lib/gyre{,.moved}");
+  guest.until("systemctl is-failed gyre");
+  guest.must("[ ! -e /var/lib/gyre ]; mv /var/lib/gyre{.moved,}");
+  // A downgrade keeps the drop-ins.
+  guest.must(`rm -f ${UNITS}/gyre{,-backup}.service; /opt/payload/old/gyre setup`);
   expectData();
 }
 

@@ -42,6 +42,7 @@ test("no default of setup overrides a drop-in, and a flag that a drop-in overrid
 
 test("the secret and the user are those that a drop-in names", async () => {
   const host = hostWith("LoadCredential=cluster-secret:/srv/secret\nUser=store");
+  await expectRefusal(host, () => host.setup(...FIRST), "There is no /srv/secret");
   host.write("/srv/secret", "12".repeat(32));
   expect([await host.setup(...FIRST), host.platform.stored.has(SECRET_FILE)]).toEqual([0, false]);
   expect(host.platform.outText()).toContain("12".repeat(32));

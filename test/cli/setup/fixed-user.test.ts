@@ -31,6 +31,7 @@ class OldMachine {
   readonly directories = new Map<string, Directory>();
   readonly mounts = new Map<string, Directory>();
   hasLink = true;
+  owner = 62_000;
   /** Setup is interrupted after this many more changes. */
   changesLeft = Number.POSITIVE_INFINITY;
   readonly #fstab: string | null;
@@ -82,7 +83,7 @@ class OldMachine {
       return Promise.resolve(
         path === DATA && this.hasLink
           ? link
-          : found && { userId: 62_000, device: 1n, inode: found.inode },
+          : found && { userId: this.owner, device: 1n, inode: found.inode },
       );
     };
     files.list = async (path) =>
@@ -237,4 +238,32 @@ test("the unit depends on the disk of GYRE_DATA, also if /etc/fstab lacks it", a
   expect(host.platform.errText()).toContain("/etc/fstab does not list /mnt/my disk");
   host.write("/proc/self/mounts", "a / ext4\n");
   await expectRefusal(host, () => host.setup(), "expects a disk at /mnt/my disk");
+});
+
+test("an empty directory behind the link is taken for a missing disk, which nothing need list", async () => {
+  const old = new OldMachine(null);
+  old.directories.set(PRIVATE, EMPTY);
+  await expectRefusal(old.host, () => old.host.setup(), "If the node has a disk, mount it");
+  old.mounts.set(PRIVATE, NODE);
+  expect([await old.host.setup(), old.at(DATA)]).toEqual([0, NODE]);
+  expect(old.host.platform.errText()).toContain(`does not list ${PRIVATE}`);
+});
+
+test("data that belongs to nobody, as under systemd 257, is handed over", async () => {
+  const old = new OldMachine(null);
+  old.owner = 65_534;
+  expect(await old.host.setup()).toBe(0);
+  expect(old.host.commands).toContain(`chown 0:0 ${PRIVATE}`);
+  expect(old.host.commands.join()).not.toContain("--uid");
+});
+
+test("a node that 0.4.0 left to the operator's own service on systemd 249 gets no second one", async () => {
+  const host = createFakeHost();
+  host.systemdVersion = 245;
+  expect(await host.setup(...FIRST)).toBe(0);
+  host.systemdVersion = 249;
+  host.write(`${DATA}/identity.json`, "{}");
+  expect([await host.setup(), host.commands]).toEqual([0, []]);
+  host.write(UNIT, UNITS["gyre.service"]);
+  expect([await host.setup(), host.starts]).toEqual([0, 1]);
 });
