@@ -25,7 +25,7 @@ export interface MessageKind<Name extends string = string> {
    */
   readonly isRepeatable?: true;
   /**
-   * Whether the request changes nothing, so that it may overtake a blocked batch lane (read-bypass.ts).
+   * Whether the request is repeatable and writes no row, so that it may overtake a blocked batch lane (read-bypass.ts).
    * REQUIRES: its handler obeys `mustNotWait`.
    */
   readonly isRead?: (fields: WireFields) => boolean;

@@ -69,14 +69,20 @@ export class ReadBypass {
     const request = NO_WAIT.request.encode({ kind: kind.id, fields });
     try {
       const response = await this.#lane.send(wrapper, request, timeoutMs);
-      this.#answeredMs = this.#clock.monotonicMs();
-      this.#tripMs = this.#answeredMs - sentMs;
+      this.#noteAnswer(sentMs);
       return response;
     } catch (error) {
       const { outcome, code } = asPeerError(error);
+      // An older node answers every copy this way, also when it is overloaded.
+      if (code === "unknown_kind") this.#noteAnswer(sentMs);
       if (outcome === "refused" && !INCONCLUSIVE.includes(code)) throw error;
       return null;
     }
+  }
+
+  #noteAnswer(sentMs: number): void {
+    this.#answeredMs = this.#clock.monotonicMs();
+    this.#tripMs = this.#answeredMs - sentMs;
   }
 
   /** Sends the one copy of a read. The first response to either settles it. */

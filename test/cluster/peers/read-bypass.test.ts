@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { GOSSIP, Gossip } from "../../../src/cluster/members/gossip.ts";
 import {
   type MessageHandler,
   type MessageKind,
@@ -27,11 +28,13 @@ async function world(isBulk = false) {
     if (mustNotWait) throw bob.refusal;
     return fsync.promise;
   };
+  const gossip: MessageHandler = (fields) =>
+    GOSSIP.response.encode({ ...GOSSIP.request.decode(fields), wanted: [], wallMs: 7 });
   makeNode({
     id: BOB,
     clock,
     wire,
-    handlers: { read, write: () => fsync.promise, vote: () => [] },
+    handlers: { read, write: () => fsync.promise, vote: () => [], gossip },
   });
   const { client } = makeNode({ id: ALICE, clock, wire });
   wire.wire = async (request, deliver) => {
@@ -63,7 +66,7 @@ async function world(isBulk = false) {
   const copies = () =>
     wire.batches.filter(({ body }) => decodeRequest(body).flat[0] === NO_WAIT.id).length;
   await stateAfter(100, READ, "old");
-  return { bob, fsync, pass, send, stateAfter, fill, copies };
+  return { clock, client, bob, fsync, pass, send, stateAfter, fill, copies };
 }
 
 test.each([false, true])(
@@ -142,4 +145,35 @@ test("noWait executes nothing but reads", async () => {
     expect(await stateAfter(11, NO_WAIT, id, [1, 1, "key", "head"])).toBe("unknown_kind");
   }
   expect(await stateAfter(11, NO_WAIT, READ.id)).toBe("bad_message");
+});
+
+test("a slow peer that knows no copies gets few", async () => {
+  const { bob, fsync, stateAfter, copies } = await world();
+  Object.assign(bob, { oneWayMs: 200, refusal: new PeerError("refused", "unknown_kind", "") });
+  fsync.resolve([]);
+  for (let i = 0; i < 20; i++) await stateAfter(500, READ, "hot");
+  expect(copies()).toBeLessThan(5);
+});
+
+test("a peer's clock can be sampled through a blocked lane", async () => {
+  const { clock, client, fill, pass } = await world();
+  await fill(WRITE);
+  const samples: number[] = [];
+  const digest = new Uint8Array(16);
+  const url = "http://alice:7070";
+  const entry = [ALICE, 2, 1, 6, url, url, "eu", "a", 0, 1, 0, 0, 1, 0, 0, 43];
+  const news = GOSSIP.request.decode([0, 1, digest, [entry], [], null, 0, digest]);
+  const gossip = new Gossip({
+    env: { clock },
+    channel: client,
+    members: { merge: () => undefined },
+    suspicion: { accusations: () => [] },
+    clocks: { observe: (_peer: unknown, wallMs: number) => samples.push(wallMs) },
+    own: () => news.entries[0],
+    freshness: () => news,
+    onFreshness: () => undefined,
+  } as never);
+  void gossip.ask(BOB);
+  await pass(100);
+  expect(samples).toEqual([7]);
 });
