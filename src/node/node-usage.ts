@@ -58,9 +58,9 @@ export class NodeUsage implements Worker {
   }
 
   async step(): Promise<number> {
-    const { cluster, service } = this.#parts;
+    const { cluster, replication, service } = this.#parts;
     service.get().limiter.tick();
-    this.#expire();
+    while (this.#expire()) await nextTurn(replication.env.clock);
     const layout = cluster.layout();
     const limited = (layout?.document.namespaces ?? []).filter(
       ({ id }) => cluster.settings.get(id).bytesMax !== null,
@@ -131,8 +131,8 @@ export class NodeUsage implements Worker {
     return { hasSizes, rows };
   }
 
-  #expire(): void {
+  #expire(): boolean {
     const { store, replication } = this.#parts;
-    store.sizes.expire(replication.clock.nowForExpiryMs());
+    return store.sizes.expire(replication.clock.nowForExpiryMs());
   }
 }

@@ -1,10 +1,15 @@
 /** Loops over many small shards or namespaces must end the turn, although none of them fills a slice. */
 import { expect, test } from "bun:test";
+import { prepareTarget } from "../../src/cluster/rebalance/forecast.ts";
+import { parseNamespaceId } from "../../src/core/base/ids.ts";
+import { makeKey } from "../../src/core/base/key.ts";
 import { type ActiveLayout, compileLayout } from "../../src/core/layout/active-layout.ts";
 import { withNamespace } from "../../src/core/layout/layout-rules.ts";
+import { placeNextPolicy } from "../../src/core/rebalance/target-assignments.ts";
 import { NodeUsage } from "../../src/node/node-usage.ts";
 import { incrementPage } from "../../src/replication/backup/increment-page.ts";
 import { checkedLayout } from "../../src/replication/messages/declaration.ts";
+import { syncHorizons } from "../../src/replication/reaping/horizon-exchange.ts";
 import { createTestHasher } from "../support/hasher.ts";
 import { ReplicationCluster } from "../support/replication-cluster.ts";
 import { recordOf } from "../support/store-bench.ts";
@@ -102,4 +107,42 @@ test("the sizes of many namespaces are added up over several turns", async () =>
   scrape();
   await cluster.clock.run(cluster.clock.monotonicMs() + 10);
   expect(scrape()).toMatchObject(namespaces.map(() => ({ value: 7 })));
+});
+
+test("a page of an increment ends after 64 namespaces, so that it meets its timeout on a busy node", async () => {
+  const cluster = new ReplicationCluster(["eu"], 1);
+  withNamespaces(cluster, 70);
+  const { replication, store } = cluster.node(0);
+  for (const id of [64, 65])
+    store.write(makeKey(hasher, parseNamespaceId(id), "k"), recordOf(hasher, 1, "v"), null);
+  const page = (cursor: string | null) => cluster.settle(incrementPage(replication, {}, cursor));
+  expect(await page(null)).toMatchObject({
+    cursor: "65.",
+    entries: [{ entry: { namespace: 64 } }],
+  });
+  expect(await page("65.")).toMatchObject({
+    cursor: null,
+    entries: [{ entry: { namespace: 65 } }],
+  });
+});
+
+test("the horizons of many shards are collected over several turns", async () => {
+  const cluster = new ReplicationCluster(["eu"], 1, { partitions: 8_192 });
+  const { replication: r, id } = cluster.node(0);
+  const horizons = { of: () => 0 };
+  const reads = callsByTurn(cluster, horizons, "of");
+  await cluster.settle(syncHorizons({ r, horizons } as never, checkedLayout(r), id));
+  expect(Math.max(...reads)).toBe(4_096);
+});
+
+test("the target of a large layout is placed one policy in a turn", async () => {
+  const cluster = new ReplicationCluster(["eu"], 1, { partitions: 1_024 });
+  const one = checkedLayout(cluster.node(0).replication).document;
+  const [owners = []] = Object.values(one.assignments);
+  const policies = { a: { n: 1 }, b: { n: 2 }, c: { n: 3 } };
+  const document = { ...one, policies, assignments: { a: owners, b: owners, c: owners } };
+  const prepared = prepareTarget(cluster.clock, document);
+  expect(placeNextPolicy(document)).toBe(true);
+  await cluster.settle(prepared);
+  expect(placeNextPolicy(document)).toBe(false);
 });

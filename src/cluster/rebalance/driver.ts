@@ -20,7 +20,7 @@ import {
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import { LogLimiter } from "../peers/log-limiter.ts";
-import { roundShards } from "./forecast.ts";
+import { prepareTarget, roundShards } from "./forecast.ts";
 import type { RebalanceMonitor } from "./monitor.ts";
 import type { RebalanceReports } from "./report.ts";
 import type { RebalanceTracker } from "./tracker.ts";
@@ -54,11 +54,12 @@ export class RebalanceDriver {
 
   /** Polls the members and takes the step that is due. Returns the delay until the next poll, in ms. */
   async step(): Promise<number> {
-    const { layouts, monitor, tracker } = this.#parts;
+    const { env, layouts, monitor, tracker } = this.#parts;
     const current = layouts.current();
     if (current === undefined || current.document.change === null) return REBALANCE_TICK_MS;
     const position = this.#rank(current);
     if (position < 0) return REBALANCE_TICK_MS;
+    await prepareTarget(env.clock, current.document);
     const reports = await monitor.poll(current.document.members.map(({ id }) => id));
     if (layouts.current() !== current) return MEMBERSHIP_TICK_MS;
     const due = this.next(current, monitor.facts(current.document, reports));

@@ -12,8 +12,10 @@ import {
   replicationFactor,
 } from "../../core/layout/layout.ts";
 import { shardsWrittenOff } from "../../core/rebalance/lost-shards.ts";
-import { forecast, type RebalanceForecast } from "../../core/rebalance/plan.ts";
+import { advanceForecast, forecast, type RebalanceForecast } from "../../core/rebalance/plan.ts";
 import { changedPolicies } from "../../core/rebalance/target-layout.ts";
+import type { Clock } from "../../env/clock.ts";
+import { nextTurn } from "../../env/worker.ts";
 import {
   REBALANCE_ROUND_BYTES_PER_SECOND_MAX,
   REBALANCE_ROUND_MS,
@@ -23,6 +25,14 @@ import type { PlannedMember, PlannedPolicy, RebalancePlan } from "./control.ts";
 
 /** A full disk accepts no puts, and compaction needs free space too. */
 const DISK_PART_MAX = 0.8;
+/** Placing this many shards takes some tens of ms. */
+const SHARDS_PER_TURN = 1_024;
+
+/** Computes and caches the target of a large layout, one policy in a turn. */
+export async function prepareTarget(clock: Clock, document: LayoutDocument): Promise<void> {
+  if (document.partitions * Object.keys(document.policies).length <= SHARDS_PER_TURN) return;
+  while (advanceForecast(document)) await nextTurn(clock);
+}
 
 export interface PlanInput {
   readonly id: string;

@@ -24,7 +24,7 @@ import type {
 } from "./control.ts";
 import { ALL_DONE, invalid, type RebalanceDecisions, unavailable } from "./decisions.ts";
 import type { RebalanceDriver } from "./driver.ts";
-import { crowded, planOf } from "./forecast.ts";
+import { crowded, planOf, prepareTarget } from "./forecast.ts";
 import type { RebalanceMonitor, RebalanceMonitorParts } from "./monitor.ts";
 import { targetLayoutOf } from "./order-target.ts";
 import { RING } from "./proposal.ts";
@@ -51,10 +51,11 @@ export class RebalanceOrders implements RebalanceControl {
 
   /** @throws Error while this node has no usable layout. */
   async view(): Promise<RebalanceView> {
-    const { layouts, monitor, driver, admission, worker, tracker } = this.#parts;
+    const { env, layouts, monitor, driver, admission, worker, tracker } = this.#parts;
     const current = layouts.current();
     if (current === undefined) throw new Error(NO_LAYOUT);
     const { document } = current;
+    await prepareTarget(env.clock, document);
     const reports = await monitor.poll(document.members.map(({ id }) => id));
     const step = driver.next(current, monitor.facts(document, reports));
     const poll = { document, reports, step, entryOf: (node: NodeId) => this.#entryOf(node) };
@@ -88,6 +89,7 @@ export class RebalanceOrders implements RebalanceControl {
       return (await decided.confirmed(current, refusal, deadlineMs)) ?? this.plan(order);
     }
     if (next.status !== "next") return next;
+    await prepareTarget(env.clock, next.document);
     const reports = await monitor.poll(next.document.members.map(({ id }) => id));
     const freeBytesOf = (node: NodeId): number => reports.get(node)?.freeBytes ?? 0;
     const plan = planOf({

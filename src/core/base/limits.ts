@@ -546,7 +546,7 @@ export const CHANGES_PAGE_ROWS_MAX = 1024;
 export const CHANGES_PAGE_BYTES = MIB;
 /** Rows that SQLite filters by sequence before the scan yields to the event loop: a millisecond or two. */
 export const CHANGES_SCAN_SLICE_ROWS = 4096;
-/** Slices after which a page ends, even without rows, so that a scan of any size meets its timeout. */
+/** Slices or namespaces after which a page ends, even without rows, so that a scan of any size meets its timeout. */
 export const CHANGES_SCAN_SLICES_MAX = 64;
 
 assert(COUNTER_MAX + 1 <= Number.MAX_SAFE_INTEGER, "counters must stay exact");

@@ -1,7 +1,7 @@
 /** Forecasts a rebalance: how many shards move from which node to which, to reach the target layout. */
 import type { NodeId } from "../base/ids.ts";
 import type { Assignment, LayoutDocument } from "../layout/layout.ts";
-import { targetAssignments } from "./target-assignments.ts";
+import { placeNextPolicy, targetAssignments } from "./target-assignments.ts";
 
 export interface ShardMove {
   /** The node that gives up the slot. Null when the shard gains an owner. */
@@ -28,6 +28,11 @@ export function forecast(document: LayoutDocument): RebalanceForecast {
   const known = FORECASTS.get(document) ?? computeForecast(document);
   FORECASTS.set(document, known);
   return known;
+}
+
+/** Does one policy's part of the work of `forecast`, which is cached. False if none was left. */
+export function advanceForecast(document: LayoutDocument): boolean {
+  return placeNextPolicy(document);
 }
 
 function computeForecast(document: LayoutDocument): RebalanceForecast {

@@ -136,13 +136,15 @@ async function scanRows(
   const isKnown =
     since?.database === actorIdToHex(store.databaseId) && since.sequence <= store.lastSequence();
   const afterSequence = isKnown ? since.sequence : 0;
-  let [count, slices] = [0, 0];
+  let [count, slices, namespaces] = [0, 0, 0];
   for (const { id: namespace } of layout.document.namespaces) {
     let start: Uint8Array | null = namespace > after.namespace ? NO_BYTES : null;
     if (namespace === after.namespace) start = keyAfter(after.keyBytes);
     while (start !== null) {
       if (until !== null && compareKeys({ namespace, keyBytes: start }, until) > 0) return null;
       const from: KeyName = { namespace, keyBytes: start };
+      // Even an empty namespace takes a turn. No key is empty, so this ends the page before the namespace.
+      if (start === NO_BYTES && ++namespaces > CHANGES_SCAN_SLICES_MAX) return from;
       const { rows, last } = await committed(r, () => slice(r, from, afterSequence));
       for (const row of rows) addRow(r, layout, owned, row, found);
       // The rows of the other pass count too, so that both passes end at about the same key.

@@ -3,10 +3,14 @@
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { nextTurn } from "../../env/worker.ts";
 import { ask } from "../messages/ask.ts";
 import type { Horizon } from "./horizons.ts";
 import type { Reaping } from "./reap-acts.ts";
 import { HORIZONS, HORIZONS_MAX } from "./reap-messages.ts";
+
+/** Takes a few ms. */
+const SHARDS_PER_TURN = 4_096;
 
 /**
  * Exchanges horizons with every co-owner. If one does not respond, the next walk repeats the whole exchange. Otherwise
@@ -17,7 +21,7 @@ export async function exchangeHorizons(reaping: Reaping, layout: ActiveLayout): 
   if (horizons.areShared(layout)) return;
   const { raises } = horizons;
   const answered = await Promise.all(
-    [...sharedShards(reaping, layout)].map(([owner, shards]) =>
+    [...(await sharedShards(reaping, layout))].map(([owner, shards]) =>
       exchangeWith(reaping, layout, owner, shards),
     ),
   );
@@ -30,7 +34,7 @@ export async function syncHorizons(
   layout: ActiveLayout,
   owner: NodeId,
 ): Promise<boolean> {
-  const shards = sharedShards(reaping, layout).get(owner);
+  const shards = (await sharedShards(reaping, layout)).get(owner);
   return shards === undefined || exchangeWith(reaping, layout, owner, shards);
 }
 
@@ -42,10 +46,15 @@ export function shardsOf(layout: ActiveLayout, received: readonly Horizon[]): Ho
   );
 }
 
-function sharedShards({ r, horizons }: Reaping, layout: ActiveLayout): Map<NodeId, Horizon[]> {
+async function sharedShards(
+  { r, horizons }: Reaping,
+  layout: ActiveLayout,
+): Promise<Map<NodeId, Horizon[]>> {
   const shared = new Map<NodeId, Horizon[]>();
+  let visited = 0;
   for (const policy of Object.keys(layout.document.policies)) {
     for (let p = 0; p < layout.partitions; p++) {
+      if (++visited % SHARDS_PER_TURN === 0) await nextTurn(r.env.clock);
       const partition = p as PartitionId;
       const { all } = layout.owners(policy, partition);
       const horizon = { policy, partition, stamp: horizons.of(policy, partition) };

@@ -3,7 +3,7 @@
  * = 1. So, like a hint, each is sent to the owners that lack it and is dropped only when enough of them hold it.
  */
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
-import type { NodeId } from "../../core/base/ids.ts";
+import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ANTI_ENTROPY_MESSAGE_BYTES, ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -266,27 +266,34 @@ export class OrphanedRows implements Worker {
  */
 function orphanedShards(parts: TransferParts, layout: ActiveLayout): readonly Shard[] {
   const { r, trees } = parts;
-  const others: Shard[] = [];
-  let ownsAny = false;
-  for (const [policy, partition] of shardsOf(layout)) {
-    if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;
-    else others.push({ policy, partition });
-  }
   const damaged = damagedShards(parts, layout);
-  const shards = others.filter(({ policy, partition }) => {
-    if (!trees.isBuilt(partition)) return false;
-    return !isZero(trees, policy, partition) || damaged.has(`${policy}/${partition}`);
-  });
+  const hasRows = (policy: string, partition: PartitionId): boolean =>
+    !isZero(trees, policy, partition) ||
+    (damaged.size > 0 && damaged.has(`${policy}/${partition}`));
+  const shards: Shard[] = [];
+  let ownsAny = false;
+  // A report cannot wait, so this does not yield. With `shardsOf` it would take several times as long.
+  for (const policy of Object.keys(layout.document.policies)) {
+    for (let partition = 0 as PartitionId; partition < layout.partitions; partition++) {
+      if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;
+      else if (trees.isBuilt(partition) && hasRows(policy, partition))
+        shards.push({ policy, partition });
+    }
+  }
   // A leaving node must find its last rows even if the Merkle trees do not show them.
   const mustScan = !ownsAny && shards.length === 0 && r.store.usage().rows > 0;
-  return mustScan ? others : shards;
+  return mustScan
+    ? Array.from(shardsOf(layout), ([policy, partition]) => ({ policy, partition }))
+    : shards;
 }
 
 /** The rows in that many shards, assuming that all non-empty shards of this node have the same size. */
 function estimateRows({ r, trees }: TransferParts, layout: ActiveLayout, shards: number): number {
   let nonEmpty = 0;
-  for (const [policy, partition] of shardsOf(layout)) {
-    if (trees.isBuilt(partition) && !isZero(trees, policy, partition)) nonEmpty++;
+  for (const policy of Object.keys(layout.document.policies)) {
+    for (let p = 0; p < layout.partitions; p++) {
+      if (trees.isBuilt(p) && !isZero(trees, policy, p)) nonEmpty++;
+    }
   }
   return Math.round((shards / Math.max(1, shards, nonEmpty)) * r.store.usage().rows);
 }

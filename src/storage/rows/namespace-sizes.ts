@@ -9,6 +9,8 @@ import type { Replaced, RowReader } from "./row-reader.ts";
 
 /** Rows per step, which takes a few ms. */
 const STEP_ROWS = 512;
+/** Counts that one call of `expire` visits, in a few ms. Those of all namespaces may end at the same time. */
+const STEP_COUNTS = 16_384;
 /** Keys that expire at about the same time share a count. It ends late by at most this share of their TTL... */
 const EXPIRY_SHARE = 1 / 32;
 /** ...or by this. */
@@ -59,6 +61,7 @@ export class NamespaceSizes {
   #cursor = FIRST;
   #isBroken = false;
   #expiredMs = 0;
+  #merging: Iterator<void> | null = null;
 
   constructor(reader: Pick<RowReader, "scanHeads" | "namespaceAfter">) {
     this.#reader = reader;
@@ -72,22 +75,36 @@ export class NamespaceSizes {
   of(namespace: number, isChosen: (partition: number) => boolean): NamespaceSize {
     const sum = { keys: 0, bytes: 0, expiredBytes: 0 };
     for (const [endMs, byPartition] of this.#counts.get(namespace) ?? []) {
+      const isExpired = endMs <= this.#expiredMs;
       for (const [partition, { keys, bytes }] of byPartition) {
         if (!isChosen(partition)) continue;
-        if (endMs !== EXPIRED) sum.keys += keys;
-        sum[endMs === EXPIRED ? "expiredBytes" : "bytes"] += bytes;
+        if (!isExpired) sum.keys += keys;
+        sum[isExpired ? "expiredBytes" : "bytes"] += bytes;
       }
     }
     return sum;
   }
 
-  /** Moves the keys that have expired by now to the count of expired ones. */
-  expire(nowMs: number): void {
+  /** Takes effect at once. Also merges some expired counts to free their memory, and returns true if more are left. */
+  expire(nowMs: number): boolean {
     if (nowMs < this.#expiredMs - CLOCK_BACK_MS) this.#startAgain();
     this.#expiredMs = Math.max(this.#expiredMs, nowMs);
+    this.#merging ??= this.#mergeExpired();
+    if (this.#merging.next().done) this.#merging = null;
+    return this.#merging !== null;
+  }
+
+  *#mergeExpired(): Generator<void> {
+    let counts = 0;
     for (const [namespace, byEnd] of this.#counts) {
-      for (const [endMs, byPartition] of byEnd) {
-        if (endMs === EXPIRED || endMs > nowMs) continue;
+      for (const endMs of byEnd.keys()) {
+        if (++counts > STEP_COUNTS) {
+          counts = 0;
+          yield;
+        }
+        const byPartition = endMs !== EXPIRED && endMs <= this.#expiredMs && byEnd.get(endMs);
+        if (!byPartition) continue;
+        counts += byPartition.size;
         byEnd.delete(endMs);
         for (const [partition, { keys, bytes }] of byPartition) {
           this.#add({ namespace, partition, endMs, bytes }, 1, keys);
@@ -186,8 +203,9 @@ export class NamespaceSizes {
 
   /** `keys`: how many rows the share stands for. */
   #add({ namespace, partition, endMs: dueMs, bytes }: Share, sign: number, keys = 1): void {
-    const endMs = dueMs <= this.#expiredMs ? EXPIRED : dueMs;
     const byEnd = mapIn(this.#counts, namespace);
+    // An expired count keeps its rows until it is merged.
+    const endMs = dueMs <= this.#expiredMs && !byEnd.has(dueMs) ? EXPIRED : dueMs;
     const byPartition = mapIn(byEnd, endMs);
     const size = byPartition.get(partition);
     if (size === undefined) {
@@ -203,6 +221,7 @@ export class NamespaceSizes {
 
   #startAgain(): void {
     this.#counts.clear();
+    this.#merging = null;
     this.#open.length = 0;
     this.#cursor = FIRST;
     this.#expiredMs = 0;

@@ -5,6 +5,9 @@ import { LOW_BYTES, ShardTree, ZERO_DIGEST } from "./shard-tree.ts";
 import { RangeScan, TableScan, type TreeScan } from "./tree-scan.ts";
 import { TreeShape } from "./tree-shape.ts";
 
+/** Trees that a scrub compares in one step, which takes a few ms. */
+const STEP_TREES = 128;
+
 /** The trees' view of the ring, supplied by higher layers. */
 export interface TreeWorld {
   /** Compared by identity, since two layouts may share a version. A change may remove namespaces or change policies. */
@@ -54,6 +57,8 @@ interface Build {
   readonly leftOut: LeftOut;
   /** Whether the result must equal the current trees. */
   readonly compares: boolean;
+  /** The partitions below this have been compared. */
+  compared: number;
 }
 
 /**
@@ -226,8 +231,8 @@ export class Trees implements RowObserver {
       this.#build = null;
       throw error;
     }
-    if (rows === null) this.#finish(build);
-    else for (const row of rows) this.#take(build, row);
+    if (rows !== null) for (const row of rows) this.#take(build, row);
+    else if (this.#compareSome(build)) this.#finish(build);
     return true;
   }
 
@@ -262,7 +267,8 @@ export class Trees implements RowObserver {
         ? new TableScan(store, () => world()?.namespaces() ?? [])
         : new RangeScan(store, (this.#shape as TreeShape).partitionRange(partition));
     const [broken, unreadable] = [new Set<number>(), new Set<number>()];
-    return { scan, partition, shards: new Map(), broken, unreadable, leftOut: new Map(), compares };
+    const found = { shards: new Map(), broken, unreadable, leftOut: new Map() };
+    return { scan, partition, ...found, compares, compared: 0 };
   }
 
   #take(build: Build, row: PlacedRow): void {
@@ -293,7 +299,6 @@ export class Trees implements RowObserver {
 
   #finish(build: Build): void {
     this.#build = null;
-    this.#compare(build);
     const { partition } = build;
     if (partition === null) {
       this.#shards = build.shards;
@@ -314,16 +319,22 @@ export class Trees implements RowObserver {
     if (!build.broken.has(partition)) this.#broken.delete(partition);
   }
 
-  #compare(build: Build): void {
-    if (!build.compares || !this.#built || build.unreadable.size > 0) return;
-    for (const policy of new Set([...this.#shards.keys(), ...build.shards.keys()])) {
-      for (let p = 0; p < (this.#shape as TreeShape).partitions; p++) {
-        if (!this.isBuilt(p) || build.broken.has(p)) continue;
+  /** True when all are compared. Writes between the steps change both trees alike, since the scan has passed them. */
+  #compareSome(build: Build): boolean {
+    if (!build.compares || !this.#built || build.unreadable.size > 0) return true;
+    const policies = new Set([...this.#shards.keys(), ...build.shards.keys()]);
+    for (let trees = 0; build.compared < (this.#shape as TreeShape).partitions; ) {
+      if (trees >= STEP_TREES) return false;
+      const p = build.compared++;
+      if (!this.isBuilt(p) || build.broken.has(p)) continue;
+      for (const policy of policies) {
         const kept = this.#shards.get(policy)?.[p];
         const fresh = build.shards.get(policy)?.[p];
+        if (kept !== undefined || fresh !== undefined) trees++;
         if (!areEqual(kept, fresh)) this.mismatches++;
       }
     }
+    return true;
   }
 }
 

@@ -156,3 +156,18 @@ test("the sizes equal a model after writes, removals, rollbacks and restarts dur
   });
   fc.assert(property, { numRuns: 25 });
 });
+
+test("counts that expire together are merged in steps, and the sizes are exact in between", () => {
+  const bench = counted(open(new SimDisk()));
+  const last = 9_000;
+  for (let namespace = 1; namespace <= last; namespace++)
+    write(bench, namespace, "a", [{ bytes: 9, ttlMs: 1 }]);
+  const expire = () => bench.store.sizes.expire(NOW_MS + 60_000);
+  expect(expire()).toBe(true);
+  for (const namespace of [1, last]) write(bench, namespace, "a", [{ bytes: 4, ttlMs: 1 }]);
+  const size = { keys: 0, bytes: 0, expiredBytes: 5 };
+  expect([sizeOf(bench), sizeOf(bench, last)]).toEqual([size, size]);
+  expect(sizeOf(bench, last - 1)).toEqual({ ...size, expiredBytes: 10 });
+  while (expire());
+  expect([sizeOf(bench), sizeOf(bench, last)]).toEqual([size, size]);
+});

@@ -333,6 +333,19 @@ describe("trees", () => {
     expect(sums(trees)).toEqual(fresh());
   });
 
+  test("are compared in several steps, between which writes go on", () => {
+    bench = storeOver(hasher, new SimDisk().open());
+    trees = treesOver(() => ({ ...worldOf(policies), partitions: 1_024 }));
+    for (let i = 0; i < 900; i++) write(1, `k${i}`);
+    build();
+    trees.changed(keyIn(1, "never"), null, { w0: 1, w1: 2, w2: 3, w3: 4 });
+    trees.startScrub();
+    let steps = 0;
+    for (; trees.step(1_000); steps++) for (let i = 0; i < 9; i++) write(1, `k${i}`);
+    expect(steps).toBeGreaterThan(policies.size + 3);
+    expect(trees.mismatches).toBe(1);
+  });
+
   test("that a deleted namespace is just leaving are no mismatch for a scrub that comes between", () => {
     for (const namespace of [1, 5]) for (const key of "abcdef") write(namespace, key);
     build();
