@@ -91,9 +91,12 @@ class QuotaGuard {
     const { value, metadata } = content;
     const valueBytes = value instanceof Uint8Array ? value.length : value.valueBytes;
     const fits = valueBytes + utf8Length(metadata) <= this.#replacedBytes(request, found);
-    if (fits || firstAttempt(content, found.record) !== undefined) {
+    const first = firstAttempt(content, found.record);
+    if (fits || first?.bodyDigest === content.bodyDigest) {
       return await store.put(this.#inTimeLeft(request));
     }
+    // The store would take it as a new write, if the first were replaced meanwhile.
+    if (first !== undefined) return { status: "idempotency-mismatch" };
     if (request.namespace.kind === "atomic") {
       return await this.#refuseAtomic(request, found, (write) => store.put(write));
     }
@@ -128,7 +131,7 @@ class QuotaGuard {
   ): Promise<Outcome | Failure> {
     const [value] = found.chosen;
     const etag = value === undefined ? null : etagOfRevision(value.stamp);
-    const outcome: Outcome | Failure = this.#mayBeRetry(request, found)
+    const outcome: Outcome | Failure = this.#needsReceipt(request, found)
       ? await send(this.#inTimeLeft({ ...request, ...NEVER_HOLDS }))
       : { status: "precondition-failed", etag };
     if (outcome.status === "precondition-failed" && atomicConditionsHold(request, outcome.etag)) {
@@ -138,8 +141,11 @@ class QuotaGuard {
   }
 
   /** A key without a revision has stored no recent write. A receipt would add a row for each refused key. */
-  #mayBeRetry({ retry }: Write, { record }: GetFound): boolean {
+  #needsReceipt(write: Write, { record }: GetFound): boolean {
+    const { retry } = write;
     if (retry === undefined) return false;
+    // Otherwise a late copy of a write that got 412 could still be applied.
+    if (!atomicConditionsHold(write, null)) return true;
     const nowMs = this.#parts.nowForExpiryMs();
     return record !== null || nowMs - (retry.issuedMs ?? nowMs) > RECEIPT_LIFE_MS;
   }

@@ -18,6 +18,12 @@ async function put(path: string, bytes: number, headers = {}): Promise<number> {
   return (await send("PUT", `/v1/kv/${path}`, "x".repeat(bytes), headers)).status;
 }
 
+/** Does not run the clock, so several can be under way. */
+function putAt(node: number, path: string, bytes: number, headers = {}): Promise<Response> {
+  const init = { method: "PUT", headers, body: "x".repeat(bytes) };
+  return cluster.nodes.live.fetch(`/v1/kv/${path}`, init, node);
+}
+
 async function contextOf(path: string): Promise<Record<string, string>> {
   const response = await send("GET", `/v1/kv/${path}`);
   return { "gyre-context": response.headers.get("gyre-context") ?? "" };
@@ -33,13 +39,16 @@ beforeAll(async () => {
     await put(`${name}/expired?ttl=1`, 10);
   }
   for (const key of ["large", "upload"]) await put(`default/${key}`, LARGE);
-
+  await put("default/reused", 10);
+  await sendJson("PUT", "/v1/namespaces/pair", { policy: { regions: { eu: 1, us: 1 } } });
+  await cluster.nodes.pass(3_000);
+  await put("pair/key", 10);
   for (const name of ["atomic", "counters"]) await send("POST", `/v1/kv/${name}/gone?add=1`);
   await put("default/siblings", 10);
   outdated = await contextOf("default/siblings");
   for (const bytes of [20, 30]) await put("default/siblings", bytes, outdated);
   for (const name of ["atomic", "counters"]) await send("POST", `/v1/kv/${name}/hits?add=9`);
-  for (const name of ["default", "atomic", "counters"])
+  for (const name of ["default", "atomic", "counters", "pair"])
     await sendJson("PUT", `/v1/namespaces/${name}`, { bytesMax: 1 });
   await cluster.nodes.pass(10_000);
 });
@@ -130,6 +139,29 @@ test.each([
   expect(await batch.json()).toMatchObject({ results: [{ status: 204 }] });
 });
 
+test("the retry of a put gets its first result at every node, also at one that forwards it", async () => {
+  const same = { ...(await contextOf("pair/key")), "idempotency-key": "forwarded" };
+  const attemptAt = async (node: number) => {
+    const { status, headers } = await cluster.run(() => putAt(node, "pair/key", 10, same));
+    return [status, headers.get("etag")];
+  };
+  const [, etag = null] = await attemptAt(0);
+  const before = await cluster.nodes.total("gyre_forwards_total");
+  for (const node of [0, 1, 2]) expect(await attemptAt(node)).toEqual([204, etag]);
+  expect(await cluster.nodes.total("gyre_forwards_total")).toBe(before + 1);
+});
+
+// Regression: it passed as a retry, and was stored as a new write because the first had just been replaced.
+test("a larger value under a used idempotency key is refused, also while the key is overwritten", async () => {
+  const path = "default/reused";
+  const same = { "idempotency-key": "used" };
+  expect(await put(path, 10, same)).toBe(204);
+  const both = await cluster.run(() =>
+    Promise.all([putAt(1, path, 10), cluster.sleep(3).then(() => putAt(1, path, 1_000, same))]),
+  );
+  expect(both.map(({ status }) => status)).toEqual([204, 422]);
+});
+
 test("the retry of an atomic put whose value was taken gets its first result, and stores nothing", async () => {
   const same = { "idempotency-key": "job" };
   expect(await put("atomic/taken", 10, same)).toBe(204);
@@ -162,6 +194,17 @@ test("a late retry on an atomic key without a row is not told that nothing was s
   const late = { "idempotency-key": "late", "gyre-issued": "1" };
   const response = await send("PUT", "/v1/kv/atomic/reaped", "x", late);
   expect(await response.json()).toMatchObject({ code: "receipt_dropped" });
+});
+
+// Regression: the 412 left no receipt, so a late copy of the write was applied.
+test("a condition that failed on a new atomic key also fails for the retry", async () => {
+  const same = { "idempotency-key": "early", "if-match": "*" };
+  expect(await put("atomic/later", 1, same)).toBe(412);
+  await sendJson("PUT", "/v1/namespaces/atomic", { bytesMax: null });
+  const statuses = [await put("atomic/later", 1), await put("atomic/later", 1, same)];
+  await sendJson("PUT", "/v1/namespaces/atomic", { bytesMax: 1 });
+  await cluster.nodes.pass(10_000);
+  expect(statuses).toEqual([204, 412]);
 });
 
 test("an atomic key remembers a refusal when the quota is lifted, but a new key gets no row for it", async () => {
