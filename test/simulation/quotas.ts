@@ -2,12 +2,20 @@
 import { drawKinds } from "./draw-kinds.ts";
 import { drawSmoke } from "./draw-smoke.ts";
 import { askAndWait, FORM_LIMIT_MS } from "./forming.ts";
-import type { SimOptions } from "./options.ts";
+import type { KindOptions, SimOptions } from "./options.ts";
 import type { World } from "./world.ts";
+
+/** Only the repeat of a write whose key has shrunk since needs its receipt. A deleted key stays so, hence several. */
+const CLIENTS = {
+  atomicKeys: 3,
+  operations: 70,
+  mix: [2, 6, 1, 6, 1, 1],
+} satisfies Partial<KindOptions>;
 
 export function drawQuota(seed: number): SimOptions {
   const drawn = (seed % 2 === 0 ? drawKinds : drawSmoke)(seed);
-  return { ...drawn, hasQuotas: true };
+  const { kinds } = drawn;
+  return { ...drawn, ...(kinds && { kinds: { ...kinds, ...CLIENTS } }), hasQuotas: true };
 }
 
 /** Returns once every node has the setting. */

@@ -166,7 +166,9 @@ export class AtomicCall {
     world.count(`atomic ${op.request.op} ${result.status}`);
     if (this.#sent > 1) world.count("atomic operation answered after a retry");
     if (key.moves.at(-1)?.writes.length === 2) world.count("atomic operation in a round");
-    if (headers["idempotency-key"] !== undefined && random.chance(REPEATED)) {
+    // Above a quota few writes are stored, so each is repeated.
+    const share = world.options.hasQuotas ? 1 : REPEATED;
+    if (headers["idempotency-key"] !== undefined && random.chance(share)) {
       later(random.between(0, DELAY_MAX_MS), () => this.repeat(pickNode()));
     }
     this.#end("ok", reply);

@@ -212,6 +212,14 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     seed: 5,
   },
   {
+    name: "a write above a quota is refused without checking its receipt",
+    file: "src/service/quota.ts",
+    find: "if (retry === undefined) return false;",
+    replace: "return false;",
+    profile: "quota",
+    seed: 4,
+  },
+  {
     name: "restored rows are merged without asking peers",
     file: "src/replication/reaping/restored.ts",
     find: "this.#settle(route.owners.all, row, responses)",
