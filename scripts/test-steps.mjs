@@ -44,6 +44,7 @@ const SLOW_ON_BUN = [
   "test/cli/restore/restore-points.test.ts",
   "test/client/list-values.test.ts",
   "test/cluster/layout/admission.test.ts",
+  "test/cluster/layout/join-outlook.test.ts",
   "test/cluster/layout/layout-decisions.test.ts",
   "test/cluster/members/link-monitor.test.ts",
   "test/cluster/members/liveness.test.ts",

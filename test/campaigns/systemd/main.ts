@@ -73,6 +73,8 @@ try {
   await machines.start(ADDRESSES.slice(1));
   guest = new Guest(machines, payload);
   await guest.boot("with-disk");
+  // The guest has one slow processor, on which a command that is starting would stall the node for seconds.
+  guest.must("systemctl set-property ssh CPUWeight=10");
   for (const name of chosen) {
     const startMs = performance.now();
     await PARTS[name]?.(guest, machines, program);
