@@ -110,7 +110,7 @@ export const EXCUSES = {
   "forward under way": {
     page: "docs/guides/consistency.md",
     sentence:
-      "For 200 to 400 ms after the failure, puts may still be forwarded to the silent owner. Those puts wait for their deadline, and are [indeterminate]",
+      "For 200 to 400 ms, puts may still go to the silent owner. They wait for their deadline, and are indeterminate",
     accepts: "such a put that is late or fails, in the check of latency",
   },
   "sloppy condition": {

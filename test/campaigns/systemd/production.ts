@@ -116,7 +116,7 @@ function restoreNode(guest: Guest): void {
   guest.must("umount /var/lib/gyre; mkfs.ext4 -qF -L gyre /dev/vdb; mount /var/lib/gyre");
   // A renewal hook fires while the new disk is still empty.
   guest.must(
-    "echo >> fullchain.pem; gyre setup --https-cert fullchain.pem --https-key privkey.pem",
+    "rm /etc/gyre/https/fullchain.pem; gyre setup --https-cert fullchain.pem --https-key privkey.pem",
   );
   assert.equal(
     guest.must("cmp {.,/etc/gyre/https}/fullchain.pem; systemctl show -P ActiveState gyre"),
