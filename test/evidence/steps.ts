@@ -317,7 +317,7 @@ function operationSteps(size: Size): Step[] {
     step(
       "systemd",
       "data disks, reboots, upgrades and the image under a real systemd",
-      40,
+      50,
       size("", "--only convert"),
       [...["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"]],
     ),
