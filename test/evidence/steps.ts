@@ -319,7 +319,7 @@ function operationSteps(size: Size): Step[] {
       "data disks, reboots, upgrades and the image under a real systemd",
       50,
       size("", "--only convert"),
-      [...["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"]],
+      ["root", "history", "debootstrap", "qemu-system-x86_64", "mkfs.ext4", "ip", "ssh"],
     ),
     step(
       "upgrade",

@@ -36,8 +36,16 @@ export async function readDropIns(
     }
   }
   const specifiers: Variables = {
-    ...{ "%": "%", S: "/var/lib", E: "/etc", t: "/run", d: `/run/credentials/${unit}.service` },
-    ...{ n: `${unit}.service`, N: unit, p: unit, H: hostName, l: hostName.replace(/\..*/, "") },
+    "%": "%",
+    S: "/var/lib",
+    E: "/etc",
+    t: "/run",
+    d: `/run/credentials/${unit}.service`,
+    n: `${unit}.service`,
+    N: unit,
+    p: unit,
+    H: hostName,
+    l: hostName.replace(/\..*/, ""),
   };
   const settings: Setting[] = [];
   for (const [file, path] of [...paths].sort(([a], [b]) => (a < b ? -1 : 1))) {

@@ -184,12 +184,10 @@ async function accountChanges(
   const id = ids.find((each) => each >= DYNAMIC_IDS.first && each <= DYNAMIC_IDS.last);
   const holder = id === undefined ? undefined : await machine.run(["getent", "passwd", `${id}`]);
   const isFree = holder !== undefined && (!holder.isOk || holder.output.startsWith(`${name}:`));
-  return [
-    running(machine, [
-      ...(id === undefined ? [] : WITHOUT_DYNAMIC_USERS),
-      ...["useradd", "--system", ...(isFree ? ["--uid", `${id}`] : [])],
-      ...((await isIn("group")) ? ["--gid", name] : ["--user-group"]),
-      ...["--home-dir", "/", "--shell", "/usr/sbin/nologin", name],
-    ]),
-  ];
+  const prefix = id === undefined ? [] : WITHOUT_DYNAMIC_USERS;
+  const flags = isFree ? ["--uid", `${id}`] : [];
+  if (await isIn("group")) flags.push("--gid", name);
+  else flags.push("--user-group");
+  flags.push("--home-dir", "/", "--shell", "/usr/sbin/nologin");
+  return [running(machine, [...prefix, "useradd", "--system", ...flags, name])];
 }
