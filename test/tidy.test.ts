@@ -412,6 +412,11 @@ describe("dependencies", () => {
     ).toEqual([]);
   });
 
+  test("docs/development/dependencies.md names each", () => {
+    const page = text("docs/development/dependencies.md");
+    expect(direct.filter(([name]) => !page.includes(`\`${name}\``))).toEqual([]);
+  });
+
   test("the lockfiles name no registry", () => {
     expect(
       found(
