@@ -10,10 +10,10 @@ import { createNetTransport } from "../runtimes/peer-transport/transport-net.ts"
 import { systemClock } from "../runtimes/system/system-clock.ts";
 import { systemCrypto } from "../runtimes/system/system-crypto.ts";
 import { createSystemRandom } from "../runtimes/system/system-random.ts";
-import { Keyring } from "../src/cluster/peers/keyring.ts";
-import type { WireFields } from "../src/cluster/peers/peer-channel.ts";
+import { Keyring } from "../src/cluster/peers/auth/keyring.ts";
 import { PeerClient } from "../src/cluster/peers/peer-client.ts";
-import { createPeerServer } from "../src/cluster/peers/peer-server.ts";
+import { createPeerServer } from "../src/cluster/peers/server/peer-server.ts";
+import type { WireFields } from "../src/cluster/peers/wire/peer-channel.ts";
 import { parseClusterId, parseNodeId } from "../src/core/base/ids.ts";
 import {
   MESSAGE_LIFE_MS,

@@ -2,7 +2,7 @@
 
 import { Cluster } from "./cluster/cluster.ts";
 import type { ProcessReport } from "./cluster/members/member-report.ts";
-import { Keyring } from "./cluster/peers/keyring.ts";
+import { Keyring } from "./cluster/peers/auth/keyring.ts";
 import { PeerClient } from "./cluster/peers/peer-client.ts";
 import type { RebalanceControl } from "./cluster/rebalance/control.ts";
 import type { ClockMonitor } from "./cluster/time/clock-monitor.ts";

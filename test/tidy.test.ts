@@ -29,14 +29,18 @@ const LOCKS = [
  * any of its folders, but no folder may import those files.
  */
 const DATA_PATH = ["replica", "messages", "routing", "values"] as const;
+const PRIMITIVES = ["base", "collections", "encoding", "text"] as const;
 const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   "src/core": {
     base: [],
-    access: ["base"],
-    layout: ["base"],
-    records: ["base"],
-    atomic: ["base", "records"],
-    rebalance: ["base", "layout"],
+    collections: [],
+    encoding: ["base"],
+    text: ["base"],
+    access: PRIMITIVES,
+    layout: PRIMITIVES,
+    records: PRIMITIVES,
+    atomic: [...PRIMITIVES, "records"],
+    rebalance: [...PRIMITIVES, "layout"],
   },
   "src/storage": {
     contract: [],
@@ -58,6 +62,22 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     rebalance: ["peers", "members", "layout"],
     access: ["peers", "members", "layout"],
     usage: ["peers", "members"],
+  },
+  "src/cluster/peers": {
+    wire: [],
+    auth: ["wire"],
+    caller: ["wire", "auth"],
+    lanes: ["wire", "caller"],
+    server: ["wire", "auth", "lanes"],
+  },
+  "src/client": {
+    contract: [],
+    transport: ["contract"],
+    encoding: ["contract", "transport"],
+    watch: ["contract", "transport", "encoding"],
+    operations: ["contract", "transport", "encoding", "watch"],
+    coalesce: ["contract", "transport", "operations"],
+    coordination: ["contract", "transport", "operations", "coalesce"],
   },
   "src/replication": {
     replica: [],
@@ -166,6 +186,13 @@ function importsOf(path: string): string[] {
   );
 }
 
+/** A file's folder within a layer. A folder with its own entry in LAYER_FOLDERS includes its subfolders. */
+function folderIn(layer: string, path: string): string {
+  const folder = dirname(path).slice(layer.length + 1);
+  const [first = ""] = folder.split("/");
+  return `${layer}/${first}` in LAYER_FOLDERS ? first : folder;
+}
+
 /** The files and their transitive imports. */
 function closure(files: readonly string[]): ReadonlySet<string> {
   const seen = new Set(files);
@@ -208,18 +235,18 @@ describe("source", () => {
   });
 
   test("folders of a layer import in one direction", () => {
-    const wrong = SOURCES.flatMap((path) => {
-      const layer = path.split("/").slice(0, 2).join("/");
-      const folders = LAYER_FOLDERS[layer];
-      const folder = dirname(path).slice(layer.length + 1);
-      if (folders === undefined || folder === "") return [];
-      const allowed = folders[folder];
-      if (allowed === undefined) return [`${path}: ${folder} is missing from LAYER_FOLDERS`];
-      return importsOf(path)
-        .filter((to) => to.startsWith(`${layer}/`))
-        .filter((to) => ![folder, ...allowed].includes(dirname(to).slice(layer.length + 1)))
-        .map((to) => `${path} imports ${to}`);
-    });
+    const wrong = Object.entries(LAYER_FOLDERS).flatMap(([layer, folders]) =>
+      SOURCES.flatMap((path) => {
+        const folder = folderIn(layer, path);
+        if (!path.startsWith(`${layer}/`) || folder === "") return [];
+        const allowed = folders[folder];
+        if (allowed === undefined) return [`${path}: ${folder} is missing from LAYER_FOLDERS`];
+        return importsOf(path)
+          .filter((to) => to.startsWith(`${layer}/`))
+          .filter((to) => ![folder, ...allowed].includes(folderIn(layer, to)))
+          .map((to) => `${path} imports ${to}`);
+      }),
+    );
     expect(wrong).toEqual([]);
   });
 

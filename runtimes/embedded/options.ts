@@ -2,7 +2,7 @@
  * The public types of an embedded node. This file stands alone, so that the package's types need neither Node's types
  * nor a recent compiler.
  */
-import type { ClientOptions, GyreClient } from "../../src/client/types.ts";
+import type { ClientOptions, GyreClient } from "../../src/client/contract/types.ts";
 
 /** The same options as `gyre serve` (docs/reference/configuration.md). Environment variables are ignored. */
 export interface NodeOptions {

@@ -1,6 +1,6 @@
 /** The entry point of gyre/cloudflare: a Workers KV binding for any runtime, on top of the client. */
 
-import type { GyreError } from "../client/errors.ts";
+import type { GyreError } from "../client/contract/errors.ts";
 import { parseKey, parsePut, parseValue, type Refusal } from "./cloudflare/arguments.ts";
 import { readMany, readOne, readPage } from "./cloudflare/reads.ts";
 import type { GyreKVNamespace } from "./cloudflare/types.ts";

@@ -1,5 +1,5 @@
 /** The entry point of gyre/express-session. */
-import { checkType, isObject, wrongType } from "../client/checks.ts";
+import { checkType, isObject, wrongType } from "../client/contract/checks.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
 import { isAboveQuota, isTooLarge } from "./keyspace/failures.ts";
 import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";

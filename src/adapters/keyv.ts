@@ -2,7 +2,7 @@
  * The entry point of gyre/keyv. Keyv 5 passes a TTL where Keyv 6 passes a time, and no number tells which it is, so
  * each version has its own store.
  */
-import { wrongType } from "../client/checks.ts";
+import { wrongType } from "../client/contract/checks.ts";
 import { type Entry, Keyspace, type KeyspaceOptions } from "./keyspace/keyspace.ts";
 import { warnOnce } from "./keyspace/warnings.ts";
 

@@ -1,5 +1,5 @@
 /** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
-import type { AddResult } from "../client/types.ts";
+import type { AddResult } from "../client/contract/types.ts";
 import { AtomicKeyspace, checkWindow } from "./keyspace/atomic-keyspace.ts";
 import { allowUnmet } from "./keyspace/failures.ts";
 import { type KeyspaceOptions, textOf } from "./keyspace/keyspace.ts";

@@ -1,7 +1,7 @@
 /** The entry point of gyre/unstorage: a driver for unstorage, and with it for Nitro, Nuxt and Astro. */
-import { checkFunction } from "../client/checks.ts";
-import type { GyreClient, PutValue } from "../client/types.ts";
-import { type Bytes, fromBase64, fromUtf8, toBytes } from "../client/wire.ts";
+import { checkFunction } from "../client/contract/checks.ts";
+import type { GyreClient, PutValue } from "../client/contract/types.ts";
+import { type Bytes, fromBase64, fromUtf8, toBytes } from "../client/contract/wire.ts";
 import { type ChangeListener, followChanges } from "./keyspace/changes.ts";
 import { type Entry, Keyspace, type KeyspaceOptions, TEXT_TYPE } from "./keyspace/keyspace.ts";
 import { ttlMsOfSeconds } from "./keyspace/ttl.ts";

@@ -1,23 +1,28 @@
 /** A client for the native HTTP API. It needs only fetch, so it runs on every runtime and in browsers. */
 
-import { WrittenKeys } from "./caching.ts";
-import { checkTimeout, wrongType } from "./checks.ts";
-import { withInherited } from "./inherited.ts";
-import { createIssueClock } from "./issue-clock.ts";
-import { Client } from "./methods.ts";
-import { createRequester } from "./request.ts";
-import { systemWorld } from "./system-world.ts";
-import type { ClientOptions, GyreClient } from "./types.ts";
-import { WriteIds } from "./write-ids.ts";
-import { DEFAULT_TIMEOUT_MS } from "./writes.ts";
+import { checkTimeout, wrongType } from "./contract/checks.ts";
+import type { ClientOptions, GyreClient } from "./contract/types.ts";
+import { withInherited } from "./encoding/inherited.ts";
+import { DEFAULT_TIMEOUT_MS } from "./encoding/writes.ts";
+import { Client } from "./operations/methods.ts";
+import { WriteIds } from "./operations/write-ids.ts";
+import { WrittenKeys } from "./transport/caching.ts";
+import { createIssueClock } from "./transport/issue-clock.ts";
+import { createRequester } from "./transport/request.ts";
+import { systemWorld } from "./transport/system-world.ts";
 
-export type { PreconditionReason } from "./error-facts.ts";
+export type { PreconditionReason } from "./contract/error-facts.ts";
 // biome-ignore lint/performance/noBarrelFile: the entry point of gyre/client, whose users can import no other file.
-export { GyreConnectionError, GyreError, GyreHeaderError, GyreMirrorError } from "./errors.ts";
+export {
+  GyreConnectionError,
+  GyreError,
+  GyreHeaderError,
+  GyreMirrorError,
+} from "./contract/errors.ts";
 // HttpAnswer is the released name.
-export type { HttpRequest, HttpResponse, HttpResponse as HttpAnswer } from "./http.ts";
-export type * from "./types.ts";
-export type * from "./watch/types.ts";
+export type { HttpRequest, HttpResponse, HttpResponse as HttpAnswer } from "./contract/http.ts";
+export type * from "./contract/types.ts";
+export type * from "./contract/watch-types.ts";
 
 const DEFAULT_RETRIES = 3;
 

@@ -6,7 +6,7 @@ import type { AccessTokens } from "./access/access-tokens.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import type { Recovery } from "./layout/recovery.ts";
 import type { Membership } from "./members/membership.ts";
-import { PeerError } from "./peers/peer-channel.ts";
+import { PeerError } from "./peers/wire/peer-channel.ts";
 import type { SettingsStore } from "./settings/settings-store.ts";
 
 /**

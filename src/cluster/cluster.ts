@@ -27,7 +27,7 @@ import type {
 } from "./members/membership.ts";
 import { PauseDetector } from "./members/pause-detector.ts";
 import { guessedRoundTripMs } from "./members/round-trips.ts";
-import type { MessageHandlers, WireFields } from "./peers/peer-channel.ts";
+import type { MessageHandlers, WireFields } from "./peers/wire/peer-channel.ts";
 import type { RebalanceControl } from "./rebalance/control.ts";
 import type { RebalanceWorker } from "./rebalance/work.ts";
 import type { NamespaceSettingsStore } from "./settings/namespace-settings.ts";

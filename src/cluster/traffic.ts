@@ -4,9 +4,17 @@ import type { Clock } from "../env/clock.ts";
 import { askMember, type Silence } from "./members/ask-member.ts";
 import { KNOWN_MEMBERS_MAX, TRAFFIC_ITEMS_MAX } from "./members/cluster-limits.ts";
 import type { MemberStatus, Membership } from "./members/membership.ts";
-import { controlMessage, serve } from "./peers/control-message.ts";
-import type { MessageHandlers, PeerChannel } from "./peers/peer-channel.ts";
-import { count, list, noFields, number, struct, text, wireStruct } from "./peers/wire-struct.ts";
+import { controlMessage, serve } from "./peers/wire/control-message.ts";
+import type { MessageHandlers, PeerChannel } from "./peers/wire/peer-channel.ts";
+import {
+  count,
+  list,
+  noFields,
+  number,
+  struct,
+  text,
+  wireStruct,
+} from "./peers/wire/wire-struct.ts";
 import { SharedRun } from "./shared-run.ts";
 
 /** Totals since the process started. */

@@ -1,6 +1,6 @@
 /** Detects unknown option names and environment variables, and suggests the intended ones. */
 
-import { editDistance } from "../core/base/edit-distance.ts";
+import { editDistance } from "../core/text/edit-distance.ts";
 import { environmentName, SERVE_OPTION_KEYS } from "./config-options.ts";
 
 /** Variables of the other commands, and of `--config`. */

@@ -196,7 +196,7 @@ function createRouter(routes: readonly ServedRoute[], auth: Auth, peerUrl = ""):
   hono.notFound((c) => {
     const port = /:(\d{1,5})$/.exec(peerUrl)?.[1];
     // The caller may be a node that was given the wrong port. It matches this text and shows it to its operator
-    // (src/cluster/peers/peer-caller.ts).
+    // (src/cluster/peers/caller/peer-caller.ts).
     const isPeer = c.env.req.path.startsWith("/peer/") && port !== undefined;
     const problem = new HttpProblem(
       "route_not_found",

@@ -3,7 +3,7 @@ import type { ProcessReport } from "../cluster/members/member-report.ts";
 import type { MemberStatus } from "../cluster/members/membership.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import { counter, gauge, type Metric } from "../core/base/metrics.ts";
-import { versionText } from "../core/base/version-text.ts";
+import { versionText } from "../core/text/version-text.ts";
 
 export interface Health {
   readonly runtime: string;

@@ -1,6 +1,6 @@
 /** Builds what works on a node's rows: the coordinator, the handlers of peer messages, and the background repair. */
-import type { Keyring } from "../cluster/peers/keyring.ts";
-import type { MessageHandlers } from "../cluster/peers/peer-channel.ts";
+import type { Keyring } from "../cluster/peers/auth/keyring.ts";
+import type { MessageHandlers } from "../cluster/peers/wire/peer-channel.ts";
 import type { RebalanceWorker } from "../cluster/rebalance/work.ts";
 import type { NamespaceId } from "../core/base/ids.ts";
 import { EXPIRED_KEPT_MS } from "../core/base/limits.ts";

@@ -1,9 +1,9 @@
 /** What serves the other nodes: the handlers of all peer messages, behind one authenticating server. */
 import type { Cluster } from "../cluster/cluster.ts";
-import type { Keyring } from "../cluster/peers/keyring.ts";
-import type { MessageHandlers } from "../cluster/peers/peer-channel.ts";
+import type { Keyring } from "../cluster/peers/auth/keyring.ts";
 import type { PeerClient } from "../cluster/peers/peer-client.ts";
-import { createPeerServer } from "../cluster/peers/peer-server.ts";
+import { createPeerServer } from "../cluster/peers/server/peer-server.ts";
+import type { MessageHandlers } from "../cluster/peers/wire/peer-channel.ts";
 import { TrafficPoll } from "../cluster/traffic.ts";
 import type { DeadlineEnv } from "../env/env.ts";
 import type { Service } from "../service/service.ts";

@@ -1,6 +1,6 @@
 import type { Cluster } from "../cluster/cluster.ts";
-import { ADMISSION_DUE, NOT_ADMITTED, NOT_IN_LAYOUT } from "../core/base/admission-text.ts";
 import type { NodeId } from "../core/base/ids.ts";
+import { ADMISSION_DUE, NOT_ADMITTED, NOT_IN_LAYOUT } from "../core/text/admission-text.ts";
 import type { PeerTlsStatus } from "../env/peer-tls-status.ts";
 import type { CopyCheck } from "../replication/recovery/copy-check.ts";
 

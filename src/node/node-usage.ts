@@ -1,6 +1,6 @@
 /** Joins the sizes of storage and the counts of the service: for peers, for quotas and for `/metrics`. */
 import type { Cluster } from "../cluster/cluster.ts";
-import type { PeerChannel } from "../cluster/peers/peer-channel.ts";
+import type { PeerChannel } from "../cluster/peers/wire/peer-channel.ts";
 import type { MemberUsage, UsageRequest } from "../cluster/usage/usage-messages.ts";
 import { counterOf, type NamespaceUsage, UsagePoll } from "../cluster/usage/usage-poll.ts";
 import type { NamespaceId } from "../core/base/ids.ts";

@@ -3,7 +3,7 @@
 import { decodeLayout } from "../cluster/layout/layout-codec.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
 import type { Hasher } from "../core/base/hasher.ts";
-import { shellWord } from "../core/base/shell-word.ts";
+import { shellWord } from "../core/text/shell-word.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Files } from "../env/files.ts";
 import type { SqliteDriver } from "../env/sqlite.ts";

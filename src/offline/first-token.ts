@@ -1,5 +1,5 @@
 /** Seals a short-lived token, such as the one that creates the first permanent one. It takes the cluster secret. */
-import { Keyring } from "../cluster/peers/keyring.ts";
+import { Keyring } from "../cluster/peers/auth/keyring.ts";
 import { type SealPurpose, sealedBytes, sealedKeyText } from "../core/access/sealed-key.ts";
 import type { Crypto } from "../env/crypto.ts";
 

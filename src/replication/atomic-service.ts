@@ -1,13 +1,14 @@
 /** Handles the peer messages for atomic keys. */
+
+import { wouldWait } from "../cluster/peers/lanes/read-bypass.ts";
 import {
   type MessageContext,
   type MessageHandlers,
   PeerError,
   type WireFields,
-} from "../cluster/peers/peer-channel.ts";
-import { wouldWait } from "../cluster/peers/read-bypass.ts";
+} from "../cluster/peers/wire/peer-channel.ts";
 import { FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
-import { RecentMap } from "../core/base/recent-map.ts";
+import { RecentMap } from "../core/collections/recent-map.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
 import type { JobOutcome } from "./atomic/job.ts";
 import { PASS, type PassMessage } from "./atomic/pass-message.ts";

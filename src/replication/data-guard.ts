@@ -1,6 +1,6 @@
 /** The checks that a peer's data message must pass before it is executed, and their refusals. */
 
-import type { Handler } from "../cluster/peers/control-message.ts";
+import type { Handler } from "../cluster/peers/wire/control-message.ts";
 import {
   type MessageContext,
   type MessageHandler,
@@ -8,8 +8,8 @@ import {
   type ServedMessage,
   type WireFields,
   type WireValue,
-} from "../cluster/peers/peer-channel.ts";
-import { readInt } from "../cluster/peers/wire-read.ts";
+} from "../cluster/peers/wire/peer-channel.ts";
+import { readInt } from "../cluster/peers/wire/wire-read.ts";
 import type { NamespaceId, NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import type { ActiveLayout } from "../core/layout/active-layout.ts";

@@ -1,16 +1,16 @@
 /** Handles the data messages of peers. The guard has made the checks that each message declares. */
 
+import { wouldWait } from "../cluster/peers/lanes/read-bypass.ts";
 import {
   type MessageContext,
   type MessageHandlers,
   PeerError,
   type WireFields,
-} from "../cluster/peers/peer-channel.ts";
-import { wouldWait } from "../cluster/peers/read-bypass.ts";
-import { BoundedMap } from "../core/base/bounded-map.ts";
+} from "../cluster/peers/wire/peer-channel.ts";
 import { byteString } from "../core/base/bytes.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import { FORWARDS_REMEMBERED_MAX } from "../core/base/limits.ts";
+import { BoundedMap } from "../core/collections/bounded-map.ts";
 import { mayBeFallback } from "../core/layout/fallbacks.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import { hasTombstone } from "../core/records/record.ts";

@@ -1,11 +1,12 @@
 /** Both ends of the peer messages of watch: asks sources and owners for this node's watchers, and responds to peers. */
+
+import { wouldWait } from "../cluster/peers/lanes/read-bypass.ts";
 import {
   type MessageContext,
   type MessageHandlers,
   PeerError,
   type WireFields,
-} from "../cluster/peers/peer-channel.ts";
-import { wouldWait } from "../cluster/peers/read-bypass.ts";
+} from "../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import { majorityOf } from "../core/layout/consistency.ts";

@@ -1,7 +1,7 @@
 /** Writes the `audit` events (docs/guides/sharing-a-cluster.md). No field may hold a token or a stored value. */
 
 import { hideTokens } from "../core/access/access-token.ts";
-import { BoundedMap } from "../core/base/bounded-map.ts";
+import { BoundedMap } from "../core/collections/bounded-map.ts";
 import type { Worker } from "../env/worker.ts";
 import type { ServiceDeps } from "./deps.ts";
 

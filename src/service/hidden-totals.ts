@@ -4,7 +4,7 @@
  */
 import { mayUseKey, type Permit } from "../core/access/permit.ts";
 import { bytesToHex, utf8Encode } from "../core/base/bytes.ts";
-import { Memo } from "../core/base/memo.ts";
+import { Memo } from "../core/collections/memo.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
 import type { ListedKey } from "../replication/replica/requests.ts";
 import type { KeyEvent, WatchEvent } from "../replication/watch/events.ts";

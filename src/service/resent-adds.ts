@@ -2,8 +2,9 @@
  * A browser resends a request by itself when its connection dies, and a counter keeps no receipts. So the node that
  * took an add remembers its write id for a while, and gives a second copy the outcome of the first.
  */
-import { BoundedMap } from "../core/base/bounded-map.ts";
+
 import { RESENT_ADDS_MAX } from "../core/base/limits.ts";
+import { BoundedMap } from "../core/collections/bounded-map.ts";
 import type { Clock } from "../env/clock.ts";
 import { within } from "../env/worker.ts";
 import type {

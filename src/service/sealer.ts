@@ -8,9 +8,7 @@
  *
  * The binding is the key or range that the token is valid for. It is not in the token: the next request supplies it.
  */
-import type { KeyPurpose, NamedKey } from "../cluster/peers/keyring.ts";
-import { ByteReader } from "../core/base/byte-reader.ts";
-import { ByteWriter } from "../core/base/byte-writer.ts";
+import type { KeyPurpose, NamedKey } from "../cluster/peers/auth/keyring.ts";
 import {
   base64UrlDecode,
   base64UrlEncode,
@@ -22,8 +20,10 @@ import {
 import type { ActorId, NamespaceId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import { SESSION_BYTES_MAX, TOKEN_BYTES_MAX, TOKEN_ENTRIES_MAX } from "../core/base/limits.ts";
-import { Memo } from "../core/base/memo.ts";
 import { orNull } from "../core/base/or-null.ts";
+import { Memo } from "../core/collections/memo.ts";
+import { ByteReader } from "../core/encoding/byte-reader.ts";
+import { ByteWriter } from "../core/encoding/byte-writer.ts";
 import { validateContext } from "../core/records/context.ts";
 import { newestStamp } from "../core/records/record.ts";
 import type { Session, SessionTime } from "../core/records/session.ts";

@@ -1,5 +1,4 @@
 import { assert } from "../core/base/assert.ts";
-import { readU64, writeU64 } from "../core/base/big-endian.ts";
 import type { ActorId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import {
@@ -7,6 +6,7 @@ import {
   COMMIT_BATCH_RECORDS_MAX,
   LARGE_VALUE_BYTES,
 } from "../core/base/limits.ts";
+import { readU64, writeU64 } from "../core/encoding/big-endian.ts";
 import { valueBytesOf } from "../core/records/large-value.ts";
 import { encodeBody, encodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord } from "../core/records/version.ts";

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { inspect } from "node:util";
 import { createClient, type GyreClient } from "../../src/client/client.ts";
-import { GyreConnectionError } from "../../src/client/errors.ts";
+import { GyreConnectionError } from "../../src/client/contract/errors.ts";
 import {
   broken,
   createNet,

@@ -9,7 +9,7 @@ import {
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { CoalescingRequester } from "../../src/client/coalesce/requester.ts";
 import { tickEndOf } from "../../src/client/coalesce/tick.ts";
-import type { RequesterOptions } from "../../src/client/request.ts";
+import type { RequesterOptions } from "../../src/client/transport/request.ts";
 import { reasonOf } from "../support/client-world.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../support/http-world.ts";
 

@@ -5,7 +5,7 @@ import {
   GyreError,
   type PreconditionReason,
 } from "../../src/client/client.ts";
-import type { KnownFacts } from "../../src/client/error-facts.ts";
+import type { KnownFacts } from "../../src/client/contract/error-facts.ts";
 import type { ProblemCode } from "../../src/http/message/problem.ts";
 
 type Same<A, B> =

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
-import { Pace } from "../../src/client/pace.ts";
-import { RateLimitCache } from "../../src/client/rate-limit-cache.ts";
+import { Pace } from "../../src/client/operations/pace.ts";
+import { RateLimitCache } from "../../src/client/operations/rate-limit-cache.ts";
 import { createHttpWorld, ORIGIN, settingsWith } from "../support/http-world.ts";
 
 /** A client of one node, whose time passes only while the client sleeps. */

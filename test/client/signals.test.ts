@@ -1,7 +1,7 @@
 /** Timeouts and aborts. */
 import { expect, spyOn, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
-import { onAbort } from "../../src/client/signals.ts";
+import { onAbort } from "../../src/client/transport/signals.ts";
 import { createNet, EU, silent, stored, US, value } from "../support/client-net.ts";
 import { reasonOf } from "../support/client-world.ts";
 

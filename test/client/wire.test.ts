@@ -1,6 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { decodeEtag, fromBase64, keyPath, toBase64, withQuery } from "../../src/client/wire.ts";
+import {
+  decodeEtag,
+  fromBase64,
+  keyPath,
+  toBase64,
+  withQuery,
+} from "../../src/client/contract/wire.ts";
 
 test.each(["0123456789abcdef0123456789abcdef", "1798444262000001", "-3@1798444320000"])(
   "the ETag %s is restored after any compressing proxy",

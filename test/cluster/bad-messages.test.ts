@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { PeerError, type WireValue } from "../../src/cluster/peers/peer-channel.ts";
+import { PeerError, type WireValue } from "../../src/cluster/peers/wire/peer-channel.ts";
 import { formedWorld } from "../support/cluster-world.ts";
 import type { MessageName } from "../support/peer-messages.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { syncAll } from "../../src/cluster/catch-up.ts";
-import { PeerError } from "../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../src/cluster/peers/wire/peer-channel.ts";
 
 type Arguments = Parameters<typeof syncAll>;
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { MemberStatus } from "../../src/cluster/members/membership.ts";
-import { PeerError, type WireFields } from "../../src/cluster/peers/peer-channel.ts";
+import { PeerError, type WireFields } from "../../src/cluster/peers/wire/peer-channel.ts";
 import { type MemberTraffic, TrafficPoll } from "../../src/cluster/traffic.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
 import { DistantCluster } from "../support/distant-cluster.ts";

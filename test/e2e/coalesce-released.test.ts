@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { createClient } from "../../src/client/client.ts";
 import { coalesce } from "../../src/client/coalesce/coalesce.ts";
-import { WrittenNumber } from "../../src/core/base/json-numbers.ts";
+import { WrittenNumber } from "../../src/core/encoding/json-numbers.ts";
 import { RELEASE_0_1, RELEASE_0_2, takeReleased } from "../harness/released-program.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 import { firstDifference } from "../support/client-calls.ts";

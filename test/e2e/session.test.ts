@@ -1,7 +1,7 @@
 /** Sessions across three regions: a session never reads anything older than its own writes. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createClient, type GyreSession } from "../../src/client/client.ts";
-import { GyreError } from "../../src/client/errors.ts";
+import { GyreError } from "../../src/client/contract/errors.ts";
 import { until } from "../harness/requests.ts";
 import { ServeCluster } from "../harness/serve-cluster.ts";
 

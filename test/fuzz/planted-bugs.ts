@@ -27,7 +27,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "msgpack",
     name: "a 16-bit integer loses its sign",
-    file: "src/cluster/peers/msgpack-reader.ts",
+    file: "src/cluster/peers/wire/msgpack-reader.ts",
     find: "(this.#u16() << 16) >> 16",
     replace: "this.#u16()",
     symptom: DIFFERS,
@@ -51,7 +51,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     target: "peer-frames",
     name: "the last byte of a MAC is not compared",
-    file: "src/cluster/peers/frames.ts",
+    file: "src/cluster/peers/wire/frames.ts",
     find: "i < MAC_BYTES;",
     replace: "i < MAC_BYTES - 1;",
     symptom: DIFFERS,

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { encode } from "@msgpack/msgpack";
-import type { WireFields } from "../../src/cluster/peers/peer-channel.ts";
-import { decodeWire } from "../../src/cluster/peers/peer-codec.ts";
+import type { WireFields } from "../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeWire } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex, hexToBytes } from "../../src/core/base/bytes.ts";
 import { EMPTY_RECORD } from "../../src/core/records/record.ts";
 import { identityOf } from "../../src/replication/messages/data-messages.ts";

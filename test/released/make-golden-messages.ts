@@ -10,7 +10,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { encode } from "@msgpack/msgpack";
-import { decodeWire } from "../../src/cluster/peers/peer-codec.ts";
+import { decodeWire } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex, hexToBytes } from "../../src/core/base/bytes.ts";
 import { RELEASE_KINDS, takeReleased } from "../harness/released-program.ts";
 import { commitOf } from "../harness/versions.ts";

@@ -1,6 +1,11 @@
 /** Runs the simulator of a source tree, and records what its nodes say to each other. The result is deterministic. */
+import { existsSync } from "node:fs";
 import { encode } from "@msgpack/msgpack";
-import type { MessageKind, WireFields, WireValue } from "../../src/cluster/peers/peer-channel.ts";
+import type {
+  MessageKind,
+  WireFields,
+  WireValue,
+} from "../../src/cluster/peers/wire/peer-channel.ts";
 import { bytesToHex } from "../../src/core/base/bytes.ts";
 import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
 import type { Schedule } from "../simulation/directed/schedule.ts";
@@ -82,7 +87,9 @@ export async function recordMessages(root: string): Promise<Map<MessageKind, Rec
   Object.defineProperty(RestoreGaps.prototype, "isChecking", isChecking);
 
   // Only an owner that does not know `manyHeldRows` is asked with `heldRows`.
-  const { PeerError } = await load("src/cluster/peers/peer-channel");
+  // Up to 0.4.0, peers/ had no subfolders.
+  const wire = existsSync(`${root}src/cluster/peers/wire`) ? "peers/wire" : "peers";
+  const { PeerError } = await load(`src/cluster/${wire}/peer-channel`);
   const { send } = client;
   client.send = function (this: unknown, to, kind, ...rest) {
     if (kind.name !== "manyHeldRows") return send.call(this, to, kind, ...rest);

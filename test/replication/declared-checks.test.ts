@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { PeerError } from "../../src/cluster/peers/peer-channel.ts";
-import { count, int, noFields, wireStruct } from "../../src/cluster/peers/wire-struct.ts";
+import { PeerError } from "../../src/cluster/peers/wire/peer-channel.ts";
+import { count, int, noFields, wireStruct } from "../../src/cluster/peers/wire/wire-struct.ts";
 import { parseNodeId } from "../../src/core/base/ids.ts";
 import { DataGuard } from "../../src/replication/data-guard.ts";
 import { type Checks, dataMessage } from "../../src/replication/messages/declaration.ts";

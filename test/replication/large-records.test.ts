@@ -1,7 +1,7 @@
 /** Siblings are merged without a limit, so a record may exceed the size of a peer message. */
 import { expect, test } from "bun:test";
-import { PeerError, type WireFields } from "../../src/cluster/peers/peer-channel.ts";
-import { estimateWireBytes } from "../../src/cluster/peers/peer-codec.ts";
+import { PeerError, type WireFields } from "../../src/cluster/peers/wire/peer-channel.ts";
+import { estimateWireBytes } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { encodeHead, valuesIntact } from "../../src/core/records/record-codec.ts";
 import type { CausalRecord } from "../../src/core/records/version.ts";
 import { recoveryWorker } from "../../src/replication/recovery/recovery.ts";

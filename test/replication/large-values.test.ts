@@ -1,6 +1,6 @@
 /** Large values are slow to send, and an extra copy on the same link delays all of them. */
 import { expect, test } from "bun:test";
-import { estimateWireBytes } from "../../src/cluster/peers/peer-codec.ts";
+import { estimateWireBytes } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { sleep } from "../../src/env/worker.ts";
 import { done, HintCluster } from "../support/hint-cluster.ts";
 import type { FakeNode, ReplicationCluster } from "../support/replication-cluster.ts";

@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { fetchPatiently } from "../../runtimes/cli/patient-fetch.ts";
-import { GyreConnectionError } from "../../src/client/errors.ts";
+import { GyreConnectionError } from "../../src/client/contract/errors.ts";
 
 let server: Server | undefined;
 

@@ -17,7 +17,7 @@ import { createNetTransport } from "../../runtimes/peer-transport/transport-net.
 import { systemClock } from "../../runtimes/system/system-clock.ts";
 import { systemCrypto as crypto } from "../../runtimes/system/system-crypto.ts";
 import { PeerTls } from "../../runtimes/tls/peer-tls.ts";
-import { STREAM_PATH } from "../../src/cluster/peers/peer-auth.ts";
+import { STREAM_PATH } from "../../src/cluster/peers/auth/peer-auth.ts";
 import { PeerClient } from "../../src/cluster/peers/peer-client.ts";
 import { MESSAGE_LIFE_MS } from "../../src/core/base/limits.ts";
 import type { PeerHandler } from "../../src/env/transport.ts";

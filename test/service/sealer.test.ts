@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import { systemCrypto } from "../../runtimes/system/system-crypto.ts";
-import { Keyring } from "../../src/cluster/peers/keyring.ts";
+import { Keyring } from "../../src/cluster/peers/auth/keyring.ts";
 import { utf8Encode } from "../../src/core/base/bytes.ts";
 import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey } from "../../src/core/base/key.ts";

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, test } from "bun:test";
-import type { WireFields } from "../../src/cluster/peers/peer-channel.ts";
-import { encodeRequest, encodeResponse } from "../../src/cluster/peers/peer-codec.ts";
+import type { WireFields } from "../../src/cluster/peers/wire/peer-channel.ts";
+import { encodeRequest, encodeResponse } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey } from "../../src/core/base/key.ts";
 import { encodeBody, encodeHead } from "../../src/core/records/record-codec.ts";

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, test } from "bun:test";
-import { MESSAGES_PATH } from "../../src/cluster/peers/peer-auth.ts";
-import { encodeRequest, encodeResponse } from "../../src/cluster/peers/peer-codec.ts";
+import { MESSAGES_PATH } from "../../src/cluster/peers/auth/peer-auth.ts";
+import { encodeRequest, encodeResponse } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { REAP_RESPONSES } from "../../src/core/records/reap.ts";
 import { newestStamp } from "../../src/core/records/record.ts";
 import { encodeBody, encodeHead } from "../../src/core/records/record-codec.ts";

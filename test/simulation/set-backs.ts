@@ -7,8 +7,8 @@
  * got no response. This module observes that on the network and does not trust the node. checkers/start-counts.ts
  * checks at the end that peers record each other's state at all.
  */
-import { MESSAGES_PATH } from "../../src/cluster/peers/peer-auth.ts";
-import { decodeRequest, decodeResponse } from "../../src/cluster/peers/peer-codec.ts";
+import { MESSAGES_PATH } from "../../src/cluster/peers/auth/peer-auth.ts";
+import { decodeRequest, decodeResponse } from "../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex } from "../../src/core/base/bytes.ts";
 import { COPY_CHECK_WAIT_MS } from "../../src/core/base/limits.ts";
 import type { PeerRequest } from "../../src/env/transport.ts";

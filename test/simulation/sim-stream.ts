@@ -3,9 +3,10 @@
  * lost or held delays all later ones. It can be reset, or go silently dead. The checkers see each frame as a request or
  * a response like those of HTTP. REQUIRES: each write is one whole frame.
  */
-import { frameAt } from "../../src/cluster/peers/frames.ts";
-import { MESSAGES_PATH, STREAM_PATH } from "../../src/cluster/peers/peer-auth.ts";
-import { decodeRequest } from "../../src/cluster/peers/peer-codec.ts";
+
+import { MESSAGES_PATH, STREAM_PATH } from "../../src/cluster/peers/auth/peer-auth.ts";
+import { frameAt } from "../../src/cluster/peers/wire/frames.ts";
+import { decodeRequest } from "../../src/cluster/peers/wire/peer-codec.ts";
 import type { Timer } from "../../src/env/clock.ts";
 import type {
   PeerRequest,

@@ -1,6 +1,6 @@
 /** Seeded calls of the client, to compare one that coalesces with one that does not. Uses only web APIs. */
 import type { GyreClient, PutOptions, ReadOptions } from "../../src/client/client.ts";
-import { parseJson } from "../../src/core/base/json-numbers.ts";
+import { parseJson } from "../../src/core/encoding/json-numbers.ts";
 
 export type Pick = <T>(choices: readonly T[]) => T;
 

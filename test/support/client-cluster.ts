@@ -1,7 +1,7 @@
 /** Clients on three whole nodes in virtual time, with the namespaces `atomic` and `counters`. */
 import { type ClientOptions, createClient, type GyreClient } from "../../src/client/client.ts";
 import type { LockClock } from "../../src/client/coordination/lock.ts";
-import { unlessAborted } from "../../src/client/signals.ts";
+import { unlessAborted } from "../../src/client/transport/signals.ts";
 import { sleep } from "../../src/env/worker.ts";
 import type { Sent } from "./client-world.ts";
 import { seededRandom } from "./cluster-world.ts";

@@ -1,6 +1,6 @@
 /** A network for the client: servers as functions, and a clock that stands still unless it is told to move. */
-import { GyreConnectionError, GyreError } from "../../src/client/errors.ts";
-import type { ClientWorld } from "../../src/client/http.ts";
+import { GyreConnectionError, GyreError } from "../../src/client/contract/errors.ts";
+import type { ClientWorld } from "../../src/client/contract/http.ts";
 import { connectionRefused } from "./cli-platform.ts";
 
 /** Servers are functions. Only sleeps and unresponsive servers advance the clock. */

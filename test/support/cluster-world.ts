@@ -9,7 +9,7 @@ import {
   refusalWhenFull,
   type SendOptions,
   type WireFields,
-} from "../../src/cluster/peers/peer-channel.ts";
+} from "../../src/cluster/peers/wire/peer-channel.ts";
 import { IDLE_WORK, type RebalanceWork } from "../../src/cluster/rebalance/work.ts";
 import { type ClusterId, type NodeId, parseNodeId } from "../../src/core/base/ids.ts";
 import { DiskFullError } from "../../src/env/disk.ts";

@@ -9,7 +9,7 @@
  */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import type { MessageKind } from "../../src/cluster/peers/peer-channel.ts";
+import type { MessageKind } from "../../src/cluster/peers/wire/peer-channel.ts";
 import type { DataMessage } from "../../src/replication/messages/declaration.ts";
 
 const FOLDER = fileURLToPath(new URL("../golden/messages/", import.meta.url));

@@ -6,7 +6,7 @@ import type {
   MemberStatus,
   Membership,
 } from "../../src/cluster/members/membership.ts";
-import { Keyring } from "../../src/cluster/peers/keyring.ts";
+import { Keyring } from "../../src/cluster/peers/auth/keyring.ts";
 import {
   DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS,
   type NamespaceSettings,

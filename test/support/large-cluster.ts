@@ -1,6 +1,6 @@
 /** A cluster whose nodes delete a large value's file as soon as no row refers to it and no reader holds it. */
-import { PeerError, type WireFields } from "../../src/cluster/peers/peer-channel.ts";
-import { estimateWireBytes } from "../../src/cluster/peers/peer-codec.ts";
+import { PeerError, type WireFields } from "../../src/cluster/peers/wire/peer-channel.ts";
+import { estimateWireBytes } from "../../src/cluster/peers/wire/peer-codec.ts";
 import type { NodeId } from "../../src/core/base/ids.ts";
 import { PIECE_BYTES, VALUE_BYTES_MAX } from "../../src/core/base/limits.ts";
 import { largeValueOf } from "../../src/core/records/large-value.ts";

@@ -8,13 +8,13 @@ import { JOIN } from "../../src/cluster/layout/joining.ts";
 import { DECIDED } from "../../src/cluster/layout/layout-codec.ts";
 import { LAYOUT } from "../../src/cluster/layout/recovery.ts";
 import { GOSSIP } from "../../src/cluster/members/gossip.ts";
+import { NO_WAIT } from "../../src/cluster/peers/lanes/read-bypass.ts";
 import type {
   MessageHandler,
   MessageHandlers,
   MessageKind,
-} from "../../src/cluster/peers/peer-channel.ts";
-import { PROBE } from "../../src/cluster/peers/probe-message.ts";
-import { NO_WAIT } from "../../src/cluster/peers/read-bypass.ts";
+} from "../../src/cluster/peers/wire/peer-channel.ts";
+import { PROBE } from "../../src/cluster/peers/wire/probe-message.ts";
 import { RING } from "../../src/cluster/rebalance/proposal.ts";
 import { PROPOSE } from "../../src/cluster/settings/namespaces.ts";
 import { SETTINGS } from "../../src/cluster/settings/settings-message.ts";

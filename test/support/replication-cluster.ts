@@ -9,7 +9,7 @@ import {
   PeerError,
   refusalWhenFull,
   type WireFields,
-} from "../../src/cluster/peers/peer-channel.ts";
+} from "../../src/cluster/peers/wire/peer-channel.ts";
 import { RECEIPT_LIMITS } from "../../src/core/atomic/ledger.ts";
 import {
   type NodeId,

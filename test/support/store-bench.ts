@@ -1,10 +1,10 @@
 /** A store over a simulated disk whose commit batches end when the test says so. */
 
-import { writeU32 } from "../../src/core/base/big-endian.ts";
 import { utf8Encode } from "../../src/core/base/bytes.ts";
 import type { Hasher } from "../../src/core/base/hasher.ts";
 import { actorIdFromBytes, parseNamespaceId } from "../../src/core/base/ids.ts";
 import { type Key, makeKey } from "../../src/core/base/key.ts";
+import { writeU32 } from "../../src/core/encoding/big-endian.ts";
 import { bytesOfValue } from "../../src/core/records/large-value.ts";
 import type { CausalRecord } from "../../src/core/records/version.ts";
 import type { Clock, Timer } from "../../src/env/clock.ts";

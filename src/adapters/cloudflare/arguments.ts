@@ -2,10 +2,10 @@
  * Converts and checks arguments as a Worker's binding does, so that code which passes here also runs on Cloudflare.
  * Programs match on the texts of refusals, so these are part of the interface.
  */
-import { wrongType } from "../../client/checks.ts";
-import type { PutOptions } from "../../client/types.ts";
-import { isStream } from "../../client/upload.ts";
-import { type ByteStream, type Bytes, hasTag, toBytes } from "../../client/wire.ts";
+import { wrongType } from "../../client/contract/checks.ts";
+import type { PutOptions } from "../../client/contract/types.ts";
+import { type ByteStream, type Bytes, hasTag, toBytes } from "../../client/contract/wire.ts";
+import { isStream } from "../../client/transport/upload.ts";
 
 // The limits of Workers KV. Beyond each, the call is refused.
 const KEY_BYTES_MAX = 512;

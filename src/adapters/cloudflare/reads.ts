@@ -1,7 +1,8 @@
 /** The three reads of a KV binding: one key, several keys and a page of names. */
-import type { Result } from "../../client/content.ts";
-import { liveValues } from "../../client/responses.ts";
-import type { BatchResult, GyreValue, ListedKey } from "../../client/types.ts";
+
+import type { BatchResult, GyreValue, ListedKey } from "../../client/contract/types.ts";
+import type { Result } from "../../client/encoding/content.ts";
+import { liveValues } from "../../client/encoding/responses.ts";
 import type { Connection } from "../keyspace/connection.ts";
 import { textOf } from "../keyspace/keyspace.ts";
 import { checkBulkBytes, parseKey, parseKeys, parseList, parseRead, Refusal } from "./arguments.ts";

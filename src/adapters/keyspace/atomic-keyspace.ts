@@ -1,5 +1,5 @@
+import type { AddResult } from "../../client/contract/types.ts";
 import { checkKind } from "../../client/coordination/kinds.ts";
-import type { AddResult } from "../../client/types.ts";
 import type { Connection } from "./connection.ts";
 import { ignore } from "./failures.ts";
 import { type Adapter, type Entry, Keyspace, type KeyspaceOptions, textOf } from "./keyspace.ts";

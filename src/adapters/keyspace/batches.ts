@@ -1,6 +1,7 @@
 /** Runs any number of operations as batches. */
-import type { Pace } from "../../client/pace.ts";
-import type { BatchOperation, BatchResult } from "../../client/types.ts";
+
+import type { BatchOperation, BatchResult } from "../../client/contract/types.ts";
+import type { Pace } from "../../client/operations/pace.ts";
 import type { Connection } from "./connection.ts";
 
 /** Far below the server's 1,000, because all operations of a batch share one timeout. */

@@ -1,5 +1,5 @@
 /** Turns a watch into a call for each changed key, for hosts that know neither `sync` nor `reset`. */
-import type { WatchEvent } from "../../client/watch/types.ts";
+import type { WatchEvent } from "../../client/contract/watch-types.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { isHashed } from "./names.ts";
 

@@ -12,8 +12,8 @@
  * "gyre-chunks-replaced" is optional. It names the latest earlier writes, newest first, whose chunks may still exist.
  * To an adapter before 0.3.0, a chunk is a hashed name without a key, which its listings skip.
  */
-import type { BatchOperation, ListedKey } from "../../client/types.ts";
-import { type Bytes, fromBase64 } from "../../client/wire.ts";
+import type { BatchOperation, ListedKey } from "../../client/contract/types.ts";
+import { type Bytes, fromBase64 } from "../../client/contract/wire.ts";
 import { runBatches } from "./batches.ts";
 import type { Connection } from "./connection.ts";
 import { hashedName, headOfName, hexOf, isHashed, LINE_FEED } from "./names.ts";

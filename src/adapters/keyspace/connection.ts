@@ -1,9 +1,10 @@
 /** How every adapter is told where its keys are. */
-import { checkType, wrongType } from "../../client/checks.ts";
+
 import { type ClientOptions, createClient, type GyreClient } from "../../client/client.ts";
-import type { Time } from "../../client/pace.ts";
-import { RateLimitCache } from "../../client/rate-limit-cache.ts";
-import { systemWorld } from "../../client/system-world.ts";
+import { checkType, wrongType } from "../../client/contract/checks.ts";
+import type { Time } from "../../client/operations/pace.ts";
+import { RateLimitCache } from "../../client/operations/rate-limit-cache.ts";
+import { systemWorld } from "../../client/transport/system-world.ts";
 import { warnOnce } from "./warnings.ts";
 
 /** The options of a new client, or a client to share. */

@@ -1,5 +1,5 @@
 /** Reads errors by their fields, because a shared client may come from the package's other build. */
-import type { GyreConnectionError, GyreError } from "../../client/errors.ts";
+import type { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 
 /** For `catch`: a condition that did not hold becomes undefined. */
 export function allowUnmet(error: unknown): undefined {

@@ -1,9 +1,10 @@
 /** The keys of one adapter: those with its prefix, in a plain or an atomic namespace. */
-import { deleteKeys } from "../../client/deletion.ts";
-import { BULK_SHARE, type Pace } from "../../client/pace.ts";
-import { pagesOf } from "../../client/pages.ts";
-import type { BatchOperation, ListedKey, PutValue } from "../../client/types.ts";
-import { type Bytes, fromBase64, toBytes } from "../../client/wire.ts";
+
+import type { BatchOperation, ListedKey, PutValue } from "../../client/contract/types.ts";
+import { type Bytes, fromBase64, toBytes } from "../../client/contract/wire.ts";
+import { deleteKeys } from "../../client/operations/deletion.ts";
+import { BULK_SHARE, type Pace } from "../../client/operations/pace.ts";
+import { pagesOf } from "../../client/operations/pages.ts";
 import { runBatches } from "./batches.ts";
 import { chunkIn, manifestIn } from "./chunks.ts";
 import { type Connection, type ConnectionOptions, connect } from "./connection.ts";

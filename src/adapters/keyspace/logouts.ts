@@ -5,7 +5,7 @@
  * mark under the side name "logout". The logout writes the mark and then deletes the session, and the first save writes
  * the session and then reads the mark, so one of the two sees the other.
  */
-import { isObject } from "../../client/checks.ts";
+import { isObject } from "../../client/contract/checks.ts";
 import type { AtomicKeyspace } from "./atomic-keyspace.ts";
 import { ignore, isAboveQuota, isUncertain } from "./failures.ts";
 import type { Entry } from "./keyspace.ts";

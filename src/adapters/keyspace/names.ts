@@ -5,8 +5,8 @@
  *   name  = head "#sha256:" hex(SHA-256(JSON(prefix + key)))
  *   value = JSON(key) LF content
  */
-import { wrongType } from "../../client/checks.ts";
-import { type Bytes, fromUtf8, toBytes } from "../../client/wire.ts";
+import { wrongType } from "../../client/contract/checks.ts";
+import { type Bytes, fromUtf8, toBytes } from "../../client/contract/wire.ts";
 
 const NAME_BYTES_MAX = 512;
 /** Leaves room for the digest. */

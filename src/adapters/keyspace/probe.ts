@@ -1,7 +1,8 @@
 /** Learns whether a value exists, and how large it is, from a request for its first byte. */
-import type { Requester } from "../../client/request.ts";
-import { readGetResponse } from "../../client/responses.ts";
-import { keyPath, withQuery } from "../../client/wire.ts";
+
+import { keyPath, withQuery } from "../../client/contract/wire.ts";
+import { readGetResponse } from "../../client/encoding/responses.ts";
+import type { Requester } from "../../client/transport/request.ts";
 import { manifestIn } from "./chunks.ts";
 import type { Connection } from "./connection.ts";
 

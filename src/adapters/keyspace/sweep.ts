@@ -1,5 +1,5 @@
 /** Deletes chunks that no manifest refers to: those of a crashed writer, or of a value that was replaced unread. */
-import type { ListedKey } from "../../client/types.ts";
+import type { ListedKey } from "../../client/contract/types.ts";
 import { runBatches } from "./batches.ts";
 import { chunkIn, manifestIn } from "./chunks.ts";
 import type { Connection } from "./connection.ts";

@@ -1,4 +1,4 @@
-import { checkType } from "../../client/checks.ts";
+import { checkType } from "../../client/contract/checks.ts";
 
 /** 300 years. Programs write "never" as Infinity or MAX_SAFE_INTEGER, which the server refuses. */
 const TTL_MS_MAX = 300 * 365 * 86_400_000;

@@ -2,9 +2,10 @@
  * Reads and writes values by name. In an atomic namespace a large value is written as chunks first, and takes effect
  * with the one put of its manifest (docs/internals/adapter-format.md).
  */
-import { fetchNamespace } from "../../client/namespaces.ts";
-import type { GyreValue, PutOptions } from "../../client/types.ts";
-import { type Bytes, toBytes } from "../../client/wire.ts";
+
+import type { GyreValue, PutOptions } from "../../client/contract/types.ts";
+import { type Bytes, toBytes } from "../../client/contract/wire.ts";
+import { fetchNamespace } from "../../client/operations/namespaces.ts";
 import {
   ATOMIC_BYTES_MAX,
   CHUNKED_BYTES_MAX,

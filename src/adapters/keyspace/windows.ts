@@ -5,7 +5,7 @@
  *   side name "window"       = the claim: the window in ms, as text. It outlives all counters of the key
  *   side name "window:" + ms = the counter of another window
  */
-import type { AddResult } from "../../client/types.ts";
+import type { AddResult } from "../../client/contract/types.ts";
 import type { Connection } from "./connection.ts";
 import { allowUnmet } from "./failures.ts";
 import { sideName } from "./names.ts";

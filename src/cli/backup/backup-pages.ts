@@ -1,5 +1,5 @@
 /** Fetches the pages of a cluster backup, and puts what may be missing from them into words. */
-import { GyreConnectionError } from "../../client/errors.ts";
+import { GyreConnectionError } from "../../client/contract/errors.ts";
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import { BACKUP_LINE_BYTES_MAX } from "../../core/base/limits.ts";

@@ -1,8 +1,8 @@
 /** What a cluster backup and a restore share: their flags, their connection, and their retries. */
 
 import type { GyreClient, HttpRequest, HttpResponse } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import { BULK_SHARE, Pace } from "../../client/pace.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import { BULK_SHARE, Pace } from "../../client/operations/pace.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";

@@ -1,5 +1,5 @@
 /** Repeats the reads of a cluster backup until nothing may be missing from them, and reports the success. */
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { jsonOf } from "../kit/connection.ts";

@@ -1,6 +1,6 @@
 /** Writes a workload's records before it runs. This is not measured, so it uses batches and retries. */
 import type { BatchResult, GyreClient } from "../../client/client.ts";
-import { GyreConnectionError, GyreError } from "../../client/errors.ts";
+import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { LARGE_VALUE_BYTES } from "../../core/base/limits.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";

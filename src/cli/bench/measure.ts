@@ -1,6 +1,6 @@
 /** Runs a workload, first as a warm-up and then measured, and counts what its operations do. */
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { startProgress } from "../kit/progress.ts";
 import { Histogram } from "./histogram.ts";

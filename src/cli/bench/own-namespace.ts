@@ -1,7 +1,7 @@
 /** The namespace that a benchmark creates for itself, and deletes however the benchmark ends. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { failedToConnect, GyreConnectionError, GyreError } from "../../client/errors.ts";
+import { failedToConnect, GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { createBackoff, isTransient } from "../kit/backoff.ts";
 import { certificateFault, explainClientError } from "../kit/client-errors.ts";

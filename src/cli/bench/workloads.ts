@@ -1,6 +1,6 @@
 /** YCSB's core workloads, as requests of the client. A record is one value, so an update replaces all of it. */
 import type { GyreClient } from "../../client/client.ts";
-import type { ConsistencyName } from "../../client/types.ts";
+import type { ConsistencyName } from "../../client/contract/types.ts";
 import type { Random } from "../../env/random.ts";
 import { type Distribution, hashOf, latest, scrambledZipfian } from "./distributions.ts";
 

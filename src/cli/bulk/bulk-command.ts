@@ -1,5 +1,5 @@
 /** The flags and the signal handling shared by `import`, `export`, and the backup and restore of a cluster. */
-import type { ConsistencyName } from "../../client/types.ts";
+import type { ConsistencyName } from "../../client/contract/types.ts";
 import { type ConnectionFlags, parseCount } from "../kit/connection.ts";
 import { EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";

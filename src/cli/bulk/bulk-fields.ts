@@ -1,6 +1,6 @@
 /** Parses the fields of an import item, and describes invalid values for error messages. */
 import { base64Decode } from "../../core/base/bytes.ts";
-import { numberOf } from "../../core/base/json-numbers.ts";
+import { numberOf } from "../../core/encoding/json-numbers.ts";
 
 /** The last second of the year 9999, the server's limit. A time given in milliseconds by mistake exceeds it. */
 const SECONDS_MAX = 253_402_300_799;

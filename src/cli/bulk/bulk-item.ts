@@ -3,9 +3,9 @@
  * the store would reject, and an oversized value does not fail its whole batch.
  */
 import { base64Encode, utf8Encode } from "../../core/base/bytes.ts";
-import { parseJson } from "../../core/base/json-numbers.ts";
 import { checkContentType, checkKeyText, checkMetadataText } from "../../core/base/key-rules.ts";
 import { METADATA_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/base/limits.ts";
+import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { decodeBase64, isDeeper, kindOf, MAP_HINT, secondsOf } from "./bulk-fields.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** Splits a byte stream into items. Buffers one item at most, because files may be larger than memory. */
 
 import { concatBytes } from "../../core/base/bytes.ts";
-import { JsonNesting } from "../../core/base/json-nesting.ts";
+import { JsonNesting } from "../../core/encoding/json-nesting.ts";
 import { concatChunks } from "../kit/read-at-most.ts";
 import type { BulkFormat, RawItem } from "./bulk-item.ts";
 import { type BulkLayout, layoutOf } from "./bulk-layout.ts";

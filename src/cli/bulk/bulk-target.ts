@@ -1,7 +1,7 @@
 /** Identifies the store that a bulk command targets, so that it never resumes against a different one. */
 
 import type { GyreClient, HttpResponse } from "../../client/client.ts";
-import { GyreConnectionError, GyreError } from "../../client/errors.ts";
+import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { isTransient } from "../kit/backoff.ts";
 import { getJson, jsonOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";

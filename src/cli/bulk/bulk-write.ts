@@ -1,6 +1,6 @@
 /** Serializes items for an export, in either format of bulk-item.ts. */
-import type { ListedKey } from "../../client/types.ts";
-import { fromBase64 } from "../../client/wire.ts";
+import type { ListedKey } from "../../client/contract/types.ts";
+import { fromBase64 } from "../../client/contract/wire.ts";
 import { base64Encode, concatBytes } from "../../core/base/bytes.ts";
 import { PIECE_BYTES } from "../../core/base/limits.ts";
 import { textOrUndefined } from "../kit/output.ts";

@@ -1,15 +1,15 @@
 /** The engine of `gyre export`: lists pages of keys, fetches their values in batches, writes them in key order. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { pagesOf } from "../../client/pages.ts";
-import { readGetResponse } from "../../client/responses.ts";
 import type {
   BatchResult,
   ConflictName,
   ConsistencyName,
   GetResult,
   ListedKey,
-} from "../../client/types.ts";
+} from "../../client/contract/types.ts";
+import { readGetResponse } from "../../client/encoding/responses.ts";
+import { pagesOf } from "../../client/operations/pages.ts";
 import { type Backoff, createBackoff, isTransient } from "../kit/backoff.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";

@@ -2,7 +2,7 @@
  * The limits of `wrangler kv bulk put` (4.173) and Cloudflare. One invalid item makes wrangler reject the whole file,
  * or Cloudflare the whole request, so the export omits and reports such items.
  */
-import type { ListedKey } from "../../client/types.ts";
+import type { ListedKey } from "../../client/contract/types.ts";
 import { utf8Length } from "../../core/base/bytes.ts";
 import { type ExportedValue, formatItem } from "./bulk-write.ts";
 import type { ItemFormat, LeftOut } from "./export-run.ts";

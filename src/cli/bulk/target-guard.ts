@@ -1,7 +1,7 @@
 /** Binds a long command to the cluster and the namespace that it began with. An address alone identifies neither. */
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import { BULK_SHARE, Pace } from "../../client/pace.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import { BULK_SHARE, Pace } from "../../client/operations/pace.ts";
 import { timeOf } from "../kit/connection.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";

@@ -2,7 +2,7 @@
 
 import type { GyreClient } from "../../client/client.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { nodesNamed, plainName } from "../../core/base/node-names.ts";
+import { nodesNamed, plainName } from "../../core/text/node-names.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {
   CONNECTION_ARGS,

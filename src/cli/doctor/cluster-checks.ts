@@ -1,7 +1,7 @@
 /** The checks of the cluster as a whole. */
 
-import { shellWord } from "../../core/base/shell-word.ts";
-import { versionText } from "../../core/base/version-text.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
+import { versionText } from "../../core/text/version-text.ts";
 import { NO_EXPIRY_MS } from "../../env/peer-tls-status.ts";
 import { formatDuration } from "../kit/duration.ts";
 import { nameOf } from "../kit/links.ts";

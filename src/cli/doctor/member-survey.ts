@@ -1,7 +1,7 @@
 /** Asks each member at its own client address what gossip does not tell, with requests that every release serves. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { GyreConnectionError, GyreError } from "../../client/errors.ts";
+import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { isLoopback } from "../../config/loopback.ts";
 import { certificateFault } from "../kit/client-errors.ts";
 import { type ConnectionFlags, connect, getJson, givenToken, urlsOf } from "../kit/connection.ts";

@@ -1,6 +1,7 @@
 /** The checks of one member, from what it gossips about itself. */
-import { shellWord } from "../../core/base/shell-word.ts";
+
 import { replicationFactor } from "../../core/layout/layout.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { ADDRESS_TAKEN, cutPeers, cutText, nameOf } from "../kit/links.ts";
 import { humanBytes, isoTime } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";

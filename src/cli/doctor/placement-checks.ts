@@ -1,6 +1,7 @@
 /** Finds the keys without a quorum, and the nodes, zones and regions whose loss would take data or a quorum with it. */
-import { shellWord } from "../../core/base/shell-word.ts";
+
 import { type PlacementPolicy, replicationFactor } from "../../core/layout/layout.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { counted } from "../kit/output.ts";
 import type { NodeView } from "../kit/views.ts";
 import { type ClusterState, type Examined, type Finding, some } from "./finding.ts";

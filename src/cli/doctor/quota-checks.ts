@@ -1,6 +1,6 @@
 /** Namespaces that are near their quota, or above it. */
 import type { GyreClient } from "../../client/client.ts";
-import { quotaUse } from "../../core/base/quota-use.ts";
+import { quotaUse } from "../../core/text/quota-use.ts";
 import { getJson } from "../kit/connection.ts";
 import { humanBytes } from "../kit/output.ts";
 import type { ClusterUsageView } from "../kit/views.ts";

@@ -1,7 +1,7 @@
 /** Examines a node that cannot show a formed cluster. It asks `/readyz`, because such a node knows no access token. */
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import { NOT_ADMITTED } from "../../core/base/admission-text.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import { NOT_ADMITTED } from "../../core/text/admission-text.ts";
 import { jsonOf } from "../kit/connection.ts";
 import type { ClusterState, Finding } from "./finding.ts";
 import { readState } from "./read-state.ts";

@@ -3,8 +3,8 @@
  * sample, because stdin and live stores cannot be read twice, and all keys may not fit in memory.
  */
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import type { BatchOptions } from "../../client/types.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import type { BatchOptions } from "../../client/contract/types.ts";
 import type { BulkItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import type { PacedGuard } from "../bulk/target-guard.ts";

@@ -1,6 +1,6 @@
 /** Reads items that an earlier import may have stored: a read is cheaper than a put, and creates no new version. */
 import type { GyreClient } from "../../client/client.ts";
-import type { BatchOptions, BatchResult } from "../../client/types.ts";
+import type { BatchOptions, BatchResult } from "../../client/contract/types.ts";
 import type { BulkItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import { DEFAULT_CONTENT_TYPE } from "../bulk/bulk-write.ts";

@@ -1,8 +1,8 @@
 /** Sends import items: small ones in batches, large ones individually. */
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import type { BatchOperation, BatchOptions, BatchResult } from "../../client/types.ts";
-import { fromBase64 } from "../../client/wire.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import type { BatchOperation, BatchOptions, BatchResult } from "../../client/contract/types.ts";
+import { fromBase64 } from "../../client/contract/wire.ts";
 import type { BulkItem } from "../bulk/bulk-item.ts";
 import { isTransient } from "../kit/backoff.ts";
 

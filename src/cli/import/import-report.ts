@@ -1,6 +1,6 @@
 /** The output of an import: faults while it runs, and a summary at the end. */
 
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
 import { counted, humanBytes, printJson, terminalName } from "../kit/output.ts";
 import type { Platform } from "../kit/platform.ts";

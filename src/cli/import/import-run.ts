@@ -1,6 +1,6 @@
 /** The engine of `gyre import`: sends items in batches, with bounded memory and concurrency. */
 import type { GyreClient } from "../../client/client.ts";
-import type { BatchOptions } from "../../client/types.ts";
+import type { BatchOptions } from "../../client/contract/types.ts";
 import type { BulkItem, ItemFault, ParsedItem, RawItem } from "../bulk/bulk-item.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import type { PacedGuard } from "../bulk/target-guard.ts";

@@ -1,5 +1,5 @@
 import type { GyreClient } from "../../client/client.ts";
-import type { BatchOptions } from "../../client/types.ts";
+import type { BatchOptions } from "../../client/contract/types.ts";
 import { type BulkFlags, RETRY_ARG, retryBudgetMsOf, watchForStop } from "../bulk/bulk-command.ts";
 import type { ItemFault } from "../bulk/bulk-item.ts";
 import {

@@ -1,5 +1,5 @@
 /** Decides whether a folder is one of unstorage. Any other would be imported with one key per file. */
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { parseItem } from "../bulk/bulk-item.ts";
 import { readItems } from "../bulk/bulk-read.ts";
 import { CliError, usageError } from "../kit/errors.ts";

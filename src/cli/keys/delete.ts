@@ -1,7 +1,7 @@
 import type { GyreClient } from "../../client/client.ts";
-import { deleteKeys, retryOn, withRetry } from "../../client/deletion.ts";
-import { pagesOf } from "../../client/pages.ts";
-import type { ConsistencyName } from "../../client/types.ts";
+import type { ConsistencyName } from "../../client/contract/types.ts";
+import { deleteKeys, retryOn, withRetry } from "../../client/operations/deletion.ts";
+import { pagesOf } from "../../client/operations/pages.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace, type PacedGuard } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";

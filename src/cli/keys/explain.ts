@@ -1,4 +1,4 @@
-import { keyTarget } from "../../client/wire.ts";
+import { keyTarget } from "../../client/contract/wire.ts";
 import { TERM_STEPS } from "../../core/atomic/columns.ts";
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Api } from "../../http/openapi/api.ts";

@@ -1,7 +1,7 @@
 import type { GyreClient } from "../../client/client.ts";
-import { readGetResponse } from "../../client/responses.ts";
-import type { GetResult, GyreValue } from "../../client/types.ts";
-import { toBase64 } from "../../client/wire.ts";
+import type { GetResult, GyreValue } from "../../client/contract/types.ts";
+import { toBase64 } from "../../client/contract/wire.ts";
+import { readGetResponse } from "../../client/encoding/responses.ts";
 import { STALE_SECONDS_MAX } from "../../core/base/limits.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import {

@@ -1,6 +1,6 @@
 import type { GyreClient } from "../../client/client.ts";
-import { pagesOf } from "../../client/pages.ts";
-import type { ListedKey, ListedValue, ListOptions } from "../../client/types.ts";
+import type { ListedKey, ListedValue, ListOptions } from "../../client/contract/types.ts";
+import { pagesOf } from "../../client/operations/pages.ts";
 import { findTargetAndLimit } from "../bulk/bulk-target.ts";
 import { guardAndPace } from "../bulk/target-guard.ts";
 import { type Command, makeCommand } from "../kit/command.ts";

@@ -1,4 +1,4 @@
-import { parseJson } from "../../core/base/json-numbers.ts";
+import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect } from "../kit/connection.ts";
 import { EXIT, usageError } from "../kit/errors.ts";

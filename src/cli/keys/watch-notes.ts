@@ -1,6 +1,6 @@
 /** Reports on stderr whether a watch is connected, because a quiet stream and a broken one look alike. */
 import type { WatchEvent } from "../../client/client.ts";
-import { type GyreConnectionError, GyreError } from "../../client/errors.ts";
+import { type GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
 import { hideTokens } from "../../core/access/access-token.ts";
 import { terminalName } from "../kit/output.ts";
 import type { Output } from "../kit/platform.ts";

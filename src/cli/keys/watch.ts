@@ -1,6 +1,6 @@
 import type { WatchEvent } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import { unlessAborted } from "../../client/signals.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import { unlessAborted } from "../../client/transport/signals.ts";
 import { WATCH_BEAT_SECONDS_DEFAULT, WATCH_BEAT_SECONDS_MAX } from "../../core/base/limits.ts";
 import { type ParsedArgs, refuseFlags } from "../kit/arguments.ts";
 import { type Command, makeCommand } from "../kit/command.ts";

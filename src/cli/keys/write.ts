@@ -1,8 +1,8 @@
 /** The flags of single-key writes, and the idempotent write shared by `put` and `delete`. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { GyreConnectionError, GyreError } from "../../client/errors.ts";
-import type { ConsistencyName, WriteOptions, WriteResult } from "../../client/types.ts";
+import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts";
+import type { ConsistencyName, WriteOptions, WriteResult } from "../../client/contract/types.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { explainClientError } from "../kit/client-errors.ts";
 import { CONNECTION_ARGS, CONSISTENCY_ARG, JSON_ARG, parseCount } from "../kit/connection.ts";

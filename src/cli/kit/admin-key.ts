@@ -1,7 +1,7 @@
 /** Authenticates with an access token, or with a short-lived token sealed with the cluster secret. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import { parseSecrets } from "../../config/config.ts";
 import { isLoopback } from "../../config/loopback.ts";
 import type { SealPurpose } from "../../core/access/sealed-key.ts";

@@ -1,5 +1,5 @@
 /** Backoff for the bulk commands, with full jitter (Brooker, "Exponential Backoff And Jitter", 2015). */
-import { isClientError, isRateLimited, retryAfterMs } from "../../client/errors.ts";
+import { isClientError, isRateLimited, retryAfterMs } from "../../client/contract/errors.ts";
 import { sleep } from "../../env/worker.ts";
 import type { Platform } from "./platform.ts";
 import { isOverload, type OverloadThrottle } from "./throttle.ts";

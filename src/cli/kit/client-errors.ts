@@ -1,8 +1,8 @@
 /** Turns client errors into an actionable message and an exit code. */
 
-import { GyreConnectionError, GyreError, GyreHeaderError } from "../../client/errors.ts";
+import { GyreConnectionError, GyreError, GyreHeaderError } from "../../client/contract/errors.ts";
 import { isLoopback } from "../../config/loopback.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { DEFAULT_URL } from "./connection.ts";
 import { CliError, EXIT, usageError } from "./errors.ts";
 import { terminalName } from "./output.ts";

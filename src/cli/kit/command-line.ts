@@ -1,5 +1,5 @@
 /** Commands that a message suggests. Without the user's --url, a pasted one would act on another cluster. */
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import type { ConnectionFlags } from "./connection.ts";
 import type { Platform } from "./platform.ts";
 

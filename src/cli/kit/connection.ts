@@ -1,12 +1,12 @@
 /** The flags and the client shared by all commands that talk to a cluster. */
 
 import { createClient, type GyreClient } from "../../client/client.ts";
-import type { Time } from "../../client/pace.ts";
-import { onAbort } from "../../client/signals.ts";
-import type { ConflictName, ConsistencyName } from "../../client/types.ts";
+import type { ConflictName, ConsistencyName } from "../../client/contract/types.ts";
+import type { Time } from "../../client/operations/pace.ts";
+import { onAbort } from "../../client/transport/signals.ts";
 import { explainSlip, findSlip } from "../../config/config-slips.ts";
 import { encodingFault } from "../../config/text-encoding.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import type { Clock } from "../../env/clock.ts";
 import { usageError } from "./errors.ts";
 import type { Fetches, Platform } from "./platform.ts";

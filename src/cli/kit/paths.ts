@@ -2,7 +2,7 @@
 
 import type { ConfigWarning, SuspiciousPath } from "../../config/config.ts";
 import { explainSlip, findPathSlip } from "../../config/config-slips.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "./errors.ts";
 import type { Platform } from "./platform.ts";
 

@@ -1,5 +1,5 @@
 /** Suggests a correction for a mistyped command, flag or value. */
-import { editDistance } from "../../core/base/edit-distance.ts";
+import { editDistance } from "../../core/text/edit-distance.ts";
 
 /** Returns `. Did you mean X?` for a close candidate, or the empty string. `show` formats the candidate. */
 export function didYouMean(

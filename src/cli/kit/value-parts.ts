@@ -1,8 +1,8 @@
 /** Fetches a value in ranges, one in memory at a time. A failed range is retried, at another server if needed. */
 import type { GyreClient, HttpResponse } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import type { ConflictName, ConsistencyName } from "../../client/types.ts";
-import { decodeEtag, keyPath, withQuery } from "../../client/wire.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import type { ConflictName, ConsistencyName } from "../../client/contract/types.ts";
+import { decodeEtag, keyPath, withQuery } from "../../client/contract/wire.ts";
 import { CliError } from "./errors.ts";
 
 export class ValueChangedError extends CliError {}

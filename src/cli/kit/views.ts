@@ -1,6 +1,6 @@
 /** The responses in which older nodes omit fields. For all others, use `Api`. */
 import type { NamespaceLimits } from "../../cluster/settings/namespace-settings.ts";
-import { versionText } from "../../core/base/version-text.ts";
+import { versionText } from "../../core/text/version-text.ts";
 import type { Api } from "../../http/openapi/api.ts";
 
 type Optional<T, Key extends keyof T> = Omit<T, Key> & Partial<Pick<T, Key>>;

@@ -1,8 +1,8 @@
 /** `gyre dev --add`: starts one more node and joins it to the running cluster immediately. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+import { GyreError } from "../../client/contract/errors.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { sleep } from "../../env/worker.ts";
 import { connect } from "../kit/connection.ts";
 import { CliError, type ExitCode } from "../kit/errors.ts";

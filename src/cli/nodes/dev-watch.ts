@@ -1,5 +1,5 @@
 /** Reports when the nodes of `gyre dev` become ready or exit. */
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { CliError, EXIT, type ExitCode } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import {

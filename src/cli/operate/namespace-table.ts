@@ -1,6 +1,7 @@
 /** Namespaces with their settings and usage: all of them as a table, or one with a line for each fact. */
-import { quotaUse } from "../../core/base/quota-use.ts";
+
 import { ruleText } from "../../core/layout/namespace-partition-key.ts";
+import { quotaUse } from "../../core/text/quota-use.ts";
 import { humanBytes, table, WIDTH_MAX } from "../kit/output.ts";
 import type { NamespaceView, UsageView } from "../kit/views.ts";
 import { kindColumn, policyText } from "./namespace-settings.ts";

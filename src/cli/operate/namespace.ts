@@ -1,7 +1,7 @@
 /** `gyre namespace list | show | create | set | delete`, on top of `/v1/namespaces`. */
 
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import { LIMIT_NAMES, limitsSetIn } from "../../cluster/settings/namespace-settings.ts";
 import {
   EVERYTHING,

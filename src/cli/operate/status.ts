@@ -1,7 +1,7 @@
 import type { GyreClient } from "../../client/client.ts";
-import { errorOf } from "../../client/request.ts";
-import { ownAddress } from "../../core/base/node-names.ts";
+import { errorOf } from "../../client/transport/request.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";
+import { ownAddress } from "../../core/text/node-names.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { OBSERVER_ARGS, observe } from "../kit/admin-key.ts";
 import { explainClientError } from "../kit/client-errors.ts";

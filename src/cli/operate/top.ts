@@ -1,6 +1,6 @@
 /** `gyre top`: the busiest keys, partition keys, namespaces and tokens of the cluster. */
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import { isRetryable } from "../bulk/bulk-target.ts";
 import { type Command, makeCommand } from "../kit/command.ts";
 import { connect, getJson, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";

@@ -1,6 +1,6 @@
 /** The usage of namespaces, as `gyre namespace` and `gyre top` show it. */
 import type { GyreClient } from "../../client/client.ts";
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { getJson } from "../kit/connection.ts";
 import type { ClusterUsageView } from "../kit/views.ts";

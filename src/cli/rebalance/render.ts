@@ -1,6 +1,6 @@
 /** Renders rebalance plans and progress for people. */
 
-import { describeNode, ownAddress } from "../../core/base/node-names.ts";
+import { describeNode, ownAddress } from "../../core/text/node-names.ts";
 import { counted, humanBytes, table } from "../kit/output.ts";
 import { placementText } from "../kit/placement.ts";
 import type { ChangeView } from "../kit/views.ts";

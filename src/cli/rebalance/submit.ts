@@ -1,6 +1,6 @@
 /** The steps shared by commands that change the ring: plan, show, confirm, apply and optionally wait. */
 
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import { commandLineFor } from "../kit/command-line.ts";
 import { type ConnectionFlags, connect, JSON_ARG, SERVER_ARGS } from "../kit/connection.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../kit/errors.ts";

@@ -1,7 +1,7 @@
 /** Finds the point that a backup builds on, and checks that all objects of its chain are in place. */
 
 import { utf8Encode } from "../../core/base/bytes.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { usageError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import type { ObjectFacts } from "./object-store.ts";

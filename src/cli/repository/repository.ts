@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { orNull } from "../../core/base/or-null.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import { directoryStore, type ObjectFacts, type ObjectStore } from "./object-store.ts";

@@ -1,5 +1,5 @@
 /** `gyre restore DIR --url URL`: loads a cluster backup, or one of its namespaces, into a running cluster. */
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import type { Namespace } from "../backup/backup-files.ts";
 import {
   type Catalog,

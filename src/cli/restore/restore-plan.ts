@@ -1,8 +1,8 @@
 /** Decides where each namespace of a backup goes, and under which placement policy, before anything is written. */
 
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
 import { isSameKind, kindText } from "../../core/layout/namespace-kind.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import type { Manifest, Namespace } from "../backup/backup-files.ts";
 import type { Catalog } from "../backup/backup-session.ts";
 import { CliError, usageError } from "../kit/errors.ts";

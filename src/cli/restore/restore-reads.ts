@@ -1,6 +1,6 @@
 /** Reads what the target of a restore holds under the keys of a backup. */
-import type { BatchResult } from "../../client/types.ts";
-import { fromBase64 } from "../../client/wire.ts";
+import type { BatchResult } from "../../client/contract/types.ts";
+import { fromBase64 } from "../../client/contract/wire.ts";
 import type { Session } from "../backup/backup-session.ts";
 import { CliError } from "../kit/errors.ts";
 import { isOverload } from "../kit/throttle.ts";

@@ -1,5 +1,5 @@
 /** Which keys a restore loads: all, a namespace, or a prefix. The backup must have them, and the cluster none. */
-import { pagesOf } from "../../client/pages.ts";
+import { pagesOf } from "../../client/operations/pages.ts";
 import { isKeyTooLong } from "../../core/base/key-rules.ts";
 import { KEY_BYTES_MAX } from "../../core/base/limits.ts";
 import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";

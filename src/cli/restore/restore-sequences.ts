@@ -2,7 +2,7 @@
  * An add that reaches an atomic key before the restore does starts from 0, and a node keeps that newer value. Such a
  * sequence is raised to the backup's number, so that it stops handing out numbers that were used before.
  */
-import { GyreError } from "../../client/errors.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import { byteString } from "../../core/base/bytes.ts";
 import type { Session } from "../backup/backup-session.ts";
 import { type Batch, type Item, idOf } from "./restore-batches.ts";

@@ -5,8 +5,8 @@ import {
   AWAITS_ORDER,
   NOT_ADMITTED,
   NOT_IN_LAYOUT,
-} from "../../core/base/admission-text.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+} from "../../core/text/admission-text.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { sleep } from "../../env/worker.ts";
 import { CliError, EXIT } from "../kit/errors.ts";
 import type { Machine } from "../kit/machine.ts";

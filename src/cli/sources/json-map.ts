@@ -1,5 +1,5 @@
 /** Reads one JSON object of keys and values. Buffers one member at most, because files may be larger than memory. */
-import { JsonNesting } from "../../core/base/json-nesting.ts";
+import { JsonNesting } from "../../core/encoding/json-nesting.ts";
 import {
   checkItem,
   type ParsedItem,

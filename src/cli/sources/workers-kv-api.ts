@@ -1,7 +1,7 @@
 /** Sends requests for one namespace to Cloudflare's REST API, within its rate limit. */
 import { z } from "zod";
-import { parseJson } from "../../core/base/json-numbers.ts";
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
+import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { sleep } from "../../env/worker.ts";
 import { createBackoff } from "../kit/backoff.ts";
 import { CliError, EXIT, usageError } from "../kit/errors.ts";

@@ -1,7 +1,7 @@
 /** Reads a live Workers KV namespace: its listing has the metadata and expiry, and each value is a request. */
 import { z } from "zod";
 import { utf8Encode } from "../../core/base/bytes.ts";
-import { numberOf } from "../../core/base/json-numbers.ts";
+import { numberOf } from "../../core/encoding/json-numbers.ts";
 import { CliError } from "../kit/errors.ts";
 import type { Platform } from "../kit/platform.ts";
 import {

@@ -1,10 +1,11 @@
 /** One request that carries the attempts of several calls. Each call keeps its own signal and timeout. */
-import { type Attempt, exchange } from "../attempt.ts";
-import { GyreConnectionError } from "../errors.ts";
-import type { ClientWorld, HttpResponse } from "../http.ts";
-import type { Outgoing } from "../upload.ts";
-import { randomId } from "../wire.ts";
-import { WRITE_ID } from "../write-ids.ts";
+
+import { GyreConnectionError } from "../contract/errors.ts";
+import type { ClientWorld, HttpResponse } from "../contract/http.ts";
+import { randomId } from "../contract/wire.ts";
+import { WRITE_ID } from "../operations/write-ids.ts";
+import { type Attempt, exchange } from "../transport/attempt.ts";
+import type { Outgoing } from "../transport/upload.ts";
 import type { Operation } from "./operation.ts";
 import { itemsOf, responseOf, sharesFailure, wasLeftOut } from "./results.ts";
 import type { BatchSizes } from "./sizes.ts";

@@ -1,6 +1,7 @@
 /** The entry point of gyre/client/coalesce. It is separate, so that programs without it do not ship it. */
-import type { RequesterOptions } from "../request.ts";
-import type { Coalescer } from "../types.ts";
+
+import type { Coalescer } from "../contract/types.ts";
+import type { RequesterOptions } from "../transport/request.ts";
 import { CoalescingRequester } from "./requester.ts";
 import { tickEndOf } from "./tick.ts";
 

@@ -1,7 +1,8 @@
 /** Translates a single request into an operation of a batch, if that means exactly the same. */
-import type { Outgoing } from "../upload.ts";
-import { namespacePath, toBase64 } from "../wire.ts";
-import { WRITE_ID } from "../write-ids.ts";
+
+import { namespacePath, toBase64 } from "../contract/wire.ts";
+import { WRITE_ID } from "../operations/write-ids.ts";
+import type { Outgoing } from "../transport/upload.ts";
 
 export interface Operation {
   /** Path and query of the batch. Only operations with the same target can share one. */

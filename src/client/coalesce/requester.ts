@@ -2,14 +2,20 @@
  * A requester that coalesces. Above the ordinary retry loop it orders calls by key, and below it, it gathers their
  * attempts into batches. Each call therefore retries and fails over as it would alone.
  */
-import { type Attempt, exchange, HEDGE_MS, headerTimeoutMs } from "../attempt.ts";
-import { checkCall } from "../checks.ts";
-import { createEndpoints } from "../endpoints.ts";
-import { GyreConnectionError } from "../errors.ts";
-import type { HttpResponse } from "../http.ts";
-import { createRequester, type Pacer, type Requester, type RequesterOptions } from "../request.ts";
-import { onAbort } from "../signals.ts";
-import { type Outgoing, Upload } from "../upload.ts";
+
+import { checkCall } from "../contract/checks.ts";
+import { GyreConnectionError } from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import { type Attempt, exchange, HEDGE_MS, headerTimeoutMs } from "../transport/attempt.ts";
+import { createEndpoints } from "../transport/endpoints.ts";
+import {
+  createRequester,
+  type Pacer,
+  type Requester,
+  type RequesterOptions,
+} from "../transport/request.ts";
+import { onAbort } from "../transport/signals.ts";
+import { type Outgoing, Upload } from "../transport/upload.ts";
 import { type Batch, batchesOf, type Member } from "./batch.ts";
 import { KeyOrder } from "./key-order.ts";
 import { altersRequests, type Operation, operationOf } from "./operation.ts";

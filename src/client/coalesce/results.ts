@@ -1,8 +1,8 @@
 /** Translates the response to a batch into the responses that its requests would have had alone. */
-import { parseJson } from "../../core/base/json-numbers.ts";
-import type { HttpResponse } from "../http.ts";
-import type { Outgoing } from "../upload.ts";
-import { type Bytes, encodeMetadata, fromBase64, fromUtf8, toBytes } from "../wire.ts";
+import { parseJson } from "../../core/encoding/json-numbers.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import { type Bytes, encodeMetadata, fromBase64, fromUtf8, toBytes } from "../contract/wire.ts";
+import type { Outgoing } from "../transport/upload.ts";
 import { isPlainHeader } from "./operation.ts";
 
 export interface Item {

@@ -1,5 +1,5 @@
 /** What each algorithm of a rate limiter implements. */
-import type { CallOptions } from "../types.ts";
+import type { CallOptions } from "../contract/types.ts";
 
 export interface Decision {
   readonly allowed: boolean;

@@ -1,7 +1,7 @@
 /** One caller's attempts to acquire a lock. */
-import { GyreError } from "../errors.ts";
-import { unlessAborted } from "../signals.ts";
-import type { CallOptions } from "../types.ts";
+import { GyreError } from "../contract/errors.ts";
+import type { CallOptions } from "../contract/types.ts";
+import { unlessAborted } from "../transport/signals.ts";
 import { type Found, isConflict, msOf, read, unlessConflict } from "./keys.ts";
 import { checkKind, explain } from "./kinds.ts";
 import {

@@ -1,6 +1,6 @@
 /** An exact fixed window: a number that expires with the window, changed by bounded adds. */
-import { GyreError } from "../errors.ts";
-import type { AddOptions, GyreClient, GyreValue } from "../types.ts";
+import { GyreError } from "../contract/errors.ts";
+import type { AddOptions, GyreClient, GyreValue } from "../contract/types.ts";
 import type { Algorithm, Call, Decision } from "./algorithm.ts";
 import { isConflict, msOf } from "./keys.ts";
 import { type Window, WindowKeys } from "./window-keys.ts";

@@ -1,6 +1,6 @@
 /** The keys that locks and limiters keep beside the one that their caller names. */
-import { GyreError } from "../errors.ts";
-import type { CallOptions, GetResult, GyreClient } from "../types.ts";
+import { GyreError } from "../contract/errors.ts";
+import type { CallOptions, GetResult, GyreClient } from "../contract/types.ts";
 
 export type Found = Extract<GetResult, { readonly status: "found" }>;
 

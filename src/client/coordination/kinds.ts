@@ -1,7 +1,7 @@
 /** Tells the user of a lock or a rate limiter that its namespace is of the wrong kind. */
-import { adviseKind, GyreError, kindFlags } from "../errors.ts";
-import { fetchNamespace } from "../namespaces.ts";
-import type { CallOptions, GyreClient } from "../types.ts";
+import { adviseKind, GyreError, kindFlags } from "../contract/errors.ts";
+import type { CallOptions, GyreClient } from "../contract/types.ts";
+import { fetchNamespace } from "../operations/namespaces.ts";
 
 export type Kind = "atomic" | "counters";
 

@@ -1,6 +1,6 @@
 /** A lock that is held: renews its lease, notices its loss, and releases it. */
-import { type Disposes, disposable } from "../disposal.ts";
-import type { CallOptions, GyreClient } from "../types.ts";
+import { type Disposes, disposable } from "../contract/disposal.ts";
+import type { CallOptions, GyreClient } from "../contract/types.ts";
 import { isConflict, msOf, read, unlessConflict } from "./keys.ts";
 
 /** The lease has ended, or may have, so somebody else may hold the lock. */

@@ -1,5 +1,5 @@
 /** An approximate window: a counter, changed in the nearest region. */
-import type { GyreClient } from "../types.ts";
+import type { GyreClient } from "../contract/types.ts";
 import type { Algorithm, Call, Decision } from "./algorithm.ts";
 import { msOf } from "./keys.ts";
 import { checkKind } from "./kinds.ts";

@@ -1,8 +1,8 @@
 /** The entry point of gyre/client/lock: locks with a lease and a fencing token (decision 75). */
-import { checkCall, checkFunction } from "../checks.ts";
-import { GyreConnectionError, GyreError, retryAfterMs } from "../errors.ts";
-import { unlessAborted } from "../signals.ts";
-import type { CallOptions, GyreClient } from "../types.ts";
+import { checkCall, checkFunction } from "../contract/checks.ts";
+import { GyreConnectionError, GyreError, retryAfterMs } from "../contract/errors.ts";
+import type { CallOptions, GyreClient } from "../contract/types.ts";
+import { unlessAborted } from "../transport/signals.ts";
 import { Contender, holderOf } from "./contender.ts";
 import { read } from "./keys.ts";
 import { checkKind, explain } from "./kinds.ts";

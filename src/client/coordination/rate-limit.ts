@@ -1,7 +1,8 @@
 /** The entry point of gyre/client/rate-limit: exact limits on atomic keys, and local ones on counters. */
-import { checkCall, wrongType } from "../checks.ts";
+
 import { isServerRuntime } from "../coalesce/tick.ts";
-import type { GyreClient } from "../types.ts";
+import { checkCall, wrongType } from "../contract/checks.ts";
+import type { GyreClient } from "../contract/types.ts";
 import type { Algorithm, Decision } from "./algorithm.ts";
 import { FixedWindow } from "./fixed.ts";
 import { explain } from "./kinds.ts";

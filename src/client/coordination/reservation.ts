@@ -2,7 +2,7 @@
  * The next turn at a lock (decision 75). A waiter reserves it in a side key, and others leave the lock alone.
  * Only fairness depends on this, never mutual exclusion.
  */
-import type { CallOptions } from "../types.ts";
+import type { CallOptions } from "../contract/types.ts";
 import { type Found, read, sideKeyOf, unlessConflict } from "./keys.ts";
 import type { Claim } from "./lease.ts";
 

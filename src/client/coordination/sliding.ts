@@ -1,7 +1,7 @@
 /** An exact sliding window: the log of one key, changed by compare-and-swap. */
-import { GyreConnectionError } from "../errors.ts";
-import { onAbort } from "../signals.ts";
-import type { GyreClient, GyreValue } from "../types.ts";
+import { GyreConnectionError } from "../contract/errors.ts";
+import type { GyreClient, GyreValue } from "../contract/types.ts";
+import { onAbort } from "../transport/signals.ts";
 import type { Algorithm, Call, Decision } from "./algorithm.ts";
 import { TIMER_MS_MAX } from "./numbers.ts";
 import { type Window, WindowKeys } from "./window-keys.ts";

@@ -2,7 +2,7 @@
  * Keeps different windows on one key apart (decision 75). A key's metadata names the window that uses it. Any other
  * window counts in a side key, for as long as that lives.
  */
-import type { GyreClient, GyreValue } from "../types.ts";
+import type { GyreClient, GyreValue } from "../contract/types.ts";
 import type { Call } from "./algorithm.ts";
 import { msOf, read, sideKeyOf } from "./keys.ts";
 import { checkKind } from "./kinds.ts";

@@ -1,14 +1,14 @@
 /** One connection of a watch: sends the request, and turns the stream into events. */
-import { type KeptNumbers, parseJson } from "../../core/base/json-numbers.ts";
-import { exchange } from "../attempt.ts";
-import { Value } from "../content.ts";
-import { GyreConnectionError, GyreError, isClientError } from "../errors.ts";
-import type { ClientWorld, HttpResponse } from "../http.ts";
-import { errorOf, type RequesterOptions } from "../request.ts";
-import { onAbort } from "../signals.ts";
-import { CONTENT_TYPE, fromBase64 } from "../wire.ts";
+import { type KeptNumbers, parseJson } from "../../core/encoding/json-numbers.ts";
+import { GyreConnectionError, GyreError, isClientError } from "../contract/errors.ts";
+import type { ClientWorld, HttpResponse } from "../contract/http.ts";
+import type { WatchEvent, WatchPut } from "../contract/watch-types.ts";
+import { CONTENT_TYPE, fromBase64 } from "../contract/wire.ts";
+import { Value } from "../encoding/content.ts";
+import { exchange } from "../transport/attempt.ts";
+import { errorOf, type RequesterOptions } from "../transport/request.ts";
+import { onAbort } from "../transport/signals.ts";
 import { createEventParser, type EventFields } from "./event-parser.ts";
-import type { WatchEvent, WatchPut } from "./types.ts";
 
 /** If the two clocks drift further apart, the machine has slept or its clock was set. */
 const CLOCK_JUMP_MS = 1_000;

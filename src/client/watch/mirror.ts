@@ -7,14 +7,20 @@ import {
   checkString,
   checkType,
   isObject,
-} from "../checks.ts";
-import { disposable } from "../disposal.ts";
-import { GyreMirrorError } from "../errors.ts";
-import { pick, withInherited } from "../inherited.ts";
-import { onAbort, unlessAborted } from "../signals.ts";
-import type { GyreValue } from "../types.ts";
-import type { Bytes } from "../wire.ts";
-import type { GyreMirror, MirrorOptions, OpenMirror, WatchEvent, WatchPut } from "./types.ts";
+} from "../contract/checks.ts";
+import { disposable } from "../contract/disposal.ts";
+import { GyreMirrorError } from "../contract/errors.ts";
+import type { GyreValue } from "../contract/types.ts";
+import type {
+  GyreMirror,
+  MirrorOptions,
+  OpenMirror,
+  WatchEvent,
+  WatchPut,
+} from "../contract/watch-types.ts";
+import type { Bytes } from "../contract/wire.ts";
+import { pick, withInherited } from "../encoding/inherited.ts";
+import { onAbort, unlessAborted } from "../transport/signals.ts";
 import { BEAT_SECONDS, type Renewal, type WatchContext, watch } from "./watch.ts";
 
 const MIRROR_BYTES_DEFAULT = 64 * 1024 * 1024;

@@ -1,8 +1,7 @@
 /** A watch that outlives its connections: it resumes from the last `sync`, at whichever server works. */
-import type { KeptNumbers } from "../../core/base/json-numbers.ts";
-import { checkCall, checkFunction, checkList, checkType } from "../checks.ts";
-import { disposable } from "../disposal.ts";
-import { createEndpoints } from "../endpoints.ts";
+import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
+import { checkCall, checkFunction, checkList, checkType } from "../contract/checks.ts";
+import { disposable } from "../contract/disposal.ts";
 import {
   adviseKind,
   GyreConnectionError,
@@ -11,13 +10,14 @@ import {
   isRateLimited,
   type NamespaceKind,
   retryAfterMs,
-} from "../errors.ts";
-import { pick } from "../inherited.ts";
-import type { RequesterOptions } from "../request.ts";
-import { onAbort, unlessAborted } from "../signals.ts";
-import { namespacePath, withQuery } from "../wire.ts";
+} from "../contract/errors.ts";
+import type { WatchEvent, WatchOptions } from "../contract/watch-types.ts";
+import { namespacePath, withQuery } from "../contract/wire.ts";
+import { pick } from "../encoding/inherited.ts";
+import { createEndpoints } from "../transport/endpoints.ts";
+import type { RequesterOptions } from "../transport/request.ts";
+import { onAbort, unlessAborted } from "../transport/signals.ts";
 import { connect } from "./connection.ts";
-import type { WatchEvent, WatchOptions } from "./types.ts";
 
 /** The server's default. */
 export const BEAT_SECONDS = 5;

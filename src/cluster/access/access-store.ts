@@ -11,8 +11,8 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore, MetaValues } from "../../env/meta-store.ts";
 import { ACCESS_DIGEST_BYTES, VOTER_REQUEST } from "../members/cluster-limits.ts";
-import { call, controlMessage } from "../peers/control-message.ts";
-import type { PeerChannel, WireFields } from "../peers/peer-channel.ts";
+import { call, controlMessage } from "../peers/wire/control-message.ts";
+import type { PeerChannel, WireFields } from "../peers/wire/peer-channel.ts";
 import {
   bytes,
   checked,
@@ -22,7 +22,7 @@ import {
   list,
   ordinal,
   wireStruct,
-} from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-struct.ts";
 import type { Openness, TokenContent, TokenView } from "./client-access.ts";
 import { decodeContent, decodeRow, encodeRow, mergeRows, type TokenRow } from "./token-row.ts";
 

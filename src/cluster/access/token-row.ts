@@ -11,7 +11,7 @@ import {
   TOKEN_GRANTS_MAX,
   TOKEN_NAME_CHARACTERS_MAX,
 } from "../../core/base/limits.ts";
-import type { WireFields, WireValue } from "../peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import {
   asFields,
   badField,
@@ -20,7 +20,7 @@ import {
   readBytes,
   readInt,
   readString,
-} from "../peers/wire-read.ts";
+} from "../peers/wire/wire-read.ts";
 import type { StoredToken, TokenContent } from "./client-access.ts";
 
 export type TokenRow = StoredToken;

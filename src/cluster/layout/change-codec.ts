@@ -2,7 +2,7 @@
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX, PARTITIONS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";
 import type { LayoutMember, Leaver, Rebalance, RebalanceRound } from "../../core/layout/layout.ts";
-import type { WireFields, WireValue } from "../peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import {
   asFields,
   badField,
@@ -10,7 +10,7 @@ import {
   readBoolean,
   readInt,
   readString,
-} from "../peers/wire-read.ts";
+} from "../peers/wire/wire-read.ts";
 
 /** Limit on owners per list and copies per region. Far above COPIES_MAX, which layout validation enforces. */
 export const LIST_MAX = 64;

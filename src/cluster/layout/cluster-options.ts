@@ -4,7 +4,7 @@ import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { ProcessReport, SpaceReport } from "../members/member-report.ts";
-import type { PeerChannel } from "../peers/peer-channel.ts";
+import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 
 /** The part of the node's configuration that membership reads. */
 export interface ClusterConfig {

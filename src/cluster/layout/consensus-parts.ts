@@ -2,7 +2,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
 import type { MemberList } from "../members/member-list.ts";
 import type { Reachability } from "../members/reachability.ts";
-import type { PeerChannel } from "../peers/peer-channel.ts";
+import type { PeerChannel } from "../peers/wire/peer-channel.ts";
 import type { Acceptor } from "./acceptor.ts";
 import type { LayoutStore } from "./layout-store.ts";
 import type { LayoutProposer } from "./proposer.ts";

@@ -3,8 +3,8 @@
 import { type ClusterId, type NodeId, parseClusterId } from "../../core/base/ids.ts";
 import { TransportError } from "../../env/transport.ts";
 import { ADDRESS_CHARACTERS_MAX, FOUNDERS_MAX } from "../members/cluster-limits.ts";
-import { controlMessage } from "../peers/control-message.ts";
-import type { PeerError } from "../peers/peer-channel.ts";
+import { controlMessage } from "../peers/wire/control-message.ts";
+import type { PeerError } from "../peers/wire/peer-channel.ts";
 import {
   count,
   list,
@@ -15,7 +15,7 @@ import {
   struct,
   text,
   wireStruct,
-} from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-struct.ts";
 
 /** A founder's durable promise to help create no other cluster than this one, by this node. */
 export interface Reservation {

@@ -17,8 +17,8 @@ import {
   JOIN_TIMEOUT_MS,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import { LogLimiter } from "../peers/log-limiter.ts";
-import { PeerError, type WireFields } from "../peers/peer-channel.ts";
+import { LogLimiter } from "../peers/auth/log-limiter.ts";
+import { PeerError, type WireFields } from "../peers/wire/peer-channel.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
 import {
   FOUNDERS,

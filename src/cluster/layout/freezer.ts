@@ -5,9 +5,9 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import { DECISION_TIMEOUT_MS, FREEZE_REQUEST } from "../members/cluster-limits.ts";
-import { call, controlMessage } from "../peers/control-message.ts";
-import { PeerError } from "../peers/peer-channel.ts";
-import { boolean, int, noFields, wireStruct } from "../peers/wire-struct.ts";
+import { call, controlMessage } from "../peers/wire/control-message.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
+import { boolean, int, noFields, wireStruct } from "../peers/wire/wire-struct.ts";
 import { refusal, requireVersion } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
 import type { AdoptedLayout } from "./layout-store.ts";

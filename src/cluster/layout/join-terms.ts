@@ -1,10 +1,11 @@
 /** Decides whether a node that asks to join is added, takes a member's place, or waits for an operator. */
-import { AWAITS_ORDER } from "../../core/base/admission-text.ts";
+
 import type { NodeId } from "../../core/base/ids.ts";
-import { describeNode, idPrefix, type NamedNode, nodesNamed } from "../../core/base/node-names.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
 import { lostShards } from "../../core/rebalance/lost-shards.ts";
 import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
+import { AWAITS_ORDER } from "../../core/text/admission-text.ts";
+import { describeNode, idPrefix, type NamedNode, nodesNamed } from "../../core/text/node-names.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
 import type { AdoptedLayout } from "./layout-store.ts";
 

@@ -17,10 +17,10 @@ import {
 import { type MemberEntry, memberEntry } from "../members/member-entry.ts";
 import type { Member } from "../members/member-list.ts";
 import { WRONG_CLUSTER_ADVICE } from "../members/peer-rejections.ts";
-import { controlMessage } from "../peers/control-message.ts";
-import { LogLimiter } from "../peers/log-limiter.ts";
-import { PeerError } from "../peers/peer-channel.ts";
-import { BadMessageError } from "../peers/wire-read.ts";
+import { LogLimiter } from "../peers/auth/log-limiter.ts";
+import { controlMessage } from "../peers/wire/control-message.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
+import { BadMessageError } from "../peers/wire/wire-read.ts";
 import {
   appended,
   boolean,
@@ -32,7 +32,7 @@ import {
   text,
   type WireField,
   wireStruct,
-} from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-struct.ts";
 import { refusal } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
 import { WAITS_FOR_MORE, type Waiting } from "./join-admission.ts";

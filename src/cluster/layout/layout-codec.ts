@@ -35,8 +35,8 @@ import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.
 import type { Crypto } from "../../env/crypto.ts";
 import { KNOWN_MEMBERS_MAX, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
 import { memberEntry } from "../members/member-entry.ts";
-import { controlMessage } from "../peers/control-message.ts";
-import type { WireFields, WireValue } from "../peers/peer-channel.ts";
+import { controlMessage } from "../peers/wire/control-message.ts";
+import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import {
   asFields,
   BadMessageError,
@@ -47,8 +47,8 @@ import {
   readNumber,
   readParsed,
   readString,
-} from "../peers/wire-read.ts";
-import { bytes, list, single, unusedNumber, wireStruct } from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-read.ts";
+import { bytes, list, single, unusedNumber, wireStruct } from "../peers/wire/wire-struct.ts";
 import { encodeChange, LIST_MAX, memberAt, readChange } from "./change-codec.ts";
 
 /** An encoded layout document in a peer message. */

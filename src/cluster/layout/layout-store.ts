@@ -13,8 +13,8 @@ import { legalSuccessor } from "../../core/layout/layout-successor.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
-import { PeerError } from "../peers/peer-channel.ts";
-import { BadMessageError } from "../peers/wire-read.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
+import { BadMessageError } from "../peers/wire/wire-read.ts";
 import { decodeLayout, encodeLayout, layoutHash } from "./layout-codec.ts";
 import { featuresOf } from "./layout-features.ts";
 

@@ -12,8 +12,8 @@ import {
   BALLOT_BACKOFF_MS,
   VOTER_REQUEST,
 } from "../members/cluster-limits.ts";
-import { type ControlMessage, call } from "../peers/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
+import { type ControlMessage, call } from "../peers/wire/control-message.ts";
+import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
 import {
   ACCEPT,
   type AcceptedValue,

@@ -8,8 +8,8 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { VOTER_REQUEST } from "../members/cluster-limits.ts";
 import { type MemberEntry, memberEntry } from "../members/member-entry.ts";
-import { call, controlMessage } from "../peers/control-message.ts";
-import { PeerError } from "../peers/peer-channel.ts";
+import { call, controlMessage } from "../peers/wire/control-message.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
 import {
   boolean,
   count,
@@ -18,7 +18,7 @@ import {
   optional,
   ordinal,
   wireStruct,
-} from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-struct.ts";
 import { refusal } from "./acceptor.ts";
 import type { Uses } from "./consensus-parts.ts";
 import { layoutBytes } from "./layout-codec.ts";

@@ -1,7 +1,7 @@
 /** Asks a member for figures that an operator wants to see. */
 import type { NodeId } from "../../core/base/ids.ts";
-import { type ControlMessage, call } from "../peers/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
+import { type ControlMessage, call } from "../peers/wire/control-message.ts";
+import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
 import { TRAFFIC_TIMEOUT_MS } from "./cluster-limits.ts";
 import type { Liveness } from "./membership.ts";
 

@@ -6,8 +6,8 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/worker.ts";
-import { PeerError, type WireFields } from "../peers/peer-channel.ts";
-import { PROBE } from "../peers/probe-message.ts";
+import { PeerError, type WireFields } from "../peers/wire/peer-channel.ts";
+import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_TIMEOUT_MS } from "./cluster-limits.ts";
 import type { Liveliness } from "./member-entry.ts";
 

@@ -1,9 +1,9 @@
 /** Push-pull exchange of the member list, the layout version, and digests of the settings and access tokens. */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
-import { call, controlMessage } from "../peers/control-message.ts";
-import type { PeerChannel } from "../peers/peer-channel.ts";
-import { LIVELINESS } from "../peers/probe-message.ts";
+import { call, controlMessage } from "../peers/wire/control-message.ts";
+import type { PeerChannel } from "../peers/wire/peer-channel.ts";
+import { LIVELINESS } from "../peers/wire/probe-message.ts";
 import {
   appended,
   bytes,
@@ -15,7 +15,7 @@ import {
   struct,
   unusedNumber,
   wireStruct,
-} from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-struct.ts";
 import {
   ACCESS_DIGEST_BYTES,
   DEAD_CALL_ONE_IN,

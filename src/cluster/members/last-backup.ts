@@ -3,8 +3,8 @@
  * to all.
  */
 import { backupAgeMaxMs } from "../../core/base/backup-age.ts";
-import { readU64, writeU64 } from "../../core/base/big-endian.ts";
 import { gauge, type Metric } from "../../core/base/metrics.ts";
+import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { MetaStore } from "../../env/meta-store.ts";
 import type { Member } from "./member-list.ts";

@@ -5,8 +5,8 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import { stallMs } from "../../core/layout/failure-detector.ts";
 import type { Env } from "../../env/env.ts";
-import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
-import { PROBE } from "../peers/probe-message.ts";
+import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import { PROBE } from "../peers/wire/probe-message.ts";
 import {
   LINK_CUT_MS,
   LINK_IDLE_MS,

@@ -8,8 +8,8 @@ import {
   type ZoneId,
 } from "../../core/base/ids.ts";
 import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
-import type { WireFields, WireValue } from "../peers/peer-channel.ts";
-import { NONCE_MAX } from "../peers/probe-message.ts";
+import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
+import { NONCE_MAX } from "../peers/wire/probe-message.ts";
 import {
   asFields,
   badField,
@@ -17,8 +17,8 @@ import {
   readNumber,
   readParsed,
   readString,
-} from "../peers/wire-read.ts";
-import { coded } from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-read.ts";
+import { coded } from "../peers/wire/wire-struct.ts";
 import { ADDRESS_CHARACTERS_MAX } from "./cluster-limits.ts";
 import { type MemberReport, memberReport, newestReport } from "./member-report.ts";
 

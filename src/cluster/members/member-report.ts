@@ -14,7 +14,7 @@ import {
   optional,
   struct,
   text,
-} from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-struct.ts";
 import { KNOWN_MEMBERS_MAX } from "./cluster-limits.ts";
 
 export interface DiskReport {

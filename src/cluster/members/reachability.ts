@@ -5,9 +5,9 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
-import { call } from "../peers/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
-import { PROBE } from "../peers/probe-message.ts";
+import { call } from "../peers/wire/control-message.ts";
+import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, REACH_PROBE_MS, UNREACHABLE_PROBES } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
 import type { MemberList } from "./member-list.ts";

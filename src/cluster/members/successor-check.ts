@@ -5,9 +5,9 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Env } from "../../env/env.ts";
-import { call } from "../peers/control-message.ts";
-import { type PeerChannel, PeerError } from "../peers/peer-channel.ts";
-import { PROBE } from "../peers/probe-message.ts";
+import { call } from "../peers/wire/control-message.ts";
+import { type PeerChannel, PeerError } from "../peers/wire/peer-channel.ts";
+import { PROBE } from "../peers/wire/probe-message.ts";
 import { CHECK_TIMEOUT_MS, SECOND_PROBE_MS } from "./first-contact.ts";
 import { COPY_ADVICE, type ProcessIdentity } from "./identity.ts";
 import { compareLiveliness, type Liveliness } from "./member-entry.ts";

@@ -11,9 +11,9 @@ import {
   suspicionTimeoutMs,
 } from "../../core/layout/failure-detector.ts";
 import type { Env } from "../../env/env.ts";
-import { call } from "../peers/control-message.ts";
-import type { PeerChannel } from "../peers/peer-channel.ts";
-import { PROBE } from "../peers/probe-message.ts";
+import { call } from "../peers/wire/control-message.ts";
+import type { PeerChannel } from "../peers/wire/peer-channel.ts";
+import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_HELPERS, PROBE_TIMEOUT_MS, SUSPICION_TICK_MS } from "./cluster-limits.ts";
 import { compareLiveliness, type Liveliness, type MemberEntry } from "./member-entry.ts";
 import type { Member, MemberList } from "./member-list.ts";

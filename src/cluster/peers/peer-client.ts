@@ -1,23 +1,23 @@
-import { BoundedMap } from "../../core/base/bounded-map.ts";
 import type { ClusterId, NodeId } from "../../core/base/ids.ts";
 import { FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import type { Metric } from "../../core/base/metrics.ts";
+import { BoundedMap } from "../../core/collections/bounded-map.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
 import type { DurabilityBarrier } from "../../env/meta-store.ts";
-import { BULK_LIMITS, DirectLane } from "./direct-lane.ts";
-import type { Keyring } from "./keyring.ts";
-import { LoadShedder } from "./load-shedder.ts";
-import { PeerCaller } from "./peer-caller.ts";
-import type { MessageKind, PeerChannel, SendOptions, WireFields } from "./peer-channel.ts";
-import type { PeerLag } from "./peer-lag.ts";
-import { PeerLane } from "./peer-lane.ts";
-import { expired } from "./peer-message.ts";
-import type { CallerIdentity } from "./peer-sessions.ts";
-import { newPeerStats, type PeerStats, peerMetrics } from "./peer-stats.ts";
-import { Pinger } from "./pinger.ts";
-import { PROBE } from "./probe-message.ts";
-import { ReadBypass } from "./read-bypass.ts";
+import type { Keyring } from "./auth/keyring.ts";
+import type { CallerIdentity } from "./auth/peer-sessions.ts";
+import { PeerCaller } from "./caller/peer-caller.ts";
+import { expired } from "./caller/peer-message.ts";
+import { newPeerStats, type PeerStats, peerMetrics } from "./caller/peer-stats.ts";
+import { BULK_LIMITS, DirectLane } from "./lanes/direct-lane.ts";
+import { LoadShedder } from "./lanes/load-shedder.ts";
+import type { PeerLag } from "./lanes/peer-lag.ts";
+import { PeerLane } from "./lanes/peer-lane.ts";
+import { Pinger } from "./lanes/pinger.ts";
+import { ReadBypass } from "./lanes/read-bypass.ts";
+import type { MessageKind, PeerChannel, SendOptions, WireFields } from "./wire/peer-channel.ts";
+import { PROBE } from "./wire/probe-message.ts";
 
 /** Sessions with addresses whose node id is not known yet. The oldest is evicted. */
 const ADDRESSES_MAX = 64;

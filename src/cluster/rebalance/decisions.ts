@@ -15,7 +15,7 @@ import { encodeLayout } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { Newcomers } from "../layout/newcomers.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
-import { type MessageContext, PeerError } from "../peers/peer-channel.ts";
+import { type MessageContext, PeerError } from "../peers/wire/peer-channel.ts";
 import type { OrderOutcome, OrderRefusal } from "./control.ts";
 import type { LayoutNotice } from "./layout-notice.ts";
 import {

@@ -19,7 +19,7 @@ import {
   REBALANCE_TICK_MS,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import { LogLimiter } from "../peers/log-limiter.ts";
+import { LogLimiter } from "../peers/auth/log-limiter.ts";
 import { prepareTarget, roundShards } from "./forecast.ts";
 import type { RebalanceMonitor } from "./monitor.ts";
 import type { RebalanceReports } from "./report.ts";

@@ -2,7 +2,6 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import { COPY_ROW_BYTES } from "../../core/base/limits.ts";
-import { ownAddress } from "../../core/base/node-names.ts";
 import { partitionKeyRuleOf } from "../../core/base/partition-key.ts";
 import {
   type LayoutDocument,
@@ -14,6 +13,7 @@ import {
 import { shardsWrittenOff } from "../../core/rebalance/lost-shards.ts";
 import { advanceForecast, forecast, type RebalanceForecast } from "../../core/rebalance/plan.ts";
 import { changedPolicies } from "../../core/rebalance/target-layout.ts";
+import { ownAddress } from "../../core/text/node-names.ts";
 import type { Clock } from "../../env/clock.ts";
 import { nextTurn } from "../../env/worker.ts";
 import {

@@ -10,7 +10,7 @@ import { requireVersion } from "../layout/acceptor.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { VOTER_REQUEST } from "../members/cluster-limits.ts";
-import { call } from "../peers/control-message.ts";
+import { call } from "../peers/wire/control-message.ts";
 import { RING } from "./proposal.ts";
 
 export type LayoutNoticeParts = Uses<"env" | "channel" | "self" | "layouts">;

@@ -12,7 +12,7 @@ import {
   VOTER_REQUEST,
 } from "../members/cluster-limits.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import { call } from "../peers/control-message.ts";
+import { call } from "../peers/wire/control-message.ts";
 import type {
   DepartedNode,
   OrderOutcome,

@@ -10,10 +10,10 @@ import {
   readMember,
 } from "../layout/layout-codec.ts";
 import { readNodeId } from "../members/member-entry.ts";
-import { controlMessage } from "../peers/control-message.ts";
-import type { WireFields } from "../peers/peer-channel.ts";
-import { asFields, readArray, readBoolean, readInt, readString } from "../peers/wire-read.ts";
-import { int, nullable, ordinal, text, wireStruct } from "../peers/wire-struct.ts";
+import { controlMessage } from "../peers/wire/control-message.ts";
+import type { WireFields } from "../peers/wire/peer-channel.ts";
+import { asFields, readArray, readBoolean, readInt, readString } from "../peers/wire/wire-read.ts";
+import { int, nullable, ordinal, text, wireStruct } from "../peers/wire/wire-struct.ts";
 import { decodeReport, encodeReport, type RebalanceReport } from "./report.ts";
 
 /** The first field of the message. */

@@ -4,7 +4,7 @@ import type { ClusterConfig } from "../layout/cluster-options.ts";
 import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import type { MemberEntry } from "../members/member-entry.ts";
-import type { MessageContext } from "../peers/peer-channel.ts";
+import type { MessageContext } from "../peers/wire/peer-channel.ts";
 import { RebalanceDecisions, type RebalanceDecisionsParts } from "./decisions.ts";
 import { RebalanceDriver, type RebalanceDriverParts } from "./driver.ts";
 import { LayoutNotice } from "./layout-notice.ts";

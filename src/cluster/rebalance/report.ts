@@ -6,7 +6,7 @@ import {
   REBALANCE_OBSTACLES_MAX,
 } from "../members/cluster-limits.ts";
 import { readNodeId } from "../members/member-entry.ts";
-import type { WireFields, WireValue } from "../peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import {
   asFields,
   readArray,
@@ -14,7 +14,7 @@ import {
   readInt,
   readNumber,
   readString,
-} from "../peers/wire-read.ts";
+} from "../peers/wire/wire-read.ts";
 import { OBSTACLE_CAUSES, type Obstacle, obstacle, type RebalanceWork } from "./work.ts";
 
 /** The work that remains at some time. Progress is measured against the largest one for the same target layout. */

@@ -1,7 +1,7 @@
 /** Finds out from a poll of the members why a rebalance makes no progress. */
 import type { NodeId } from "../../core/base/ids.ts";
-import { describeNode, idPrefix } from "../../core/base/node-names.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
+import { describeNode, idPrefix } from "../../core/text/node-names.ts";
 import { REBALANCE_STALL_MS, REBALANCE_STALL_UNEXPLAINED_MS } from "../members/cluster-limits.ts";
 import type { Poll } from "./progress.ts";
 import { STALL_TEXTS, type Stall, type StallCause } from "./stall-causes.ts";

@@ -6,7 +6,7 @@ import { bytesToHex, utf8Encode } from "../../core/base/bytes.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { stayingMembers } from "../../core/layout/staying.ts";
 import type { Env } from "../../env/env.ts";
-import { LogLimiter } from "../peers/log-limiter.ts";
+import { LogLimiter } from "../peers/auth/log-limiter.ts";
 import { larger, NO_WORK, type Poll, workLeft } from "./progress.ts";
 import type { Baseline, Observation } from "./report.ts";
 import type { Stall } from "./stall-causes.ts";

@@ -3,7 +3,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import type { Abilities } from "../members/member-entry.ts";
-import { PeerError } from "../peers/peer-channel.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
 
 /** Keeps the advice within the length of a proposal's reason. */
 const MEMBERS_NAMED_MAX = 8;

@@ -19,15 +19,15 @@ import { KINDS, type LayoutFeature, PARTITION_KEYS } from "../layout/layout-feat
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type { CreateNamespaceOutcome, DeleteNamespaceOutcome } from "../members/membership.ts";
-import { call, controlMessage } from "../peers/control-message.ts";
+import { call, controlMessage } from "../peers/wire/control-message.ts";
 import {
   type MessageContext,
   PeerError,
   type WireFields,
   type WireValue,
-} from "../peers/peer-channel.ts";
-import { asFields, badField, readInt, readString } from "../peers/wire-read.ts";
-import { nullable, ordinal, text, wireStruct } from "../peers/wire-struct.ts";
+} from "../peers/wire/peer-channel.ts";
+import { asFields, badField, readInt, readString } from "../peers/wire/wire-read.ts";
+import { nullable, ordinal, text, wireStruct } from "../peers/wire/wire-struct.ts";
 import { FeatureSupport, type FeatureSupportParts } from "./feature-support.ts";
 
 type PolicyChoice = { readonly name: string } | PlacementPolicy;

@@ -1,7 +1,14 @@
 /** The peer message that carries the settings of namespaces. */
 import { SETTINGS_ROWS_MAX } from "../members/cluster-limits.ts";
-import { controlMessage } from "../peers/control-message.ts";
-import { coded, int, list, optional, type WireCodec, wireStruct } from "../peers/wire-struct.ts";
+import { controlMessage } from "../peers/wire/control-message.ts";
+import {
+  coded,
+  int,
+  list,
+  optional,
+  type WireCodec,
+  wireStruct,
+} from "../peers/wire/wire-struct.ts";
 import {
   decodeRow,
   encodeRow,

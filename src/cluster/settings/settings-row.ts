@@ -5,9 +5,9 @@ import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { CONSISTENCY_LEVELS } from "../../core/layout/consistency.ts";
 import { CONFLICT_POLICIES } from "../../core/records/conflict.ts";
 import { readNodeId } from "../members/member-entry.ts";
-import type { WireFields, WireValue } from "../peers/peer-channel.ts";
-import { asFields, readArray, readBoolean, readInt, readNumber } from "../peers/wire-read.ts";
-import { boolean, count, int, list, nullable, struct } from "../peers/wire-struct.ts";
+import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
+import { asFields, readArray, readBoolean, readInt, readNumber } from "../peers/wire/wire-read.ts";
+import { boolean, count, int, list, nullable, struct } from "../peers/wire/wire-struct.ts";
 import {
   LIMIT_NAMES,
   type NamespaceLimits,

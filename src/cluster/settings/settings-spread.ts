@@ -6,8 +6,8 @@ import type { Uses } from "../layout/consensus-parts.ts";
 import { DECIDED } from "../layout/layout-codec.ts";
 import { broadcast } from "../members/broadcast.ts";
 import { VOTER_REQUEST } from "../members/cluster-limits.ts";
-import { call } from "../peers/control-message.ts";
-import { PeerError } from "../peers/peer-channel.ts";
+import { call } from "../peers/wire/control-message.ts";
+import { PeerError } from "../peers/wire/peer-channel.ts";
 import type { SettingName } from "./settings-change.ts";
 
 type Outcome = "stored" | "outdated" | "unavailable";

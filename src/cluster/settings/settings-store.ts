@@ -18,8 +18,8 @@ import {
   SETTINGS_ROWS_MAX,
   SETTINGS_TIMEOUT_MS,
 } from "../members/cluster-limits.ts";
-import { call } from "../peers/control-message.ts";
-import type { WireValue } from "../peers/peer-channel.ts";
+import { call } from "../peers/wire/control-message.ts";
+import type { WireValue } from "../peers/wire/peer-channel.ts";
 import {
   DEFAULT_NAMESPACE_SETTINGS_WITHOUT_LIMITS,
   limitsSetIn,

@@ -2,7 +2,7 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import { HOT_REPORTED_MAX, KEY_BYTES_MAX, NAMESPACES_MAX } from "../../core/base/limits.ts";
 import { KNOWN_MEMBERS_MAX } from "../members/cluster-limits.ts";
-import { controlMessage } from "../peers/control-message.ts";
+import { controlMessage } from "../peers/wire/control-message.ts";
 import {
   boolean,
   count,
@@ -15,7 +15,7 @@ import {
   struct,
   text,
   wireStruct,
-} from "../peers/wire-struct.ts";
+} from "../peers/wire/wire-struct.ts";
 
 /** What is counted of a namespace's operations. Each is either let in, or refused for one of the last three reasons. */
 export const OPERATION_COUNTS = [

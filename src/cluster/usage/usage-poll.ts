@@ -5,8 +5,8 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import { askMember, type Silence } from "../members/ask-member.ts";
 import type { Membership } from "../members/membership.ts";
-import { type ControlMessage, serve } from "../peers/control-message.ts";
-import type { MessageHandlers, PeerChannel } from "../peers/peer-channel.ts";
+import { type ControlMessage, serve } from "../peers/wire/control-message.ts";
+import type { MessageHandlers, PeerChannel } from "../peers/wire/peer-channel.ts";
 import {
   busiest,
   countsOf,

@@ -1,6 +1,5 @@
 /** The bytes of a ledger (docs/internals/atomic-format.md). */
-import { ByteReader } from "../base/byte-reader.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
+
 import { byteString } from "../base/bytes.ts";
 import { FormatError } from "../base/errors.ts";
 import {
@@ -9,6 +8,8 @@ import {
   METADATA_BYTES_MAX,
   RECEIPTS_MAX,
 } from "../base/limits.ts";
+import { ByteReader } from "../encoding/byte-reader.ts";
+import { ByteWriter } from "../encoding/byte-writer.ts";
 
 const FORMAT_VERSION = 1;
 /** A receipt keeps this much of a lane and of a request digest. Both are compared only within one key. */

@@ -1,6 +1,6 @@
-import { BoundedMap } from "../base/bounded-map.ts";
 import type { NamespaceId, NodeId, PartitionId, RegionId } from "../base/ids.ts";
 import { own } from "../base/own.ts";
+import { BoundedMap } from "../collections/bounded-map.ts";
 import {
   type Assignment,
   type LayoutDocument,

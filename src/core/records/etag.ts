@@ -1,6 +1,6 @@
-import { ByteWriter } from "../base/byte-writer.ts";
 import { hex32 } from "../base/bytes.ts";
 import type { Hasher } from "../base/hasher.ts";
+import { ByteWriter } from "../encoding/byte-writer.ts";
 import type { Dot } from "./version.ts";
 
 /** The ways to represent a record in a response. Each has its own bytes, and so its own ETag. */

@@ -4,9 +4,6 @@
  * and the decoder rejects bytes that the encoder would not have written.
  */
 import { assert } from "../base/assert.ts";
-import { writeU32 } from "../base/big-endian.ts";
-import { ByteReader } from "../base/byte-reader.ts";
-import { varintLength, writeVarint } from "../base/byte-writer.ts";
 import { bytesToHex, hexToBytes, utf8Length, utf8Write } from "../base/bytes.ts";
 import { FormatError } from "../base/errors.ts";
 import type { Hasher } from "../base/hasher.ts";
@@ -23,6 +20,9 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 import { passingBytes } from "../base/slab.ts";
+import { writeU32 } from "../encoding/big-endian.ts";
+import { ByteReader } from "../encoding/byte-reader.ts";
+import { varintLength, writeVarint } from "../encoding/byte-writer.ts";
 import { compareDots, counterMaxOf, validateContext } from "./context.ts";
 import { bytesOfValue, LARGE_NAME_BYTES, largeValueOf } from "./large-value.ts";
 import type { CausalRecord, Context, Dot, Sibling } from "./version.ts";

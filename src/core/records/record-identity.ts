@@ -1,5 +1,5 @@
-import { ByteWriter } from "../base/byte-writer.ts";
 import { keptBytes } from "../base/slab.ts";
+import { ByteWriter } from "../encoding/byte-writer.ts";
 import type { CausalRecord } from "./version.ts";
 
 /**

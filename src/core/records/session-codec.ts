@@ -3,11 +3,12 @@
  * docs/internals/protocol/tokens.md). Each actor is written once, because a session's keys mostly share a few
  * coordinators.
  */
-import { ByteReader } from "../base/byte-reader.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
+
 import { byteString } from "../base/bytes.ts";
 import type { ActorId } from "../base/ids.ts";
 import { EPOCH_MAX, SESSION_ENTRIES_MAX, SESSION_LIFE_MS, STAMP_MAX } from "../base/limits.ts";
+import { ByteReader } from "../encoding/byte-reader.ts";
+import { ByteWriter } from "../encoding/byte-writer.ts";
 import { validateContext } from "./context.ts";
 import {
   NEW_SESSION,

@@ -1,11 +1,11 @@
 /** The two batch formats: JSON with base64 values, and MessagePack with binary values. */
 
 import { encode } from "@msgpack/msgpack";
-import type { ReadLimits, StrangeValues } from "../../cluster/peers/msgpack-reader.ts";
+import type { ReadLimits, StrangeValues } from "../../cluster/peers/wire/msgpack-reader.ts";
 import { base64Decode } from "../../core/base/bytes.ts";
-import { WrittenNumber } from "../../core/base/json-numbers.ts";
 import { BATCH_BYTES_MAX, BATCH_OPS_MAX, METADATA_BYTES_MAX } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { WrittenNumber } from "../../core/encoding/json-numbers.ts";
 import { HttpProblem } from "../message/problem.ts";
 import type { Segment } from "../message/segments.ts";
 import { quality } from "../request/accept.ts";

@@ -1,6 +1,7 @@
 /** One decoded operation of a batch as an input of the service. Getters throw a Refusal for a malformed field. */
-import { numberOf, WrittenNumber } from "../../core/base/json-numbers.ts";
+
 import { METADATA_BYTES_MAX } from "../../core/base/limits.ts";
+import { numberOf, WrittenNumber } from "../../core/encoding/json-numbers.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
 import type { BatchItemInput, Expiry } from "../../service/inputs.ts";
 import { invalid, type Refusal } from "../../service/refusal.ts";

@@ -1,6 +1,6 @@
 import { byteString, utf8Decode } from "../../core/base/bytes.ts";
-import { parseJson } from "../../core/base/json-numbers.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { badRequest } from "../message/problem.ts";
 import {
   asItem,

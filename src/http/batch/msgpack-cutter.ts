@@ -2,7 +2,7 @@ import {
   MsgpackReader,
   type ReadLimits,
   type StrangeValues,
-} from "../../cluster/peers/msgpack-reader.ts";
+} from "../../cluster/peers/wire/msgpack-reader.ts";
 import { byteString, concatBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import { badRequest, type HttpProblem } from "../message/problem.ts";

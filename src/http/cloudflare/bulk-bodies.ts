@@ -1,13 +1,13 @@
 /** Parsers of the bodies of bulk requests. They need no request, and throw HttpProblem 4xx or Refusal. */
 
 import { base64Decode, utf8Decode, utf8Encode, utf8Length } from "../../core/base/bytes.ts";
-import { JsonNesting } from "../../core/base/json-nesting.ts";
 import {
   CLOUDFLARE_BULK_GET_KEYS_MAX,
   CLOUDFLARE_BULK_KEYS_MAX,
   METADATA_BYTES_MAX,
 } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { JsonNesting } from "../../core/encoding/json-nesting.ts";
 import type { Expiry } from "../../service/inputs.ts";
 import { Refusal } from "../../service/refusal.ts";
 import { type BatchItem, Scratch } from "../batch/batch-cutter.ts";

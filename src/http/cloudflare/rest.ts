@@ -1,6 +1,7 @@
 /** Cloudflare's KV REST API: its paths and the form of its responses. */
-import { parseJson } from "../../core/base/json-numbers.ts";
+
 import { CLOUDFLARE_LIST_LIMIT_MIN, LIST_LIMIT_MAX } from "../../core/base/limits.ts";
+import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { CLOUDFLARE_NAMESPACES } from "../message/paths.ts";
 import { HttpProblem, problemOf } from "../message/problem.ts";

@@ -3,7 +3,6 @@
  * error texts, so those of limits begin as Cloudflare's do.
  */
 import { utf8Decode, utf8Length } from "../../core/base/bytes.ts";
-import { numberOf } from "../../core/base/json-numbers.ts";
 import { checkKeyText, isKeyTooLong } from "../../core/base/key-rules.ts";
 import {
   CLOUDFLARE_CACHE_SECONDS_MIN,
@@ -14,6 +13,7 @@ import {
   STALE_SECONDS_MAX,
 } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { numberOf } from "../../core/encoding/json-numbers.ts";
 import type { Expiry } from "../../service/inputs.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import type { Query } from "../request/target.ts";

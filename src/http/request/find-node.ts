@@ -1,6 +1,7 @@
 /** Resolves the short names that operators use for nodes instead of 32-digit ids. */
-import { editDistance } from "../../core/base/edit-distance.ts";
+
 import type { NodeId } from "../../core/base/ids.ts";
+import { editDistance } from "../../core/text/edit-distance.ts";
 import {
   describeNode,
   ID_DIGITS_MIN,
@@ -9,7 +10,7 @@ import {
   nodesNamed,
   plainName,
   SHORT_ID_DIGITS,
-} from "../../core/base/node-names.ts";
+} from "../../core/text/node-names.ts";
 import { badRequest } from "../message/problem.ts";
 
 /** @throws HttpProblem 400 unless exactly one node has this name, naming the candidates. */

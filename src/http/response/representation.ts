@@ -2,10 +2,10 @@
 import { etagOfRevision } from "../../core/atomic/revision.ts";
 import { byteString, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
-import { parseJson } from "../../core/base/json-numbers.ts";
 import { checkContentType, encodeMetadata } from "../../core/base/key-rules.ts";
-import { Memo } from "../../core/base/memo.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { Memo } from "../../core/collections/memo.ts";
+import { parseJson } from "../../core/encoding/json-numbers.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { etagOfCounter } from "../../core/records/counter.ts";

@@ -1,6 +1,6 @@
 /** Renders the events of a watch as server-sent events (api.md, "Watch"). */
 import { base64Digits, concatBytes, utf8Encode } from "../../core/base/bytes.ts";
-import { Memo } from "../../core/base/memo.ts";
+import { Memo } from "../../core/collections/memo.ts";
 import type { KeyEvent, WatchEvent } from "../../replication/watch/events.ts";
 import { metadataJson, servedContentType } from "./representation.ts";
 

@@ -5,9 +5,9 @@
 import type { z } from "zod";
 import { NO_ORDER, type RebalanceOrder } from "../../cluster/rebalance/control.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { type NamedNode, nodesNamed } from "../../core/base/node-names.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import { canonicalPolicyText } from "../../core/layout/placement-policy.ts";
+import { type NamedNode, nodesNamed } from "../../core/text/node-names.ts";
 import { badRequest, HttpProblem } from "../message/problem.ts";
 import type { orderBody } from "../openapi/admin-bodies.ts";
 import { findNode, shortId } from "../request/find-node.ts";

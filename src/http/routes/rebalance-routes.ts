@@ -5,7 +5,7 @@ import type {
   OrderRefusal,
   RebalanceControl,
 } from "../../cluster/rebalance/control.ts";
-import type { NamedNode } from "../../core/base/node-names.ts";
+import type { NamedNode } from "../../core/text/node-names.ts";
 import { notFormed } from "../../service/refusal.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
 import { HttpProblem, unavailable } from "../message/problem.ts";

@@ -3,8 +3,8 @@
  * records. The roots cost 18 bytes per shared shard. Below them, only subtrees that differ are requested.
  */
 
-import type { MessageKind, PeerError, WireFields } from "../../cluster/peers/peer-channel.ts";
-import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
+import type { MessageKind, PeerError, WireFields } from "../../cluster/peers/wire/peer-channel.ts";
+import { estimateWireBytes } from "../../cluster/peers/wire/peer-codec.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { ANTI_ENTROPY_WHOLE_ROWS_MAX, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";

@@ -1,6 +1,6 @@
 /** Anti-entropy: runs background rounds that bring replicas into sync, and handles the rounds of peers. */
 
-import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import {
   ANTI_ENTROPY_BYTES_PER_SECOND,

@@ -3,7 +3,7 @@
  * version and the id of the secret that keys the sender's row digests. Lists of small numbers are packed into bytes.
  */
 
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   asFields,
   readArray,
@@ -11,7 +11,7 @@ import {
   readBytes,
   readInt,
   readString,
-} from "../../cluster/peers/wire-read.ts";
+} from "../../cluster/peers/wire/wire-read.ts";
 import { concatBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";

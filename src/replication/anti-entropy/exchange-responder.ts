@@ -4,7 +4,7 @@ import {
   type MessageHandlers,
   PeerError,
   type WireFields,
-} from "../../cluster/peers/peer-channel.ts";
+} from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {

@@ -2,7 +2,7 @@
 import type { AtomicOperation, AtomicResult } from "../../core/atomic/apply.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import type { Needs } from "../replica/context.ts";

@@ -1,5 +1,5 @@
 /** The peer message pass: an operation for another owner to run (docs/internals/protocol/atomic-messages.md). */
-import type { WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   appended,
   boolean,
@@ -14,7 +14,7 @@ import {
   union,
   type WireField,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import type { AtomicOperation, AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
 import { TOMBSTONE, valueSibling } from "../../core/atomic/columns.ts";
 import type { RetryId } from "../../core/atomic/operations.ts";

@@ -1,8 +1,8 @@
 /** Passes a job to another owner. Its lane makes that safe to repeat, so a slow owner is simply overtaken. */
-import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
 import type { Route } from "../routing/route.ts";
 import { slowResponseMs } from "./backoff.ts";
 import type { Job, JobOutcome } from "./job.ts";

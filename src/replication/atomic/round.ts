@@ -1,9 +1,9 @@
 /** One round: sends a vote message to the owners of a key, and waits until it is won or lost. */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_DISPUTE_MAX_MS, ATOMIC_ROUND_MIN_MS } from "../../core/base/limits.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
 import { blockOf, majorityOf } from "../../core/layout/consistency.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
 import { DiskFullError } from "../../env/disk.ts";

@@ -2,7 +2,7 @@
 import { ballotOf, promiseOf, termOf } from "../../core/atomic/columns.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ATOMIC_COLD_MS, ATOMIC_TERMS_MAX } from "../../core/base/limits.ts";
-import { RecentMap } from "../../core/base/recent-map.ts";
+import { RecentMap } from "../../core/collections/recent-map.ts";
 import { newestStamp } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { Needs } from "../replica/context.ts";

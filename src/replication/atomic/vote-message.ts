@@ -1,6 +1,6 @@
 /** The peer message vote (docs/internals/protocol/atomic-messages.md). */
-import type { WireFields } from "../../cluster/peers/peer-channel.ts";
-import { readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
+import { readBoolean, readBytes, readInt } from "../../cluster/peers/wire/wire-read.ts";
 
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";

@@ -1,5 +1,5 @@
 /** The peer message that reads a window of the ring for a cluster backup (docs/internals/protocol/data-messages.md). */
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   asFields,
   readArray,
@@ -7,7 +7,7 @@ import {
   readBytes,
   readBytesOrNull,
   readInt,
-} from "../../cluster/peers/wire-read.ts";
+} from "../../cluster/peers/wire/wire-read.ts";
 import {
   boolean,
   int,
@@ -15,7 +15,7 @@ import {
   text,
   type WireField,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { compareBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";

@@ -13,7 +13,7 @@ import {
   struct,
   text,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { bytesToHex, compareBytes, hexToBytes } from "../../core/base/bytes.ts";
 import { BACKUP_PAGE_BYTES, BACKUP_PAGE_ROWS, MEMBERS_MAX } from "../../core/base/limits.ts";
 import type { MemberPosition } from "../../core/records/backup-entry.ts";

@@ -1,5 +1,5 @@
 /** Asks all storage members for their part of one page of a backup, and judges what the silent ones may hold. */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { BACKUP_WINDOW_TIMEOUT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";

@@ -1,5 +1,5 @@
 /** Names this node's changed keys, and reads its rows of named keys, for an incremental backup. */
-import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import { keyAfter } from "../../core/base/bytes.ts";
 import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";
 import { type Key, positionOf, RING_POSITIONS } from "../../core/base/key.ts";

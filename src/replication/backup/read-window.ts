@@ -1,5 +1,5 @@
 /** Reads this node's rows or hints in a window of the ring, for a cluster backup. */
-import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NamespaceId, NodeId, PartitionId } from "../../core/base/ids.ts";
 import { positionOf, RING_POSITIONS } from "../../core/base/key.ts";
 import {

@@ -3,8 +3,8 @@
  * travel in lanes of their own and give peers the time that a whole slice takes.
  */
 
-import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
-import type { PeerLag } from "../../cluster/peers/peer-lag.ts";
+import type { PeerLag } from "../../cluster/peers/lanes/peer-lag.ts";
+import type { PeerChannel } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { FALLBACK_AFTER_MIN_MS, SLICE_FALLBACK_AFTER_MIN_MS } from "../../core/base/limits.ts";
 import { Reader } from "../get/reader.ts";

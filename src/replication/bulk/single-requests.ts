@@ -1,8 +1,8 @@
 /** Tracks whether this node, or a peer that it sends slices to, is serving single requests. */
 
-import { call, controlMessage, serve } from "../../cluster/peers/control-message.ts";
-import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
-import { flag, noFields, single } from "../../cluster/peers/wire-struct.ts";
+import { call, controlMessage, serve } from "../../cluster/peers/wire/control-message.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/wire/peer-channel.ts";
+import { flag, noFields, single } from "../../cluster/peers/wire/wire-struct.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS, SLICE_YIELD_FOR_MS } from "../../core/base/limits.ts";
 import type { Needs } from "../replica/context.ts";

@@ -1,6 +1,6 @@
 /** Explains where a key is stored: asks each owner for its record, and the fallbacks for undelivered hints. */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { describeAtomic } from "../../core/atomic/describe.ts";
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { actorIdToHex, type NodeId } from "../../core/base/ids.ts";

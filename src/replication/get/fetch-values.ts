@@ -1,6 +1,6 @@
 /** Fetches the values that a quorum read did not bring: it asks one replica for values and the others for digests. */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { largeBytesOf } from "../../core/records/large-value.ts";

@@ -1,6 +1,6 @@
 /** Read repair: sends the merged record to replicas that were behind. Only sessions wait for it (reader.ts). */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { READ_REPAIRS_MAX, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";

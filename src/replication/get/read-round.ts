@@ -3,7 +3,7 @@
  * left. One node returns the values, the others only contexts and dots (a digest read; DeCandia et al. 2007, 4.5).
  */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
@@ -11,7 +11,7 @@ import {
   FALLBACK_AFTER_MIN_MS,
   FALLBACK_READS_MAX,
 } from "../../core/base/limits.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
 import type { QuorumGroup, Requirement } from "../../core/layout/consistency.ts";
 import { QuorumTally } from "../../core/layout/quorum.ts";
 import { reaches, type SessionDemand } from "../../core/records/session.ts";

@@ -1,6 +1,15 @@
 /** The reads of several gets in one message (docs/internals/protocol/data-messages.md). */
-import type { MessageContext, WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBoolean, readBytesOrNull, readInt } from "../../cluster/peers/wire-read.ts";
+import type {
+  MessageContext,
+  WireFields,
+  WireValue,
+} from "../../cluster/peers/wire/peer-channel.ts";
+import {
+  readArray,
+  readBoolean,
+  readBytesOrNull,
+  readInt,
+} from "../../cluster/peers/wire/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

@@ -1,5 +1,5 @@
 /** Hinted handoff of a single hint: finds out which owners have it and sends it to those that need it. */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";

@@ -3,7 +3,7 @@
  * includes the hints that the owner keeps for others, and does not identify the database that responds.
  */
 
-import { wireStruct } from "../../cluster/peers/wire-struct.ts";
+import { wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
 import { encodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import {

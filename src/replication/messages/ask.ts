@@ -1,6 +1,6 @@
 /** Sends a declared message and decodes its response. Puts and gets use the channel directly, to save a promise. */
 
-import { PeerError, type SendOptions } from "../../cluster/peers/peer-channel.ts";
+import { PeerError, type SendOptions } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Needs } from "../replica/context.ts";
 import type { DataMessage } from "./declaration.ts";

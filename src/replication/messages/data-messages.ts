@@ -3,8 +3,12 @@
  * body of record-codec.ts.
  */
 
-import { PeerError, type WireFields, type WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readBoolean, readBytes, readInt, readString } from "../../cluster/peers/wire-read.ts";
+import {
+  PeerError,
+  type WireFields,
+  type WireValue,
+} from "../../cluster/peers/wire/peer-channel.ts";
+import { readBoolean, readBytes, readInt, readString } from "../../cluster/peers/wire/wire-read.ts";
 import {
   boolean,
   bytes,
@@ -14,7 +18,7 @@ import {
   nullable,
   type WireCodec,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { bytesFromByteString, equalBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
@@ -27,8 +31,8 @@ import {
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { checkKeyText } from "../../core/base/key-rules.ts";
 import { DIGEST_INLINE_BYTES, KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../../core/base/limits.ts";
-import { Memo } from "../../core/base/memo.ts";
 import { keptBytes, passingBytes } from "../../core/base/slab.ts";
+import { Memo } from "../../core/collections/memo.ts";
 import { LARGE_NAME_BYTES } from "../../core/records/large-value.ts";
 import {
   decodeHead,

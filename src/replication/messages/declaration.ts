@@ -1,7 +1,11 @@
 /** Declares data messages: those that name keys or shards, or show rows. data-guard.ts makes the declared checks. */
 
-import type { Handler } from "../../cluster/peers/control-message.ts";
-import type { MessageKind, ServedMessage, WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { Handler } from "../../cluster/peers/wire/control-message.ts";
+import type {
+  MessageKind,
+  ServedMessage,
+  WireFields,
+} from "../../cluster/peers/wire/peer-channel.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";

@@ -1,7 +1,7 @@
 /** A forwarded put and its outcome (docs/internals/protocol/data-messages.md). */
 
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBytes, readInt, readString } from "../../cluster/peers/wire-read.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+import { readArray, readBytes, readInt, readString } from "../../cluster/peers/wire/wire-read.ts";
 import {
   boolean,
   bytes,
@@ -14,7 +14,7 @@ import {
   text,
   type WireField,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { bytesFromByteString, bytesToHex, hexToBytes } from "../../core/base/bytes.ts";
 import { FormatError } from "../../core/base/errors.ts";
 import type { Hasher } from "../../core/base/hasher.ts";

@@ -1,8 +1,8 @@
 /** The fields of the peer messages about hints (docs/internals/protocol/data-messages.md). */
 import { readNodeId } from "../../cluster/members/member-entry.ts";
-import type { WireFields } from "../../cluster/peers/peer-channel.ts";
-import { readInt } from "../../cluster/peers/wire-read.ts";
-import { list, nodeId, single, wireStruct } from "../../cluster/peers/wire-struct.ts";
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
+import { readInt } from "../../cluster/peers/wire/wire-read.ts";
+import { list, nodeId, single, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { COPIES_MAX } from "../../core/base/limits.ts";
 import { ACK, addressed, decodeWrite, WRITE, type WriteMessage } from "./data-messages.ts";

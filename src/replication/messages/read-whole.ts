@@ -1,7 +1,11 @@
 /**
  * Reads a record whose values together may exceed the size of a peer message, since a merge of siblings has no limit.
  */
-import { type MessageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import {
+  type MessageKind,
+  PeerError,
+  type WireFields,
+} from "../../cluster/peers/wire/peer-channel.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

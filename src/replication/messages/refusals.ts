@@ -1,5 +1,5 @@
 /** The refusals that the handlers of peer messages share. */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 
 export function tooOld(): PeerError {
   return new PeerError("refused", "expired", "The message is too old");

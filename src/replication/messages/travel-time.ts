@@ -1,4 +1,4 @@
-import type { MessageContext } from "../../cluster/peers/peer-channel.ts";
+import type { MessageContext } from "../../cluster/peers/wire/peer-channel.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";
 import { recordBytes } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";

@@ -3,7 +3,7 @@
  * until the quorum is reached, out of reach, or timed out. REQUIRES: the record's large values are kept until then.
  */
 
-import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {
@@ -12,7 +12,7 @@ import {
   PIECE_WINDOW_MIN,
   VALUE_WRITE_WAIT_MS,
 } from "../../core/base/limits.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
 import { firstOwnerFor } from "../../core/layout/fallbacks.ts";
 import { type AckCounts, WriteTally } from "../../core/layout/quorum.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";

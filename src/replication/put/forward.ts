@@ -3,7 +3,7 @@
  * previous one certainly did not execute the put.
  */
 
-import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
+import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import { firstOwnerFor, nextFallback } from "../../core/layout/fallbacks.ts";

@@ -2,7 +2,7 @@
  * Runs a put at its coordinator: plan, check (put-check.ts), write, commit, and send to the other owners (spread.ts).
  * One synchronous step reads the row, assigns the dot and writes the row.
  */
-import { LogLimiter } from "../../cluster/peers/log-limiter.ts";
+import { LogLimiter } from "../../cluster/peers/auth/log-limiter.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { SIBLINGS_WARN } from "../../core/base/limits.ts";

@@ -5,7 +5,7 @@
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { FALLBACK_AFTER_MIN_MS, HEAVY_RECORD_BYTES } from "../../core/base/limits.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
 import { encodeBody } from "../../core/records/record-codec.ts";
 import { decodeAck, WRITE } from "../messages/data-messages.ts";
 import { nullIfUnknownKind } from "../messages/refusals.ts";

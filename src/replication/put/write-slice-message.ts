@@ -1,6 +1,6 @@
 /** The writes of several puts in one message, with one ack (docs/internals/protocol/data-messages.md). */
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+import { readArray, readBytes, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type NamespaceId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

@@ -2,7 +2,7 @@
  * Frees the expired values of namespaces that take more space than their quota, without waiting for the grace period
  * (docs/decisions/0093-freeing-expired-values.md). A shard's first owner finds them, and asks the other owners.
  */
-import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import { equalBytes, keyAfter } from "../../core/base/bytes.ts";
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

@@ -9,7 +9,7 @@ import {
   noFields,
   single,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { KEY_BYTES_MAX, REAP_KEYS_MAX } from "../../core/base/limits.ts";
 import { DIGEST_BYTES } from "../../storage/contract/row-digest.ts";
 import { dataMessage } from "../messages/declaration.ts";

@@ -4,8 +4,8 @@
  * backup from a row that only the backup still has (core/records/restored.ts).
  */
 
-import { readU64, writeU64 } from "../../core/base/big-endian.ts";
 import type { PartitionId } from "../../core/base/ids.ts";
+import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Stamp } from "../../core/records/version.ts";
 import type { MetaStore, MetaValues } from "../../env/meta-store.ts";

@@ -8,8 +8,8 @@
  * `act` is 0 to reap the record and 1 to compact its context. Each owner decides which context entries to drop from the
  * list of all actors in use, 16 bytes each.
  */
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+import { readArray, readBytes, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import {
   count,
   flat,
@@ -19,7 +19,7 @@ import {
   unusedNumber,
   type WireField,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { ActorId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

@@ -1,5 +1,5 @@
 /** Handles requests from the reapers of other nodes. */
-import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import { shardsOf } from "./horizon-exchange.ts";
 import { type Reaping, reapHere } from "./reap-acts.ts";

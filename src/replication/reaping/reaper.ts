@@ -7,7 +7,7 @@
  * which asks every storage member about the whole batch. Only a shard's first owner does so, to avoid duplicate work.
  */
 
-import { PeerError, type SendOptions } from "../../cluster/peers/peer-channel.ts";
+import { PeerError, type SendOptions } from "../../cluster/peers/wire/peer-channel.ts";
 import { utf8Decode } from "../../core/base/bytes.ts";
 import { type ActorId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import { makeKey, RING_POSITIONS } from "../../core/base/key.ts";

@@ -1,5 +1,5 @@
 /** Wires up tombstone garbage collection: this node's reaper and the handlers for the reapers of its peers. */
-import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import { CONTEXT_ENTRIES_COMPACT } from "../../core/base/limits.ts";
 import type { MachineClock } from "../../env/clock.ts";
 import type { Worker } from "../../env/worker.ts";

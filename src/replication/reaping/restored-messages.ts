@@ -6,8 +6,8 @@
  *
  * An owner that cannot report on a key yet sends nil as the horizon.
  */
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+import { readArray, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
 import { RESTORED_KEYS_AT_ONCE } from "../../core/base/limits.ts";

@@ -6,7 +6,7 @@
  * The worker first moves all rows to a side table, in batches. It then makes passes over that table until it is empty.
  */
 
-import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { decideRestoredAtomic } from "../../core/atomic/restored.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

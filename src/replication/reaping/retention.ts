@@ -4,9 +4,10 @@
  * can be resumed for a third of the grace period. So an owner must have held the row for half of it, and the shard must
  * have had the same read owners for as long: a watcher need not have heard the next owners during a long move.
  */
-import { readU64, writeU64 } from "../../core/base/big-endian.ts";
+
 import type { PartitionId } from "../../core/base/ids.ts";
 import { QUIET_LIVES } from "../../core/base/limits.ts";
+import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { isSameSet } from "../../core/layout/shard-owners.ts";
 import { QuietRows, type Sample } from "../../core/records/quiet.ts";

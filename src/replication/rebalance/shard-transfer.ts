@@ -1,5 +1,5 @@
 /** This node's part in a rebalance: it copies the shards that it gains and hands over those that it loses. */
-import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   type Obstacle,
   obstacle,

@@ -1,13 +1,13 @@
 /** Remembers how far each peer's database has advanced, so that a stale copy can detect itself (copy-check.ts). */
 
-import { controlMessage, serve } from "../../cluster/peers/control-message.ts";
-import type { MessageHandlers } from "../../cluster/peers/peer-channel.ts";
-import { count, exactBytes, optional, wireStruct } from "../../cluster/peers/wire-struct.ts";
-import { readU64, writeU64 } from "../../core/base/big-endian.ts";
-import { BoundedMap } from "../../core/base/bounded-map.ts";
+import { controlMessage, serve } from "../../cluster/peers/wire/control-message.ts";
+import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
+import { count, exactBytes, optional, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
 import { bytesToHex, compareBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { ACTORS_SEEN_MAX } from "../../core/base/limits.ts";
+import { BoundedMap } from "../../core/collections/bounded-map.ts";
+import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
 import type { Clock } from "../../env/clock.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import { DATABASE_OF_META, DATABASE_SEEN_META } from "../../storage/contract/meta-names.ts";

@@ -3,8 +3,8 @@
  * Its owners do not count towards reads until an operator accepts the loss (replica/restore-gaps.ts).
  */
 
-import { type ControlMessage, call, serve } from "../../cluster/peers/control-message.ts";
-import { type MessageHandlers, PeerError } from "../../cluster/peers/peer-channel.ts";
+import { type ControlMessage, call, serve } from "../../cluster/peers/wire/control-message.ts";
+import { type MessageHandlers, PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";

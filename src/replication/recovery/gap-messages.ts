@@ -2,7 +2,7 @@
  * The messages with which the nodes of a restored cluster compare their backups (docs/internals/protocol/reaping.md).
  */
 
-import { controlMessage } from "../../cluster/peers/control-message.ts";
+import { controlMessage } from "../../cluster/peers/wire/control-message.ts";
 import {
   boolean,
   count,
@@ -10,7 +10,7 @@ import {
   nullable,
   type WireField,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { ShardSet } from "../replica/shard-set.ts";
 
 export interface HoldingsReport {

@@ -5,8 +5,15 @@
  * actors that it knows, so that this knowledge survives the loss of a disk.
  */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
-import { flag, int, list, nodeId, struct, wireStruct } from "../../cluster/peers/wire-struct.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
+import {
+  flag,
+  int,
+  list,
+  nodeId,
+  struct,
+  wireStruct,
+} from "../../cluster/peers/wire/wire-struct.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";

@@ -1,5 +1,5 @@
 /** Scans other owners and merges their rows page by page, for a database that may have lost data (recovery.ts). */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { keyAfter } from "../../core/base/bytes.ts";
 import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

@@ -7,9 +7,9 @@
  * generations in layout order, a byte or two each, so that the hot path neither encodes ids nor looks them up.
  */
 
-import { readU64, writeU64 } from "../../core/base/big-endian.ts";
 import { bytesFromByteString } from "../../core/base/bytes.ts";
 import { type ActorId, actorIdFromBytes, type NodeId, parseNodeId } from "../../core/base/ids.ts";
+import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { MetaStore } from "../../env/meta-store.ts";

@@ -1,8 +1,8 @@
 /** All that the modules of replication share. Each module declares the part that it uses, as `Needs` or a group. */
 
 import type { Membership } from "../../cluster/members/membership.ts";
-import type { PeerChannel } from "../../cluster/peers/peer-channel.ts";
-import type { PeerLag } from "../../cluster/peers/peer-lag.ts";
+import type { PeerLag } from "../../cluster/peers/lanes/peer-lag.ts";
+import type { PeerChannel } from "../../cluster/peers/wire/peer-channel.ts";
 import type { TimeSource } from "../../cluster/time/time-source.ts";
 import type { ReceiptLimits } from "../../core/atomic/ledger.ts";
 import type { NodeId, PartitionId, RegionId } from "../../core/base/ids.ts";

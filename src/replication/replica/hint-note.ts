@@ -1,8 +1,9 @@
 /** The local, unreplicated note beside a hint's record (docs/internals/storage-format.md, "Notes of hints"). */
-import { ByteReader } from "../../core/base/byte-reader.ts";
-import { ByteWriter } from "../../core/base/byte-writer.ts";
+
 import { FormatError } from "../../core/base/errors.ts";
 import { COPIES_MAX } from "../../core/base/limits.ts";
+import { ByteReader } from "../../core/encoding/byte-reader.ts";
+import { ByteWriter } from "../../core/encoding/byte-writer.ts";
 
 export interface HintNote {
   /** The largest W of the puts merged into the row. Custody lasts until that many owners hold the record. */

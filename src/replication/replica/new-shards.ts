@@ -2,8 +2,9 @@
  * The shards that this node will own but has not copied yet. Until it has all of them it must not report a key as
  * absent: its rows join a merge, but do not count towards a quorum.
  */
-import { readU64, writeU64 } from "../../core/base/big-endian.ts";
+
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
+import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ShardOwners } from "../../core/layout/shard-owners.ts";
 import type { MetaStore } from "../../env/meta-store.ts";

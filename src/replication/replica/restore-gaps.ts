@@ -4,8 +4,8 @@
  * recovery/gap-check.ts compares the backups and updates this state.
  */
 import { decode, encode } from "@msgpack/msgpack";
-import type { WireValue } from "../../cluster/peers/peer-channel.ts";
-import { asFields } from "../../cluster/peers/wire-read.ts";
+import type { WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+import { asFields } from "../../cluster/peers/wire/wire-read.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { MetaStore } from "../../env/meta-store.ts";

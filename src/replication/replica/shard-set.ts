@@ -1,5 +1,5 @@
-import type { WireFields } from "../../cluster/peers/peer-channel.ts";
-import { asFields, readBytes, readString } from "../../cluster/peers/wire-read.ts";
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
+import { asFields, readBytes, readString } from "../../cluster/peers/wire/wire-read.ts";
 import { equalBytes } from "../../core/base/bytes.ts";
 import type { PartitionId } from "../../core/base/ids.ts";
 import { PARTITIONS_MAX, POLICIES_MAX } from "../../core/base/limits.ts";

@@ -1,4 +1,4 @@
-import { type Listed, NO_POSITION, Roster } from "../../core/base/roster.ts";
+import { type Listed, NO_POSITION, Roster } from "../../core/collections/roster.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 
 /** Something with a deadline. */

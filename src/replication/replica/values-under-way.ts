@@ -2,11 +2,12 @@
  * Large values in transit between nodes. Storage deletes a file that no row refers to, so a request that has read or
  * sent a record pins its values here until its deadline.
  */
-import { BoundedMap } from "../../core/base/bounded-map.ts";
+
 import type { NodeId } from "../../core/base/ids.ts";
 import { PIECES_FROM_PEER_MAX, PUSHED_VALUES_MAX } from "../../core/base/limits.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
-import { Semaphore } from "../../core/base/semaphore.ts";
+import { BoundedMap } from "../../core/collections/bounded-map.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
+import { Semaphore } from "../../core/collections/semaphore.ts";
 import { largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, Dot, LargeValue } from "../../core/records/version.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";

@@ -1,5 +1,5 @@
 /** Hands orphaned rows to one owner: asks which it lacks, pushes those, and asks again. */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { Obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { REQUEST_TIMEOUT_DEFAULT_MS, REQUEST_TIMEOUT_MAX_MS } from "../../core/base/limits.ts";

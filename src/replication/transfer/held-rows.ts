@@ -4,9 +4,13 @@
  *     heldRows       [version, [ns, key, head, ns, key, head, ..]]   -> [lacking ..]     indexes, ascending
  *     manyHeldRows   the same, for more rows than version 0.2.0 accepts
  */
-import { type MessageKind, PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readInt } from "../../cluster/peers/wire-read.ts";
-import { int, plain, wireStruct } from "../../cluster/peers/wire-struct.ts";
+import {
+  type MessageKind,
+  PeerError,
+  type WireFields,
+} from "../../cluster/peers/wire/peer-channel.ts";
+import { readArray, readInt } from "../../cluster/peers/wire/wire-read.ts";
+import { int, plain, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";

@@ -1,4 +1,4 @@
-import type { PeerError } from "../../cluster/peers/peer-channel.ts";
+import type { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 

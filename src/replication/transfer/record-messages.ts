@@ -2,15 +2,15 @@
  * Codecs of the messages that carry records by key (docs/internals/protocol/anti-entropy.md). Each request begins with
  * the layout version and the id of the secret that keys the sender's row digests.
  */
-import type { WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   asFields,
   readArray,
   readBytes,
   readInt,
   readString,
-} from "../../cluster/peers/wire-read.ts";
-import { single, unusedNumber } from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-read.ts";
+import { single, unusedNumber } from "../../cluster/peers/wire/wire-struct.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";

@@ -1,7 +1,7 @@
 /** Copies shards from one owner, and proves that every row it had at the time of the request is now durable here. */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
-import { estimateWireBytes } from "../../cluster/peers/peer-codec.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
+import { estimateWireBytes } from "../../cluster/peers/wire/peer-codec.ts";
 import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { type Key, RING_POSITIONS } from "../../core/base/key.ts";

@@ -6,7 +6,7 @@
  *     unitRows   [version, keyId, [[policy, partition, after, sums] ..], [rowsMax, bytesMax, [wantsBodies ..]]]
  *                -> [[counts, next, [ns, key, head, ns, key, head, ..], [body ..]] ..]    for the first shards
  */
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
 import {
   asFields,
   badField,
@@ -16,7 +16,7 @@ import {
   readBytesOrNull,
   readInt,
   readString,
-} from "../../cluster/peers/wire-read.ts";
+} from "../../cluster/peers/wire/wire-read.ts";
 import type { PartitionId } from "../../core/base/ids.ts";
 import { RING_POSITIONS } from "../../core/base/key.ts";
 import {

@@ -1,5 +1,5 @@
 /** The source side of a rebalance: lists a shard's rows for its future owner (shard-rows.ts). */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { PartitionId } from "../../core/base/ids.ts";
 import { type Key, partitionOf } from "../../core/base/key.ts";
 import {

@@ -1,4 +1,4 @@
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
 import type { Throttle } from "../replica/throttle.ts";

@@ -1,4 +1,4 @@
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import {
   PIECE_BYTES,
@@ -6,7 +6,7 @@ import {
   PIECE_WINDOW_MIN,
   PUSHED_VALUE_KEPT_MS,
 } from "../../core/base/limits.ts";
-import { NO_POSITION } from "../../core/base/roster.ts";
+import { NO_POSITION } from "../../core/collections/roster.ts";
 import type { LargeValue } from "../../core/records/version.ts";
 import { freeBytes } from "../../env/free-bytes.ts";
 import type { TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";

@@ -1,4 +1,4 @@
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import { within } from "../../env/worker.ts";

@@ -3,7 +3,7 @@
  * small, and the receiver controls the rate.
  */
 
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";

@@ -1,4 +1,4 @@
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import {

@@ -5,9 +5,9 @@ import {
   type MessageKind,
   PeerError,
   type WireFields,
-} from "../../cluster/peers/peer-channel.ts";
-import { readBytes } from "../../cluster/peers/wire-read.ts";
-import { exactBytes, flag, int, mapped, wireStruct } from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/peer-channel.ts";
+import { readBytes } from "../../cluster/peers/wire/wire-read.ts";
+import { exactBytes, flag, int, mapped, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
 import { bytesToHex, hexToBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import {

@@ -1,7 +1,7 @@
 /** Receives the pieces that a peer pushes ahead of a put's record. No row is written until the record arrives. */
 
-import { serve } from "../../cluster/peers/control-message.ts";
-import type { MessageContext, MessageHandlers } from "../../cluster/peers/peer-channel.ts";
+import { serve } from "../../cluster/peers/wire/control-message.ts";
+import type { MessageContext, MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { PIECE_WINDOW_MAX } from "../../core/base/limits.ts";
 import type { Guard } from "../messages/declaration.ts";

@@ -1,9 +1,9 @@
 /** The peer messages that send a large value ahead of its record (docs/internals/protocol/data-messages.md). */
 
-import { controlMessage } from "../../cluster/peers/control-message.ts";
-import { PeerError, type WireFields } from "../../cluster/peers/peer-channel.ts";
-import { badField, readBoolean, readBytes, readInt } from "../../cluster/peers/wire-read.ts";
-import { flag, noFields, single } from "../../cluster/peers/wire-struct.ts";
+import { controlMessage } from "../../cluster/peers/wire/control-message.ts";
+import { PeerError, type WireFields } from "../../cluster/peers/wire/peer-channel.ts";
+import { badField, readBoolean, readBytes, readInt } from "../../cluster/peers/wire/wire-read.ts";
+import { flag, noFields, single } from "../../cluster/peers/wire/wire-struct.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
 import { PIECE_BYTES, VALUE_BYTES_MAX } from "../../core/base/limits.ts";

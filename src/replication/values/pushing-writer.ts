@@ -3,8 +3,8 @@
  * a node fetches whatever it lacks when the record arrives, so no failure here fails the put.
  */
 
-import { call } from "../../cluster/peers/control-message.ts";
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { call } from "../../cluster/peers/wire/control-message.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { PIECE_BYTES, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";

@@ -1,4 +1,4 @@
-import type { WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { withoutValues } from "../../core/records/record.ts";
 import {

@@ -1,6 +1,6 @@
 /** Sends a record that another node is to merge. */
 
-import type { MessageKind, WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { MessageKind, WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { HEAVY_RECORD_BYTES } from "../../core/base/limits.ts";
 import { hasLargeValue } from "../../core/records/large-value.ts";

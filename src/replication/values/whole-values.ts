@@ -1,5 +1,5 @@
 /** Nodes of 0.1.0 cannot fetch pieces, so messages to them carry large values whole. */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { PIECE_BYTES } from "../../core/base/limits.ts";
 import { hasLargeValue, largeValueOf } from "../../core/records/large-value.ts";

@@ -1,6 +1,6 @@
 /** The peer message `changes` (docs/internals/protocol/watch-messages.md): which keys have changed at one node. */
-import type { WireFields, WireValue } from "../../cluster/peers/peer-channel.ts";
-import { readArray, readBoolean, readInt } from "../../cluster/peers/wire-read.ts";
+import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
+import { readArray, readBoolean, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import {
   bytes,
   checked,
@@ -11,7 +11,7 @@ import {
   nullable,
   struct,
   wireStruct,
-} from "../../cluster/peers/wire-struct.ts";
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { compareBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type ActorId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";

@@ -2,7 +2,7 @@
  * The source of changes on a storage node (rules 1 to 3 of docs/internals/watch.md). It names the keys whose rows were
  * written above a sequence, and remembers no asker.
  */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import { valueSiblingOf } from "../../core/atomic/columns.ts";
 import {
   CHANGES_QUESTIONS_MAX,

@@ -1,5 +1,5 @@
 /** The peer message `confirm`: a read of an owner's own row, whose response counts like an ack. */
-import type { WireFields } from "../../cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../cluster/peers/wire/peer-channel.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { CausalRecord } from "../../core/records/version.ts";

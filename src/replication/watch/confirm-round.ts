@@ -1,5 +1,5 @@
 /** One round of a confirmed read: asks every owner for its row (rules 5 and 6 of docs/internals/watch.md). */
-import { PeerError } from "../../cluster/peers/peer-channel.ts";
+import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { DIGEST_INLINE_BYTES, LARGE_VALUE_BYTES } from "../../core/base/limits.ts";

@@ -1,7 +1,7 @@
 /** Reads changed keys, and queues their states for watchers (rules 7 to 10 and 20 of docs/internals/watch.md). */
 import type { Key } from "../../core/base/key.ts";
-import { RecentMap } from "../../core/base/recent-map.ts";
-import { Semaphore } from "../../core/base/semaphore.ts";
+import { RecentMap } from "../../core/collections/recent-map.ts";
+import { Semaphore } from "../../core/collections/semaphore.ts";
 import type { HubParts } from "./hub-parts.ts";
 import { isCovered, isSameState, type KeyState } from "./key-state.ts";
 import { type SharedEvent, sharedEvent } from "./outbox.ts";

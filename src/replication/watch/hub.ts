@@ -1,7 +1,7 @@
 /** Serves the watchers of one node (docs/internals/watch.md). Without watchers it has no timer, and sends nothing. */
 import { assert } from "../../core/base/assert.ts";
 import { countMetrics, gauge, type Metric, zeros } from "../../core/base/metrics.ts";
-import { Semaphore } from "../../core/base/semaphore.ts";
+import { Semaphore } from "../../core/collections/semaphore.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { WatchEnd, Watches, WatchHandle, WatchRequest } from "./events.ts";
 import { Follower } from "./follower.ts";

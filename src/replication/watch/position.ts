@@ -1,6 +1,5 @@
 /** The id of a mark, from which a watch resumes at any node (docs/internals/watch.md, "The id"). It opens nothing. */
-import { ByteReader } from "../../core/base/byte-reader.ts";
-import { ByteWriter } from "../../core/base/byte-writer.ts";
+
 import {
   base64UrlDecode,
   base64UrlEncode,
@@ -14,6 +13,8 @@ import type { Hasher } from "../../core/base/hasher.ts";
 import type { ActorId, NodeId } from "../../core/base/ids.ts";
 import { WATCH_ID_POSITIONS_MAX } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
+import { ByteReader } from "../../core/encoding/byte-reader.ts";
+import { ByteWriter } from "../../core/encoding/byte-writer.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { NamespaceEntry } from "../../core/layout/layout.ts";
 import type { Subject } from "./subscriptions.ts";

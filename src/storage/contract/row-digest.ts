@@ -1,6 +1,6 @@
-import { writeU32 } from "../../core/base/big-endian.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { scratchBytes } from "../../core/base/slab.ts";
+import { writeU32 } from "../../core/encoding/big-endian.ts";
 
 /**
  * A row's 128-bit digest as four signed 32-bit words, most significant first. A byte array would take ten times its

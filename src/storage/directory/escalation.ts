@@ -1,5 +1,5 @@
 /** Decides what a start does when the usual repair has failed, or when the start itself has. */
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { SqliteError } from "../../env/sqlite.ts";
 import { isDamage } from "../repair/malformed-rows.ts";
 import { DataDirectoryError } from "./data-directory-error.ts";

@@ -2,7 +2,7 @@
  * An intact database of another node than the identity files name. Either of the two may be in the wrong place, so
  * only the operator can decide. The marker `NAME.adopt` makes the directory that database's node.
  */
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { ownerOf } from "./diagnosis.ts";

@@ -1,4 +1,4 @@
-import { readU64, writeU64 } from "../../core/base/big-endian.ts";
+import { readU64, writeU64 } from "../../core/encoding/big-endian.ts";
 import type { Files } from "../../env/files.ts";
 import type { Logger } from "../../env/logger.ts";
 

@@ -1,6 +1,6 @@
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { parseNodeId } from "../../core/base/ids.ts";
-import { shellWord } from "../../core/base/shell-word.ts";
+import { shellWord } from "../../core/text/shell-word.ts";
 import type { Files } from "../../env/files.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../../core/base/assert.ts";
-import { readU32, readU64, writeU32, writeU64 } from "../../core/base/big-endian.ts";
 import { keptBytes } from "../../core/base/slab.ts";
+import { readU32, readU64, writeU32, writeU64 } from "../../core/encoding/big-endian.ts";
 import { decodeRecord, encodeBody, encodeHead } from "../../core/records/record-codec.ts";
 import { digestFromBytes, writeDigest } from "../contract/row-digest.ts";
 import { MINTED_BYTES, readMinted, writeMinted } from "../tables/row-bytes.ts";

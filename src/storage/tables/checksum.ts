@@ -1,7 +1,7 @@
-import { writeU32, writeU64 } from "../../core/base/big-endian.ts";
 import { equalBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { scratchBytes } from "../../core/base/slab.ts";
+import { writeU32, writeU64 } from "../../core/encoding/big-endian.ts";
 import type { DiskRowHead, SideRow } from "../../env/disk.ts";
 import { MINTED_BYTES, writeMinted } from "./row-bytes.ts";
 import { sumOf } from "./sqlite-meta.ts";

@@ -1,7 +1,8 @@
 /** Encodes a row's node-local fields, which are checksummed and stored in front of its head. */
-import { readU32, writeU32 } from "../../core/base/big-endian.ts";
+
 import { internActorId } from "../../core/base/ids.ts";
 import { passingBytes } from "../../core/base/slab.ts";
+import { readU32, writeU32 } from "../../core/encoding/big-endian.ts";
 import type { DiskRowHead, Minted } from "../../env/disk.ts";
 import type { SqlValue } from "../../env/sqlite.ts";
 

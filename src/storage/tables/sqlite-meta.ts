@@ -4,9 +4,9 @@
  * write leaves missing or stale rows with valid checksums, so `counter`, on another page, holds a checksum of all.
  */
 
-import { writeU32 } from "../../core/base/big-endian.ts";
 import { equalBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
+import { writeU32 } from "../../core/encoding/big-endian.ts";
 import { type SqliteDatabase, SqliteError, type SqlRow } from "../../env/sqlite.ts";
 import { bytesOf } from "./row-bytes.ts";
 import type { Statements } from "./statements.ts";

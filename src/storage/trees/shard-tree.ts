@@ -1,4 +1,4 @@
-import { writeU32 } from "../../core/base/big-endian.ts";
+import { writeU32 } from "../../core/encoding/big-endian.ts";
 import type { RowDigest } from "../contract/row-digest.ts";
 
 const TWO_POW_32 = 2 ** 32;

@@ -3,10 +3,11 @@
  * PIECE_BYTES. The last piece is shorter and may be empty, which reveals truncation between two pieces. Each piece's
  * checksum covers the file's name and the piece's number.
  */
-import { readU32, writeU32 } from "../../core/base/big-endian.ts";
+
 import { bytesToHex, equalBytes, hexToBytes, utf8Encode } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { KEY_BYTES_MAX, PIECE_BYTES } from "../../core/base/limits.ts";
+import { readU32, writeU32 } from "../../core/encoding/big-endian.ts";
 import { LARGE_NAME_BYTES } from "../../core/records/large-value.ts";
 import type { RowName } from "../contract/record-store.ts";
 

@@ -2,7 +2,7 @@ import { assert } from "../../core/base/assert.ts";
 import { hexToBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
-import type { Semaphore } from "../../core/base/semaphore.ts";
+import type { Semaphore } from "../../core/collections/semaphore.ts";
 import type { LargeValue } from "../../core/records/version.ts";
 import type { ValueFile, ValueFiles } from "../../env/value-files.ts";
 import type { NamedWriter, TakenValue } from "../contract/large-values.ts";

@@ -2,7 +2,7 @@ import { bytesToHex, concatBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
 import { PIECE_BYTES, UPLOAD_BYTES, UPLOADS_BYTES_MAX } from "../../core/base/limits.ts";
-import { Semaphore } from "../../core/base/semaphore.ts";
+import { Semaphore } from "../../core/collections/semaphore.ts";
 import { LARGE_NAME_BYTES, largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, LargeValue } from "../../core/records/version.ts";
 import type { Clock } from "../../env/clock.ts";

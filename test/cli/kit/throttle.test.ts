@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createBackoff } from "../../../src/cli/kit/backoff.ts";
 import { OverloadThrottle } from "../../../src/cli/kit/throttle.ts";
-import { GyreError } from "../../../src/client/errors.ts";
+import { GyreError } from "../../../src/client/contract/errors.ts";
 import { createFakePlatform, serverOf } from "../../support/cli-platform.ts";
 import { refusal } from "../../support/client-net.ts";
 import { createHttpWorld, ORIGIN } from "../../support/http-world.ts";

@@ -6,7 +6,7 @@ import {
   AWAITS_ORDER,
   NOT_ADMITTED,
   NOT_IN_LAYOUT,
-} from "../../../src/core/base/admission-text.ts";
+} from "../../../src/core/text/admission-text.ts";
 import { createFakeHost } from "../../support/cli-machine.ts";
 
 const TOKEN = readFileSync(new URL("../../golden/join-token.txt", import.meta.url), "utf8");

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { readVariables } from "../../../src/cli/setup/options-file.ts";
-import { ADMISSION_DUE } from "../../../src/core/base/admission-text.ts";
+import { ADMISSION_DUE } from "../../../src/core/text/admission-text.ts";
 import { commandsUntilPut, pageBlocks } from "../../harness/production-page.ts";
 import { createFakeHost, expectRefusal, type FakeHost } from "../../support/cli-machine.ts";
 

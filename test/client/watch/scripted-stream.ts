@@ -1,6 +1,6 @@
 /** A client whose servers and timers are scripted by the test. */
 import { createClient } from "../../../src/client/client.ts";
-import type { ClientOptions, GyreClient } from "../../../src/client/types.ts";
+import type { ClientOptions, GyreClient } from "../../../src/client/contract/types.ts";
 
 export const [A, B, C] = ["http://a", "http://b", "http://c"] as const;
 

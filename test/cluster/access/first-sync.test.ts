@@ -8,7 +8,7 @@ import {
 } from "../../../src/cluster/access/access-store.ts";
 import { AccessTokens, type AccessTokensParts } from "../../../src/cluster/access/access-tokens.ts";
 import { encodeContent } from "../../../src/cluster/access/token-row.ts";
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import type { MetaValues } from "../../../src/env/meta-store.ts";
 

@@ -1,11 +1,11 @@
 /** What `/readyz` of a new node and the members' status say about its admission. */
 import { expect, test } from "bun:test";
-import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import {
   ADMISSION_DUE,
   AWAITS_ORDER,
   NOT_ADMITTED,
-} from "../../../src/core/base/admission-text.ts";
+} from "../../../src/core/text/admission-text.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { readiness } from "../../../src/node/node-readiness.ts";
 import { type ClusterWorld, formedWorld, type TestNode } from "../../support/cluster-world.ts";

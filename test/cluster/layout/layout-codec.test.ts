@@ -8,7 +8,7 @@ import {
   encodePolicy,
   layoutHash,
 } from "../../../src/cluster/layout/layout-codec.ts";
-import { BadMessageError } from "../../../src/cluster/peers/wire-read.ts";
+import { BadMessageError } from "../../../src/cluster/peers/wire/wire-read.ts";
 import {
   type PartitionId,
   parseClusterId,

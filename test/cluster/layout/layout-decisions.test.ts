@@ -4,7 +4,7 @@ import { encode } from "@msgpack/msgpack";
 import { encodeLayout, layoutHash } from "../../../src/cluster/layout/layout-codec.ts";
 import { BELONGS, REUNITING_META } from "../../../src/cluster/layout/layout-store.ts";
 import { ADDRESS_BOOK } from "../../../src/cluster/members/address-book.ts";
-import { PeerError, type WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import { withNamespace } from "../../../src/core/layout/layout-rules.ts";
 import {

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { FirstContact } from "../../../src/cluster/members/first-contact.ts";
 import type { Liveliness } from "../../../src/cluster/members/member-entry.ts";
+import type { Probe } from "../../../src/cluster/peers/peer-client.ts";
 import {
   PeerError,
   type SendOptions,
   type WireFields,
-} from "../../../src/cluster/peers/peer-channel.ts";
-import type { Probe } from "../../../src/cluster/peers/peer-client.ts";
-import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import { MESSAGES, type MessageName } from "../../support/peer-messages.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { formedWorld, type TestNode } from "../../support/cluster-world.ts";
 
 test.each(["unauthorized", "wrong_option"])(

@@ -3,8 +3,8 @@ import {
   PeerError,
   type WireFields,
   type WireValue,
-} from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 import { ALICE, BOB, makeNode, TestWire } from "./peer-harness.ts";

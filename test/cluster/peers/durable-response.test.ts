@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { withBarrier } from "../../../src/cluster/peers/durable-response.ts";
-import { type MessageContext, PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { withBarrier } from "../../../src/cluster/peers/server/durable-response.ts";
+import { type MessageContext, PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { parseNodeId } from "../../../src/core/base/ids.ts";
 
 const CONTEXT: MessageContext = { from: parseNodeId("a".repeat(32)), timeoutMs: 700, diesMs: 0 };

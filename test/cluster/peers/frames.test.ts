@@ -1,16 +1,16 @@
 import { describe, expect, test } from "bun:test";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
-import { FRAME_BODY_BYTES_MAX, Framer } from "../../../src/cluster/peers/frames.ts";
-import { Keyring } from "../../../src/cluster/peers/keyring.ts";
+import { Keyring } from "../../../src/cluster/peers/auth/keyring.ts";
 import {
   type AdmittedUpgrade,
   PeerAuthenticator,
-} from "../../../src/cluster/peers/peer-authenticator.ts";
+} from "../../../src/cluster/peers/auth/peer-authenticator.ts";
 import {
   type CallerSession,
   makeHello,
   readHelloResponse,
-} from "../../../src/cluster/peers/peer-sessions.ts";
+} from "../../../src/cluster/peers/auth/peer-sessions.ts";
+import { FRAME_BODY_BYTES_MAX, Framer } from "../../../src/cluster/peers/wire/frames.ts";
 import { concatBytes } from "../../../src/core/base/bytes.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";
 import { ALICE, BOB, LogCapture, SECRET, seededRandom } from "./peer-harness.ts";

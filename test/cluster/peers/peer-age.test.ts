@@ -1,6 +1,6 @@
 /** Receivers drop old messages without synchronized clocks, so that none can resurrect a reaped key. */
 import { describe, expect, test } from "bun:test";
-import { type MessageHandler, PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { type MessageHandler, PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { MESSAGE_LIFE_MS, PEER_SESSION_LIFE_MS } from "../../../src/core/base/limits.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import type { PeerHandler, PeerRequest, PeerResponse } from "../../../src/env/transport.ts";

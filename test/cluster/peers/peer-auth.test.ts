@@ -1,6 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { joinFields, refusalContext, sealHeader } from "../../../src/cluster/peers/peer-auth.ts";
-import { PeerError, type WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import {
+  joinFields,
+  refusalContext,
+  sealHeader,
+} from "../../../src/cluster/peers/auth/peer-auth.ts";
+import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { PeerRequest } from "../../../src/env/transport.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";

@@ -4,8 +4,8 @@ import {
   type SendOptions,
   type WireFields,
   type WireValue,
-} from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import {
   PEER_BODY_BYTES_MAX,
   PEER_INFLIGHT_MAX,

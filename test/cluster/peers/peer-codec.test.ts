@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { decode, encode } from "@msgpack/msgpack";
 import fc from "fast-check";
-import { MsgpackReader } from "../../../src/cluster/peers/msgpack-reader.ts";
-import type { WireFields, WireValue } from "../../../src/cluster/peers/peer-channel.ts";
+import { MsgpackReader } from "../../../src/cluster/peers/wire/msgpack-reader.ts";
+import type { WireFields, WireValue } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -10,7 +10,7 @@ import {
   encodeRequest,
   encodeResponse,
   UnsupportedVersionError,
-} from "../../../src/cluster/peers/peer-codec.ts";
+} from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex, equalBytes, hexToBytes } from "../../../src/core/base/bytes.ts";
 import { FormatError } from "../../../src/core/base/errors.ts";
 

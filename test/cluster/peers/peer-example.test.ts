@@ -3,19 +3,23 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
-import { EMPTY_STATUS, type Framer, REQUEST_STATUS } from "../../../src/cluster/peers/frames.ts";
-import { Keyring } from "../../../src/cluster/peers/keyring.ts";
+import { Keyring } from "../../../src/cluster/peers/auth/keyring.ts";
 import {
   type Admitted,
   type AdmittedUpgrade,
   PeerAuthenticator,
-} from "../../../src/cluster/peers/peer-authenticator.ts";
-import { encodeRequest, encodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
+} from "../../../src/cluster/peers/auth/peer-authenticator.ts";
 import {
   type CallerSession,
   makeHello,
   readHelloResponse,
-} from "../../../src/cluster/peers/peer-sessions.ts";
+} from "../../../src/cluster/peers/auth/peer-sessions.ts";
+import {
+  EMPTY_STATUS,
+  type Framer,
+  REQUEST_STATUS,
+} from "../../../src/cluster/peers/wire/frames.ts";
+import { encodeRequest, encodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { bytesToHex } from "../../../src/core/base/bytes.ts";
 import type { Random } from "../../../src/env/random.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";

@@ -1,9 +1,9 @@
 /** Two nodes' ends of the peer protocol on a virtual clock, with a wire that a test can watch, delay and tamper with. */
 
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
-import { Keyring } from "../../../src/cluster/peers/keyring.ts";
+import { Keyring } from "../../../src/cluster/peers/auth/keyring.ts";
 import { PeerClient, type Probe } from "../../../src/cluster/peers/peer-client.ts";
-import { createPeerServer } from "../../../src/cluster/peers/peer-server.ts";
+import { createPeerServer } from "../../../src/cluster/peers/server/peer-server.ts";
 import {
   type ClusterId,
   type NodeId,

@@ -1,17 +1,17 @@
 import { describe, expect, test } from "bun:test";
 import { encode } from "@msgpack/msgpack";
 import {
-  PeerError,
-  type WireFields,
-  type WireValue,
-} from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeResponse, encodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
-import {
   type CallerSession,
   makeHello,
   readHelloResponse,
-} from "../../../src/cluster/peers/peer-sessions.ts";
-import { BadMessageError } from "../../../src/cluster/peers/wire-read.ts";
+} from "../../../src/cluster/peers/auth/peer-sessions.ts";
+import {
+  PeerError,
+  type WireFields,
+  type WireValue,
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeResponse, encodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
+import { BadMessageError } from "../../../src/cluster/peers/wire/wire-read.ts";
 import { parseClusterId } from "../../../src/core/base/ids.ts";
 import { MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";

@@ -1,12 +1,12 @@
 /** Which requests use the stream to a peer, and what happens to them when it fails. */
 import { describe, expect, test } from "bun:test";
-import { FRAME_BODY_BYTES_MAX } from "../../../src/cluster/peers/frames.ts";
+import { FRAME_BODY_BYTES_MAX } from "../../../src/cluster/peers/wire/frames.ts";
 import {
   type MessageKind,
   PeerError,
   type SendOptions,
   type WireFields,
-} from "../../../src/cluster/peers/peer-channel.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { MESSAGE_LIFE_MS, PEER_SESSION_LIFE_MS } from "../../../src/core/base/limits.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";

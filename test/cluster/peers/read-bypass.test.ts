@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { GOSSIP, Gossip } from "../../../src/cluster/members/gossip.ts";
+import { NO_WAIT, wouldWait } from "../../../src/cluster/peers/lanes/read-bypass.ts";
 import {
   type MessageHandler,
   type MessageKind,
   PeerError,
   type WireFields,
-} from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
-import { NO_WAIT, wouldWait } from "../../../src/cluster/peers/read-bypass.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { PEER_INFLIGHT_MAX, PEER_QUEUE_ITEMS_MAX } from "../../../src/core/base/limits.ts";
 import { TransportError } from "../../../src/env/transport.ts";
 import { within } from "../../../src/env/worker.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { ReplayWindow } from "../../../src/cluster/peers/replay-window.ts";
+import { ReplayWindow } from "../../../src/cluster/peers/auth/replay-window.ts";
 
 test("a reserved number is taken once, however far the window has moved", () => {
   const window = new ReplayWindow();

@@ -1,12 +1,12 @@
 /** What a node does about requests that a peer has not answered: it measures them, resends them, and pings. */
 import { describe, expect, test } from "bun:test";
-import { AwakeTimer } from "../../../src/cluster/peers/awake-timer.ts";
+import { AwakeTimer } from "../../../src/cluster/peers/caller/awake-timer.ts";
 import {
   type MessageKind,
   PeerError,
   type SendOptions,
-} from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { type PeerResponse, TransportError } from "../../../src/env/transport.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";

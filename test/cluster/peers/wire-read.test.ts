@@ -4,7 +4,7 @@ import {
   PeerError,
   type WireFields,
   type WireValue,
-} from "../../../src/cluster/peers/peer-channel.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
 import {
   asFields,
   readArray,
@@ -14,7 +14,7 @@ import {
   readInt,
   readNumber,
   readString,
-} from "../../../src/cluster/peers/wire-read.ts";
+} from "../../../src/cluster/peers/wire/wire-read.ts";
 import { parseNodeId, parseRegionId, parseZoneId } from "../../../src/core/base/ids.ts";
 
 function refusalOf(act: () => unknown): string {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { WireValue } from "../../../src/cluster/peers/peer-channel.ts";
+import type { WireValue } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import {
   appended,
   count,
@@ -13,7 +13,7 @@ import {
   text,
   type WireField,
   wireStruct,
-} from "../../../src/cluster/peers/wire-struct.ts";
+} from "../../../src/cluster/peers/wire/wire-struct.ts";
 
 const PAIR = { name: text(3), size: count };
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { encode } from "@msgpack/msgpack";
-import type { WireValue } from "../../../src/cluster/peers/peer-channel.ts";
+import type { WireValue } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import {
   type NamespaceSettings,
   NO_LIMITS,

@@ -1,6 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { ByteReader } from "../../../src/core/base/byte-reader.ts";
-import { ByteWriter } from "../../../src/core/base/byte-writer.ts";
 import {
   base64Decode,
   base64DecodeDigits,
@@ -20,6 +18,8 @@ import {
   utf8Length,
 } from "../../../src/core/base/bytes.ts";
 import { FormatError } from "../../../src/core/base/errors.ts";
+import { ByteReader } from "../../../src/core/encoding/byte-reader.ts";
+import { ByteWriter } from "../../../src/core/encoding/byte-writer.ts";
 
 describe("utf8", () => {
   test("a byte order mark survives decoding", () => {

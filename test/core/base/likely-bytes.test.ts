@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteReader } from "../../../src/core/base/byte-reader.ts";
-import { ByteWriter } from "../../../src/core/base/byte-writer.ts";
 import { FormatError } from "../../../src/core/base/errors.ts";
 import { actorIdFromBytes, internActorId } from "../../../src/core/base/ids.ts";
+import { ByteReader } from "../../../src/core/encoding/byte-reader.ts";
+import { ByteWriter } from "../../../src/core/encoding/byte-writer.ts";
 
 describe("interning", () => {
   test("an interned actor matches its bytes, even when another shares its cache slot", () => {

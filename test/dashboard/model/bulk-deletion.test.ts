@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Pace } from "../../../src/client/pace.ts";
+import { Pace } from "../../../src/client/operations/pace.ts";
 import { deleteAll } from "../../../src/dashboard/app/model/bulk-deletion.ts";
 import { BULK_RETRIES_MAX } from "../../../src/dashboard/app/model/limits.ts";
 

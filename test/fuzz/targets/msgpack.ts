@@ -1,7 +1,7 @@
 /** The MessagePack reader of peer messages, against @msgpack/msgpack. */
 import assert from "node:assert/strict";
 import { decode, encode } from "@msgpack/msgpack";
-import { MsgpackReader } from "../../../src/cluster/peers/msgpack-reader.ts";
+import { MsgpackReader } from "../../../src/cluster/peers/wire/msgpack-reader.ts";
 import { FormatError } from "../../../src/core/base/errors.ts";
 import { attempt, REFUSED, type Target } from "../target.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
-import { type Frame, Framer } from "../../../src/cluster/peers/frames.ts";
+import { type Frame, Framer } from "../../../src/cluster/peers/wire/frames.ts";
 import { chunksOf, mutateBytes } from "../mutate.ts";
 import type { Bytes, Target } from "../target.ts";
 

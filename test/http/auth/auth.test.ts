@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { systemCrypto } from "../../../runtimes/system/system-crypto.ts";
-import { Keyring } from "../../../src/cluster/peers/keyring.ts";
+import { Keyring } from "../../../src/cluster/peers/auth/keyring.ts";
 import { hideTokens } from "../../../src/core/access/access-token.ts";
 import { SEAL_LIFE_MS, sealedBytes, sealedKeyText } from "../../../src/core/access/sealed-key.ts";
 import { sealFirstToken } from "../../../src/offline/first-token.ts";

@@ -3,7 +3,7 @@
  * ago, whatever delayed it (a suspended machine, a stopped process).
  */
 import { describe, expect, test } from "bun:test";
-import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { utf8Encode } from "../../../src/core/base/bytes.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import type { CausalRecord } from "../../../src/core/records/version.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MessageHandler } from "../../../src/cluster/peers/peer-channel.ts";
+import type { MessageHandler } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { utf8Decode } from "../../../src/core/base/bytes.ts";
 import { bytesOfValue } from "../../../src/core/records/large-value.ts";
 import {

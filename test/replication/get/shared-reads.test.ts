@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MessageHandler } from "../../../src/cluster/peers/peer-channel.ts";
+import type { MessageHandler } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { encodeVoteMessage } from "../../../src/replication/atomic/vote-message.ts";
 import { singlePath } from "../../../src/replication/bulk/bulk-path.ts";
 import {

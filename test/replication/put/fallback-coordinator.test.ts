@@ -1,6 +1,6 @@
 /** Puts that no owner can coordinate: a fallback mints the dot. */
 import { describe, expect, test } from "bun:test";
-import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { hintSideTable } from "../../../src/replication/replica/hint-rows.ts";
 import { done, HintCluster, texts, valuesOf } from "../../support/hint-cluster.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";

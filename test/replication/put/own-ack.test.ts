@@ -1,6 +1,6 @@
 /** A coordinator counts itself only if it still holds the write at that moment. */
 import { describe, expect, test } from "bun:test";
-import { type MessageHandler, PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { type MessageHandler, PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { ReplicationCluster } from "../../support/replication-cluster.ts";
 

@@ -3,7 +3,7 @@ import {
   type MessageHandler,
   PeerError,
   type WireFields,
-} from "../../../src/cluster/peers/peer-channel.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { WRITE_SLICE } from "../../../src/replication/put/write-slice-message.ts";
 import type { PutOutcome } from "../../../src/replication/replica/requests.ts";
 import { createTestHasher } from "../../support/hasher.ts";

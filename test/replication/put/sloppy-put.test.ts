@@ -4,7 +4,7 @@ import {
   type MessageContext,
   PeerError,
   type WireFields,
-} from "../../../src/cluster/peers/peer-channel.ts";
+} from "../../../src/cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../../src/core/base/ids.ts";
 import { peerPatience } from "../../../src/replication/routing/peer-patience.ts";
 import { done, HintCluster, valuesOf } from "../../support/hint-cluster.ts";

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { partitionOf } from "../../../src/core/base/key.ts";
 import { DiskFullError } from "../../../src/env/disk.ts";
 import { sleep } from "../../../src/env/worker.ts";

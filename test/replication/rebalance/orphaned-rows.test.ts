@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { type Key, partitionOf } from "../../../src/core/base/key.ts";
 import { handoffWorker } from "../../../src/replication/handoff/handoff.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MessageHandler } from "../../../src/cluster/peers/peer-channel.ts";
+import type { MessageHandler } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
 

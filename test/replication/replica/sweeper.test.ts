@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { NO_POSITION } from "../../../src/core/base/roster.ts";
+import { NO_POSITION } from "../../../src/core/collections/roster.ts";
 import { WakefulClock } from "../../../src/env/wakeful-clock.ts";
 import { Sweeper, type Waiting } from "../../../src/replication/replica/sweeper.ts";
 import { VirtualClock } from "../../support/virtual-clock.ts";

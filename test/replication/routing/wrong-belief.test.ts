@@ -1,6 +1,6 @@
 /** An owner is wrongly believed down. Its response makes the quorum reachable again. */
 import { describe, expect, test } from "bun:test";
-import type { MessageHandler } from "../../../src/cluster/peers/peer-channel.ts";
+import type { MessageHandler } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
 
 const ALL = { consistency: { level: "all" } } as const;

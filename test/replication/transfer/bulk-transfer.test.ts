@@ -1,6 +1,6 @@
 /** Thousands of rows, counted in messages, commits and virtual time. */
 import { beforeEach, describe, expect, test } from "bun:test";
-import { PeerError, type WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import {
   BUSY_SLICE_ROWS,
   COPY_ROW_BYTES,

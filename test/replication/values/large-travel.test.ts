@@ -1,6 +1,6 @@
 /** Large values reach every node that needs them, however their record arrives, and no message carries one. */
 import { expect, test } from "bun:test";
-import { estimateWireBytes } from "../../../src/cluster/peers/peer-codec.ts";
+import { estimateWireBytes } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { done } from "../../support/hint-cluster.ts";

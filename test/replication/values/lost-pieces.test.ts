@@ -1,7 +1,7 @@
 /** What becomes of a large value whose node fails, or no longer has it. */
 
 import { expect, test } from "bun:test";
-import { PeerError } from "../../../src/cluster/peers/peer-channel.ts";
+import { PeerError } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { hexToBytes } from "../../../src/core/base/bytes.ts";
 import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import type { Sibling } from "../../../src/core/records/version.ts";

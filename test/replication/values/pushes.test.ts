@@ -1,6 +1,6 @@
 /** A large value is pushed to its owners while it is uploaded, and leaves nothing behind if no record follows. */
 import { expect, test } from "bun:test";
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import {
   PIECE_BYTES,
   PIECES_AHEAD_MAX,

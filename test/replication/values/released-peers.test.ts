@@ -1,6 +1,6 @@
 /** Nodes of the release that knows no pieces: their messages carry values whole, both ways. */
 import { expect, test } from "bun:test";
-import { estimateWireBytes } from "../../../src/cluster/peers/peer-codec.ts";
+import { estimateWireBytes } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { hasLargeValue } from "../../../src/core/records/large-value.ts";
 import { decodeReadResponse, encodeRead } from "../../../src/replication/messages/data-messages.ts";
 import { done } from "../../support/hint-cluster.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { actorIdFromBytes } from "../../../src/core/base/ids.ts";
 import {
   CHANGES_QUESTIONS_MAX,

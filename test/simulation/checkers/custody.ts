@@ -6,8 +6,8 @@
  * A violation loses a write only if other disks fail at the same time, which the fault atlas prevents. The final state
  * would not show it, so it is checked when it happens.
  */
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { covers } from "../../../src/core/records/context.ts";
 import { decodeHead } from "../../../src/core/records/record-codec.ts";
 import type { Dot } from "../../../src/core/records/version.ts";

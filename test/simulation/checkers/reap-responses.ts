@@ -3,8 +3,8 @@
  * only if it holds that same row, has not changed it for four message lifetimes, and holds no hint that is as old. One
  * wrong response loses a value only if all other members agree too, so each is checked by itself.
  */
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { equalBytes } from "../../../src/core/base/bytes.ts";
 import { oldestStamp, REAP_RESPONSES } from "../../../src/core/records/reap.ts";
 import { newestStamp } from "../../../src/core/records/record.ts";

@@ -4,7 +4,7 @@
  * client could see the value again. Every later write is checked too.
  */
 
-import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
+import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
 import { equalBytes } from "../../../src/core/base/bytes.ts";
 import { GRACE_DEFAULT_MS, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { covers, descends, equalDots } from "../../../src/core/records/context.ts";

@@ -3,9 +3,9 @@
  * the key as absent. Whether a client notices depends on which owners were read, so every response of an owner with
  * such a row is checked against its disk.
  */
-import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
+import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { compareBytes, equalBytes } from "../../../src/core/base/bytes.ts";
 import { LIST_LIMIT_MAX } from "../../../src/core/base/limits.ts";
 import type { PeerRequest, PeerResponse } from "../../../src/env/transport.ts";

@@ -8,8 +8,8 @@ import {
   PREPARE,
 } from "../../../src/cluster/layout/acceptor.ts";
 import { decodeLayout } from "../../../src/cluster/layout/layout-codec.ts";
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
 import type { PeerRequest, PeerResponse } from "../../../src/env/transport.ts";
 import type { SimNode } from "../sim-node.ts";

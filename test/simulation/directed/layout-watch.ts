@@ -1,6 +1,6 @@
 /** The checkers `layouts` and `regions`. They compare messages and hints with the layouts stored on the disks. */
 import { decodeLayout } from "../../../src/cluster/layout/layout-codec.ts";
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { equalBytes } from "../../../src/core/base/bytes.ts";
 import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
 import { isHintSideTable } from "../holdings.ts";

@@ -1,8 +1,8 @@
 /** Rules that delay or drop the messages of a directed schedule. No message is changed or forged. */
-import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
-import type { WireFields } from "../../../src/cluster/peers/peer-channel.ts";
-import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/peer-codec.ts";
-import { NO_WAIT } from "../../../src/cluster/peers/read-bypass.ts";
+import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
+import { NO_WAIT } from "../../../src/cluster/peers/lanes/read-bypass.ts";
+import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
+import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { MESSAGES, type MessageName } from "../../support/peer-messages.ts";
 import { isResent, type Passage } from "../sim-network.ts";
 

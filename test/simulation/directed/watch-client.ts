@@ -1,8 +1,8 @@
 /** Schedules about the stream and the client (rules 17 and 19 of docs/internals/watch.md). */
 
-import type { ClientWorld } from "../../../src/client/http.ts";
+import type { ClientWorld } from "../../../src/client/contract/http.ts";
+import type { WatchEvent } from "../../../src/client/contract/watch-types.ts";
 import { connect } from "../../../src/client/watch/connection.ts";
-import type { WatchEvent } from "../../../src/client/watch/types.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { urlOf } from "../client-call.ts";
 import { Token } from "../watch/token.ts";

@@ -1,6 +1,6 @@
 /** Links that are cut, flapping or slow, and connections that die. */
-import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
-import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
+import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import type { PartitionShape } from "../options.ts";
 import { streamOf } from "../seeded-random.ts";

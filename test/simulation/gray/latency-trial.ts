@@ -2,8 +2,8 @@
  * Checks latency beside a silent peer (docs/decisions/0088-route-by-unanswered-requests.md). Clients send requests at a
  * steady rate, and each must succeed within its bound.
  */
-import { MESSAGES_PATH } from "../../../src/cluster/peers/peer-auth.ts";
-import { decodeRequest } from "../../../src/cluster/peers/peer-codec.ts";
+import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
+import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import type { PeerRequest } from "../../../src/env/transport.ts";
 import { MESSAGES } from "../../support/peer-messages.ts";
 import type { KeyResponse } from "../client-call.ts";

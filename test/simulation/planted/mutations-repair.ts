@@ -184,7 +184,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "expired messages are accepted",
-    file: "src/cluster/peers/peer-server.ts",
+    file: "src/cluster/peers/server/peer-server.ts",
     find: "if (agePercent > MESSAGE_AGE_PERCENT || agePercent < -CLOCK_GAP_PERCENT) {",
     replace: "if (agePercent === Number.POSITIVE_INFINITY) {",
     seed: 4,

@@ -111,7 +111,7 @@ export const SYNC_MUTATIONS: readonly Mutation[] = [
   {
     name: "fsync: a response does not wait for the promise that it tells of",
     schedule: "hung-fsync-of-voter",
-    file: "src/cluster/peers/peer-server.ts",
+    file: "src/cluster/peers/server/peer-server.ts",
     find: "waits ? withBarrier(handler, barrier) : handler",
     replace: "handler",
   },

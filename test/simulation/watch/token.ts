@@ -2,8 +2,8 @@
 import { decode } from "@msgpack/msgpack";
 import { TOKEN_META } from "../../../src/cluster/access/access-store.ts";
 import { decodeRow } from "../../../src/cluster/access/token-row.ts";
-import { Keyring } from "../../../src/cluster/peers/keyring.ts";
-import type { WireValue } from "../../../src/cluster/peers/peer-channel.ts";
+import { Keyring } from "../../../src/cluster/peers/auth/keyring.ts";
+import type { WireValue } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { sealedBytes, sealedKeyText } from "../../../src/core/access/sealed-key.ts";
 import { urlOf } from "../client-call.ts";
 import { askAndWait } from "../forming.ts";

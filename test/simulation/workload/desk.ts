@@ -1,6 +1,6 @@
 /** What all operations share: the world, random streams, requests in flight, and the decoding of sealed tokens. */
 
-import { Keyring } from "../../../src/cluster/peers/keyring.ts";
+import { Keyring } from "../../../src/cluster/peers/auth/keyring.ts";
 import { utf8Decode, utf8Encode } from "../../../src/core/base/bytes.ts";
 import { parseNamespaceId } from "../../../src/core/base/ids.ts";
 import { type Key, makeKey } from "../../../src/core/base/key.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { Semaphore } from "../../../src/core/base/semaphore.ts";
+import { Semaphore } from "../../../src/core/collections/semaphore.ts";
 import type { Clock } from "../../../src/env/clock.ts";
 import { adaptivePause } from "../../../src/storage/values/adaptive-pause.ts";
 

@@ -1,7 +1,7 @@
 /** Lists the selected keys first, so that it deletes exactly the keys that the user has confirmed. */
 
 import { useMemo, useState } from "preact/hooks";
-import { BULK_SHARE, Pace } from "../../../client/pace.ts";
+import { BULK_SHARE, Pace } from "../../../client/operations/pace.ts";
 import { LIST_LIMIT_MAX } from "../../../core/base/limits.ts";
 import type { Api } from "../../../http/openapi/api.ts";
 import { isTransient, messageOf, sendJson } from "../kit/api.ts";

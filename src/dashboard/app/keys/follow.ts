@@ -1,5 +1,5 @@
 /** Follows the changes below a prefix: by watch where possible, and otherwise by polling. */
-import { GyreError } from "../../../client/errors.ts";
+import { GyreError } from "../../../client/contract/errors.ts";
 import { type WatchContext, watch } from "../../../client/watch/watch.ts";
 import { authorizedFetch } from "../kit/api.ts";
 import { BASE_URL, sleep, visible } from "../kit/browser.ts";

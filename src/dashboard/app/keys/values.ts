@@ -1,5 +1,5 @@
 /** Reads and writes keys exactly as they are stored. */
-import { decodeEtag } from "../../../client/wire.ts";
+import { decodeEtag } from "../../../client/contract/wire.ts";
 import { getJson, request, withTimeout } from "../kit/api.ts";
 import type { KeyPage, ListQuery } from "../model/folder-scan.ts";
 import { FETCHED_BYTES_MAX } from "../model/limits.ts";

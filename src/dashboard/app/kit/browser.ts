@@ -1,5 +1,5 @@
 /** The page's address, storage and timers. */
-import { onAbort } from "../../../client/signals.ts";
+import { onAbort } from "../../../client/transport/signals.ts";
 import { hashOf, parseRoute, type Route } from "../model/route.ts";
 import { Store } from "./store.ts";
 

@@ -1,6 +1,6 @@
 /** The dashboard's rules for deleting many keys: it outlasts a cluster that is slow or briefly unavailable. */
-import { deleteKeys, type Outcome } from "../../../client/deletion.ts";
-import type { Pace } from "../../../client/pace.ts";
+import { deleteKeys, type Outcome } from "../../../client/operations/deletion.ts";
+import type { Pace } from "../../../client/operations/pace.ts";
 import { BULK_BATCH_KEYS, BULK_RETRIES_MAX } from "./limits.ts";
 
 interface Deletion {

@@ -1,5 +1,5 @@
 /** The order of the rows in the usage view. */
-import { quotaUse } from "../../../core/base/quota-use.ts";
+import { quotaUse } from "../../../core/text/quota-use.ts";
 import type { Api } from "../../../http/openapi/api.ts";
 
 type Reported = Api<"Usage">["namespaces"][number];

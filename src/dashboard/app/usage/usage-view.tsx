@@ -1,7 +1,7 @@
 /** The size, load and limits of each namespace. */
 import { useState } from "preact/hooks";
 import { hasRight, mayReadUsage } from "../../../core/access/permit.ts";
-import { quotaUse } from "../../../core/base/quota-use.ts";
+import { quotaUse } from "../../../core/text/quota-use.ts";
 import type { Api } from "../../../http/openapi/api.ts";
 import { codeOf, getJson, statusOf } from "../kit/api.ts";
 import type { Catalog, Namespace } from "../kit/catalog.ts";

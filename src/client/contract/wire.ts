@@ -1,0 +1,121 @@
+/** Wire encodings: paths, headers and base64. */
+import { type KeptNumbers, parseJson } from "../../core/encoding/json-numbers.ts";
+import { cannotUse, checkString, tagOf } from "./checks.ts";
+
+/** A Uint8Array over an ArrayBuffer, as Blob and fetch require, in a form that TypeScript before 5.7 accepts. */
+export type Bytes = ReturnType<typeof Uint8Array.of>;
+
+/** The header with the caller's `issuedMs`. */
+export const ISSUED = "gyre-issued";
+
+/** Only the responses of atomic keys have this header. */
+export const REVISION = "gyre-revision";
+
+export const CONTENT_TYPE = "content-type";
+export const JSON_TYPE = "application/json";
+
+export type ByteStream = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array | string>;
+
+/** The path of a key, in a form that no URL parser on the way alters (api.md, "Keys"). */
+export function keyPath(namespace: string, key: string): string {
+  return keyTarget(namespacePath("kv", namespace), key);
+}
+
+export function namespacePath(route: string, namespace: string): string {
+  if (typeof namespace === "object") checkString("namespace", namespace);
+  return `/v1/${route}/${encodeURIComponent(namespace)}`;
+}
+
+/** A segment that is empty, "." or "..", a backslash, or U+0000. */
+const FRAGILE = /(^|\/)\.{0,2}(\/|$)|[\\\0]/;
+
+/**
+ * `base/key`, or `base?key=` if a path would be altered: URL parsers resolve dot segments and turn backslashes into
+ * slashes, some proxies merge empty segments, and nginx refuses U+0000.
+ * @throws TypeError for a key that is not a well-formed string.
+ */
+export function keyTarget(base: string, key: string): string {
+  checkString("a key", key);
+  if (/\p{Surrogate}/u.test(key))
+    throw cannotUse("a key with a lone surrogate: it has no UTF-8 form");
+  if (FRAGILE.test(key)) return `${base}?key=${encodeURIComponent(key)}`;
+  return `${base}/${key.split("/").map(encodeURIComponent).join("/")}`;
+}
+
+/** Appends query parameters, skipping undefined ones. */
+export function withQuery(
+  target: string,
+  options: Readonly<Record<string, string | number | boolean | undefined>>,
+): string {
+  let result = target;
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined) continue;
+    result += `${result.includes("?") ? "&" : "?"}${name}=${encodeURIComponent(value)}`;
+  }
+  return result;
+}
+
+export function encodeMetadata(metadata: unknown): string {
+  return encodeURIComponent(JSON.stringify(metadata));
+}
+
+export function decodeMetadata(header: string | null, kept: KeptNumbers): unknown {
+  return header === null ? undefined : parseJson(decodeURIComponent(header), kept);
+}
+
+/** The start of a Gyre ETag: a hash, the revision of an atomic key, or the total and window of a counter. */
+const TAG = /"(?:[0-9a-f]{32}|-?[\d@]+\b)/;
+
+/** Restores the ETag. Compressing proxies weaken it (`W/"..."`) or extend it (`"...-gzip"`), which breaks If-Match. */
+export function decodeEtag(header: string | null): string | null {
+  const own = header?.match(TAG);
+  return own ? `${own[0]}"` : header;
+}
+
+/**
+ * The bytes of a value to put. Numbers and other primitives are stored as text.
+ * @throws TypeError for a value that fetch would send as "[object Object]" or as an empty body.
+ */
+export function toBytes(value: string | Uint8Array | ArrayBuffer): Bytes {
+  const given: unknown = value;
+  if (hasTag(given, "ArrayBuffer")) return new Uint8Array(given as ArrayBuffer);
+  if (ArrayBuffer.isView(given)) {
+    const bytes = new Uint8Array(given.buffer, given.byteOffset, given.byteLength);
+    // fetch refuses shared memory.
+    return hasTag(given.buffer, "ArrayBuffer") ? (bytes as Bytes) : bytes.slice();
+  }
+  if (typeof given === "object" || typeof given === "function" || given === undefined)
+    throw new TypeError(`Cannot put ${String(given)}: want text or bytes, or putJson`);
+  return new TextEncoder().encode(String(given));
+}
+
+/** Unlike instanceof, this also recognizes objects of another realm, as in Jest or Next.js. */
+export function hasTag(value: unknown, tag: string): boolean {
+  return tagOf(value) === tag;
+}
+
+export function fromUtf8(bytes: Uint8Array): string {
+  return new TextDecoder().decode(bytes);
+}
+
+/** String.fromCharCode takes one argument per character, and runtimes limit the number of arguments. */
+const CHUNK = 8_192;
+
+export function toBase64(bytes: Uint8Array): string {
+  let text = "";
+  for (let i = 0; i < bytes.length; i += CHUNK)
+    text += String.fromCharCode(...bytes.subarray(i, i + CHUNK));
+  return btoa(text);
+}
+
+export function randomId(): string {
+  return toBase64(crypto.getRandomValues(new Uint8Array(18)));
+}
+
+/** @throws DOMException if the text is not base64. */
+export function fromBase64(text: string): Bytes {
+  const raw = atob(text);
+  const bytes = new Uint8Array(raw.length);
+  for (let i = 0; i < raw.length; i++) bytes[i] = raw.charCodeAt(i);
+  return bytes;
+}

@@ -1,0 +1,64 @@
+import { GyreError } from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import type { BatchResult, GyreValue, Resolver } from "../contract/types.ts";
+import { type Bytes, fromBase64, fromUtf8, toBytes } from "../contract/wire.ts";
+import { pick, withInherited } from "./inherited.ts";
+
+abstract class Content<Full> {
+  abstract readonly bytes: Bytes;
+
+  constructor(fields: Fields<Full>) {
+    Object.assign(this, fields);
+  }
+
+  text(): string {
+    return fromUtf8(this.bytes);
+  }
+
+  json<T>(): T {
+    return JSON.parse(this.text()) as T;
+  }
+}
+
+type Fields<T> = Omit<T, "text" | "json">;
+
+export class Value extends Content<GyreValue> implements GyreValue {
+  declare readonly bytes: Bytes;
+  declare readonly contentType: string;
+  declare readonly metadata: unknown;
+  declare readonly expires: number | null;
+}
+
+type Origin = Pick<HttpResponse, "headers" | "endpoint">;
+
+export class Result extends Content<BatchResult> implements BatchResult {
+  declare readonly status: number;
+  declare readonly value?: string;
+  declare readonly error?: Readonly<Record<string, unknown>>;
+  readonly #origin: Origin;
+
+  constructor(fields: Fields<BatchResult>, origin: Origin) {
+    super(fields);
+    this.#origin = pick(origin, "headers", "endpoint");
+  }
+
+  get bytes(): Bytes {
+    const { value, status, error } = this;
+    if (value !== undefined) return fromBase64(value);
+    if (!error) throw new TypeError(`A result of status ${status} has no value`);
+    // The problem document of a batch item has no `type`. Without one, a 404 would count as a wrong address.
+    throw new GyreError({ ...this.#origin, status }, { type: "/docs#", ...error });
+  }
+}
+
+/** REQUIRES at least one value, the newest first. */
+export function resolved(values: readonly GyreValue[], resolve: Resolver): GyreValue {
+  const made = resolve(values);
+  const isValue = typeof made === "object" && "bytes" in made;
+  return new Value({
+    ...(values[0] as GyreValue),
+    ...(isValue
+      ? withInherited(made, "bytes contentType metadata expires")
+      : { bytes: toBytes(made) }),
+  });
+}

@@ -1,0 +1,30 @@
+import type { CallOptions } from "../contract/types.ts";
+import type { Outgoing } from "../transport/upload.ts";
+
+type Limits = Pick<CallOptions, "timeoutMs" | "signal"> & Pick<Outgoing, "urgent">;
+
+/**
+ * A copy of options that can be spread. A spread alone would lose those of a prototype, and the getters and methods of
+ * a class. With `names`, separated by spaces, only these are inherited.
+ */
+export function withInherited<T extends object>(options: T, names?: string): T {
+  const copy = { ...options };
+  for (let owner = options; owner; owner = Object.getPrototypeOf(owner))
+    for (const name of (names?.split(" ") ?? Object.getOwnPropertyNames(owner)) as (keyof T)[]) {
+      // This also skips `constructor` and all that Object.prototype has.
+      const value = name in copy ? undefined : options[name];
+      if (value !== undefined)
+        copy[name] = typeof value === "function" ? value.bind(options) : value;
+    }
+  return copy;
+}
+
+/** These options, also if they are inherited. Absent ones are undefined. */
+export function pick<T, Name extends keyof T>(options: T, ...names: Name[]): Pick<T, Name> {
+  return Object.fromEntries(names.map((name) => [name, options[name]])) as Pick<T, Name>;
+}
+
+/** The options that say how long a request may go on. */
+export function limitsOf(options: Limits): Limits {
+  return pick(options, "timeoutMs", "signal", "urgent");
+}

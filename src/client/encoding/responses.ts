@@ -1,0 +1,199 @@
+import { type KeptNumbers, parseJson } from "../../core/encoding/json-numbers.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import type {
+  AddResult,
+  BatchOperation,
+  BatchResult,
+  GetResult,
+  GyreStream,
+  GyreValue,
+  Resolver,
+  TakenValue,
+  TouchResult,
+  Unchanged,
+  WriteResult,
+} from "../contract/types.ts";
+import {
+  CONTENT_TYPE,
+  decodeEtag,
+  decodeMetadata,
+  fromBase64,
+  fromUtf8,
+  REVISION,
+} from "../contract/wire.ts";
+import { errorOf } from "../transport/request.ts";
+import { Result, resolved, Value } from "./content.ts";
+
+export function readGetResponse(
+  response: HttpResponse,
+  numbers: KeptNumbers,
+  resolve?: Resolver,
+): GetResult {
+  const { headers, status } = response;
+  const context = contextOf(response);
+  const contentType = headers.get(CONTENT_TYPE) ?? "application/octet-stream";
+  if (status === 404) {
+    // A missing key is a result. A missing namespace, or a server that is not Gyre, is an error.
+    const error = errorOf(response);
+    if (error.wrongAddress || error.code !== "not_found") throw error;
+    return { status: "missing", context };
+  }
+  const found = { status: "found", etag: etagOf(response) ?? "", context } as const;
+  if (status === 300) {
+    const read = readJson(response, numbers, "siblings") as { readonly siblings: WireSibling[] };
+    const values = readSiblings(read.siblings);
+    if (resolve === undefined) return { ...found, status: "siblings", values };
+    return { ...found, siblings: values.length, value: resolved(values, resolve) };
+  }
+  const siblings = headers.get("gyre-siblings");
+  // Some web servers return one HTML page for every URL. Cross-origin, the browser may hide our header.
+  if (siblings === null && !response.hidesHeaders && contentType.startsWith("text/html"))
+    throw errorOf(response);
+  return {
+    ...found,
+    siblings: Number(siblings ?? 1),
+    ...revisionOf(response),
+    value: new Value({
+      bytes: response.body,
+      contentType,
+      metadata: decodeMetadata(headers.get("gyre-metadata"), numbers),
+      expires: numberOf(response, "gyre-expires"),
+    }),
+  };
+}
+
+function contextOf({ headers }: HttpResponse): string | null {
+  return headers.get("gyre-context");
+}
+
+function etagOf({ headers }: HttpResponse): string | null {
+  return decodeEtag(headers.get("etag"));
+}
+
+function numberOf({ headers }: HttpResponse, name: string): number | null {
+  const text = headers.get(name);
+  return text === null ? null : Number(text);
+}
+
+/** Results of other kinds of namespace lack the field. */
+function revisionOf(response: HttpResponse): { readonly revision?: number } {
+  const revision = numberOf(response, REVISION);
+  return revision === null ? {} : { revision };
+}
+
+/** What the response to an add or a touch says of the key. */
+function readKeyState(response: HttpResponse): Omit<AddResult, "value"> {
+  return {
+    revision: numberOf(response, REVISION),
+    etag: etagOf(response),
+    expires: numberOf(response, "gyre-expires"),
+  };
+}
+
+export function readWritten(response: HttpResponse): WriteResult {
+  return {
+    context: contextOf(response),
+    etag: etagOf(response),
+    siblings: numberOf(response, "gyre-siblings") ?? 1,
+    ...revisionOf(response),
+  };
+}
+
+export function readSum(response: HttpResponse): AddResult {
+  const value = Number.parseInt(fromUtf8(response.body), 10);
+  if (Number.isNaN(value)) throw errorOf(response);
+  return { value, ...readKeyState(response) };
+}
+
+export function readTouched(response: HttpResponse): TouchResult | undefined {
+  if (response.status === 204) return readKeyState(response) as TouchResult;
+  if (readGetResponse(response, "value").status === "missing") return undefined;
+  throw errorOf(response);
+}
+
+export function readTaken(response: HttpResponse, numbers: KeptNumbers): TakenValue | undefined {
+  const [value] = liveValues(readGetResponse(response, numbers));
+  return value && (Object.assign(value, revisionOf(response)) as TakenValue);
+}
+
+export function readUnchanged(response: HttpResponse): Unchanged {
+  const etag = etagOf(response) ?? "";
+  return { status: "unchanged", etag, context: contextOf(response) };
+}
+
+/** `parse` reads the response like that of any get. Only siblings come as bytes, and not as a stream. */
+export function readStream(response: HttpResponse, parse: () => GetResult): GyreStream | undefined {
+  try {
+    const got = parse();
+    if (got.status === "missing") return undefined;
+    const { bytes, ...fields } = liveValues(got)[0] as GyreValue;
+    const body = response.stream ?? new Blob([bytes]).stream();
+    return { ...fields, body, etag: got.etag, context: got.context };
+  } catch (error) {
+    response.stream?.cancel().catch(() => undefined);
+    throw error;
+  }
+}
+
+export function readBatch(
+  response: HttpResponse,
+  numbers: KeptNumbers,
+  operations: readonly BatchOperation[],
+): BatchResult[] {
+  const { results } = readJson(response, numbers, "results") as { readonly results: BatchResult[] };
+  return results.map((result, i) =>
+    // The refusal of a repeated write says nothing about its earlier attempt.
+    resultOf(result, response, response.isRepeat && operations[i]?.op !== "get"),
+  );
+}
+
+export function resultOf(
+  fields: BatchResult,
+  response: HttpResponse,
+  isUncertain?: boolean,
+): BatchResult {
+  const error = isUncertain && fields.error;
+  return new Result(
+    error ? { ...fields, error: { ...error, indeterminate: true } } : fields,
+    response,
+  );
+}
+
+export interface WireSibling {
+  readonly value: string;
+  readonly contentType: string;
+  readonly metadata?: unknown;
+  readonly expires?: number | null;
+  /** When it was written. */
+  readonly stamp: number;
+}
+
+/** Newest first. */
+export function readSiblings(siblings: WireSibling[]): GyreValue[] {
+  return siblings.sort((a, b) => b.stamp - a.stamp).map(readSibling);
+}
+
+function readSibling(sibling: WireSibling): GyreValue {
+  return new Value({
+    bytes: fromBase64(sibling.value),
+    contentType: sibling.contentType,
+    metadata: sibling.metadata ?? undefined,
+    expires: sibling.expires ?? null,
+  });
+}
+
+export function liveValues(result: GetResult): readonly GyreValue[] {
+  if (result.status === "found") return [result.value];
+  return result.status === "siblings" ? result.values : [];
+}
+
+/** Parses a JSON response. It must have an array named `list`, which rules out responses of other programs. */
+export function readJson(response: HttpResponse, numbers: KeptNumbers, list: string): object {
+  try {
+    const read = parseJson(fromUtf8(response.body), numbers) as Readonly<Record<string, unknown>>;
+    if (Array.isArray(read[list])) return read;
+  } catch {
+    // Probably a web server's catch-all page. The error below is more useful than the parser's.
+  }
+  throw errorOf(response);
+}

@@ -1,0 +1,18 @@
+/** What a client and its sessions share. */
+
+import type { NamespaceKind } from "../contract/errors.ts";
+import type { WrittenKeys } from "../transport/caching.ts";
+import type { Pacer, Requester } from "../transport/request.ts";
+import type { WatchContext } from "../watch/watch.ts";
+import type { WriteIds } from "./write-ids.ts";
+
+export interface Defaults extends WatchContext {
+  readonly hasTimeout: boolean;
+  readonly retries: number;
+  /** Has no session. */
+  readonly pacer: Requester & Pacer;
+  readonly written: WrittenKeys;
+  readonly ids: WriteIds;
+  /** The kind of namespace that the client's options call for, or an add, touch or take. */
+  kindOf(namespace: string, isChange?: boolean): NamespaceKind;
+}

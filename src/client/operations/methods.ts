@@ -1,0 +1,381 @@
+/** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
+
+import {
+  checkDelete,
+  checkFunction,
+  checkList,
+  checkWrite,
+  wrongType,
+} from "../contract/checks.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import type {
+  AddOptions,
+  AddResult,
+  BatchOperation,
+  BatchOptions,
+  BatchResult,
+  CallOptions,
+  Changed,
+  ConditionalReadOptions,
+  CountOptions,
+  DeleteAllOptions,
+  GetResult,
+  GyreClient,
+  GyreSession,
+  GyreStream,
+  GyreValue,
+  ListedKey,
+  ListedValue,
+  ListOptions,
+  ListPage,
+  ListValuesOptions,
+  Namespace,
+  NamespaceOptions,
+  PutOptions,
+  PutValue,
+  ReadOptions,
+  TakenValue,
+  TouchOptions,
+  TouchResult,
+  Unchanged,
+  UpdateOptions,
+  UpdateResult,
+  WriteOptions,
+  WriteResult,
+} from "../contract/types.ts";
+import type {
+  MirrorOptions,
+  OpenMirror,
+  WatchEvent,
+  WatchOptions,
+} from "../contract/watch-types.ts";
+import {
+  type ByteStream,
+  type Bytes,
+  CONTENT_TYPE,
+  encodeMetadata,
+  hasTag,
+  JSON_TYPE,
+  keyPath,
+  REVISION,
+  toBytes,
+  withQuery,
+} from "../contract/wire.ts";
+import { limitsOf, pick, withInherited } from "../encoding/inherited.ts";
+import {
+  liveValues,
+  readGetResponse,
+  readJson,
+  readStream,
+  readSum,
+  readTaken,
+  readTouched,
+  readUnchanged,
+  readWritten,
+} from "../encoding/responses.ts";
+import { type ChangeQuery, longTimeoutMs, writeHeaders } from "../encoding/writes.ts";
+import type { Requester } from "../transport/request.ts";
+import { SessionRequester } from "../transport/session.ts";
+import { isStream, type Outgoing, Upload } from "../transport/upload.ts";
+import { openMirror } from "../watch/mirror.ts";
+import { watch } from "../watch/watch.ts";
+import { runBatch } from "./batch.ts";
+import type { Defaults } from "./defaults.ts";
+import { valuePage } from "./list-values.ts";
+import { inNamespace, makeNamespace } from "./namespaces.ts";
+import type { Time } from "./pace.ts";
+import { listRequest, pagesOf } from "./pages.ts";
+import { countKeys, deleteRange } from "./prefix.ts";
+import { BYTES, JSON_FORMAT, type Updater, updateKey } from "./update.ts";
+
+interface GetMode {
+  readonly ifNoneMatch?: string | undefined;
+  readonly streamed?: true;
+  readonly forUpdate?: true | undefined;
+}
+
+type Query = Parameters<typeof withQuery>[1];
+/** What differs between the requests on a key. */
+type KeyRequest = Omit<Outgoing, "target" | "subject" | "repeatable"> & Pick<GetMode, "forUpdate">;
+
+export class Client implements GyreClient {
+  readonly namespace: string;
+  readonly timeoutMs: number;
+  readonly #requester: Requester;
+  readonly #defaults: Defaults;
+
+  constructor(requester: Requester, defaults: Defaults) {
+    this.namespace = defaults.namespace;
+    this.timeoutMs = defaults.timeoutMs;
+    this.#requester = requester;
+    this.#defaults = defaults;
+  }
+
+  /** For the adapters, which pace their batches by the client's clock. */
+  get time(): Time {
+    return this.#defaults.world;
+  }
+
+  send(request: Outgoing): Promise<HttpResponse> {
+    return this.#requester.send(request);
+  }
+
+  session(token?: string): GyreSession {
+    return new Session(this.#defaults, token ?? null);
+  }
+
+  createNamespace(name: string, options: NamespaceOptions = {}): Promise<Namespace> {
+    return makeNamespace(this.#defaults.pacer, name, options, false);
+  }
+
+  ensureNamespace(name: string, options: NamespaceOptions = {}): Promise<Namespace> {
+    return makeNamespace(this.#defaults.pacer, name, options, true);
+  }
+
+  get(key: string, options: ConditionalReadOptions): Promise<GetResult | Unchanged>;
+  get(key: string, options?: ReadOptions): Promise<GetResult>;
+  async get(
+    key: string,
+    options: Partial<ConditionalReadOptions> = {},
+  ): Promise<GetResult | Unchanged> {
+    const response = await this.#get(key, options, { ifNoneMatch: options.ifNoneMatch });
+    return response.status === 304 ? readUnchanged(response) : this.#parse(response, options);
+  }
+
+  async getText(key: string, options: ReadOptions = {}): Promise<string | undefined> {
+    return liveValues(this.#parse(await this.#get(key, options), options))[0]?.text();
+  }
+
+  async getJson<T>(key: string, options: ReadOptions = {}): Promise<T | undefined> {
+    return liveValues(this.#parse(await this.#get(key, options), options))[0]?.json();
+  }
+
+  async getStream(key: string, options: ReadOptions = {}): Promise<GyreStream | undefined> {
+    const response = await this.#get(key, options, { streamed: true });
+    return readStream(response, () => this.#parse(response, options));
+  }
+
+  #get(
+    key: string,
+    options: ReadOptions,
+    { ifNoneMatch, ...mode }: GetMode = {},
+  ): Promise<HttpResponse> {
+    const { resolve, fresh } = options;
+    if (resolve) checkFunction("resolve", resolve);
+    const query = {
+      ...pick(options, "consistency", "r", "sloppy"),
+      conflict: options.conflict ?? (resolve ? "siblings" : undefined),
+      stale: fresh ? undefined : options.stale,
+    };
+    return this.#onKey(key, options, query, {
+      method: "GET",
+      // A single value comes back as raw bytes regardless. Accept only selects JSON for siblings.
+      headers: {
+        accept: `${JSON_TYPE}, */*;q=0.5`,
+        ...(ifNoneMatch && { "if-none-match": ifNoneMatch }),
+      },
+      isGet: true,
+      accept: ifNoneMatch ? [200, 300, 304, 404] : [200, 300, 404],
+      fresh: fresh || this.#defaults.written.has(this.#namespace(options), key),
+      ...mode,
+    });
+  }
+
+  /** Sends a request on one key, and notes whether its namespace is atomic. */
+  async #onKey(
+    key: string,
+    options: WriteOptions,
+    query: Query,
+    { forUpdate, ...fields }: KeyRequest,
+  ): Promise<HttpResponse> {
+    const { ids, kindOf, written } = this.#defaults;
+    const namespace = this.#namespace(options);
+    const request = {
+      target: withQuery(keyPath(namespace, key), query),
+      subject: { namespace, keys: [key], forUpdate },
+      // Not for a key that the client made: a record forgets it, so a late retry could apply an update twice.
+      repeatable: fields.isGet || options.idempotencyKey !== undefined,
+      ...limitsOf(options),
+      ...fields,
+    };
+    if (!fields.isGet) written.add(namespace, key);
+    const isDated = !fields.isGet && (options.issuedMs || options.idempotencyKey === undefined);
+    const sent = isDated ? ids.send(this, namespace, request) : this.send(request);
+    const response = await inNamespace(sent, kindOf(namespace, fields.isChange));
+    if (response.headers.has(REVISION)) ids.atomic.add(namespace);
+    else if (response.status === 204) ids.atomic.delete(namespace);
+    return response;
+  }
+
+  #parse(response: HttpResponse, { resolve }: ReadOptions): GetResult {
+    return readGetResponse(response, this.#defaults.numbers, resolve);
+  }
+
+  #namespace({ namespace }: CallOptions): string {
+    return namespace ?? this.namespace;
+  }
+
+  async put(
+    key: string,
+    value: PutValue | Blob | ByteStream,
+    options: PutOptions = {},
+  ): Promise<WriteResult> {
+    checkWrite(options);
+    const headers = writeHeaders(options);
+    if (typeof options.contentType === "string") headers[CONTENT_TYPE] = options.contentType;
+    if (options.metadata !== undefined) headers["gyre-metadata"] = encodeMetadata(options.metadata);
+    if (!isStream(value)) {
+      const isBlob = value instanceof Blob || hasTag(value, "Blob") || hasTag(value, "File");
+      return await this.#write(key, options, headers, isBlob ? (value as Blob) : toBytes(value));
+    }
+    const upload = new Upload(value);
+    try {
+      return await this.#write(key, options, headers, upload);
+    } finally {
+      upload.close();
+    }
+  }
+
+  async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<WriteResult> {
+    checkWrite(options);
+    const contentType = options.contentType ?? JSON_TYPE;
+    return await this.put(key, JSON.stringify(value), {
+      ...withInherited(options),
+      contentType,
+    });
+  }
+
+  async delete(key: string, options: WriteOptions = {}): Promise<WriteResult> {
+    checkDelete(options);
+    return await this.#write(key, options, writeHeaders(options));
+  }
+
+  /** A delete has no body. */
+  async #write(
+    key: string,
+    options: PutOptions,
+    headers: Record<string, string>,
+    body?: Bytes | Blob | Upload,
+  ): Promise<WriteResult> {
+    const query = pick(options, "consistency", "w", "sloppy", "conflict", "ttl", "expires");
+    const response = await this.#onKey(key, options, query, {
+      method: body ? "PUT" : "DELETE",
+      headers,
+      accept: [204],
+      timeoutMs: options.timeoutMs ?? (this.#defaults.hasTimeout ? undefined : longTimeoutMs(body)),
+      ...(body && { body }),
+    });
+    return readWritten(response);
+  }
+
+  async add(key: string, by = 1, options: AddOptions = {}): Promise<AddResult> {
+    if (typeof by !== "number") throw wrongType("the amount", by, "a number");
+    return readSum(await this.#change(key, { add: by, ...pick(options, "min", "max") }, options));
+  }
+
+  async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
+    return readTouched(await this.#change(key, { touch: true }, options));
+  }
+
+  async take(key: string, options: WriteOptions = {}): Promise<TakenValue | undefined> {
+    return readTaken(await this.#change(key, { take: true }, options), this.#defaults.numbers);
+  }
+
+  #change(key: string, change: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
+    checkWrite(options);
+    const query = { ...change, ...pick(options, "consistency", "w", "sloppy", "ttl", "expires") };
+    return this.#onKey(key, options, query, {
+      method: "POST",
+      headers: writeHeaders(options),
+      isChange: true,
+      accept: "add" in change ? [200] : [200, 204, 404],
+    });
+  }
+
+  listPage(options: ListValuesOptions): Promise<ListPage<ListedValue>>;
+  listPage(options?: ListOptions): Promise<ListPage>;
+  async listPage(options: ListOptions = {}): Promise<ListPage> {
+    checkList(options);
+    const fetchPage = (wanted: ListOptions): Promise<ListPage> => this.#fetchPage(wanted);
+    return await (options.values ? valuePage(this, options, fetchPage) : fetchPage(options));
+  }
+
+  async #fetchPage(options: ListOptions): Promise<ListPage> {
+    const namespace = this.#namespace(options);
+    const response = await inNamespace(
+      this.send(listRequest(namespace, options)),
+      this.#defaults.kindOf(namespace),
+    );
+    return readJson(response, this.#defaults.numbers, "keys") as ListPage;
+  }
+
+  list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
+  list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
+  async *list(options: ListOptions = {}): AsyncGenerator<ListedKey, void, void> {
+    for await (const { keys } of pagesOf(options, (wanted) => this.listPage(wanted))) yield* keys;
+  }
+
+  count(options: CountOptions = {}): Promise<number> {
+    return countKeys(this.#defaults, this, options);
+  }
+
+  deleteAll(options: DeleteAllOptions = {}): Promise<number> {
+    return deleteRange(this.#defaults, this, options);
+  }
+
+  watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {
+    return watch(this.#defaults, options);
+  }
+
+  mirror(prefix: string, options: MirrorOptions = {}): Promise<OpenMirror> {
+    return openMirror(this.#defaults, prefix, options);
+  }
+
+  batch(
+    operations: readonly BatchOperation[],
+    options: BatchOptions = {},
+  ): Promise<readonly BatchResult[]> {
+    return runBatch(this.#defaults, this, operations, options);
+  }
+
+  update(
+    key: string,
+    change: (values: readonly GyreValue[]) => Changed<PutValue>,
+    options: UpdateOptions = {},
+  ): Promise<UpdateResult<PutValue> | undefined> {
+    return updateKey(this.#updater(), BYTES, key, change, options);
+  }
+
+  updateJson<T>(
+    key: string,
+    change: (value: T | undefined) => Changed<T>,
+    options: UpdateOptions = {},
+  ): Promise<UpdateResult<T> | undefined> {
+    return updateKey<T | undefined, T>(this.#updater(), JSON_FORMAT, key, change, options);
+  }
+
+  #updater(): Updater {
+    return {
+      client: this,
+      pacer: this.#defaults.pacer,
+      read: async (key, options) => {
+        const response = await this.#get(key, options, { forUpdate: true });
+        return [this.#parse(response, options), response];
+      },
+    };
+  }
+}
+
+class Session extends Client implements GyreSession {
+  readonly #sender: SessionRequester;
+
+  constructor(defaults: Defaults, token: string | null) {
+    const sender = new SessionRequester(defaults.pacer, token);
+    super(sender, defaults);
+    this.#sender = sender;
+  }
+
+  get token(): string | null {
+    return this.#sender.token;
+  }
+}

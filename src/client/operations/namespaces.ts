@@ -1,0 +1,132 @@
+/** Looks up and creates namespaces. */
+import { checkString, fieldsOf } from "../contract/checks.ts";
+import {
+  adviseKind,
+  GyreError,
+  kindFlags,
+  type NamespaceKind,
+  ownError,
+} from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import type {
+  CallOptions,
+  Namespace,
+  NamespaceOptions,
+  PartitionKeyRule,
+} from "../contract/types.ts";
+import { CONTENT_TYPE, fromUtf8, JSON_TYPE, namespacePath } from "../contract/wire.ts";
+import { limitsOf, withInherited } from "../encoding/inherited.ts";
+import { errorOf, jsonOf, type Pacer, type Requester } from "../transport/request.ts";
+
+/** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
+export async function inNamespace(
+  sent: Promise<HttpResponse>,
+  kind: NamespaceKind,
+): Promise<HttpResponse> {
+  try {
+    const response = await sent;
+    if (response.status === 404 && fromUtf8(response.body).includes('"namespace_not_found"'))
+      throw errorOf(response);
+    return response;
+  } catch (error) {
+    throw adviseKind(error, kind);
+  }
+}
+
+export async function fetchNamespace(
+  sender: Pick<Requester, "send">,
+  namespace: string,
+  options: CallOptions,
+): Promise<Namespace & { readonly endpoint: string }> {
+  const response = await sender.send({
+    method: "GET",
+    target: namespacePath("namespaces", namespace),
+    repeatable: true,
+    isGet: true,
+    accept: [200],
+    ...limitsOf(options),
+  });
+  return { ...readNamespace(response), endpoint: response.endpoint };
+}
+
+function readNamespace(response: HttpResponse): Namespace {
+  const read = jsonOf(response);
+  if (!(read["name"] ?? read["kind"])) throw errorOf(response);
+  // Nodes up to version 0.2.0 have only plain namespaces, and do not say so.
+  return { kind: "plain", ...read } as Namespace;
+}
+
+/** The flags of `gyre namespace create`, each after a space. */
+function ruleFlags(rule: PartitionKeyRule | undefined): string {
+  if (!rule) return "";
+  const quote = rule.delimiter === "'" ? '"' : "'";
+  return ` --partition-key-delimiter ${quote}${rule.delimiter}${quote} --partition-key-depth ${rule.depth}`;
+}
+
+/** Looks before it writes: any token of the namespace may look, and a PUT alone would change its settings. */
+export async function makeNamespace(
+  sender: Requester & Pacer,
+  name: string,
+  options: NamespaceOptions,
+  mayExist: boolean,
+): Promise<Namespace> {
+  checkString("a namespace", name);
+  fieldsOf(options, '{ kind: "atomic" }');
+  const { timeoutMs, signal, kind = "plain", partitionKey, ...settings } = withInherited(options);
+  const { windowSeconds } = settings;
+  const leftMs = sender.countdown(timeoutMs);
+  const call = () => ({ timeoutMs: leftMs(), signal });
+  const look = () => fetchNamespace(sender, name, call());
+  let isRepeat: boolean | undefined;
+  let found = await look().catch((error: GyreError) => {
+    if (error?.code === "namespace_not_found") return error;
+    throw error;
+  });
+  if (found instanceof GyreError) {
+    const response = await sender.send({
+      method: "PUT",
+      target: namespacePath("namespaces", name),
+      headers: { [CONTENT_TYPE]: JSON_TYPE, "if-none-match": "*" },
+      // Nodes up to version 0.2.0 refuse the field `kind`.
+      body: JSON.stringify({
+        ...settings,
+        partitionKey,
+        kind: kind === "plain" ? undefined : kind,
+      }),
+      repeatable: true,
+      accept: [200, 201, 403, 412],
+      ...call(),
+    });
+    if (response.status === 201) return readNamespace(response);
+    if (response.status === 403) {
+      const { problem, message } = errorOf(response);
+      adviseKind(found, kind, windowSeconds, ruleFlags(partitionKey));
+      throw new GyreError(response, { ...problem, detail: `${message}. ${found.message}` });
+    }
+    isRepeat = response.isRepeat;
+    found = await look();
+  }
+  const { endpoint, ...namespace } = found;
+  const refusal = (code: string, detail: string): GyreError =>
+    ownError(409, endpoint, {
+      code,
+      detail: `The namespace "${name}" ${detail}`,
+      indeterminate: isRepeat,
+    });
+  const window = namespace.windowSeconds;
+  if (namespace.kind !== kind || (windowSeconds ?? window) !== window) {
+    const detail = `was created with ${kindFlags(namespace.kind, window)}: want ${kindFlags(kind, windowSeconds)}`;
+    throw refusal("kind_fixed", detail);
+  }
+  const rule = ruleFlags(namespace.partitionKey);
+  if (partitionKey && rule !== ruleFlags(partitionKey)) {
+    const detail = `was created with${rule || " no partition key"}: want${ruleFlags(partitionKey)}`;
+    throw refusal("partition_key_fixed", detail);
+  }
+  // An attempt that failed halfway may have created the namespace without its settings.
+  const lacks = ([setting, value]: [string, unknown]): boolean =>
+    setting !== "policy" && value !== undefined && value !== namespace[setting as keyof Namespace];
+  if (isRepeat ? Object.entries(settings).some(lacks) : !mayExist)
+    throw refusal("namespace_exists", isRepeat ? "has other settings" : "exists");
+  return namespace;
+}

@@ -1,0 +1,104 @@
+/** Implements GyreClient.count and deleteAll. Each holds one page of keys at a time. */
+import { cannotUse, checkCall, checkFunction, checkList, checkType } from "../contract/checks.ts";
+import type { CountOptions, DeleteAllOptions, GyreClient, ListOptions } from "../contract/types.ts";
+import { limitsOf, pick } from "../encoding/inherited.ts";
+import { unlessAborted } from "../transport/signals.ts";
+import type { Defaults } from "./defaults.ts";
+import { deleteKeys, retryOn, withRetry } from "./deletion.ts";
+import { BULK_SHARE, type Time } from "./pace.ts";
+import { pagesOf } from "./pages.ts";
+import { RateLimitCache } from "./rate-limit-cache.ts";
+
+const LIST_OPTIONS = [
+  "namespace",
+  "timeoutMs",
+  "signal",
+  "prefix",
+  "start",
+  "end",
+  "consistency",
+  "conflict",
+] as const;
+const DELETE_OPTIONS: readonly string[] = [...LIST_OPTIONS, "onProgress", "all", "sloppy"];
+
+export async function countKeys(
+  defaults: Defaults,
+  client: GyreClient,
+  options: CountOptions,
+): Promise<number> {
+  const { range, listPage } = startJob(defaults, client, options);
+  let count = 0;
+  for await (const { keys } of pagesOf(range, listPage)) {
+    count += keys.length;
+    await options.onProgress?.(count);
+  }
+  return count;
+}
+
+export async function deleteRange(
+  defaults: Defaults,
+  client: GyreClient,
+  options: DeleteAllOptions,
+): Promise<number> {
+  const { range, listPage, time, pace, refresh } = startJob(defaults, client, options);
+  // Ignoring `limit`, `match`, `dryRun` or a misspelled bound would delete keys that it was meant to protect.
+  for (const name in options) {
+    if (!DELETE_OPTIONS.includes(name) && Reflect.get(options, name) !== undefined)
+      throw cannotUse(`${name} with deleteAll: select the keys by prefix, start and end`);
+  }
+  checkType("prefix", range.prefix, "string");
+  if (!range.prefix && options.all !== true)
+    throw cannotUse("deleteAll without a prefix: pass all: true if every key may be deleted");
+  const batchOptions = pick(options, "namespace", "timeoutMs", "signal", "consistency", "sloppy");
+  const retry = defaults.retries ? retryOn(time) : undefined;
+  let deleted = 0;
+  for await (const { keys } of pagesOf(range, (next) => withRetry(retry, () => listPage(next)))) {
+    await deleteKeys(
+      keys.map(({ name }) => name),
+      {
+        pace,
+        retry,
+        refresh: (keysLeft) => withRetry(retry, () => refresh(deleted + keysLeft)),
+        send: (operations) => client.batch(operations, batchOptions),
+        onDeleted: ({ length }) => {
+          deleted += length;
+          return options.onProgress?.(deleted);
+        },
+        // Reading a failed result throws its GyreError.
+        onFailed: (_, result) => result.text(),
+      },
+    );
+  }
+  return deleted;
+}
+
+/** Checks the options, and binds every request and pause to their signal. Sends nothing yet. */
+function startJob(
+  { world, pacer, namespace }: Defaults,
+  client: GyreClient,
+  options: CountOptions,
+) {
+  checkList(options);
+  checkCall(options);
+  if (options.onProgress) checkFunction("onProgress", options.onProgress);
+  const range = pick(options, ...LIST_OPTIONS);
+  const { signal } = range;
+  const time: Time = {
+    nowMs: world.nowMs,
+    sleep: (delayMs) => unlessAborted(world.sleep(delayMs, signal), signal),
+  };
+  const rateLimit = new RateLimitCache(
+    { send: (request) => pacer.send({ ...request, ...limitsOf(range) }) },
+    range.namespace ?? namespace,
+    time,
+  );
+  const pace = rateLimit.pace(BULK_SHARE);
+  let pages = 0;
+  const listPage = async (wanted: ListOptions) => {
+    await rateLimit.refresh(++pages);
+    await pace.turn(1);
+    return await client.listPage(wanted);
+  };
+  const refresh = (operations: number): Promise<void> => rateLimit.refresh(operations);
+  return { range, listPage, time, pace, refresh };
+}

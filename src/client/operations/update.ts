@@ -1,0 +1,129 @@
+/** Read-modify-write: implements GyreClient.update and updateJson. */
+import { checkCall, checkFunction, checkWrite } from "../contract/checks.ts";
+import { GyreError } from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import type {
+  Changed,
+  GetResult,
+  GyreClient,
+  GyreValue,
+  PutOptions,
+  PutValue,
+  ReadOptions,
+  UpdateOptions,
+  UpdateResult,
+} from "../contract/types.ts";
+import { JSON_TYPE } from "../contract/wire.ts";
+import { withInherited } from "../encoding/inherited.ts";
+import { liveValues } from "../encoding/responses.ts";
+import type { Pacer } from "../transport/request.ts";
+import { fetchNamespace } from "./namespaces.ts";
+
+/** An update that returns null may have a `ttl` for its other outcome. The server refuses that on a delete. */
+const NO_EXPIRY = { ttl: undefined, expires: undefined };
+
+export interface Updater {
+  readonly client: GyreClient;
+  readonly pacer: Pacer;
+  /** A get that also returns its response. */
+  read(key: string, options: ReadOptions): Promise<readonly [GetResult, HttpResponse]>;
+}
+
+/** How update and updateJson differ. */
+interface Format<Given, Next> {
+  /** The conflict policy of the read. Its absence leaves it to the options or the namespace, as a get does. */
+  readonly conflict?: "siblings";
+  /** Of a value that has no predecessor. */
+  readonly contentType?: string;
+  decode(values: readonly GyreValue[]): Given;
+  encode(next: Next): PutValue;
+}
+
+export const BYTES: Format<readonly GyreValue[], PutValue> = {
+  conflict: "siblings",
+  decode: (values) => values,
+  encode: (next) => next,
+};
+
+export const JSON_FORMAT = {
+  contentType: JSON_TYPE,
+  decode: <T>([value]: readonly GyreValue[]) => value?.json<T>(),
+  encode: (next: unknown) => JSON.stringify(next),
+};
+
+export async function updateKey<Given, Next>(
+  updater: Updater,
+  format: Format<Given, Next>,
+  key: string,
+  change: (given: Given) => Changed<Next>,
+  options: UpdateOptions,
+): Promise<UpdateResult<Next> | undefined> {
+  checkFunction("the update function", change);
+  checkWrite(options);
+  checkCall(options);
+  const { client, pacer } = updater;
+  const { namespace, signal, consistency, resolve, ifUnchanged, ...write } = withInherited(options);
+  const conflict = format.conflict ?? (resolve ? "siblings" : options.conflict);
+  const leftMs = pacer.countdown(options.timeoutMs);
+  const call = () => ({ namespace, signal, consistency, timeoutMs: leftMs() });
+  // On an atomic key the context is a condition. The caller's own condition would fail again, and the
+  // caller's idempotency key is used up by a refusal.
+  const mayLose =
+    ifUnchanged || (write.ifMatch ?? write.ifNoneMatch ?? write.idempotencyKey) === undefined;
+  /** A refusal of the write that may only mean that the value which was read has expired since. */
+  let refused: { readonly etag: string; readonly error: unknown } | undefined;
+  for (let attempt = 0; ; attempt++) {
+    const [got, response] = await updater.read(key, { ...call(), resolve, conflict, fresh: true });
+    const etag = got.status === "missing" ? undefined : got.etag;
+    if (refused && refused.etag === etag) throw refused.error;
+    const values = liveValues(got);
+    const value = await change(format.decode(values));
+    if (value === undefined) return undefined;
+    const condition = etag === undefined ? { ifNoneMatch: "*" } : { ifMatch: etag };
+    const wanted = {
+      ...write,
+      ...(ifUnchanged && { ...condition, conflict }),
+      context: got.context,
+    };
+    let expires: number | undefined;
+    try {
+      if (value === null)
+        return {
+          ...(await client.delete(key, { ...wanted, ...NO_EXPIRY, ...call() })),
+          value: null,
+        };
+      const [old] = values;
+      expires = await keptExpiry(client, old, response, { ...write, ...call() });
+      const { contentType = old?.contentType ?? format.contentType, metadata = old?.metadata } =
+        write;
+      const fields = { contentType, metadata, expires: expires ?? write.expires };
+      return {
+        ...(await client.put(key, format.encode(value), { ...wanted, ...fields, ...call() })),
+        value,
+      };
+    } catch (error) {
+      // After an attempt that may be stored, calling `change` again could apply it twice.
+      if (!(error instanceof GyreError) || error.indeterminate) throw error;
+      if (error.status === 400 && expires && etag !== undefined) refused = { etag, error };
+      else if (mayLose && error.code === "precondition_failed") await pacer.pause(attempt, signal);
+      else throw error;
+      if (leftMs() <= 0) throw error;
+    }
+  }
+}
+
+/** The old value's expiry, unless the caller gives another or the namespace's default TTL is to renew it. */
+async function keptExpiry(
+  client: GyreClient,
+  old: GyreValue | undefined,
+  { headers }: HttpResponse,
+  options: PutOptions,
+): Promise<number | undefined> {
+  if (!old?.expires || options.ttl !== undefined || options.expires !== undefined) return undefined;
+  // Nodes up to version 0.2.0 do not send the header.
+  const defaultTtl =
+    headers.get("gyre-default-ttl") ??
+    (await fetchNamespace(client, options.namespace ?? client.namespace, options))
+      .defaultTtlSeconds;
+  return Number(defaultTtl) > 0 ? undefined : old.expires;
+}

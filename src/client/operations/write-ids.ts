@@ -1,0 +1,86 @@
+/**
+ * Makes the writes to atomic keys take effect once, without knowing a namespace's kind beforehand (decision 63).
+ * Each write carries a Gyre-Write-Id, which plain namespaces ignore, and is repeated only if its namespace is atomic.
+ */
+import { GyreError } from "../contract/errors.ts";
+import type { HttpResponse } from "../contract/http.ts";
+import { ISSUED, randomId } from "../contract/wire.ts";
+import type { IssueClock } from "../transport/issue-clock.ts";
+import type { Pacer, Requester } from "../transport/request.ts";
+import { canResend, IS_BROWSER, type Outgoing } from "../transport/upload.ts";
+import { fetchNamespace } from "./namespaces.ts";
+
+export const WRITE_ID = "gyre-write-id";
+
+/** A new issue time can be out of date again when it arrives. */
+export const REDATES_MAX = 5;
+
+/** One write at a time uses a lane. A key keeps one receipt for each lane, however many writes it has carried. */
+interface Lane {
+  readonly id: string;
+  sequence: number;
+}
+
+export class WriteIds {
+  /** The namespaces whose last response showed a revision. Only a hint: a namespace can be deleted and made again. */
+  readonly atomic = new Set<string>();
+  readonly clock: IssueClock;
+  readonly #idle: Lane[] = [];
+  readonly #plain: Requester & Pacer;
+
+  /** `plain` has no session, whose queue would make a lookup wait for the write that waits for it. */
+  constructor(plain: Requester & Pacer, clock: IssueClock) {
+    this.#plain = plain;
+    this.clock = clock;
+  }
+
+  /** A write that the caller has dated keeps its idempotency key and its time. */
+  async send(
+    sender: Requester,
+    namespace: string,
+    request: Outgoing,
+    firstIssuedMs = this.clock.nowMs(),
+  ): Promise<HttpResponse> {
+    const confirmAtomic: Outgoing["confirmAtomic"] = (timeoutMs, signal) =>
+      fetchNamespace(this.#plain, namespace, { timeoutMs, signal }).then(
+        ({ kind, endpoint }) => (kind === "atomic" ? endpoint : undefined),
+        () => undefined,
+      );
+    if (request.headers?.[ISSUED]) return await sender.send({ ...request, confirmAtomic });
+    const repeatable = request.isChange || this.atomic.has(namespace);
+    // The CORS policy of nodes up to version 0.2.0 does not allow the header.
+    if (IS_BROWSER && !repeatable) return await sender.send(request);
+    const lane = this.#idle.pop() ?? { id: randomId(), sequence: 0 };
+    const leftMs = this.#plain.countdown(request.timeoutMs);
+    let { timeoutMs } = request;
+    let issuedMs = firstIssuedMs;
+    lane.sequence++;
+    try {
+      for (let redated = 0; ; redated++) {
+        const headers = {
+          ...request.headers,
+          [WRITE_ID]: `${lane.id}.${lane.sequence}.${issuedMs}`,
+        };
+        try {
+          return await sender.send({
+            ...request,
+            headers,
+            timeoutMs,
+            ...(repeatable && { repeatable, confirmAtomic }),
+          });
+        } catch (error) {
+          // The key has refused the time on this client's clock, and no attempt has taken effect or is still open.
+          const isRefused =
+            error instanceof GyreError && error.code === "receipt_dropped" && !error.indeterminate;
+          if (!isRefused || redated === REDATES_MAX || !canResend(request)) throw error;
+          issuedMs = Number(error.horizonMs) + 1;
+          this.clock.refused(error.problem);
+          timeoutMs = leftMs();
+        }
+      }
+    } finally {
+      // Also after a failure: the lane's next write outranks an attempt that is still on its way.
+      this.#idle.push(lane);
+    }
+  }
+}

@@ -1,0 +1,55 @@
+/** The clock that dates writes: the client's own, or the cluster's where the two differ (decision 63). */
+import type { ClientWorld } from "../contract/http.ts";
+
+/** The Date header has steps of one second, and takes a while to arrive. */
+const TOLERANCE_MS = 3_000;
+
+export interface IssueClock {
+  /** Whole ms since 1970. */
+  nowMs(): number;
+  /** The world's fetch, which also reads the cluster's time from each response. */
+  readonly fetch: ClientWorld["fetch"];
+  /** Call with the problem document of a write that this clock has dated. */
+  refused(problem: { readonly horizonMs?: number }): void;
+}
+
+/**
+ * Of two clocks, either can be the wrong one. A time that is too early costs one request, whereas one that is too late
+ * can make a write count as undated. So the earlier clock counts, until a key refuses it. The time that the key names
+ * is then a third clock, and the median counts.
+ */
+export function createIssueClock(world: ClientWorld): IssueClock {
+  /** The cluster's time minus the monotonic time, so that a step of the client's clock does not move it. */
+  let offsetMs = Number.NaN;
+  let hasDate = false;
+  /** Likewise, of the last refusal. */
+  let refusalOffsetMs = Number.NEGATIVE_INFINITY;
+  const nowMs = (): number => {
+    const ownMs = Date.now();
+    const monotonicMs = world.nowMs();
+    const dateMs = offsetMs + monotonicMs;
+    const laterMs = Math.min(Math.max(ownMs, dateMs), refusalOffsetMs + monotonicMs);
+    const medianMs = Math.round(Math.max(Math.min(ownMs, dateMs), laterMs));
+    return Math.abs(medianMs - ownMs) > TOLERANCE_MS ? medianMs : ownMs;
+  };
+  return {
+    nowMs,
+    fetch: async (url, init) => {
+      const response = await world.fetch(url, init);
+      const { headers } = response;
+      const dateMs = Date.parse(headers.get("date") ?? "");
+      // A response from a cache has the date of the original.
+      if (dateMs && !headers.get("cache-control")?.includes("max-age")) {
+        offsetMs = dateMs - world.nowMs();
+        hasDate = true;
+      }
+      return response;
+    },
+    refused: ({ horizonMs }) => {
+      if (!horizonMs) return;
+      refusalOffsetMs = horizonMs - world.nowMs();
+      // A browser may hide Date. The horizon is second best, because another client's clock can have moved it.
+      if (!hasDate) offsetMs = refusalOffsetMs;
+    },
+  };
+}

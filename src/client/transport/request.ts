@@ -1,0 +1,283 @@
+/**
+ * Sends one request, with retries, failover and hedging where they are safe, within the timeout and the retry budget.
+ */
+
+import { checkCall, isObject } from "../contract/checks.ts";
+import {
+  type ClientError,
+  failedToConnect,
+  GyreConnectionError,
+  GyreError,
+  isClientError,
+  isRateLimited,
+  isTimeout,
+  ownError,
+  retryAfterMs,
+} from "../contract/errors.ts";
+import type { ClientWorld, HttpResponse } from "../contract/http.ts";
+import { fromUtf8, ISSUED } from "../contract/wire.ts";
+import { exchange, type Hedge } from "./attempt.ts";
+import { createEndpoints, type Endpoints } from "./endpoints.ts";
+import { createRace, type Race } from "./hedge.ts";
+import { type Allowance, createRetryBudget } from "./retry-budget.ts";
+import { unlessAborted } from "./signals.ts";
+import { canResend, type Outgoing, Upload } from "./upload.ts";
+
+export interface Requester {
+  /** @throws GyreError, GyreConnectionError or GyreHeaderError; an abort by `signal` rejects with its reason. */
+  send(request: Outgoing): Promise<HttpResponse>;
+}
+
+/** Deadline and backoff for an operation that makes several requests. */
+export interface Pacer {
+  /** Starts the timeout. The result returns the remaining time in ms. */
+  countdown(timeoutMs: number | undefined): () => number;
+  /** Waits before the nth retry, with exponential backoff. */
+  pause(attempt: number, signal: AbortSignal | undefined): Promise<void>;
+}
+
+export interface RequesterOptions {
+  readonly endpoints: readonly string[];
+  readonly timeoutMs: number;
+  /** Attempts after the first. */
+  readonly retries: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly world: ClientWorld;
+}
+
+/** Base and cap of the backoff, with full jitter (Brooker, "Exponential Backoff And Jitter", 2015). */
+const BACKOFF_BASE_MS = 50;
+const BACKOFF_CAP_MS = 2_000;
+
+/** The server is healthy, but the request may succeed on another one, or later. */
+const TRANSIENT_STATUSES = [408, 429, 507];
+
+/** The server or its proxy is unhealthy, so other requests should avoid it too. */
+const UNHEALTHY_STATUSES = [502, 503, 504];
+
+/** With a timeout, these are the signs of too much load. Another server may have as much. */
+const LOAD_STATUSES = [429, 503, 504];
+
+/** How often a call looks for a free token. With the backoff, that takes about as long as the default timeout. */
+const BORROW_ROUNDS_MAX = 14;
+
+/** Coalescing substitutes its own `send`, which makes one attempt. */
+export function createRequester(
+  options: RequesterOptions,
+  send: typeof exchange = exchange,
+): Requester & Pacer {
+  const { world } = options;
+  const endpoints = createEndpoints(options.endpoints, world.nowMs);
+  const countdown = (timeoutMs: number | undefined): (() => number) => {
+    const endMs = world.nowMs() + (timeoutMs ?? options.timeoutMs);
+    return () => endMs - world.nowMs();
+  };
+  const context = { ...options, endpoints, send, race: createRace(endpoints) };
+  const budget = createRetryBudget();
+  return {
+    send: async (request) => {
+      checkCall(request);
+      const allowance = budget();
+      try {
+        const sent = await sendWithRetries(
+          request,
+          context,
+          countdown(request.timeoutMs),
+          allowance,
+        );
+        allowance.close(true);
+        return sent;
+      } catch (error) {
+        allowance.close(isClientError(error) && !isRetryable(error));
+        throw error;
+      }
+    },
+    countdown,
+    pause: (attempt, signal) => unlessAborted(world.sleep(backoffMs(world, attempt)), signal),
+  };
+}
+
+interface SendContext extends Omit<RequesterOptions, "endpoints"> {
+  readonly endpoints: Endpoints;
+  readonly send: typeof exchange;
+  readonly race: Race;
+}
+
+async function sendWithRetries(
+  request: Outgoing,
+  context: SendContext,
+  leftMs: () => number,
+  allowance: Allowance,
+): Promise<HttpResponse> {
+  const { world, endpoints, headers, retries } = context;
+  const { confirmAtomic, signal, urgent } = request;
+  /** The Retry-After of each server tried, in ms; least recently tried first. */
+  const tried = new Map<string, number>();
+  const leastBusy = (): readonly [string, number] =>
+    [...tried].reduce((a, b) => (b[1] < a[1] ? b : a));
+  const untried = (): string[] =>
+    endpoints.order(request.repeatable).filter((each) => !tried.has(each));
+  let attempts = 0;
+  /** The error of an attempt that may have been executed. */
+  let uncertain: ClientError | undefined;
+  /** The server that has confirmed that the namespace is atomic. */
+  let witness: string | undefined;
+  const othersLeft = (): number => Math.min(untried().length, retries - attempts + 1);
+  // Only an atomic key's 412 speaks for all attempts, because the key keeps a receipt of each outcome.
+  const isVerdict = (error: unknown): boolean =>
+    !isClientError(error) || (!!witness && (error as GyreError).status === 412);
+  const send = async (endpoint: string, hedge?: Hedge): Promise<HttpResponse> => {
+    attempts++;
+    tried.set(endpoint, 0);
+    try {
+      refuseKeyAddress(endpoint);
+      endpoints.attempted(endpoint);
+      const attempt = { endpoint, headers, leftMs: leftMs(), othersLeft: othersLeft(), hedge };
+      const response = await context.send(world, request, attempt);
+      if (!request.accept.includes(response.status)) throw errorOf(response);
+      endpoints.succeeded(endpoint);
+      return uncertain ? { ...response, isRepeat: true } : response;
+    } catch (error) {
+      if (!isClientError(error)) throw error;
+      if (isUnhealthy(error)) endpoints.failed(endpoint);
+      else endpoints.succeeded(endpoint);
+      tried.delete(endpoint);
+      tried.set(endpoint, retryAfterMs(error));
+      if (request.method !== "GET" && mayBeExecuted(error)) uncertain = asIndeterminate(error);
+      throw error;
+    }
+  };
+  const askNext = async (start: (endpoint: string) => void, over: AbortSignal): Promise<void> => {
+    // A write goes only to a server that has just responded. One that is paused would keep a copy for later.
+    const endpoint = confirmAtomic ? await confirmAtomic(leftMs(), over) : untried()[0];
+    if (!endpoint || over.aborted || attempts > retries || tried.has(endpoint)) return;
+    if (confirmAtomic) witness = endpoint;
+    start(endpoint);
+  };
+  const mayHedge = (request.isGet || confirmAtomic) && !(request.body instanceof Upload);
+  /** The server that has said when to come back. */
+  let kept: string | undefined;
+  for (;;) {
+    const endpoint: string = kept ?? untried()[0] ?? leastBusy()[0];
+    kept = undefined;
+    try {
+      return await (mayHedge && othersLeft() > 1
+        ? context.race(endpoint, send, askNext, isVerdict, urgent)
+        : send(endpoint, warningOf(request, endpoints, endpoint)));
+    } catch (thrown) {
+      if (isVerdict(thrown)) throw thrown;
+      const error = thrown as ClientError;
+      // A later refusal does not undo an earlier attempt: the caller must learn that the write may have happened.
+      if (!isRetryable(error)) throw uncertain ? asIndeterminate(error) : error;
+      const final = uncertain ?? error;
+      // Only the timeout ends the wait for a rate limit: the server sets the pace, and refusing costs it little.
+      if (retries && isRateLimited(error)) {
+        kept = error.endpoint;
+        attempts--;
+      }
+      const isFailover = !kept && othersLeft() > 0;
+      // Leaving a server that is down adds no load.
+      const isFree = urgent || kept || (isFailover && !isLoad(error));
+      if (
+        attempts > retries ||
+        !canResend(request) ||
+        !mayRetry(request.repeatable, error) ||
+        (!isFree && allowance.isSpent())
+      )
+        throw final;
+      if (confirmAtomic && uncertain) {
+        witness ??= await confirmAtomic(leftMs(), signal);
+        if (signal?.aborted) throw signal.reason;
+        // The caller's own idempotency key allows a repeat in a plain namespace too.
+        if (!witness && !mayRetry(!!request.headers?.[ISSUED], error)) throw final;
+      }
+      // Retry-After plus up to half as much, so that refused calls do not return together.
+      const askedMs = kept ? retryAfterMs(error) : leastBusy()[1];
+      const jitterMs = (world.chance() * Math.min(askedMs, leftMs() - askedMs)) / 2;
+      const pauseMs = isFailover ? 0 : Math.max(backoffMs(world, attempts - 1), askedMs + jitterMs);
+      if (!(await awaitTurn(world, request, pauseMs, leftMs, !isFree && allowance))) throw final;
+    }
+  }
+}
+
+/** A call that cannot be hedged still warns later ones of a server that is slow. A stream is slow by nature. */
+function warningOf({ body }: Outgoing, endpoints: Endpoints, endpoint: string): Hedge | undefined {
+  const isUseless = body instanceof Upload || endpoints.order(true).length < 2;
+  return isUseless ? undefined : { onSlow: () => endpoints.failed(endpoint) };
+}
+
+/** Waits for `pauseMs`, and then for a token if an allowance is given. False if the call must give up instead. */
+async function awaitTurn(
+  world: ClientWorld,
+  { urgent, signal }: Outgoing,
+  pauseMs: number,
+  leftMs: () => number,
+  allowance: Allowance | false,
+): Promise<boolean> {
+  let delayMs = urgent ? Math.min(pauseMs, leftMs() / 4) : pauseMs;
+  for (let round = 0; round < BORROW_ROUNDS_MAX && delayMs < leftMs(); round++) {
+    if (delayMs > 0) await unlessAborted(world.sleep(delayMs), signal);
+    if (!allowance || allowance.borrow()) return true;
+    if (allowance.isSpent()) break;
+    delayMs = backoffMs(world, round);
+  }
+  return false;
+}
+
+/** Whether the failure may come from too much load. A node that is starting or stopping is as good as down. */
+export function isLoad(error: ClientError): boolean {
+  if (error instanceof GyreConnectionError) return isTimeout(error.cause);
+  return LOAD_STATUSES.includes(error.status) && error.code !== "not_ready";
+}
+
+function mayRetry(repeatable: boolean, error: ClientError): boolean {
+  // Bun and Deno may have sent a write before they report a refused connection. They had then already decided to send
+  // it again, so trying another server adds no risk.
+  return repeatable || !mayBeExecuted(error) || failedToConnect(error);
+}
+
+function asIndeterminate(error: ClientError): ClientError {
+  return error instanceof GyreError ? Object.assign(error, { indeterminate: true }) : error;
+}
+
+/** If the endpoint is the URL of a key, every request path would become part of that key. @throws GyreError */
+function refuseKeyAddress(endpoint: string): void {
+  if (`${endpoint}/`.includes("/v1/kv/"))
+    throw ownError(404, endpoint, {
+      code: "route_not_found",
+      detail: `Cannot use the endpoint ${endpoint}: want the address without /v1/kv`,
+    });
+}
+
+function isUnhealthy(error: ClientError): boolean {
+  return error instanceof GyreConnectionError || UNHEALTHY_STATUSES.includes(error.status);
+}
+
+function isRetryable(error: ClientError): boolean {
+  return isUnhealthy(error) || TRANSIENT_STATUSES.includes((error as GyreError).status);
+}
+
+export function mayBeExecuted(error: ClientError): boolean {
+  if (error instanceof GyreConnectionError) return error.maybeSent;
+  // A proxy's 502 or 504 does not say whether the write went through. Gyre's problem document does.
+  return error.indeterminate || (isRetryable(error) && error.code.startsWith("http_"));
+}
+
+function backoffMs(world: ClientWorld, attempt: number): number {
+  return world.chance() * Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** attempt);
+}
+
+/** Empty unless the body is a JSON object. An error then carries only the status. */
+export function jsonOf({ body }: HttpResponse): Readonly<Record<string, unknown>> {
+  try {
+    const parsed: unknown = JSON.parse(fromUtf8(body));
+    if (isObject(parsed)) return parsed as Record<string, unknown>;
+  } catch {
+    // Probably the page of a proxy.
+  }
+  return {};
+}
+
+export function errorOf(response: HttpResponse): GyreError {
+  return new GyreError(response, jsonOf(response));
+}
