@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve, sep } from "node:path";
 import { transformSync } from "esbuild";
+import { anchorsOf } from "./support/anchors.ts";
 
 const ROOT = resolve(import.meta.dirname, "..");
 const NOT_OURS = new Set(["node_modules", ".git", ".cache", "dist", "data"]);
@@ -413,19 +414,9 @@ function brokenLinks(page: string): string[] {
   return linksOf(page)
     .filter(({ path, heading }) => {
       if (!existsSync(join(ROOT, path))) return true;
-      return heading !== undefined && !headings(path).includes(heading);
+      return heading !== undefined && !anchorsOf(text(path)).includes(heading);
     })
     .map(({ written }) => `${page}: ${written}`);
-}
-
-/** Heading anchors as GitHub generates them: lower case, spaces to dashes, no punctuation. */
-function headings(page: string): string[] {
-  return [...text(page).matchAll(/^#+ (.+)$/gm)].map((match) =>
-    (match[1] ?? "")
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N} _-]/gu, "")
-      .replaceAll(" ", "-"),
-  );
 }
 
 describe("dependencies", () => {

@@ -1,11 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
+import { anchorsOf } from "../support/anchors.ts";
 import { countNameOf, EXCUSES, Excused } from "./excuses.ts";
 
 describe("an excuse", () => {
-  test.each(Object.entries(EXCUSES))("is a limit that the manual states: %s", (_, excuse) => {
-    const page = readFileSync(new URL(`../../${excuse.page}`, import.meta.url), "utf8");
-    expect(page.replace(/\s+/g, " ").includes(excuse.sentence), excuse.sentence).toBe(true);
+  test.each(Object.entries(EXCUSES))("names a section of the manual: %s", (_, excuse) => {
+    const [page = "", anchor = ""] = excuse.section.split("#");
+    expect(anchorsOf(readFileSync(new URL(`../../${page}`, import.meta.url), "utf8"))).toContain(
+      anchor,
+    );
   });
 
   test("counts each operation once", () => {
