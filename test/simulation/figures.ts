@@ -63,10 +63,10 @@ export function addFigures(a: Figures, b: Figures): Figures {
 const thousands = (value: number): string => Math.round(value).toLocaleString("en-US");
 
 function excusesOf(counts: Figures["counts"]): string[] {
-  const rows = Object.entries<Excuse>(EXCUSES).map(([name, { page, isAvoided }]) => {
+  const rows = Object.entries<Excuse>(EXCUSES).map(([name, { section, isAvoided }]) => {
     const { times = 0, seeds = 0 } = counts[countNameOf(name)] ?? {};
     const figures = isAvoided ? "not simulated | " : `${thousands(times)} | ${thousands(seeds)}`;
-    return `| ${name} | ${figures} | ${page} |`;
+    return `| ${name} | ${figures} | ${section} |`;
   });
   return ["| excused | operations | seeds | limit stated in |", "|---|---|---|---|", ...rows];
 }
