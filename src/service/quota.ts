@@ -33,6 +33,7 @@ import type { ValueAllowance } from "./value-intake.ts";
 
 type Parts = Pick<ServiceParts, "env" | "store" | "usedBytes" | "nowForExpiryMs">;
 type Write = Omit<PutRequest, "content">;
+type Refuse = (indeterminate?: boolean) => Refusal;
 
 /** No value has one of these tags. */
 const NEVER_HOLDS = { ifMatch: { tags: [] } } as const;
@@ -43,7 +44,9 @@ export function checkQuota(parts: Parts, { entry, settings }: NamespaceView): Qu
   if (bytesMax === null) return null;
   const bytes = parts.usedBytes(entry.id);
   if (bytes <= bytesMax) return null;
-  return new QuotaGuard(parts, () => quotaExceeded(entry.name, bytes, bytesMax));
+  return new QuotaGuard(parts, (indeterminate = false) =>
+    quotaExceeded(entry.name, bytes, bytesMax, indeterminate),
+  );
 }
 
 /** Whether the value may be large, and nothing but its size decides the put. */
@@ -63,10 +66,10 @@ export function atomicConditionsHold(write: Write, etag: string | null): boolean
 /** Takes the store's place for one write. Its reads count against the write's timeout. All methods throw a Refusal. */
 class QuotaGuard {
   readonly #parts: Parts;
-  readonly #refuse: () => Refusal;
+  readonly #refuse: Refuse;
   #readMs = 0;
 
-  constructor(parts: Parts, refuse: () => Refusal) {
+  constructor(parts: Parts, refuse: Refuse) {
     this.#parts = parts;
     this.#refuse = refuse;
   }
@@ -105,7 +108,8 @@ class QuotaGuard {
     if (isWeak && (hasKey || isConditional(request)))
       return await this.put(request, { level: "quorum" });
     const etag = presentEtag(env.hasher, found);
-    if (preconditionHolds(request, found, etag)) throw this.#refuse();
+    // A plain key cannot rule out an earlier attempt: it may have been replaced, or be stored outside this quorum.
+    if (preconditionHolds(request, found, etag)) throw this.#refuse(hasKey);
     return { status: "precondition-failed", etag };
   }
 

@@ -108,11 +108,18 @@ export function rateLimited(namespace: string, perSecond: number, seconds: numbe
   return refusal;
 }
 
-export function quotaExceeded(namespace: string, bytes: number, bytesMax: number): Refusal {
+/** `indeterminate` if the write may be the retry of one that was stored. */
+export function quotaExceeded(
+  namespace: string,
+  bytes: number,
+  bytesMax: number,
+  indeterminate: boolean,
+): Refusal {
+  const caveat = indeterminate ? "If it is a retry, an earlier attempt may have been stored. " : "";
   return new Refusal(
     "quota_exceeded",
-    `The namespace "${namespace}" holds ${bytes} bytes, above its quota of ${bytesMax}. Nothing was stored: only a write that does not enlarge its key passes. Delete keys, or raise bytesMax`,
-    { indeterminate: false },
+    `The namespace "${namespace}" holds ${bytes} bytes, above its quota of ${bytesMax}. This attempt was refused because it would enlarge its key. ${caveat}Delete keys, or raise bytesMax`,
+    { indeterminate },
   );
 }
 

@@ -1,5 +1,6 @@
 /** Which writes pass above a quota, on whole nodes in virtual time. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { coalesce } from "../../src/client/coalesce/coalesce.ts";
 import { CLOUDFLARE_NAMESPACES } from "../../src/http/message/paths.ts";
 import { ClientCluster } from "../support/client-cluster.ts";
 
@@ -38,8 +39,8 @@ beforeAll(async () => {
       await put(`${name}/${key}`, 10);
     await put(`${name}/expired?ttl=1`, 10);
   }
-  for (const key of ["large", "upload"]) await put(`default/${key}`, LARGE);
-  await put("default/reused", 10);
+  for (const key of ["large", "upload", "shrunk"]) await put(`default/${key}`, LARGE);
+  for (const key of ["reused", "replaced", "deleted", "lost"]) await put(`default/${key}`, 10);
   await sendJson("PUT", "/v1/namespaces/pair", { policy: { regions: { eu: 1, us: 1 } } });
   await cluster.nodes.pass(3_000);
   await put("pair/key", 10);
@@ -137,6 +138,56 @@ test.each([
   const ops = [{ op: "put", key, value, context: seen["gyre-context"], idempotencyKey: key }];
   const batch = await sendJson("POST", "/v1/batch/default", { ops });
   expect(await batch.json()).toMatchObject({ results: [{ status: 204 }] });
+});
+
+// Regression: the idempotency key went with the value, and the retry was told that nothing was stored.
+test.each([
+  ["replaced", 10, "PUT"],
+  ["deleted", 10, "DELETE"],
+  ["shrunk", LARGE, "PUT"],
+])("the refused retry of a put whose value was %s is indeterminate", async (key, bytes, method) => {
+  const path = `/v1/kv/default/${key}`;
+  const value = "x".repeat(bytes);
+  const attempt = () => send("PUT", path, value, { "idempotency-key": key });
+  expect((await attempt()).status).toBe(204);
+  expect((await send(method, path)).status).toBe(204);
+  const refusal = { code: "quota_exceeded", indeterminate: true };
+  expect(await (await attempt()).json()).toMatchObject({ status: 409, ...refusal });
+  const same = { idempotencyKey: key };
+  for (const options of [{}, { coalesce }]) {
+    const client = cluster.client(0, { namespace: "default", ...options });
+    const puts = await cluster.run(() =>
+      Promise.allSettled([client.put(key, value, same), client.put("new", value)]),
+    );
+    const certain = { ...refusal, indeterminate: false };
+    expect(puts).toMatchObject([{ reason: refusal }, { reason: certain }]);
+    const [result] = await cluster.run(() => client.batch([{ op: "put", key, text: value, ...same }]));
+    expect(result?.error).toMatchObject(refusal);
+  }
+  expect(await (await send("GET", path)).text()).not.toBe(value);
+});
+
+test("the client's own retry after a lost response does not report that nothing was stored", async () => {
+  const client = cluster.client(0, { namespace: "default" });
+  client.onNextWrite(async (deliver) => {
+    await deliver();
+    await putAt(0, "default/lost", 1);
+    throw new TypeError("The connection broke");
+  });
+  const error = await cluster.run(() =>
+    client.put("lost", "12345", { idempotencyKey: "lost" }).catch((thrown) => thrown),
+  );
+  expect(error).toMatchObject({ code: "quota_exceeded", indeterminate: true });
+  expect(error.problem.indeterminate).toBe(true);
+  expect(error.message).not.toMatch(/nothing was stored/i);
+});
+
+test("without a quota, the retry of a put whose value was replaced is stored again", async () => {
+  await sendJson("PUT", "/v1/namespaces/free", {});
+  const same = { "idempotency-key": "again" };
+  expect([await put("free/key", 3, same), await put("free/key", 1)]).toEqual([204, 204]);
+  expect(await put("free/key", 3, same)).toBe(204);
+  expect(await (await send("GET", "/v1/kv/free/key")).text()).toBe("xxx");
 });
 
 test("the retry of a put gets its first result at every node, also at one that forwards it", async () => {

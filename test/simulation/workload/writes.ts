@@ -138,7 +138,9 @@ export function writeDone(
     desk.world.count(`write refused ${response.code}`);
     // Only the last of several attempts was refused: the others may have taken effect.
     desk.calls.close(op, op.repeats > 0 ? "info" : "fail", status, 0);
-    if (op.repeats === 0 && key.mintsOf.has(op.id)) {
+    // A quota's refusal speaks for all attempts, unless it says that it does not.
+    const deniesAll = response.code === "quota_exceeded" && !response.indeterminate;
+    if ((op.repeats === 0 || deniesAll) && key.mintsOf.has(op.id)) {
       desk.report(
         "honest-responses",
         `op ${op.id} got the status ${status} ${response.code}, but it was stored`,
