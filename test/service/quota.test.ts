@@ -161,7 +161,9 @@ test.each([
     );
     const certain = { ...refusal, indeterminate: false };
     expect(puts).toMatchObject([{ reason: refusal }, { reason: certain }]);
-    const [result] = await cluster.run(() => client.batch([{ op: "put", key, text: value, ...same }]));
+    const [result] = await cluster.run(() =>
+      client.batch([{ op: "put", key, text: value, ...same }]),
+    );
     expect(result?.error).toMatchObject(refusal);
   }
   expect(await (await send("GET", path)).text()).not.toBe(value);

@@ -1,4 +1,7 @@
-/** Schedules in which gets and puts race with the steps of a rebalance round. */
+/** Schedules in which gets and puts race with the steps of a rebalance round, or with each other. */
+import { QUOTA_POLL_MS } from "../../../src/core/base/limits.ts";
+import { setQuotas } from "../quotas.ts";
+import { STRICT_READ } from "../terms.ts";
 import { A, B, C, D, type Schedule, Z } from "./schedule.ts";
 
 export const REQUEST_SCHEDULES = [
@@ -128,6 +131,24 @@ export const REQUEST_SCHEDULES = [
     owners: [A, B, C],
     async play(stage) {
       await stage.tryWrite([A, B], "w=3&sloppy=true");
+    },
+  },
+  {
+    // Above a quota, a put misses its quorum, and a shorter value replaces it before its retry.
+    name: "retry-above-quota",
+    owners: [A, B, C],
+    async play(stage) {
+      await stage.write([A, B, C], STRICT_READ, "put", { bytes: 200 });
+      await setQuotas(stage.world, 1);
+      await stage.allow(undefined, 5 * QUOTA_POLL_MS);
+      const retried = stage.beginWrite([A, B], "w=3&sloppy=false", "put", {
+        bytes: 200,
+        repeats: true,
+      });
+      await stage.until("the put is stored", () => stage.key.mintsOf.size === 2);
+      await stage.write([A, B], STRICT_READ, "put", { bytes: 100 });
+      await retried();
+      await setQuotas(stage.world, null);
     },
   },
 ] as const satisfies readonly Schedule[];

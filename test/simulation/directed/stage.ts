@@ -186,7 +186,7 @@ export class Stage {
     nodes: readonly [number, ...number[]],
     query = STRICT_READ,
     kind: "put" | "delete" = "put",
-    fields: Partial<Pick<WriteCall, "key" | "ttlSeconds" | "condition">> = {},
+    fields: Partial<Pick<WriteCall, "key" | "ttlSeconds" | "condition" | "bytes" | "repeats">> = {},
   ): () => Promise<boolean> {
     const call = { kind, key: this.key, node: nodes[0], known: null, terms: this.#termsOf(query) };
     this.#reached = nodes;

@@ -220,6 +220,13 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     seed: 4,
   },
   {
+    name: "a quota's refusal of a retry denies that the put was stored",
+    file: "src/service/quota.ts",
+    find: "throw this.#refuse(hasKey);",
+    replace: "throw this.#refuse();",
+    schedule: "retry-above-quota",
+  },
+  {
     name: "restored rows are merged without asking peers",
     file: "src/replication/reaping/restored.ts",
     find: "this.#settle(route.owners.all, row, responses)",
