@@ -1,3 +1,4 @@
+import type { Steps } from "../core/base/steps.ts";
 import type { Clock, Timer } from "./clock.ts";
 import type { Logger } from "./logger.ts";
 
@@ -101,6 +102,21 @@ export function within<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T
 /** Resolves at the end of this turn of the event loop. Long work awaits it between slices, so that requests can run. */
 export function nextTurn(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.endOfTurn(resolve));
+}
+
+/** How long `inTurns` keeps the thread. A request may wait this long at each of its hops. */
+const TURN_MS = 5;
+
+/** Runs the steps, and lets requests run in between. A short computation ends within the current turn. */
+export async function inTurns<Result>(clock: Clock, steps: Steps<Result>): Promise<Result> {
+  for (;;) {
+    const untilMs = clock.monotonicMs() + TURN_MS;
+    do {
+      const step = steps.next();
+      if (step.done) return step.value;
+    } while (clock.monotonicMs() < untilMs);
+    await nextTurn(clock);
+  }
 }
 
 /** The pause after `busyMs` of work that keeps the work to `dutyShare` of the time, which is above 0 and at most 1. */

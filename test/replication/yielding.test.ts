@@ -1,11 +1,13 @@
 /** Loops over many small shards or namespaces must end the turn, although none of them fills a slice. */
 import { expect, test } from "bun:test";
 import { prepareTarget } from "../../src/cluster/rebalance/forecast.ts";
-import { parseNamespaceId } from "../../src/core/base/ids.ts";
+import { type PartitionId, parseNamespaceId } from "../../src/core/base/ids.ts";
 import { makeKey } from "../../src/core/base/key.ts";
 import { type ActiveLayout, compileLayout } from "../../src/core/layout/active-layout.ts";
+import type { Assignment } from "../../src/core/layout/layout.ts";
 import { withNamespace } from "../../src/core/layout/layout-rules.ts";
-import { placeNextPolicy } from "../../src/core/rebalance/target-assignments.ts";
+import { forecast } from "../../src/core/rebalance/plan.ts";
+import { nextTurn } from "../../src/env/worker.ts";
 import { NodeUsage } from "../../src/node/node-usage.ts";
 import { incrementPage } from "../../src/replication/backup/increment-page.ts";
 import { checkedLayout } from "../../src/replication/messages/declaration.ts";
@@ -135,14 +137,48 @@ test("the horizons of many shards are collected over several turns", async () =>
   expect(Math.max(...reads)).toBe(4_096);
 });
 
-test("the target of a large layout is placed one policy in a turn", async () => {
-  const cluster = new ReplicationCluster(["eu"], 1, { partitions: 1_024 });
-  const one = checkedLayout(cluster.node(0).replication).document;
-  const [owners = []] = Object.values(one.assignments);
-  const policies = { a: { n: 1 }, b: { n: 2 }, c: { n: 3 } };
-  const document = { ...one, policies, assignments: { a: owners, b: owners, c: owners } };
-  const prepared = prepareTarget(cluster.clock, document);
-  expect(placeNextPolicy(document)).toBe(true);
-  await cluster.settle(prepared);
-  expect(placeNextPolicy(document)).toBe(false);
+/** Makes each step of a computation use up its turn. */
+function slowDown({ clock }: ReplicationCluster): void {
+  const inner = clock.monotonicMs.bind(clock);
+  let reads = 0;
+  clock.monotonicMs = () => inner() + 5 * reads++;
+}
+
+test("one policy's target is placed over several turns", async () => {
+  const cluster = new ReplicationCluster(["eu"], 1, { partitions: 2_048 });
+  const { document } = checkedLayout(cluster.node(0).replication);
+  const shard = { read: () => [cluster.node(0).id].values() };
+  const reads = callsByTurn(cluster, shard, "read");
+  const owners = Object.assign([cluster.node(0).id], { [Symbol.iterator]: shard.read });
+  const watched = { ...document, assignments: { default: new Array(2_048).fill(owners) } };
+  slowDown(cluster);
+  await cluster.settle(prepareTarget(cluster.clock, watched));
+  expect(forecast(watched)).toEqual(forecast(document));
+  await cluster.settle(nextTurn(cluster.clock));
+  expect(Math.max(...reads)).toBe(256);
+});
+
+test("compiling a layout reads no shard until it is asked for", () => {
+  const { document } = checkedLayout(new ReplicationCluster(["eu"], 1).node(0).replication);
+  const read: unknown[] = [];
+  const get = (target: object, name: string) => read.push(name) && Reflect.get(target, name);
+  const watched = new Proxy<Assignment>(document.assignments["default"] ?? [], { get });
+  const layout = compileLayout({ ...document, assignments: { default: watched } });
+  const owners = [3, 5, 3].map((partition) => layout.owners("default", partition as PartitionId));
+  expect([read, new Set(owners).size]).toEqual([["3", "5"], 1]);
+});
+
+test("many shards are searched for orphaned rows over several turns, and count as orphaned until then", async () => {
+  const cluster = new ReplicationCluster(["eu"], 1, { partitions: 16_384 });
+  const { replication, shardTransfer, trees } = cluster.node(0);
+  while (trees.step(100_000));
+  const change = { moved: 1, leaving: [], isPaused: false, round: null };
+  const layout = compileLayout({ ...checkedLayout(replication).document, change });
+  Object.assign(replication.membership, { layout: () => layout });
+  const lookups = callsByTurn(cluster, layout, "owners");
+  expect(shardTransfer.mayHaveOrphans()).toBe(true);
+  slowDown(cluster);
+  for (const worker of shardTransfer.workers)
+    if (worker.name === "left-overs") await cluster.settle(worker.step(), 600_000);
+  expect([shardTransfer.mayHaveOrphans(), Math.max(...lookups)]).toEqual([false, 256]);
 });

@@ -7,8 +7,10 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { MEMBERS_MAX } from "../../core/base/limits.ts";
 import { own } from "../../core/base/own.ts";
 import type { LayoutDocument, LayoutMember } from "../../core/layout/layout.ts";
-import { type MembersChange, withMembers } from "../../core/layout/layout-rules.ts";
+import { type MembersChange, withMembersInSteps } from "../../core/layout/layout-rules.ts";
+import { isSameSet } from "../../core/layout/shard-owners.ts";
 import { withTargetLayout } from "../../core/rebalance/target-layout.ts";
+import { inTurns } from "../../env/worker.ts";
 import {
   DECISION_TIMEOUT_MS,
   JOIN_PAUSE_MS,
@@ -287,7 +289,8 @@ export class JoinAdmission {
     const members = joiners.map(layoutMember);
     const change = byRebalance
       ? withTargetLayout(document, { members }, hash)
-      : withMembers(document, members, [], hash);
+      : await inTurns(env.clock, withMembersInSteps(document, members, [], hash));
+    if (this.#parts.layouts.current() !== current) return null;
     if (change.status === "invalid") {
       env.logger.error("joiners-not-admitted", { reason: change.reason });
       return change.reason;
@@ -338,9 +341,7 @@ function shardsMove(current: LayoutDocument, next: LayoutDocument): boolean {
   for (const [policy, before] of Object.entries(current.assignments)) {
     const after = own(next.assignments, policy);
     if (after === undefined) return true;
-    for (let partition = 0; partition < before.length; partition++) {
-      if (before[partition]?.join() !== after[partition]?.join()) return true;
-    }
+    if (before.some((owners, partition) => !isSameSet(owners, after[partition] ?? []))) return true;
   }
   return false;
 }

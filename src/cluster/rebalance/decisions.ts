@@ -9,6 +9,7 @@ import { isAtRest } from "../../core/rebalance/plan.ts";
 import { stoppedRebalance } from "../../core/rebalance/round-steps.ts";
 import { type TargetLayout, withTargetLayout } from "../../core/rebalance/target-layout.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import { inTurns } from "../../env/worker.ts";
 import { askVoters } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import { encodeLayout } from "../layout/layout-codec.ts";
@@ -17,6 +18,7 @@ import type { Newcomers } from "../layout/newcomers.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import { type MessageContext, PeerError } from "../peers/wire/peer-channel.ts";
 import type { OrderOutcome, OrderRefusal } from "./control.ts";
+import { prepareTarget } from "./forecast.ts";
 import type { LayoutNotice } from "./layout-notice.ts";
 import {
   REASON_CHARACTERS_MAX,
@@ -91,10 +93,10 @@ export class RebalanceDecisions {
   }
 
   /** The next document for this target layout, or why there is none. */
-  planned(
+  async planned(
     { document, hash }: AdoptedLayout,
     targetLayout: TargetLayout,
-  ): MembersChange | OrderRefusal {
+  ): Promise<MembersChange | OrderRefusal> {
     const lost = (targetLayout.leaves ?? []).filter(({ isLost }) => isLost).map(({ id }) => id);
     const old = this.tooOldFor(document, lost);
     if (old !== null) return old;
@@ -104,9 +106,11 @@ export class RebalanceDecisions {
     const next = withTargetLayout(document, { ...targetLayout, resumes: true }, hash);
     const shards = next.status === "next" ? lostShards(next.document) : [];
     if (next.status !== "next" || shards.length === 0) return next;
-    if (targetLayout.acceptsLoss === true)
-      return { status: "next", document: writtenOff(next.document) };
-    return invalid(lossOf(shards));
+    if (targetLayout.acceptsLoss !== true) return invalid(lossOf(shards));
+    return {
+      status: "next",
+      document: await inTurns(this.#parts.env.clock, writtenOff(next.document)),
+    };
   }
 
   /** Hashes the current and target placement in `next`, a result of `planned`. Ignores namespace changes. */
@@ -150,7 +154,8 @@ export class RebalanceDecisions {
       for (;;) {
         const current = layouts.current();
         if (current === undefined) return unavailable("This node has no layout yet");
-        const next = this.#next(current, proposal);
+        const next = await this.#next(current, proposal);
+        if (layouts.current() !== current) continue;
         if (!("document" in next)) {
           const refusal = await this.confirmed(current, next, deadlineMs);
           if (refusal !== null) return refusal;
@@ -170,18 +175,21 @@ export class RebalanceDecisions {
     });
   }
 
-  #next(
+  async #next(
     current: AdoptedLayout,
     proposal: RebalanceProposal,
-  ): OrderRefusal | { readonly document: LayoutDocument } {
+  ): Promise<OrderRefusal | { readonly document: LayoutDocument }> {
     if (proposal.act === "stop") {
+      // During a round, `isAtRest` needs no target.
+      if (current.document.change?.round === null)
+        await prepareTarget(this.#parts.env.clock, current.document);
       if (isAtRest(current.document)) {
         return { status: "unchanged", reason: "No rebalance is running: there is nothing to stop" };
       }
       return { document: stoppedRebalance(current.document, current.hash) };
     }
     const { targetLayout, planId } = proposal;
-    const next = this.planned(current, targetLayout);
+    const next = await this.planned(current, targetLayout);
     if (next.status === "unchanged") return { status: "unchanged", reason: ALL_DONE };
     if (next.status !== "next") return next;
     if (planId !== null && this.planId(next.document) !== planId) {

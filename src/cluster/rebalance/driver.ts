@@ -6,8 +6,14 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { isSameSet } from "../../core/layout/shard-owners.ts";
-import { nextStep, type RebalanceAct, type RebalanceStep } from "../../core/rebalance/next-step.ts";
+import {
+  nextStepInSteps,
+  type RebalanceAct,
+  type RebalanceStep,
+  type StepInput,
+} from "../../core/rebalance/next-step.ts";
 import { forecast } from "../../core/rebalance/plan.ts";
+import { inTurns } from "../../env/worker.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import {
@@ -61,8 +67,8 @@ export class RebalanceDriver {
     if (position < 0) return REBALANCE_TICK_MS;
     await prepareTarget(env.clock, current.document);
     const reports = await monitor.poll(current.document.members.map(({ id }) => id));
+    const due = await this.next(current, monitor.facts(current.document, reports));
     if (layouts.current() !== current) return MEMBERSHIP_TICK_MS;
-    const due = this.next(current, monitor.facts(current.document, reports));
     const { entryOf } = this.#roundInput();
     tracker.track({ document: current.document, reports, step: due, entryOf });
     if (due.status !== "next") {
@@ -82,11 +88,14 @@ export class RebalanceDriver {
     return MEMBERSHIP_TICK_MS;
   }
 
-  next(current: AdoptedLayout, factsOf: Parameters<typeof nextStep>[0]["factsOf"]): RebalanceStep {
+  next(current: AdoptedLayout, factsOf: StepInput["factsOf"]): Promise<RebalanceStep> {
     const { document, hash: parentHash } = current;
     const isInRound = document.change?.round != null;
     const shardsMax = isInRound ? 0 : roundShards(forecast(document), this.#roundInput());
-    return nextStep({ current: document, parentHash, factsOf, shardsMax });
+    return inTurns(
+      this.#parts.env.clock,
+      nextStepInSteps({ current: document, parentHash, factsOf, shardsMax }),
+    );
   }
 
   #roundInput(): Parameters<typeof roundShards>[1] {

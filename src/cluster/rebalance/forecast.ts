@@ -11,11 +11,11 @@ import {
   replicationFactor,
 } from "../../core/layout/layout.ts";
 import { shardsWrittenOff } from "../../core/rebalance/lost-shards.ts";
-import { advanceForecast, forecast, type RebalanceForecast } from "../../core/rebalance/plan.ts";
+import { forecast, forecastInSteps, type RebalanceForecast } from "../../core/rebalance/plan.ts";
 import { changedPolicies } from "../../core/rebalance/target-layout.ts";
 import { ownAddress } from "../../core/text/node-names.ts";
 import type { Clock } from "../../env/clock.ts";
-import { nextTurn } from "../../env/worker.ts";
+import { inTurns } from "../../env/worker.ts";
 import {
   REBALANCE_ROUND_BYTES_PER_SECOND_MAX,
   REBALANCE_ROUND_MS,
@@ -25,13 +25,10 @@ import type { PlannedMember, PlannedPolicy, RebalancePlan } from "./control.ts";
 
 /** A full disk accepts no puts, and compaction needs free space too. */
 const DISK_PART_MAX = 0.8;
-/** Placing this many shards takes some tens of ms. */
-const SHARDS_PER_TURN = 1_024;
 
-/** Computes and caches the target of a large layout, one policy in a turn. */
+/** Computes and caches a layout's target and forecast, without blocking. */
 export async function prepareTarget(clock: Clock, document: LayoutDocument): Promise<void> {
-  if (document.partitions * Object.keys(document.policies).length <= SHARDS_PER_TURN) return;
-  while (advanceForecast(document)) await nextTurn(clock);
+  await inTurns(clock, forecastInSteps(document));
 }
 
 export interface PlanInput {

@@ -4,6 +4,7 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { LayoutDocument } from "../../core/layout/layout.ts";
 import { forcedLayout } from "../../core/rebalance/forced-layout.ts";
+import { inTurns } from "../../env/worker.ts";
 import type { JoinAdmission } from "../layout/join-admission.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import {
@@ -57,7 +58,7 @@ export class RebalanceOrders implements RebalanceControl {
     const { document } = current;
     await prepareTarget(env.clock, document);
     const reports = await monitor.poll(document.members.map(({ id }) => id));
-    const step = driver.next(current, monitor.facts(document, reports));
+    const step = await driver.next(current, monitor.facts(document, reports));
     const poll = { document, reports, step, entryOf: (node: NodeId) => this.#entryOf(node) };
     return viewRebalance({
       ...poll,
@@ -82,7 +83,7 @@ export class RebalanceOrders implements RebalanceControl {
     if (current === undefined) return unavailable(NO_LAYOUT);
     const targetLayout = await this.#targetLayoutOf(order, current.document);
     if ("status" in targetLayout) return targetLayout;
-    const next = decided.planned(current, targetLayout);
+    const next = await decided.planned(current, targetLayout);
     if (next.status === "unchanged") {
       const deadlineMs = env.clock.monotonicMs() + DECISION_TIMEOUT_MS;
       const refusal = { status: "unchanged", reason: ALL_DONE } as const;
@@ -146,13 +147,14 @@ export class RebalanceOrders implements RebalanceControl {
     // Restored nodes abstain only until they have heard from all members that are not lost.
     const willVote = layouts.reuniting ? (node: NodeId) => hasLayout(reports, node) : mayVote;
     const nonce = env.random.below(2 ** 16);
-    const forced = forcedLayout({
+    const steps = forcedLayout({
       current: document,
       parentHash: hash,
       lost,
       mayVote: willVote,
       nonce,
     });
+    const forced = await inTurns(env.clock, steps);
     if (forced.status !== "next") return invalid("reason" in forced ? forced.reason : ALL_DONE);
     if (layouts.current() !== current || !layouts.adopt(forced.document)) {
       return { status: "moved-on", reason: "The layout has changed meanwhile" };

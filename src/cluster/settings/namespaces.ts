@@ -2,10 +2,12 @@
 
 import type { NodeId } from "../../core/base/ids.ts";
 import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
+import type { Steps } from "../../core/base/steps.ts";
 import type { LayoutDocument, PlacementPolicy } from "../../core/layout/layout.ts";
-import { withNamespace, withoutNamespace } from "../../core/layout/layout-rules.ts";
+import { withNamespaceInSteps, withoutNamespace } from "../../core/layout/layout-rules.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { DiskFullError } from "../../env/disk.ts";
+import { inTurns } from "../../env/worker.ts";
 import { askVoters } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
 import {
@@ -210,12 +212,13 @@ export class Namespaces {
   }
 
   #decide(proposal: Proposal, deadlineMs: number): Promise<Outcome> {
-    const { layouts, proposer, decisions } = this.#parts;
+    const { env, layouts, proposer, decisions } = this.#parts;
     return decisions.run(async () => {
       for (;;) {
         const current = layouts.current();
         if (current === undefined) return unavailable("This node has no layout yet");
-        const step = apply(proposal, current);
+        const step = await inTurns(env.clock, apply(proposal, current));
+        if (layouts.current() !== current) continue;
         if (!("document" in step)) return step;
         // An older node may have joined since the members were asked.
         const tooOld = this.#tooOld(current.document, proposal);
@@ -235,17 +238,24 @@ function featureOf(proposal: Proposal): LayoutFeature | null {
   return proposal.kind.kind === undefined ? null : KINDS;
 }
 
-function apply(
+function* apply(
   proposal: Proposal,
   current: AdoptedLayout,
-): Outcome | { readonly document: LayoutDocument } {
+): Steps<Outcome | { readonly document: LayoutDocument }> {
   const { document, hash } = current;
   if (proposal.act === "delete" && !document.namespaces.some((entry) => entry.id === proposal.id)) {
     return { status: "not-found", reason: "" };
   }
   const step =
     proposal.act === "create"
-      ? withNamespace(document, proposal.name, proposal.policy, hash, proposal.kind, proposal.rule)
+      ? yield* withNamespaceInSteps(
+          document,
+          proposal.name,
+          proposal.policy,
+          hash,
+          proposal.kind,
+          proposal.rule,
+        )
       : withoutNamespace(document, proposal.name, hash);
   if (step.status === "next") return { document: step.document };
   return { status: step.status, reason: "reason" in step ? step.reason : "" };

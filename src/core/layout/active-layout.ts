@@ -2,16 +2,20 @@ import type { NamespaceId, NodeId, PartitionId, RegionId } from "../base/ids.ts"
 import { own } from "../base/own.ts";
 import { BoundedMap } from "../collections/bounded-map.ts";
 import {
-  type Assignment,
   type LayoutDocument,
   type LayoutMember,
   type NamespaceEntry,
   type PlacementPolicy,
-  type RebalanceRound,
   replicationFactor,
 } from "./layout.ts";
 import { buildRing, type Ring, walk } from "./ring.ts";
-import { isSameOwners, movingOwners, type ShardOwners, stableOwners } from "./shard-owners.ts";
+import {
+  isSameOwners,
+  isSameSet,
+  movingOwners,
+  type ShardOwners,
+  stableOwners,
+} from "./shard-owners.ts";
 
 /** An immutable layout document, indexed for fast lookup. A node builds one whenever it adopts a document. */
 export interface ActiveLayout {
@@ -27,7 +31,7 @@ export interface ActiveLayout {
   namespaceById(id: NamespaceId): NamespaceEntry | undefined;
   /**
    * The owners of the shard (the namespace's policy, partition), for writes and for reads. This is the only place that
-   * computes them. It costs two index operations and allocates nothing.
+   * computes them. After the first call for a shard, it costs two index operations and allocates nothing.
    */
   owners(policy: string, partition: PartitionId): ShardOwners;
   /** The number of copies that the policy requires, even while there are fewer nodes. */
@@ -43,16 +47,19 @@ export interface ActiveLayout {
 
 /** Total node ids in the cache of ring walks, at 8 bytes each. Fits all walks of a small cluster. */
 const WALK_IDS_MAX = 1_000_000;
+const NONE: readonly NodeId[] = [];
 
 interface CompiledPolicy {
   readonly name: string;
   readonly policy: PlacementPolicy;
   readonly copies: number;
-  /** By partition. */
-  readonly owners: readonly ShardOwners[];
+  /** By partition, once they have been asked for. */
+  readonly owners: (ShardOwners | undefined)[];
+  /** The distinct values of `owners`, by a hash of their ids. */
+  readonly interned: Map<number, ShardOwners>;
 }
 
-/** REQUIRES: a valid document (validateLayout). Builds only the lookup maps; the ring is built lazily. */
+/** REQUIRES: a valid document (validateLayout). Builds only the lookup maps; owners and the ring are built lazily. */
 export function compileLayout(document: LayoutDocument): ActiveLayout {
   return new CompiledLayout(document);
 }
@@ -75,31 +82,6 @@ export function hasOwnersOf(layout: ActiveLayout, before: ActiveLayout): boolean
   });
 }
 
-/**
- * Interns owner lists: partitions with the same owners in the same order share one object. Thousands of partitions have
- * few distinct lists, so data cached per object (replication/routing/plan.ts) fits the CPU cache.
- */
-function shareOwners(
-  assignment: Assignment,
-  round: RebalanceRound | null,
-  policy: string,
-): readonly ShardOwners[] {
-  const known = new Map<string, ShardOwners>();
-  const moving = round === null ? undefined : own(round.next, policy);
-  return assignment.map((owners, partition) => {
-    const next = moving?.get(partition as PartitionId);
-    const name = next === undefined ? owners.join() : `${owners.join()}>${next.join()}`;
-    // Copy the lists: the next document may share them with this one, yet have different policies or regions.
-    const shared =
-      known.get(name) ??
-      (round === null || next === undefined
-        ? stableOwners([...owners])
-        : movingOwners(round.phase, [...owners], [...next]));
-    known.set(name, shared);
-    return shared;
-  });
-}
-
 class CompiledLayout implements ActiveLayout {
   readonly document: LayoutDocument;
   readonly version: number;
@@ -108,6 +90,7 @@ class CompiledLayout implements ActiveLayout {
   readonly lost: ReadonlySet<NodeId>;
   readonly #leaving: ReadonlySet<NodeId>;
   readonly #members: ReadonlyMap<NodeId, LayoutMember>;
+  readonly #numbers: ReadonlyMap<NodeId, number>;
   readonly #byName: ReadonlyMap<string, NamespaceEntry>;
   readonly #byId: ReadonlyMap<NamespaceId, NamespaceEntry>;
   readonly #policies: ReadonlyMap<string, CompiledPolicy>;
@@ -124,6 +107,7 @@ class CompiledLayout implements ActiveLayout {
     this.#leaving = new Set(leaving.map(({ id }) => id));
     this.lost = new Set(leaving.filter(({ isLost }) => isLost).map(({ id }) => id));
     this.#members = new Map(document.members.map((member) => [member.id, member]));
+    this.#numbers = new Map(document.members.map(({ id }, index) => [id, index + 1]));
     this.#byName = new Map(document.namespaces.map((entry) => [entry.name, entry]));
     this.#byId = new Map(document.namespaces.map((entry) => [entry.id, entry]));
     this.#policies = new Map(
@@ -133,11 +117,8 @@ class CompiledLayout implements ActiveLayout {
           name,
           policy,
           copies: replicationFactor(policy),
-          owners: shareOwners(
-            document.assignments[name] ?? [],
-            document.change?.round ?? null,
-            name,
-          ),
+          owners: new Array(document.partitions),
+          interned: new Map(),
         },
       ]),
     );
@@ -159,10 +140,37 @@ class CompiledLayout implements ActiveLayout {
   }
 
   owners(policy: string, partition: PartitionId): ShardOwners {
-    const owners = this.#policy(policy).owners[partition];
-    if (owners === undefined)
+    const compiled = this.#policy(policy);
+    return compiled.owners[partition] ?? this.#intern(compiled, partition);
+  }
+
+  /**
+   * Partitions with the same owners in the same order share one object. Thousands of partitions have few distinct
+   * lists, so data cached per object (replication/routing/plan.ts) fits the CPU cache.
+   */
+  #intern({ name, owners, interned }: CompiledPolicy, partition: PartitionId): ShardOwners {
+    const present = this.document.assignments[name]?.[partition];
+    if (present === undefined)
       throw new Error(`No partition ${partition} in layout ${this.version}`);
-    return owners;
+    const round = this.document.change?.round;
+    const next = round && own(round.next, name)?.get(partition);
+    let hash = 0;
+    for (const id of next ? [...present, ...next] : present)
+      hash = (hash * 1_031 + (this.#numbers.get(id) ?? 0)) & 0x3fff_ffff;
+    let shared = interned.get(hash);
+    if (
+      !shared ||
+      !isSameSet(shared.writes[0], present) ||
+      !isSameSet(shared.writes[1] ?? NONE, next ?? NONE)
+    ) {
+      // Copy the lists: the next document may share them with this one, yet have different policies or regions.
+      shared = next
+        ? movingOwners(round.phase, [...present], [...next])
+        : stableOwners([...present]);
+      interned.set(hash, shared);
+    }
+    owners[partition] = shared;
+    return shared;
   }
 
   replicationFactor(policy: string): number {

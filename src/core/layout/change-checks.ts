@@ -64,7 +64,7 @@ function checkOwners(document: LayoutDocument): string | null {
 function checkSet(storage: ReadonlySet<NodeId>, owners: readonly NodeId[]): string | null {
   if (owners.length === 0) return "it has no owner";
   if (owners.length > COPIES_MAX) return `it has ${owners.length} owners: at most ${COPIES_MAX}`;
-  if (new Set(owners).size !== owners.length) return "it has a duplicate owner";
+  if (owners.some((owner, at) => owners.indexOf(owner) < at)) return "it has a duplicate owner";
   const stranger = owners.find((owner) => !storage.has(owner));
   return stranger === undefined ? null : `owner ${stranger} is not a storage member`;
 }

@@ -12,6 +12,7 @@ import {
   type PartitionKeyRule,
   partitionKeyRuleOf,
 } from "../base/partition-key.ts";
+import { atOnce, type Steps } from "../base/steps.ts";
 import type {
   Assignment,
   LayoutDocument,
@@ -23,7 +24,7 @@ import type {
 import { checkOwnersLeft, checkWeight } from "./layout-checks.ts";
 import { checkKind, isSameKind, kindIsFixed, type NamespaceKind } from "./namespace-kind.ts";
 import { checkRule, isSameRule, ruleIsFixed } from "./namespace-partition-key.ts";
-import { assign } from "./placement.ts";
+import { assign, assignInSteps } from "./placement.ts";
 import {
   canonicalPolicyText,
   checkPolicy,
@@ -54,6 +55,8 @@ export interface FirstLayoutInput {
 export function firstLayout(input: FirstLayoutInput): LayoutDocument {
   const { clusterId, member, expect, partitions, policy } = input;
   const members = [member];
+  // With one member, all partitions have the same owners.
+  const [owners = []] = assign({ previous: null, members, policy, partitions: 1 });
   return {
     clusterId,
     version: 1,
@@ -68,7 +71,7 @@ export function firstLayout(input: FirstLayoutInput): LayoutDocument {
     policies: { default: policy },
     namespaces: [{ id: parseNamespaceId(1), name: "default", policy: "default" }],
     nextNamespaceId: 2,
-    assignments: { default: assign({ previous: null, members, policy, partitions }) },
+    assignments: { default: new Array(partitions).fill(owners) },
     change: null,
   };
 }
@@ -85,12 +88,12 @@ export type MembersChange =
  *
  * @param parentHash hex SHA-256 of the encoded `current`.
  */
-export function withMembers(
+export function* withMembersInSteps(
   current: LayoutDocument,
   joins: readonly LayoutMember[],
   leaves: readonly NodeId[],
   parentHash: string,
-): MembersChange {
+): Steps<MembersChange> {
   const members = new Map<NodeId, LayoutMember>(
     current.members.map((member) => [member.id, member]),
   );
@@ -126,23 +129,27 @@ export function withMembers(
   if (!sorted.some((member) => member.role === "storage")) {
     return { status: "invalid", reason: "The cluster would have no storage member left" };
   }
-  const document = replaceMembers(current, sorted, [...removed].sort(), parentHash);
+  const document = yield* replaceMembers(current, sorted, [...removed].sort(), parentHash);
   const reason = checkOwnersLeft(current, document);
   return reason === null ? { status: "next", document } : { status: "invalid", reason };
 }
 
+export function withMembers(...args: Parameters<typeof withMembersInSteps>): MembersChange {
+  return atOnce(withMembersInSteps(...args));
+}
+
 /** Reassigns shards immediately. A shard whose policy names regions may end up without an owner. */
-export function replaceMembers(
+export function* replaceMembers(
   current: LayoutDocument,
   members: readonly LayoutMember[],
   removed: readonly NodeId[],
   parentHash: string,
-): LayoutDocument {
+): Steps<LayoutDocument> {
   const { partitions, policies } = current;
   const assignments: Record<string, Assignment> = {};
   for (const [name, policy] of Object.entries(policies)) {
     const previous = own(current.assignments, name) ?? null;
-    assignments[name] = assign({ previous, members, policy, partitions });
+    assignments[name] = yield* assignInSteps({ previous, members, policy, partitions });
   }
   return {
     ...current,
@@ -170,14 +177,14 @@ export type NamespaceCreation =
  *
  * @param parentHash hex SHA-256 of the encoded `current`.
  */
-export function withNamespace(
+export function* withNamespaceInSteps(
   current: LayoutDocument,
   name: string,
   policy: { readonly name: string } | PlacementPolicy,
   parentHash: string,
   kind: NamespaceKind = {},
   rule: PartitionKeyRule | null = null,
-): NamespaceCreation {
+): Steps<NamespaceCreation> {
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) return { status: "invalid", reason: parsed.reason };
   const fault = checkKind(kind) ?? (rule === null ? null : checkRule(rule));
@@ -207,15 +214,22 @@ export function withNamespace(
     policy: named.name,
     ...kind,
   };
-  return { status: "next", document: addNamespace(current, entry, named.policy, parentHash) };
+  return {
+    status: "next",
+    document: yield* addNamespace(current, entry, named.policy, parentHash),
+  };
 }
 
-function addNamespace(
+export function withNamespace(...args: Parameters<typeof withNamespaceInSteps>): NamespaceCreation {
+  return atOnce(withNamespaceInSteps(...args));
+}
+
+function* addNamespace(
   current: LayoutDocument,
   entry: NamespaceEntry,
   policy: PlacementPolicy,
   parentHash: string,
-): LayoutDocument {
+): Steps<LayoutDocument> {
   const { partitions } = current;
   const members = stayingMembers(current);
   const isNew = !Object.hasOwn(current.policies, entry.policy);
@@ -229,7 +243,7 @@ function addNamespace(
     assignments: isNew
       ? {
           ...current.assignments,
-          [entry.policy]: assign({ previous: null, members, policy, partitions }),
+          [entry.policy]: yield* assignInSteps({ previous: null, members, policy, partitions }),
         }
       : current.assignments,
   };

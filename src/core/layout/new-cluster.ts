@@ -3,6 +3,7 @@
  * policies and rows are the same. All ids are new, so that neither cluster mistakes the other's nodes for its own.
  */
 import type { ClusterId, NodeId, PartitionId } from "../base/ids.ts";
+import { atOnce } from "../base/steps.ts";
 import type { Assignment, LayoutDocument, Rebalance } from "./layout.ts";
 import { replaceMembers } from "./layout-rules.ts";
 import { UNCHANGED } from "./staying.ts";
@@ -30,7 +31,7 @@ export function layoutOfNewCluster(
   const left: LayoutDocument =
     onlyNode === null
       ? { ...former, members }
-      : { ...replaceMembers(former, members, former.removed, former.parent), change: null };
+      : { ...atOnce(replaceMembers(former, members, former.removed, former.parent)), change: null };
   const assignments: Record<string, Assignment> = {};
   for (const [policy, assignment] of Object.entries(left.assignments)) {
     assignments[policy] = assignment.map((owners) => owners.map(nodeId));

@@ -6,6 +6,7 @@
  * Bounded loads on the ring alone (Mirrokni et al. 2018) were measured to move up to 2.2 times the necessary slots.
  */
 import type { NodeId } from "../base/ids.ts";
+import { atOnce, eachInSteps, mapInSteps, type Steps } from "../base/steps.ts";
 import type { Assignment, LayoutMember, PlacementPolicy } from "./layout.ts";
 import { Board, NO_NODE } from "./placement-board.ts";
 import { ChainFinder } from "./placement-chain.ts";
@@ -27,35 +28,41 @@ export interface AssignInput {
  * factor requires, or all there are. Each node's load is its exact share rounded down or up.
  */
 export function assign(input: AssignInput): Assignment {
+  return atOnce(assignInSteps(input));
+}
+
+export function* assignInSteps(input: AssignInput): Steps<Assignment> {
   const { previous, members, policy, partitions } = input;
   const shape = shapeOf(members, policy);
   const ring = buildRing(members);
   const board = new Board(shape, partitions);
-  const before = previousRows(previous, ring, partitions);
+  const before = yield* previousRows(previous, ring, partitions);
   const shares = sharesOf(shape, partitions, countLoads(before, ring.nodes.length));
-  keepPrevious(board, shares, before);
-  evenOut(board, shares, before);
+  yield* keepPrevious(board, shares, before);
+  yield* evenOut(board, shares, before);
   const walker = new Walker(ring, board, shares);
   const order = scatteredOrder(partitions);
-  for (const partition of order) fillHoles(board, walker, partition);
-  for (const partition of order) shedExcess(board, walker, shares, partition);
-  settleRest(board, shares, before, order);
-  return ownersInRingOrder(board, ring);
+  yield* eachInSteps(order, (partition) => fillHoles(board, walker, partition));
+  yield* eachInSteps(order, (partition) => shedExcess(board, walker, shares, partition));
+  yield* settleRest(board, shares, before, order);
+  return yield* ownersInRingOrder(board, ring);
 }
 
 /** Previous owners as node indexes, without those that are gone. */
-function previousRows(previous: Assignment | null, ring: Ring, partitions: number): number[][] {
+function previousRows(
+  previous: Assignment | null,
+  ring: Ring,
+  partitions: number,
+): Steps<number[][]> {
   const index = new Map<NodeId, number>(ring.nodes.map((id, i) => [id, i]));
-  const rows: number[][] = [];
-  for (let p = 0; p < partitions; p++) {
+  return mapInSteps({ length: partitions }, (_, p) => {
     const row: number[] = [];
     for (const id of previous?.[p] ?? []) {
       const node = index.get(id);
       if (node !== undefined && !row.includes(node)) row.push(node);
     }
-    rows.push(row);
-  }
-  return rows;
+    return row;
+  });
 }
 
 function countLoads(rows: readonly (readonly number[])[], nodes: number): Int32Array {
@@ -65,26 +72,26 @@ function countLoads(rows: readonly (readonly number[])[], nodes: number): Int32A
 }
 
 /** Keeps the previous owners that the policy allows together. On a conflict, drops those furthest above their share. */
-function keepPrevious(board: Board, shares: Int32Array, before: readonly number[][]): void {
+function* keepPrevious(board: Board, shares: Int32Array, before: readonly number[][]): Steps {
   const loads = countLoads(before, shares.length);
   const excess = (node: number) => (loads[node] as number) - (shares[node] as number);
-  for (const [partition, row] of before.entries()) {
+  yield* eachInSteps(before, (row, partition) => {
     const byExcess = row.length > 1 ? [...row].sort((a, b) => excess(a) - excess(b) || a - b) : row;
     for (const node of byExcess) {
       if (board.fits(partition, node)) board.place(partition, node);
       else loads[node] = (loads[node] as number) - 1;
     }
-  }
+  });
 }
 
 /**
  * Revises keepPrevious's choice between two conflicting owners: swaps them if the dropped one is below its share and
  * the kept one is above. This moves no data, because both owned the partition before.
  */
-function evenOut(board: Board, shares: Int32Array, before: readonly number[][]): void {
+function* evenOut(board: Board, shares: Int32Array, before: readonly number[][]): Steps {
   const excess = (node: number) => (board.loads[node] as number) - (shares[node] as number);
-  for (const [partition, row] of before.entries()) {
-    if (row.length === board.held[partition]) continue;
+  yield* eachInSteps(before, (row, partition) => {
+    if (row.length === board.held[partition]) return;
     for (const back of row) {
       if (excess(back) >= 0 || board.owns(partition, back)) continue;
       const away = row.find(
@@ -93,7 +100,7 @@ function evenOut(board: Board, shares: Int32Array, before: readonly number[][]):
       );
       if (away !== undefined) board.swap(partition, away, back);
     }
-  }
+  });
 }
 
 /**
@@ -209,38 +216,38 @@ function shedExcess(board: Board, walker: Walker, shares: Int32Array, partition:
 }
 
 /** Uses chains of swaps for the slots that the walk could not place. */
-function settleRest(
+function* settleRest(
   board: Board,
   shares: Int32Array,
   before: readonly number[][],
   order: Uint16Array,
-): void {
+): Steps {
   let chains: ChainFinder | undefined;
   for (const hole of order) {
     while (!board.isFull(hole)) {
       chains ??= new ChainFinder(board, shares, before);
       chains.settle({ hole });
+      yield;
     }
   }
   for (let above = 0; above < shares.length; above++) {
     while ((board.loads[above] as number) > (shares[above] as number)) {
       chains ??= new ChainFinder(board, shares, before);
       chains.settle({ above });
+      yield;
     }
   }
 }
 
-function ownersInRingOrder(board: Board, ring: Ring): Assignment {
+function ownersInRingOrder(board: Board, ring: Ring): Steps<Assignment> {
   const { copies } = board.shape;
-  const owners: NodeId[][] = [];
-  for (let p = 0; p < board.partitions; p++) {
+  return mapInSteps({ length: board.partitions }, (_, p) => {
     const start = partitionStart(p, board.partitions);
     const row = Array.from(board.rows.subarray(p * copies, (p + 1) * copies), (node) => ({
       node,
       distance: distanceTo(ring, node, start),
     }));
     row.sort((a, b) => a.distance - b.distance || a.node - b.node);
-    owners.push(row.map(({ node }) => ring.nodes[node] as NodeId));
-  }
-  return owners;
+    return row.map(({ node }) => ring.nodes[node] as NodeId);
+  });
 }

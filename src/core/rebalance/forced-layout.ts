@@ -1,4 +1,5 @@
 import type { NodeId } from "../base/ids.ts";
+import type { Steps } from "../base/steps.ts";
 import type { LayoutDocument } from "../layout/layout.ts";
 import type { MembersChange } from "../layout/layout-rules.ts";
 import { stayingMembers } from "../layout/staying.ts";
@@ -25,7 +26,7 @@ export interface ForceInput {
  * The layout that an operator forces when a majority of the voters is permanently lost. It bypasses Paxos. Its higher
  * generation overrides anything that the old voters decide, should they be alive after all.
  */
-export function forcedLayout(input: ForceInput): MembersChange {
+export function* forcedLayout(input: ForceInput): Steps<MembersChange> {
   const { current, parentHash, lost, mayVote, nonce } = input;
   const leaves = lost.map((id) => ({ id, successor: null, isLost: true }));
   const targetLayout = { leaves, resumes: true, acceptsFewerCopies: true };
@@ -49,5 +50,5 @@ export function forcedLayout(input: ForceInput): MembersChange {
     generation: current.generation + 1,
     voters,
   };
-  return { status: "next", document: writtenOff(document) };
+  return { status: "next", document: yield* writtenOff(document) };
 }

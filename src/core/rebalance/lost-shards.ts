@@ -4,11 +4,12 @@
  */
 import type { NodeId, PartitionId } from "../base/ids.ts";
 import { own } from "../base/own.ts";
+import { mapInSteps, type Steps } from "../base/steps.ts";
 import { blockOf } from "../layout/consistency.ts";
 import type { Assignment, LayoutDocument, Rebalance } from "../layout/layout.ts";
 import { isSameSet } from "../layout/shard-owners.ts";
 import { UNCHANGED } from "../layout/staying.ts";
-import { targetAssignments } from "./target-assignments.ts";
+import { targetInSteps } from "./target-assignments.ts";
 
 export interface LostShard {
   readonly policy: string;
@@ -22,10 +23,10 @@ export function lostShards(document: LayoutDocument): readonly LostShard[] {
   const found: LostShard[] = [];
   for (const [policy, assignment] of Object.entries(document.assignments)) {
     const moving = round?.phase === "switched" ? own(round.next, policy) : undefined;
-    for (const [at, owners] of assignment.entries()) {
-      const partition = at as PartitionId;
-      const next = moving?.get(partition) ?? [];
-      if (isLost(owners, lost) || isLost(next, lost)) found.push({ policy, partition });
+    for (let partition = 0 as PartitionId; partition < assignment.length; partition++) {
+      const next = moving?.get(partition);
+      if (isLost(assignment[partition] ?? [], lost) || (next && isLost(next, lost)))
+        found.push({ policy, partition });
     }
   }
   return found;
@@ -35,10 +36,10 @@ export function lostShards(document: LayoutDocument): readonly LostShard[] {
  * Reduces each lost shard to its surviving owners. A shard with no survivor restarts empty on its target owners. Aborts
  * a round that is copying. REQUIRES: `document` is the next version, and is not decided yet.
  */
-export function writtenOff(document: LayoutDocument): LayoutDocument {
+export function* writtenOff(document: LayoutDocument): Steps<LayoutDocument> {
   const lost = lostNodes(document);
   const before = document.change ?? UNCHANGED;
-  const target = targetAssignments(document);
+  const target = yield* targetInSteps(document);
   const leftOf = (owners: readonly NodeId[], instead: readonly NodeId[]): readonly NodeId[] => {
     if (!isLost(owners, lost)) return owners;
     const left = owners.filter((owner) => !lost.has(owner));
@@ -49,7 +50,9 @@ export function writtenOff(document: LayoutDocument): LayoutDocument {
   const round = before.round?.phase === "switched" ? before.round : null;
   for (const [policy, assignment] of Object.entries(document.assignments)) {
     const wanted = (partition: number) => target[policy]?.[partition] ?? [];
-    assignments[policy] = assignment.map((owners, partition) => leftOf(owners, wanted(partition)));
+    assignments[policy] = yield* mapInSteps(assignment, (owners, partition) =>
+      leftOf(owners, wanted(partition)),
+    );
     const moving = round === null ? undefined : own(round.next, policy);
     if (moving === undefined) continue;
     next[policy] = new Map([...moving].map(([p, owners]) => [p, leftOf(owners, wanted(p))]));
@@ -87,5 +90,7 @@ function lostNodes({ change }: LayoutDocument): ReadonlySet<NodeId> {
 
 function isLost(owners: readonly NodeId[], lost: ReadonlySet<NodeId>): boolean {
   if (owners.length === 0) return false;
-  return owners.filter((owner) => !lost.has(owner)).length < blockOf(owners.length);
+  let left = 0;
+  for (const owner of owners) if (!lost.has(owner)) left++;
+  return left < blockOf(owners.length);
 }

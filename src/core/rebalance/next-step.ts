@@ -4,6 +4,7 @@
  * failure that each one prevents.
  */
 import type { NodeId, PartitionId } from "../base/ids.ts";
+import { atOnce, eachInSteps, type Steps } from "../base/steps.ts";
 import { blockOf, majorityOf } from "../layout/consistency.ts";
 import type { Assignment, LayoutDocument, RebalanceRound } from "../layout/layout.ts";
 import { isSameSet, type Shard } from "../layout/shard-owners.ts";
@@ -65,11 +66,15 @@ export interface StepInput {
 
 /** REQUIRES: the cluster is formed. */
 export function nextStep(input: StepInput): RebalanceStep {
+  return atOnce(nextStepInSteps(input));
+}
+
+export function* nextStepInSteps(input: StepInput): Steps<RebalanceStep> {
   const { current } = input;
   const round = current.change?.round ?? null;
   if (round?.phase === "copying") return whileCopying(input, round);
   if (round?.phase === "switched") return whileSwitched(input, round);
-  return newRound(input) ?? newVoters(input) ?? removal(input) ?? { status: "settled" };
+  return (yield* newRound(input)) ?? newVoters(input) ?? removal(input) ?? { status: "settled" };
 }
 
 interface Move {
@@ -150,37 +155,42 @@ function whileSwitched(input: StepInput, round: RebalanceRound): RebalanceStep {
   return { status: "next", act: "end", document };
 }
 
-interface RankedShard extends Shard {
+interface MovingShard extends Shard {
   readonly next: readonly NodeId[];
-  readonly rank: number;
 }
 
-function newRound({ current, parentHash, factsOf, shardsMax }: StepInput): RebalanceStep | null {
+function* newRound({
+  current,
+  parentHash,
+  factsOf,
+  shardsMax,
+}: StepInput): Steps<RebalanceStep | null> {
   // Every poll of an idle cluster gets here. The forecast is cached, whereas the code below takes a few ms.
   if (forecast(current).shards === 0) return null;
   const leaving = new Map((current.change ?? UNCHANGED).leaving.map((one) => [one.id, one]));
   const waitsFor = new Set<NodeId>();
-  const shards: RankedShard[] = [];
+  const most = Math.max(1, shardsMax);
+  const byRank: MovingShard[][] = [[], [], []];
   for (const [policy, wanted] of Object.entries(targetAssignments(current))) {
     const present: Assignment = current.assignments[policy] ?? [];
-    for (const [partition, next] of wanted.entries()) {
+    yield* eachInSteps(wanted, (next, partition) => {
       const owners = present[partition] ?? [];
-      if (isSameSet([...owners].sort(), [...next].sort())) continue;
+      if (isSameSet([...owners].sort(), [...next].sort())) return;
       const missing = missingFor(owners, next, factsOf);
       for (const node of missing) waitsFor.add(node);
-      if (missing.length > 0) continue;
+      if (missing.length > 0) return;
       // Move the shards of lost nodes first, because they are a copy short. The shards of other leavers come next.
       const leavers = owners.map((owner) => leaving.get(owner)).filter((one) => one !== undefined);
       const rank = leavers.some(({ isLost }) => isLost) ? 0 : 1 + Number(leavers.length === 0);
-      shards.push({ policy, partition: partition as PartitionId, next, rank });
-    }
+      byRank[rank]?.push({ policy, partition: partition as PartitionId, next });
+    });
   }
+  const shards = byRank.flatMap((ranked) => ranked.slice(0, most)).slice(0, most);
   if (shards.length > 0 && current.change?.isPaused === true) {
     return { status: "waits", why: "paused", for: [] };
   }
   if (shards.length > 0) {
-    const chosen = shards.sort((a, b) => a.rank - b.rank).slice(0, Math.max(1, shardsMax));
-    const document = begunRound(current, byPolicy(chosen), parentHash);
+    const document = begunRound(current, byPolicy(shards), parentHash);
     return { status: "next", act: "begin", document };
   }
   if (waitsFor.size > 0) return { status: "waits", why: "away", for: [...waitsFor].sort() };
@@ -208,7 +218,7 @@ function missingFor(
   return missing;
 }
 
-function byPolicy(shards: readonly RankedShard[]): RebalanceRound["next"] {
+function byPolicy(shards: readonly MovingShard[]): RebalanceRound["next"] {
   const next: Record<string, Map<PartitionId, readonly NodeId[]>> = {};
   for (const shard of [...shards].sort((a, b) => a.partition - b.partition)) {
     const moving = next[shard.policy] ?? new Map<PartitionId, readonly NodeId[]>();

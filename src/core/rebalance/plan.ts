@@ -1,7 +1,8 @@
 /** Forecasts a rebalance: how many shards move from which node to which, to reach the target layout. */
 import type { NodeId } from "../base/ids.ts";
+import { atOnce, cachedSteps, eachInSteps, type Steps } from "../base/steps.ts";
 import type { Assignment, LayoutDocument } from "../layout/layout.ts";
-import { placeNextPolicy, targetAssignments } from "./target-assignments.ts";
+import { targetInSteps } from "./target-assignments.ts";
 
 export interface ShardMove {
   /** The node that gives up the slot. Null when the shard gains an owner. */
@@ -22,26 +23,21 @@ export interface RebalanceForecast {
 }
 
 /** Cached, because monitoring polls it repeatedly on the thread that serves clients. */
-const FORECASTS = new WeakMap<LayoutDocument, RebalanceForecast>();
+export const forecastInSteps: (document: LayoutDocument) => Steps<RebalanceForecast> =
+  cachedSteps(computeForecast);
 
+/** Blocks on a large layout, unless `forecastInSteps` has finished. */
 export function forecast(document: LayoutDocument): RebalanceForecast {
-  const known = FORECASTS.get(document) ?? computeForecast(document);
-  FORECASTS.set(document, known);
-  return known;
+  return atOnce(forecastInSteps(document));
 }
 
-/** Does one policy's part of the work of `forecast`, which is cached. False if none was left. */
-export function advanceForecast(document: LayoutDocument): boolean {
-  return placeNextPolicy(document);
-}
-
-function computeForecast(document: LayoutDocument): RebalanceForecast {
-  const target = targetAssignments(document);
+function* computeForecast(document: LayoutDocument): Steps<RebalanceForecast> {
+  const target = yield* targetInSteps(document);
   const moves = new Map<string, { from: NodeId | null; to: NodeId | null; shards: number }>();
   let shards = 0;
   for (const [policy, wanted] of Object.entries(target)) {
     const present: Assignment = document.assignments[policy] ?? [];
-    for (const [partition, next] of wanted.entries()) {
+    yield* eachInSteps(wanted, (next, partition) => {
       const owners = present[partition] ?? [];
       const gone = owners.filter((owner) => !next.includes(owner));
       const come = next.filter((owner) => !owners.includes(owner));
@@ -53,11 +49,11 @@ function computeForecast(document: LayoutDocument): RebalanceForecast {
         move.shards++;
         moves.set(name, move);
       }
-    }
+    });
   }
   return {
-    before: shardsByOwner(document.assignments),
-    after: shardsByOwner(target),
+    before: yield* shardsByOwner(document.assignments),
+    after: yield* shardsByOwner(target),
     moves: [...moves.values()].sort(
       (a, b) => b.shards - a.shards || (nameOf(a) < nameOf(b) ? -1 : 1),
     ),
@@ -77,14 +73,14 @@ export function isAtRest(document: LayoutDocument): boolean {
   return forecast(document).shards === 0;
 }
 
-function shardsByOwner(
+function* shardsByOwner(
   assignments: Readonly<Record<string, Assignment>>,
-): ReadonlyMap<NodeId, number> {
+): Steps<ReadonlyMap<NodeId, number>> {
   const shards = new Map<NodeId, number>();
   for (const assignment of Object.values(assignments)) {
-    for (const owners of assignment) {
+    yield* eachInSteps(assignment, (owners) => {
       for (const owner of owners) shards.set(owner, (shards.get(owner) ?? 0) + 1);
-    }
+    });
   }
   return shards;
 }

@@ -1,46 +1,41 @@
 import type { NodeId } from "../base/ids.ts";
 import { own } from "../base/own.ts";
-import type { Assignment, LayoutDocument, PlacementPolicy } from "../layout/layout.ts";
-import { assign } from "../layout/placement.ts";
+import { atOnce, cachedSteps, mapInSteps, type Steps } from "../base/steps.ts";
+import type { Assignment, LayoutDocument } from "../layout/layout.ts";
+import { assignInSteps } from "../layout/placement.ts";
 import { stayingMembers } from "../layout/staying.ts";
 
 type Target = Readonly<Record<string, Assignment>>;
 
-/** The policies placed so far. Cached, because every poll needs the target. Documents are immutable. */
-const TARGETS = new WeakMap<LayoutDocument, Record<string, Assignment>>();
+/** Cached, because every poll needs the target. Documents are immutable. */
+export const targetInSteps: (document: LayoutDocument) => Steps<Target> =
+  cachedSteps(computeTarget);
 
 /**
  * Each policy's assignment in the target layout, chosen so that the rebalance moves as few shards as possible. While a
  * round is in progress, its next owners count as the current ones.
  */
 export function targetAssignments(document: LayoutDocument): Target {
-  while (placeNextPolicy(document));
-  return TARGETS.get(document) ?? {};
+  return atOnce(targetInSteps(document));
 }
 
-/** Computes one more policy of `targetAssignments`, so that a caller can yield in between. False if none was left. */
-export function placeNextPolicy(document: LayoutDocument): boolean {
-  const { assignments, policies, partitions } = document;
-  const target = TARGETS.get(document) ?? {};
-  TARGETS.set(document, target);
-  const name = Object.keys(assignments).find((each) => own(policies, each) && !own(target, each));
-  if (name === undefined) return false;
+function* computeTarget(document: LayoutDocument): Steps<Target> {
+  const { policies, partitions } = document;
   const members = stayingMembers(document);
   const successors = new Map<NodeId, NodeId>();
   for (const { id, successor } of document.change?.leaving ?? []) {
     if (successor !== null) successors.set(id, successor);
   }
-  const present = assignmentsAfterRound(document)[name] ?? [];
-  const previous = present.map((owners) => inherited(owners, successors));
-  const wanted = assign({
-    previous,
-    members,
-    policy: policies[name] as PlacementPolicy,
-    partitions,
-  });
-  // If all nodes of a policy's regions are leaving, its shards stay with their current owners.
-  target[name] = wanted.map((owners, p) => (owners.length > 0 ? owners : (present[p] ?? [])));
-  return true;
+  const target: Record<string, Assignment> = {};
+  for (const [name, present] of Object.entries(assignmentsAfterRound(document))) {
+    const policy = own(policies, name);
+    if (policy === undefined) continue;
+    const previous = yield* mapInSteps(present, (owners) => inherited(owners, successors));
+    const wanted = yield* assignInSteps({ previous, members, policy, partitions });
+    // If all nodes of a policy's regions are leaving, its shards stay with their current owners.
+    target[name] = wanted.map((owners, p) => (owners.length > 0 ? owners : (present[p] ?? [])));
+  }
+  return target;
 }
 
 /** The owners once the current rebalance round has ended. */

@@ -6,16 +6,16 @@ import { type Obstacle, obstacle } from "../../cluster/rebalance/work.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { ANTI_ENTROPY_MESSAGE_BYTES, ORPHANED_ROWS_AT_ONCE } from "../../core/base/limits.ts";
+import { atOnce, eachInSteps, type Steps } from "../../core/base/steps.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Shard } from "../../core/layout/shard-owners.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import { DiskFullError, type PositionCursor } from "../../env/disk.ts";
-import type { Worker } from "../../env/worker.ts";
+import { inTurns, type Worker } from "../../env/worker.ts";
 import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
 import { committed, keyOf } from "../replica/rows.ts";
-import { shardsOf } from "../replica/shard-set.ts";
 import { routeOf } from "../routing/route.ts";
 import { allEnded } from "../transfer/all-ended.ts";
 import { giveRows } from "../transfer/give-rows.ts";
@@ -31,6 +31,8 @@ const RETRY_MS = 2_000;
 const FULL_PAUSE_MS = 10_000;
 /** Batches in flight: one is read or dropped while the owners check the other. */
 const HANDOVERS_AT_ONCE = 2;
+/** A report checks this many shards itself, in a few ms. With more, it assumes orphans until the worker has checked. */
+const REPORT_SHARDS_MAX = 8_192;
 
 interface OrphanedRow extends RowHead {
   readonly sequence: number;
@@ -79,8 +81,11 @@ export class OrphanedRows implements Worker {
   get rows(): number {
     const layout = this.#parts.r.membership.layout();
     // The caller may be checking for the end of a rebalance before the worker has seen the final layout.
-    if (layout !== undefined && layout.moved > 0 && layout !== this.#checkedUnder)
-      this.#check(layout);
+    if (layout !== undefined && layout.moved > 0 && layout !== this.#checkedUnder) {
+      const shards = layout.partitions * Object.keys(layout.document.policies).length;
+      if (shards <= REPORT_SHARDS_MAX) atOnce(this.#check(layout));
+      else if (layout.moved !== this.#checkedUnder?.moved) return Math.max(1, this.#rows);
+    }
     return this.#shards.length === 0 ? 0 : Math.max(1, this.#rows);
   }
 
@@ -92,9 +97,9 @@ export class OrphanedRows implements Worker {
     if (layout === undefined || layout.moved === 0) return REST_MS;
     const nowMs = r.env.clock.monotonicMs();
     if (layout === this.#cleanUnder && nowMs < this.#cleanUntilMs) return REST_MS;
-    this.#check(layout);
-    this.#cleanUnder =
-      this.#shards.length === 0 && this.#parts.trees.state === "built" ? layout : null;
+    const wereBuilt = this.#parts.trees.state === "built";
+    await inTurns(r.env.clock, this.#check(layout));
+    this.#cleanUnder = this.#shards.length === 0 && wereBuilt ? layout : null;
     this.#cleanUntilMs = nowMs + RECHECK_MS;
     if (this.#shards.length === 0 || r.rebuild.any || !r.may.showRows) return REST_MS;
     this.#kept = 0;
@@ -115,15 +120,15 @@ export class OrphanedRows implements Worker {
       return FULL_PAUSE_MS;
     }
     this.#rows = this.#kept;
-    this.#check(layout);
+    await inTurns(r.env.clock, this.#check(layout));
     return this.#shards.length === 0 ? REST_MS : RETRY_MS;
   }
 
-  #check(layout: ActiveLayout): void {
-    const shards = orphanedShards(this.#parts, layout);
+  *#check(layout: ActiveLayout): Steps {
+    const shards = yield* orphanedShards(this.#parts, layout);
     const haveMoved = layout.moved !== this.#checkedUnder?.moved;
     if (haveMoved || shards.length > this.#shards.length) {
-      this.#rows = estimateRows(this.#parts, layout, shards.length);
+      this.#rows = yield* estimateRows(this.#parts, layout, shards.length);
     }
     if (haveMoved) this.#failures.clear();
     this.#shards = shards;
@@ -264,7 +269,7 @@ export class OrphanedRows implements Worker {
  * The shards in which this node has rows that it does not own. It reads the Merkle trees and scans nothing, so a shard
  * whose tree is not built yet may be missing.
  */
-function orphanedShards(parts: TransferParts, layout: ActiveLayout): readonly Shard[] {
+function* orphanedShards(parts: TransferParts, layout: ActiveLayout): Steps<readonly Shard[]> {
   const { r, trees } = parts;
   const damaged = damagedShards(parts, layout);
   const hasRows = (policy: string, partition: PartitionId): boolean =>
@@ -272,29 +277,36 @@ function orphanedShards(parts: TransferParts, layout: ActiveLayout): readonly Sh
     (damaged.size > 0 && damaged.has(`${policy}/${partition}`));
   const shards: Shard[] = [];
   let ownsAny = false;
-  // A report cannot wait, so this does not yield. With `shardsOf` it would take several times as long.
-  for (const policy of Object.keys(layout.document.policies)) {
-    for (let partition = 0 as PartitionId; partition < layout.partitions; partition++) {
-      if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;
-      else if (trees.isBuilt(partition) && hasRows(policy, partition))
-        shards.push({ policy, partition });
-    }
-  }
+  yield* eachShard(layout, (policy, partition) => {
+    if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;
+    else if (trees.isBuilt(partition) && hasRows(policy, partition))
+      shards.push({ policy, partition });
+  });
   // A leaving node must find its last rows even if the Merkle trees do not show them.
   const mustScan = !ownsAny && shards.length === 0 && r.store.usage().rows > 0;
-  return mustScan
-    ? Array.from(shardsOf(layout), ([policy, partition]) => ({ policy, partition }))
-    : shards;
+  if (mustScan) yield* eachShard(layout, (policy, partition) => shards.push({ policy, partition }));
+  return shards;
+}
+
+function* eachShard(
+  layout: ActiveLayout,
+  act: (policy: string, partition: PartitionId) => void,
+): Steps {
+  for (const policy of Object.keys(layout.document.policies)) {
+    yield* eachInSteps({ length: layout.partitions }, (_, p) => act(policy, p as PartitionId));
+  }
 }
 
 /** The rows in that many shards, assuming that all non-empty shards of this node have the same size. */
-function estimateRows({ r, trees }: TransferParts, layout: ActiveLayout, shards: number): number {
+function* estimateRows(
+  { r, trees }: TransferParts,
+  layout: ActiveLayout,
+  shards: number,
+): Steps<number> {
   let nonEmpty = 0;
-  for (const policy of Object.keys(layout.document.policies)) {
-    for (let p = 0; p < layout.partitions; p++) {
-      if (trees.isBuilt(p) && !isZero(trees, policy, p)) nonEmpty++;
-    }
-  }
+  yield* eachShard(layout, (policy, partition) => {
+    if (trees.isBuilt(partition) && !isZero(trees, policy, partition)) nonEmpty++;
+  });
   return Math.round((shards / Math.max(1, shards, nonEmpty)) * r.store.usage().rows);
 }
 

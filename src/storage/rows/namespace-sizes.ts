@@ -20,6 +20,8 @@ const CLOCK_BACK_MS = 10_000;
 const NEVER = Number.POSITIVE_INFINITY;
 /** The `endMs` of the count that has all expired keys. */
 const EXPIRED = 0;
+/** The `endMs` of the running total of all counts between EXPIRED and NEVER, of which there may be hundreds. */
+const EXPIRING = Number.MAX_VALUE;
 const NO_BYTES = new Uint8Array(0);
 
 interface Size {
@@ -76,10 +78,15 @@ export class NamespaceSizes {
     const sum = { keys: 0, bytes: 0, expiredBytes: 0 };
     for (const [endMs, byPartition] of this.#counts.get(namespace) ?? []) {
       const isExpired = endMs <= this.#expiredMs;
+      const isInTotal = isExpiring(endMs);
+      if (isInTotal && !isExpired) continue;
+      // An expired count stays in the total until it is merged.
+      const sign = isExpired ? -Number(isInTotal) : 1;
       for (const [partition, { keys, bytes }] of byPartition) {
         if (!isChosen(partition)) continue;
-        if (!isExpired) sum.keys += keys;
-        sum[isExpired ? "expiredBytes" : "bytes"] += bytes;
+        sum.keys += sign * keys;
+        sum.bytes += sign * bytes;
+        if (isExpired) sum.expiredBytes += bytes;
       }
     }
     return sum;
@@ -107,7 +114,8 @@ export class NamespaceSizes {
         counts += byPartition.size;
         byEnd.delete(endMs);
         for (const [partition, { keys, bytes }] of byPartition) {
-          this.#add({ namespace, partition, endMs, bytes }, 1, keys);
+          addTo(byEnd, EXPIRED, partition, keys, bytes);
+          addTo(byEnd, EXPIRING, partition, -keys, -bytes);
         }
       }
       if (byEnd.size === 0) this.#counts.delete(namespace);
@@ -201,22 +209,12 @@ export class NamespaceSizes {
     return { namespace, partition, endMs, bytes };
   }
 
-  /** `keys`: how many rows the share stands for. */
-  #add({ namespace, partition, endMs: dueMs, bytes }: Share, sign: number, keys = 1): void {
+  #add({ namespace, partition, endMs: dueMs, bytes }: Share, sign: number): void {
     const byEnd = mapIn(this.#counts, namespace);
     // An expired count keeps its rows until it is merged.
     const endMs = dueMs <= this.#expiredMs && !byEnd.has(dueMs) ? EXPIRED : dueMs;
-    const byPartition = mapIn(byEnd, endMs);
-    const size = byPartition.get(partition);
-    if (size === undefined) {
-      byPartition.set(partition, { keys: sign * keys, bytes: sign * bytes });
-      return;
-    }
-    size.keys += sign * keys;
-    size.bytes += sign * bytes;
-    if (size.keys !== 0) return;
-    byPartition.delete(partition);
-    if (byPartition.size === 0) byEnd.delete(endMs);
+    addTo(byEnd, endMs, partition, sign, sign * bytes);
+    if (isExpiring(endMs)) addTo(byEnd, EXPIRING, partition, sign, sign * bytes);
   }
 
   #startAgain(): void {
@@ -226,6 +224,30 @@ export class NamespaceSizes {
     this.#cursor = FIRST;
     this.#expiredMs = 0;
   }
+}
+
+function isExpiring(endMs: number): boolean {
+  return endMs > EXPIRED && endMs < EXPIRING;
+}
+
+function addTo(
+  byEnd: Map<number, Map<number, Size>>,
+  endMs: number,
+  partition: number,
+  keys: number,
+  bytes: number,
+): void {
+  const byPartition = mapIn(byEnd, endMs);
+  const size = byPartition.get(partition);
+  if (size === undefined) {
+    byPartition.set(partition, { keys, bytes });
+    return;
+  }
+  size.keys += keys;
+  size.bytes += bytes;
+  if (size.keys !== 0) return;
+  byPartition.delete(partition);
+  if (byPartition.size === 0) byEnd.delete(endMs);
 }
 
 /** It depends only on the row, so that an overwrite finds the count that the row was added to. */

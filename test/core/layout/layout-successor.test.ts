@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { parseClusterId } from "../../../src/core/base/ids.ts";
+import { atOnce } from "../../../src/core/base/steps.ts";
 import type { Assignment, LayoutDocument, LayoutMember } from "../../../src/core/layout/layout.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
 import {
@@ -28,7 +29,7 @@ test("no membership change removes a shard's last owner", () => {
     reason: expect.stringMatching(/no owner left/),
   });
   const members = spread.members.filter(({ id }) => !eu.includes(id));
-  const bare = replaceMembers(spread, members, [...eu].sort(), hash);
+  const bare = atOnce(replaceMembers(spread, members, [...eu].sort(), hash));
   expect(legalSuccessor(spread, bare, hash)).toMatch(/no owner left/);
 });
 

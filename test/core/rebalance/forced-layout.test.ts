@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { atOnce } from "../../../src/core/base/steps.ts";
 import { validateLayout } from "../../../src/core/layout/layout-checks.ts";
 import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { forcedLayout } from "../../../src/core/rebalance/forced-layout.ts";
@@ -11,12 +12,12 @@ test("a forced layout has a higher generation, a much higher version, and live v
   const lost = [nodeId(0), nodeId(1)];
   const mayVote = (id: string) => !lost.includes(id as never);
   const input = { current: three, parentHash: hash, lost, mayVote, nonce: 7 };
-  const forced = next(forcedLayout(input));
+  const forced = next(atOnce(forcedLayout(input)));
   expect(validateLayout(forced)).toBeNull();
   expect(forced.generation).toBe(1);
   expect(forced.version).toBeGreaterThan(1_000_000);
   expect(forced.change?.moved).toBe(forced.version);
   expect(forced.voters).toEqual([nodeId(2)]);
   expect(new Set(forced.assignments["default"]?.flat())).toEqual(new Set([nodeId(2)]));
-  expect(forcedLayout({ ...input, mayVote: () => false }).status).toBe("invalid");
+  expect(atOnce(forcedLayout({ ...input, mayVote: () => false })).status).toBe("invalid");
 });

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import type { PartitionId } from "../../../src/core/base/ids.ts";
+import { atOnce } from "../../../src/core/base/steps.ts";
 import type { LayoutDocument } from "../../../src/core/layout/layout.ts";
 import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { legalSuccessor } from "../../../src/core/layout/layout-successor.ts";
@@ -23,7 +24,7 @@ test("a shard that has lost two of three owners continues with the third, but on
   const targetLayout = without(five, 0, 1);
   const shards = lostShards(targetLayout);
   expect(shards.length).toBeGreaterThan(0);
-  const off = writtenOff(targetLayout);
+  const off = atOnce(writtenOff(targetLayout));
   expect(legalSuccessor(five, off, hash)).toBeNull();
   expect(lostShards(off)).toEqual([]);
   for (const [partition, owners] of (off.assignments["default"] ?? []).entries()) {
@@ -37,7 +38,7 @@ test("a shard that has lost two of three owners continues with the third, but on
 });
 
 test("a shard that has lost all owners restarts empty on its target owners", () => {
-  const off = writtenOff(without(five, 0, 1, 2));
+  const off = atOnce(writtenOff(without(five, 0, 1, 2)));
   expect(legalSuccessor(five, off, hash)).toBeNull();
   const gone = [0, 1, 2].map(nodeId);
   const empty = (five.assignments["default"] ?? []).findIndex((o) =>
@@ -56,7 +57,7 @@ test("a switched round continues with the survivors of both sets", () => {
   const switched = switchedRound(copying, begun, hash);
   const leaves = others.map((id) => ({ id, successor: null, isLost: true }));
   const targetLayout = next(withTargetLayout(switched, { leaves, acceptsFewerCopies: true }, hash));
-  const off = writtenOff(targetLayout);
+  const off = atOnce(writtenOff(targetLayout));
   expect(legalSuccessor(switched, off, hash)).toBeNull();
   expect(off.change?.round?.next["default"]?.get(0 as PartitionId)).toEqual([owners[0]] as never);
 });

@@ -1,6 +1,7 @@
 /** The replication factor is part of the target layout, like the membership: rebalance rounds follow it. */
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { atOnce } from "../../../src/core/base/steps.ts";
 import type { PlacementPolicy } from "../../../src/core/layout/layout.ts";
 import { replicationFactor } from "../../../src/core/layout/layout.ts";
 import { withNamespace } from "../../../src/core/layout/layout-rules.ts";
@@ -103,7 +104,7 @@ describe("the copies of a policy", () => {
       withTargetLayout(before, { leaves, ...copies({ regions: { us: 2 } }, "eu=2") }, hash),
     );
     expect(lostShards(targetLayout)).toHaveLength(16);
-    const { current, end } = settle(writtenOff(targetLayout), new Set(gone));
+    const { current, end } = settle(atOnce(writtenOff(targetLayout)), new Set(gone));
     expect([end, current.removed, sizes(current, "eu=2")]).toEqual(["settled", gone.sort(), [2]]);
   });
 

@@ -78,9 +78,9 @@ export const RING_MUTATIONS: readonly Mutation[] = [
     name: "ring: a dead owner leaves after the live ones",
     schedule: "dead-owner",
     file: "src/core/rebalance/next-step.ts",
-    find: "for (const [partition, next] of wanted.entries()) {",
+    find: "eachInSteps(wanted, (next, partition) => {",
     replace:
-      "for (const [partition, target] of wanted.entries()) {\nconst going = present[partition].filter((owner) => !target.includes(owner));\nconst dead = going.filter((owner) => !factsOf(owner).isUp);\nconst next = dead.length < going.length ? [...dead, ...target.slice(dead.length)] : target;",
+      "eachInSteps(wanted, (target, partition) => {\nconst going = present[partition].filter((owner) => !target.includes(owner));\nconst dead = going.filter((owner) => !factsOf(owner).isUp);\nconst next = dead.length < going.length ? [...dead, ...target.slice(dead.length)] : target;",
   },
   {
     name: "ring: a leaving node is removed while it holds rows",

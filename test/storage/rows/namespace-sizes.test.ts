@@ -171,3 +171,11 @@ test("counts that expire together are merged in steps, and the sizes are exact i
   while (expire());
   expect([sizeOf(bench), sizeOf(bench, last)]).toEqual([size, size]);
 });
+
+test("a sum visits each partition once, however many TTLs there are", () => {
+  const bench = counted(open(new SimDisk()));
+  for (let i = 1; i <= 200; i++) write(bench, 1, `k${i}`, [{ bytes: 1, ttlMs: i * i * 2_000 }]);
+  const visited: number[] = [];
+  expect(bench.store.sizes.of(1, (partition) => visited.push(partition) > 0).keys).toBe(200);
+  expect(visited).toEqual([...new Set(visited)]);
+});
