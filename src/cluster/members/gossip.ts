@@ -83,7 +83,7 @@ export const GOSSIP = controlMessage({
   onDiskFull: "nothing-stored",
   skipsBarrier: "both",
   isRepeatable: true,
-  // Atomic keys wait for the clock sample of `ask`.
+  // Heartbeats, clock samples and news of layouts and tokens must not wait for the peer's disk.
   isRead: () => true,
   request: wireStruct<GossipRequest>({
     ...COMMON,
@@ -98,9 +98,6 @@ export const GOSSIP = controlMessage({
     accessDigest,
   }),
 });
-
-/** Nobody waits for a round, and probes keep a peer up while its lane is blocked. */
-const ROUND: typeof GOSSIP = { ...GOSSIP, isRead: () => false };
 
 export interface GossipParts {
   readonly env: Env;
@@ -182,7 +179,7 @@ export class Gossip {
   /** Fetches one member's freshness, outside the rounds. @throws PeerError */
   async ask(node: NodeId): Promise<Freshness> {
     const request = { ...this.#news([this.#parts.own(false)]), digest: null };
-    const response = await this.#sendAndSample(node, request, GOSSIP);
+    const response = await this.#sendAndSample(node, request);
     this.#merge(response, node, true);
     return freshnessOf(response);
   }
@@ -226,17 +223,17 @@ export class Gossip {
   }
 
   /** Each response carries the peer's wall clock. */
-  async #sendAndSample(to: NodeId, message: GossipRequest, kind = ROUND): Promise<GossipResponse> {
+  async #sendAndSample(to: NodeId, message: GossipRequest): Promise<GossipResponse> {
     const { env, clocks } = this.#parts;
     const sentMs = env.clock.monotonicMs();
-    const response = await this.#send(to, message, kind);
+    const response = await this.#send(to, message);
     clocks.observe(to, response.wallMs, sentMs);
     return response;
   }
 
-  #send(to: NodeId, message: GossipRequest, kind = ROUND): Promise<GossipResponse> {
+  #send(to: NodeId, message: GossipRequest): Promise<GossipResponse> {
     const options = { timeoutMs: GOSSIP_TIMEOUT_MS, lane: "batch" } as const;
-    return call(this.#parts.channel, to, kind, message, options);
+    return call(this.#parts.channel, to, GOSSIP, message, options);
   }
 
   #news(entries: readonly MemberEntry[]): News {

@@ -30,11 +30,19 @@ async function world(isBulk = false) {
   };
   const gossip: MessageHandler = (fields) =>
     GOSSIP.response.encode({ ...GOSSIP.request.decode(fields), wanted: [], wallMs: 7 });
+  const later: MessageHandler = () => Promise.resolve([]);
   makeNode({
     id: BOB,
     clock,
     wire,
-    handlers: { read, write: () => fsync.promise, vote: () => [], gossip },
+    handlers: {
+      read,
+      write: () => fsync.promise,
+      vote: () => [],
+      gossip,
+      scan: later,
+      piece: later,
+    },
   });
   const { client } = makeNode({ id: ALICE, clock, wire });
   wire.wire = async (request, deliver) => {
@@ -111,7 +119,7 @@ test("reads pass while the peer is shed for writes that have timed out", async (
 });
 
 test("a peer with too many waiting messages still serves durable rows", async () => {
-  const { pass, send, stateAfter } = await world();
+  const { client, pass, send, stateAfter } = await world();
   for (let round = 0; round < 4; round++) {
     for (let i = 0; i < PEER_QUEUE_ITEMS_MAX; i++) send(WRITE);
     await pass(7_000);
@@ -119,6 +127,11 @@ test("a peer with too many waiting messages still serves durable rows", async ()
   }
   expect(await stateAfter(11, READ, "hot")).toBe("overloaded");
   expect(await stateAfter(11, READ, "old")).toBe("answered");
+  const direct = [MESSAGES.scan, MESSAGES.piece, WRITE].map((kind) =>
+    client.send(BOB, kind, [], { timeoutMs: 100, lane: "direct" }).catch(({ code }) => code),
+  );
+  await pass(200);
+  expect(await Promise.all(direct)).toEqual([[], [], "overloaded"]);
 });
 
 test.each([
@@ -155,7 +168,7 @@ test("a slow peer that knows no copies gets few", async () => {
   expect(copies()).toBeLessThan(5);
 });
 
-test("a peer's clock can be sampled through a blocked lane", async () => {
+test("gossip passes a blocked lane, in rounds and outside them", async () => {
   const { clock, client, fill, pass } = await world();
   await fill(WRITE);
   const samples: number[] = [];
@@ -164,11 +177,13 @@ test("a peer's clock can be sampled through a blocked lane", async () => {
   const entry = [ALICE, 2, 1, 6, url, url, "eu", "a", 0, 1, 0, 0, 1, 0, 0, 43];
   const news = GOSSIP.request.decode([0, 1, digest, [entry], [], null, 0, digest]);
   const gossip = new Gossip({
-    env: { clock },
+    env: { clock, random: { below: () => 0 }, logger: { debug: () => undefined } },
+    reachability: { note: () => undefined },
+    links: { note: () => undefined },
     channel: client,
-    members: { merge: () => undefined },
-    suspicion: { accusations: () => [] },
-    clocks: { observe: (_peer: unknown, wallMs: number) => samples.push(wallMs) },
+    members: { merge: () => undefined, others: () => [{ entry: { ...news.entries[0], id: BOB } }] },
+    suspicion: { accusations: () => [], goodRound: () => undefined },
+    clocks: { wallMs: () => 0, observe: (_peer: unknown, wallMs: number) => samples.push(wallMs) },
     own: () => news.entries[0],
     freshness: () => news,
     onFreshness: () => undefined,
@@ -176,4 +191,7 @@ test("a peer's clock can be sampled through a blocked lane", async () => {
   void gossip.ask(BOB);
   await pass(100);
   expect(samples).toEqual([7]);
+  gossip.round();
+  await pass(100);
+  expect(samples).toEqual([7, 7]);
 });

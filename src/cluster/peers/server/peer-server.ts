@@ -41,6 +41,8 @@ import { type Respond, ServedStream } from "./served-stream.ts";
 
 /** Messages being handled, over all peers. Further ones get `overloaded`, except reads that need not wait. */
 const IN_FLIGHT_MAX = 16_384;
+/** Any other kind may always have this many, so that messages which wait for the disk shut out no scan or piece. */
+const RESERVED_PER_KIND = 1_024;
 
 export interface PeerServerOptions {
   readonly env: DeadlineEnv;
@@ -76,6 +78,7 @@ class PeerServer {
   readonly #handlers = new Map<number, MessageHandlers[number]>();
   readonly #logLimiter: LogLimiter;
   #inFlight = 0;
+  readonly #inFlightByKind: Uint32Array;
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
@@ -89,6 +92,7 @@ class PeerServer {
       const waits = barrier !== undefined && kind.skipsBarrier !== "both";
       this.#handlers.set(kind.id, [kind, waits ? withBarrier(handler, barrier) : handler]);
     }
+    this.#inFlightByKind = new Uint32Array(Math.max(...this.#handlers.keys()) + 1);
   }
 
   admit(path: string, auth: string, bodyBytes: number): PeerResponse | null {
@@ -184,30 +188,38 @@ class PeerServer {
       return;
     }
     const isFull = this.#inFlight >= IN_FLIGHT_MAX;
-    if (isFull && kind !== NO_WAIT && kind.isRead?.(fields) !== true) {
+    const mustNotWait = isFull && kind.isRead?.(fields) === true;
+    if (isFull && !mustNotWait && (this.#inFlightByKind[id] ?? 0) >= RESERVED_PER_KIND) {
       responses.refuse(index, "overloaded", "This node is handling too many messages");
       return;
     }
     try {
-      const response = isFull ? withoutWaiting(handler, fields, context) : handler(fields, context);
+      const response = mustNotWait
+        ? withoutWaiting(handler, fields, context)
+        : handler(fields, context);
       if (!(response instanceof Promise)) {
         responses.set(index, response);
         return;
       }
-      this.#inFlight++;
+      this.#count(id, 1);
       response.then(
         (value) => {
-          this.#inFlight--;
+          this.#count(id, -1);
           responses.set(index, value);
         },
         (error: unknown) => {
-          this.#inFlight--;
+          this.#count(id, -1);
           this.#refuseWith(responses, index, kind, context, error);
         },
       );
     } catch (error) {
       this.#refuseWith(responses, index, kind, context, error);
     }
+  }
+
+  #count(id: number, change: number): void {
+    this.#inFlight += change;
+    this.#inFlightByKind[id] = (this.#inFlightByKind[id] ?? 0) + change;
   }
 
   /** @throws PeerError */
