@@ -116,6 +116,7 @@ const FIGURES: Readonly<Record<string, string>> = {
   "minimum retention of tombstones and expired values": time(core.GRACE_DEFAULT_MS),
   "work of one kind in flight, in small puts": count(core.ADMISSION_LIMIT_UNITS),
   "share of its timeout that a request may queue": count(100 - core.ADMISSION_FINISH_PERCENT, "%"),
+  "gets that wait for an fsync or a silent owner": count(core.ADMISSION_STUCK_UNITS_MAX),
   "queued requests of one kind": count(core.ADMISSION_WAITING_MAX),
   "namespaces with their own label in a metric": count(core.NAMESPACE_LABELS_MAX),
   "keys, namespaces or tokens in [`gyre top`](../guides/sharing-a-cluster.md#hot-keys)": count(

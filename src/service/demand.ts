@@ -18,6 +18,7 @@ export function admissionDemandOf(
   return {
     workClass: workClassOf(operation),
     cost,
+    readKey: operation.kind === "get" ? operation.key : undefined,
     namespace,
     tokenId: permit.id,
     isContinuation,

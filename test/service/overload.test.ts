@@ -108,6 +108,24 @@ test("the rest of a large batch is skipped once its client has gone", async () =
   expect(world.store.puts).toHaveLength(10);
 });
 
+test("gets of a key that waits leave their places to the gets of other keys", async () => {
+  const world = await createHttpWorld({ limitUnits: () => 4 });
+  const get = world.store.get.bind(world.store);
+  const fsync = Promise.withResolvers<void>();
+  world.store.get = (request) => fsync.promise.then(() => get(request));
+  const hot = Array.from({ length: 40 }, () => world.call("GET", "/v1/kv/default/hot"));
+  for (let step = 0; step < 30; step++) {
+    await turn();
+    world.advance(20);
+  }
+  world.store.get = get;
+  const old = world.call("GET", "/v1/kv/default/old");
+  await turn();
+  expect(world.store.gets).toHaveLength(1);
+  fsync.resolve();
+  for (const { status } of await Promise.all([old, ...hot])) expect(status).toBe(404);
+});
+
 test("a refusal makes no new error", () => {
   expect(translated(NOT_ADMITTED)).toBe(translated(NOT_ADMITTED));
 });

@@ -414,6 +414,8 @@ export const ADMISSION_FINISH_PERCENT = 30;
 export const ADMISSION_WAIT_MIN_PERCENT = 20;
 /** Requests of one kind that wait, divided among their tenants. More: a tenant's oldest get 503 overloaded. */
 export const ADMISSION_WAITING_MAX = 65_536;
+/** Gets that wait for an fsync or a silent owner: half the queue to a peer. More gets of their keys: 503 overloaded. */
+export const ADMISSION_STUCK_UNITS_MAX = 2_048;
 
 // ---- usage of namespaces -----------------------------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ import type { Metric } from "../../core/base/metrics.ts";
 import type { DeadlineClock } from "../../env/clock.ts";
 import { AdmissionMetrics, OTHER } from "./admission-metrics.ts";
 import { ConcurrencyLimit, type Ticket } from "./concurrency-limit.ts";
-import type { Client, Tenant } from "./tenant.ts";
+import type { Client, Tenant, Work } from "./tenant.ts";
 import { WORK_CLASSES, type WorkClass } from "./work-classes.ts";
 
 /** A shorter wait is the work of the peers or of the disk, which the lowest limit covers. */
@@ -38,9 +38,8 @@ export interface AdmissionOptions extends AdmissionSignals {
 }
 
 /** The namespace is as the caller named it. */
-export interface AdmissionDemand extends Caller {
+export interface AdmissionDemand extends Caller, Work {
   readonly workClass: WorkClass;
-  readonly cost: number;
   /** It continues work that has started. */
   readonly isContinuation: boolean;
   readonly client: Patience;
@@ -64,13 +63,13 @@ export class Admission {
 
   /** A promise only if the work must wait. Null refuses it. The caller must release the ticket. */
   enter(demand: AdmissionDemand): Ticket | Promise<Ticket | null> {
-    const { workClass, cost, client, isContinuation } = demand;
+    const { workClass, client, isContinuation } = demand;
     const limit = this.#limits[workClass];
     const tenant = limit.shares.find(demand) ?? this.#addTenant(limit, demand);
-    const ticket = limit.tryStart(tenant, cost);
+    const ticket = limit.tryStart(tenant, demand);
     if (ticket !== null) return ticket;
     const waitMaxMs = client.waitMaxMs?.() ?? this.#waitMaxMs(workClass);
-    return limit.wait(tenant, cost, { client, isContinuation, waitMaxMs });
+    return limit.wait(tenant, demand, { client, isContinuation, waitMaxMs });
   }
 
   /** Counts an operation that was refused as overloaded after its admission. REQUIRES: the namespace exists. */

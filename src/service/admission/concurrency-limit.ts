@@ -6,7 +6,8 @@ import { FairShares } from "../../core/access/fair-shares.ts";
 import { ADMISSION_WAITING_MAX } from "../../core/base/limits.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type Linked, LinkedList } from "./linked-list.ts";
-import { type Client, Tenant, type Waiter } from "./tenant.ts";
+import { StuckGets } from "./stuck-gets.ts";
+import { type Client, Tenant, type Waiter, type Work } from "./tenant.ts";
 import type { WaitOutcome } from "./wait-queue.ts";
 
 /** Tenants below their fair share may reach this many times the limit, in flight and in a turn. */
@@ -52,8 +53,12 @@ export class Ticket implements Linked<Ticket> {
   /** It has passed the queue or the limit, because its tenant was within its share. */
   readonly isExtra: boolean;
   isReceiving = false;
-  /** Monotonic; null while the ticket does not count against the limit. */
-  heldSinceMs: number | null = null;
+  /** See Work. */
+  readKey: string | undefined;
+  /** It counts against the limit. */
+  isHeld = false;
+  /** When it last began to count. Monotonic. */
+  sinceMs = 0;
   older: Ticket | null = null;
   newer: Ticket | null = null;
   readonly #limit: ConcurrencyLimit;
@@ -81,18 +86,21 @@ export class Ticket implements Linked<Ticket> {
   /** The request has arrived whole. It counts again, but does not wait again. */
   received(): void {
     this.isReceiving = false;
-    if (this.heldSinceMs === null) this.#limit.hold(this);
+    if (!this.isHeld) this.#limit.hold(this);
   }
 
   /** Idempotent. */
   release(): void {
-    if (this.heldSinceMs !== null) this.#limit.release(this);
+    this.#limit.release(this);
   }
 }
 
 export class ConcurrencyLimit {
   readonly #terms: LimitTerms;
   readonly #tickets = new LinkedList<Ticket>();
+  readonly #stuckGets = new StuckGets<Ticket>();
+  /** The age at which an operation stops counting, as of the last time that others waited. */
+  #stuckMs = 0;
   readonly shares = new FairShares(Tenant<Ticket>);
   /** The part of `held` that tickets with `isExtra` have. */
   #heldExtra = 0;
@@ -115,15 +123,17 @@ export class ConcurrencyLimit {
   }
 
   /** Null if the operation must wait. */
-  tryStart(tenant: Tenant<Ticket>, cost: number): Ticket | null {
+  tryStart(tenant: Tenant<Ticket>, { cost, readKey }: Work): Ticket | null {
     if (tenant.queue.length > 0 || this.#terms.isHeldBack()) return null;
+    if (this.#stuckGets.units > 0 && this.#mustRefuse(tenant, readKey)) return null;
     const units = tenant.priceOf(cost);
-    if (this.waiters === 0 && this.#hasSpace(1)) return this.#start(tenant, units, 0, false);
-    return this.#isLight(tenant, units) ? this.#start(tenant, units, 0, true) : null;
+    const fits = this.waiters === 0 && this.#hasSpace(1);
+    if (!fits && !this.#isLight(tenant, units)) return null;
+    return this.#start(new Ticket(this, tenant, units, 0, !fits), readKey);
   }
 
   /** Resolves with null if the time is up or the client has gone. Never rejects. */
-  wait(tenant: Tenant<Ticket>, cost: number, wait: Wait): Promise<Ticket | null> {
+  wait(tenant: Tenant<Ticket>, { cost, readKey }: Work, wait: Wait): Promise<Ticket | null> {
     const { client, isContinuation, waitMaxMs } = wait;
     return new Promise((settle) => {
       // Some runtimes begin to follow a connection only when they are first asked about it.
@@ -132,6 +142,7 @@ export class ConcurrencyLimit {
       const expiresMs = arrivedMs + waitMaxMs;
       tenant.queue.add({
         cost,
+        readKey,
         client,
         isContinuation,
         arrivedMs,
@@ -160,15 +171,20 @@ export class ConcurrencyLimit {
 
   /** For Ticket. */
   hold(ticket: Ticket): void {
-    ticket.heldSinceMs = this.#terms.clock.monotonicMs();
+    ticket.isHeld = true;
+    ticket.sinceMs = this.#terms.clock.monotonicMs();
     this.#tickets.add(ticket);
     this.#count(ticket, ticket.units);
   }
 
   /** For Ticket. */
   release(ticket: Ticket): void {
+    if (!ticket.isHeld) {
+      this.#stuckGets.delete(ticket);
+      return;
+    }
     if (this.waiters > 0) {
-      const tookMs = this.#terms.clock.monotonicMs() - (ticket.heldSinceMs ?? 0);
+      const tookMs = this.#terms.clock.monotonicMs() - ticket.sinceMs;
       this.#usualMs += (Math.min(tookMs, USUAL_MAX_MS) - this.#usualMs) / USUAL_SAMPLES;
     }
     this.#drop(ticket);
@@ -181,7 +197,7 @@ export class ConcurrencyLimit {
   }
 
   #drop(ticket: Ticket): void {
-    ticket.heldSinceMs = null;
+    ticket.isHeld = false;
     this.#tickets.remove(ticket);
     this.#count(ticket, -ticket.units);
   }
@@ -210,9 +226,27 @@ export class ConcurrencyLimit {
     );
   }
 
-  #start(tenant: Tenant<Ticket>, units: number, waitedMs: number, isExtra: boolean): Ticket {
-    const ticket = new Ticket(this, tenant, units, waitedMs, isExtra);
+  #isKeyStuck(tenant: Tenant<Ticket>, readKey: string | undefined): boolean {
+    if (this.#stuckGets.units === 0 || readKey === undefined) return false;
+    const beforeMs = this.#terms.clock.monotonicMs() - this.#stuckMs;
+    return this.#stuckGets.has(tenant.namespace.name, readKey, beforeMs);
+  }
+
+  #mustRefuse(tenant: Tenant<Ticket>, readKey: string | undefined): boolean {
+    return this.#isKeyStuck(tenant, readKey) && this.#stuckGets.isFull;
+  }
+
+  #dropStuck(ticket: Ticket): void {
+    const { tenant, readKey } = ticket;
+    this.#drop(ticket);
+    if (readKey !== undefined) this.#stuckGets.add(tenant.namespace.name, readKey, ticket);
+  }
+
+  #start(ticket: Ticket, readKey: string | undefined): Ticket {
+    const { tenant, units } = ticket;
+    ticket.readKey = readKey;
     this.hold(ticket);
+    if (this.#isKeyStuck(tenant, readKey)) this.#dropStuck(ticket);
     tenant.noteStart(this.#turn, units);
     tenant.namespace.noteStart(this.#turn, units);
     this.#startedUnits += units;
@@ -247,7 +281,8 @@ export class ConcurrencyLimit {
     if (this.waiters === 0) return;
     const nowMs = clock.monotonicMs();
     const slowMs = Math.max(STUCK_TURNS * this.lagMs, STUCK_FACTOR * this.#usualMs);
-    this.#dropIdle(nowMs - Math.max(stuckMs, slowMs));
+    this.#stuckMs = Math.max(stuckMs, slowMs);
+    this.#dropIdle(nowMs - this.#stuckMs);
     this.#refuseOldest(nowMs);
     if (!isHeldBack()) this.#startWaiting(nowMs);
     if (this.waiters === 0 || this.#pollDueMs !== null) return;
@@ -259,8 +294,10 @@ export class ConcurrencyLimit {
   #dropIdle(stuckBeforeMs: number): void {
     let ticket = this.#tickets.oldest;
     while (ticket !== null) {
-      const { newer, isReceiving, heldSinceMs } = ticket;
-      if (isReceiving || (heldSinceMs ?? 0) <= stuckBeforeMs) this.#drop(ticket);
+      const { newer, isReceiving, sinceMs, tenant, readKey } = ticket;
+      const isStuck = sinceMs <= stuckBeforeMs || this.#isKeyStuck(tenant, readKey);
+      if (isReceiving) this.#drop(ticket);
+      else if (isStuck) this.#dropStuck(ticket);
       ticket = newer;
     }
   }
@@ -298,7 +335,8 @@ export class ConcurrencyLimit {
       // ever.
       const fits = this.#hasSpace(1, tenant.held === 0 ? this.#heldExtra : 0);
       if (!fits && !this.#isLight(tenant, tenant.priceOf(waiter.cost))) return;
-      const why = whyUseless(tenant, waiter, nowMs);
+      const isExcess = this.#mustRefuse(tenant, waiter.readKey);
+      const why = isExcess ? "expired" : whyUseless(tenant, waiter, nowMs);
       this.#settle(tenant, waiter, why ?? "started", nowMs, !fits);
       if (why !== null && --left === 0) break;
     }
@@ -319,7 +357,10 @@ export class ConcurrencyLimit {
     const waitedMs = nowMs - waiter.arrivedMs;
     this.#terms.onWaited(namespace.name, outcome, waitedMs);
     if (outcome !== "started") waiter.settle(null);
-    else waiter.settle(this.#start(tenant, tenant.priceOf(waiter.cost), waitedMs | 0, isExtra));
+    else {
+      const ticket = new Ticket(this, tenant, tenant.priceOf(waiter.cost), waitedMs | 0, isExtra);
+      waiter.settle(this.#start(ticket, waiter.readKey));
+    }
   }
 }
 

@@ -13,8 +13,13 @@ export interface Client {
   isGone?(): boolean;
 }
 
-export interface Waiter<Ticket> extends Queued<Waiter<Ticket>> {
+export interface Work {
   readonly cost: number;
+  /** The key of a get. */
+  readonly readKey?: string | undefined;
+}
+
+export interface Waiter<Ticket> extends Work, Queued<Waiter<Ticket>> {
   readonly client: Client;
   /** Null refuses the operation. */
   readonly settle: (ticket: Ticket | null) => void;

@@ -328,7 +328,7 @@ test("in any history each job is decided once and in time, within the bound, and
       for (const job of scene.running.slice(0, ends)) scene.end(job);
       await scene.turn();
       await scene.pass(passMs);
-      const held = scene.running.filter(({ ticket }) => ticket?.heldSinceMs !== null);
+      const held = scene.running.filter(({ ticket }) => ticket?.isHeld);
       expect(held.reduce((sum, job) => sum + job.demand.cost, 0)).toBeLessThan(3 * units + 20);
       // No space stays unused while a job waits.
       if (jobs.some((job) => job.ticket === null && !job.isRefused)) expect(held).not.toEqual([]);

@@ -61,8 +61,8 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
     name: "overload: stuck operations stay in the window",
     schedule: "stuck-window",
     file: LIMIT,
-    find: "if (isReceiving || (heldSinceMs ?? 0) <= stuckBeforeMs)",
-    replace: "if (isReceiving)",
+    find: "else if (isStuck)",
+    replace: "else if (false)",
   },
   {
     name: "overload: gets share the window of puts",
