@@ -21,7 +21,7 @@ export function makeClusterHandlers(parts: ClusterParts): MessageHandlers {
   const handlers = [
     serve(GOSSIP, (request, { from }) => gossip.respond(request, from)),
     serve(PROBE, (target, { from }) => {
-      const isForTwin = target === parts.options.self && parts.firstContact.isAsking(from);
+      const isForTwin = target === parts.options.self && parts.firstContact.interceptsProbe(from);
       if (isForTwin) throw refusal("not_ready", "Is checking whether its id is taken");
       return suspicion.respond(target);
     }),

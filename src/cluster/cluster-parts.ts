@@ -170,6 +170,7 @@ export class ClusterParts {
     const { self, env, actorIsNew } = this.options;
     return new FirstContact({
       self,
+      nonce: this.identity.nonce,
       clock: env.clock,
       isRestored: () => actorIsNew || this.layouts.reuniting,
       isSuperseded: () => this.identity.superseded,
@@ -186,7 +187,7 @@ export class ClusterParts {
 
   #makeLayouts(): LayoutStore {
     const { env, meta, self } = this.options;
-    const isSuperseded = (): boolean => this.identity.superseded;
+    const isSuperseded = (): boolean => this.identity.superseded || this.firstContact.suspectsTwin;
     return new LayoutStore(env, meta, self, isSuperseded, ({ active }) => {
       this.settings.forgetDeleted();
       this.layoutListener?.(active);

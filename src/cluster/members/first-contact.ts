@@ -9,20 +9,27 @@ import { sleep } from "../../env/worker.ts";
 import { PeerError, type WireFields } from "../peers/wire/peer-channel.ts";
 import { PROBE } from "../peers/wire/probe-message.ts";
 import { PROBE_TIMEOUT_MS } from "./cluster-limits.ts";
-import type { Liveliness } from "./member-entry.ts";
+import { compareLiveliness, type Liveliness } from "./member-entry.ts";
 
 /** The peer waits PROBE_TIMEOUT_MS for the other process. The rest is for the network. */
 export const CHECK_TIMEOUT_MS = 2 * PROBE_TIMEOUT_MS;
 
-/** The original of a restored backup is probably alive and may just be paused, so probe again after this. */
+/** A process that a peer cannot reach may be paused, or still send heartbeats, so probe again after this. */
 export const SECOND_PROBE_MS = 1_500;
+
+/** Newer heartbeats in a row that prove a running process. The last ones of an ended process may still be spreading. */
+const RISES_OF_A_TWIN = 3;
+
+type Probe = (fields: WireFields, timeoutMs: number) => Promise<WireFields>;
 
 export interface FirstContactParts {
   readonly self: NodeId;
+  /** Identifies the heartbeats of this process. */
+  readonly nonce: number;
   readonly clock: Clock;
   readonly isRestored: () => boolean;
   readonly isSuperseded: () => boolean;
-  /** A peer reaches another process with this node's id. */
+  /** A peer reaches another process with this node's id, or keeps receiving its heartbeats. */
   readonly onTwin: (twin: Liveliness, reporter: NodeId) => void;
   /** A peer remembers a process with this id, earlier or later, that it cannot reach. */
   readonly onFormer: (former: Liveliness) => void;
@@ -32,8 +39,13 @@ export interface FirstContactParts {
 }
 
 export class FirstContact {
+  /** Another process seems to be running, and no peer has admitted this one. It must not serve meanwhile. */
+  suspectsTwin = false;
+  #wasAdmitted = false;
   readonly #parts: FirstContactParts;
   readonly #asking = new Map<NodeId, number>();
+  /** The peers whose address for this node leads to this process, as after an ordinary restart. */
+  readonly #probedBy = new Set<NodeId>();
 
   constructor(parts: FirstContactParts) {
     this.#parts = parts;
@@ -43,30 +55,17 @@ export class FirstContact {
    * Resolves when this process may announce itself to the peer. `probe` sends a probe to that peer. @throws PeerError
    * if the peer does not respond, or if another process has this id
    */
-  async with(
-    peer: NodeId,
-    probe: (fields: WireFields, timeoutMs: number) => Promise<WireFields>,
-    url: string,
-  ): Promise<void> {
-    const { self, clock, isRestored, isSuperseded } = this.#parts;
-    const { onTwin, onFormer, onAccepted, onWrongCluster } = this.#parts;
+  async with(peer: NodeId, probe: Probe, url: string): Promise<void> {
+    const { isSuperseded, onWrongCluster } = this.#parts;
     this.#asking.set(peer, (this.#asking.get(peer) ?? 0) + 1);
     try {
-      const question = PROBE.request.encode(self);
-      const first = await probe(question, CHECK_TIMEOUT_MS);
-      onAccepted();
-      let response = PROBE.response.decode(first, self);
-      if (!response.isReached && response.incarnation > 0 && isRestored()) {
-        await sleep(clock, SECOND_PROBE_MS);
-        response = PROBE.response.decode(await probe(question, CHECK_TIMEOUT_MS), self);
-      }
-      const { isReached, ...known } = response;
-      if (isReached) onTwin(known, peer);
-      else onFormer(known);
+      await this.#check(peer, probe);
     } catch (error) {
       // A peer that is starting, or is in no cluster, refuses. It knows no other process.
       if (!(error instanceof PeerError) || error.outcome !== "refused") throw error;
       if (error.code === "wrong_cluster") onWrongCluster(url, error.message);
+      // Nor can it clear a suspicion, so it must be asked again.
+      if (this.suspectsTwin) throw error;
     } finally {
       const left = (this.#asking.get(peer) ?? 1) - 1;
       if (left > 0) this.#asking.set(peer, left);
@@ -76,8 +75,33 @@ export class FirstContact {
     throw new PeerError("unreachable", "superseded", "Not sent: another process has this id");
   }
 
-  /** True while the peer probes for the other process. It must not mistake this one for it. */
-  isAsking(peer: NodeId): boolean {
+  async #check(peer: NodeId, probe: Probe): Promise<void> {
+    const { self, nonce, clock, isRestored, onTwin, onFormer, onAccepted } = this.#parts;
+    let before: Liveliness | undefined;
+    for (let rises = 0; ; rises++) {
+      const nextMs = clock.monotonicMs() + SECOND_PROBE_MS;
+      const response = await probe(PROBE.request.encode(self), CHECK_TIMEOUT_MS);
+      onAccepted();
+      const { isReached, ...known } = PROBE.response.decode(response, self);
+      const isOther = known.incarnation > 0 && known.nonce !== nonce;
+      const mayBeElsewhere = isRestored() || !this.#probedBy.has(peer);
+      const mayRun =
+        isOther && (before === undefined ? mayBeElsewhere : compareLiveliness(known, before) > 0);
+      if (isReached || (mayRun && rises === RISES_OF_A_TWIN)) return onTwin(known, peer);
+      if (!mayRun) {
+        this.#wasAdmitted = true;
+        this.suspectsTwin = false;
+        return onFormer(known);
+      }
+      if (rises > 0 && !this.#wasAdmitted) this.suspectsTwin = true;
+      before = known;
+      await sleep(clock, Math.max(0, nextMs - clock.monotonicMs()));
+    }
+  }
+
+  /** Records a probe of this node. True if the peer is looking for the other process, and must not find this one. */
+  interceptsProbe(peer: NodeId): boolean {
+    this.#probedBy.add(peer);
     return this.#asking.has(peer);
   }
 }

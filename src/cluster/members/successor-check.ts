@@ -23,8 +23,8 @@ interface Parts {
 
 export class SuccessorCheck {
   readonly #parts: Parts;
-  /** The other process may just be paused, so one miss is not enough. */
-  #wasMissed = false;
+  /** The successor's newest heartbeat that a peer has reported. While it rises, some member hears that process. */
+  #newest: Liveliness | undefined;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -35,9 +35,10 @@ export class SuccessorCheck {
     const { env, identity, members } = this.#parts;
     const successor = identity.unconfirmedSuccessor;
     if (successor === null) return SECOND_PROBE_MS;
+    const before = this.#newest;
     const asked = [...members.others()].map(({ entry }) => this.#misses(entry.id, successor));
     const isMissed = (await Promise.all(asked)).includes(true);
-    if (isMissed && this.#wasMissed && identity.unconfirmedSuccessor !== null) {
+    if (isMissed && this.#newest === before && identity.unconfirmedSuccessor !== null) {
       const numbers = {
         incarnation: identity.incarnation,
         otherIncarnation: successor.incarnation,
@@ -45,7 +46,6 @@ export class SuccessorCheck {
       env.logger.error("database-is-a-copy", { ...numbers, advice: COPY_ADVICE });
       env.failStop("another process was this node after this database was last used");
     }
-    this.#wasMissed ||= isMissed;
     return SECOND_PROBE_MS;
   }
 
@@ -56,7 +56,11 @@ export class SuccessorCheck {
       const options = { timeoutMs: CHECK_TIMEOUT_MS, lane: "direct" } as const;
       const known = await call(channel, peer, PROBE, self, options);
       if (known.isReached) identity.foundTwin(known, peer);
-      return !known.isReached && compareLiveliness(known, { ...successor, counter: 0 }) >= 0;
+      if (known.isReached || compareLiveliness(known, { ...successor, counter: 0 }) < 0)
+        return false;
+      if (this.#newest === undefined || compareLiveliness(known, this.#newest) > 0)
+        this.#newest = known;
+      return true;
     } catch (error) {
       if (!(error instanceof PeerError)) throw error;
       return false;

@@ -74,6 +74,7 @@ async function found(
   const clock = new VirtualClock();
   const contact = new FirstContact({
     self: ALICE,
+    nonce: 1,
     clock,
     isRestored: () => isRestored,
     isSuperseded: () => isSuperseded,
@@ -89,7 +90,7 @@ async function found(
     BOB,
     async (fields) => {
       expect(fields).toEqual([ALICE]);
-      expect(contact.isAsking(BOB)).toBe(true);
+      expect(contact.interceptsProbe(BOB)).toBe(true);
       return respond();
     },
     urlOf(BOB),
@@ -101,7 +102,7 @@ async function found(
   );
   await clock.run(10_000);
   expect(await outcome).toBe(isSuperseded ? "superseded" : "met");
-  expect(contact.isAsking(BOB)).toBe(false);
+  expect(contact.interceptsProbe(BOB)).toBe(false);
   return heard;
 }
 
@@ -113,6 +114,14 @@ test("the response distinguishes a live twin from a dead process, and a refusal 
   const late = [false, true];
   expect(await found(() => [7, 5, 3, late.shift() ?? true], true)).toEqual([["twin", known]]);
   expect(await found(() => [7, 5, 3, false], true)).toEqual([["former", known]]);
+  // The last heartbeats of an ended process arrive late.
+  const spreading = [1, 2];
+  expect(await found(() => [7, 5, spreading.shift() ?? 3, false], true)).toEqual([
+    ["former", known],
+  ]);
+  // This process's own heartbeats have reached the peer through another.
+  let counter = 0;
+  expect((await found(() => [7, 1, counter++, false], true))[0]?.[0]).toBe("former");
   const refuse = (): never => {
     throw new PeerError("refused", "not_ready", "Not in a cluster yet");
   };
