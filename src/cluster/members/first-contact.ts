@@ -79,7 +79,7 @@ export class FirstContact {
     const { self, nonce, clock, isRestored, onTwin, onFormer, onAccepted } = this.#parts;
     let before: Liveliness | undefined;
     for (let rises = 0; ; rises++) {
-      const nextMs = clock.monotonicMs() + SECOND_PROBE_MS;
+      const sentMs = clock.monotonicMs();
       const response = await probe(PROBE.request.encode(self), CHECK_TIMEOUT_MS);
       onAccepted();
       const { isReached, ...known } = PROBE.response.decode(response, self);
@@ -93,9 +93,11 @@ export class FirstContact {
         this.suspectsTwin = false;
         return onFormer(known);
       }
-      if (rises > 0 && !this.#wasAdmitted) this.suspectsTwin = true;
+      if ((rises > 0 || isRestored()) && !this.#wasAdmitted) this.suspectsTwin = true;
       before = known;
-      await sleep(clock, Math.max(0, nextMs - clock.monotonicMs()));
+      // A process that suspects nothing yet needs the next response before COPY_CHECK_WAIT_MS lets it serve.
+      const spentMs = this.suspectsTwin ? 0 : clock.monotonicMs() - sentMs;
+      await sleep(clock, Math.max(0, SECOND_PROBE_MS - spentMs));
     }
   }
 
