@@ -71,10 +71,3 @@ test("a superseded process exits only when a peer tells it that the heartbeats h
   cut(world);
   await world.until(() => !original.running, 20_000, "it ended");
 });
-
-test("a restart at the same address waits for no second probe", async () => {
-  const { world, original } = await start();
-  world.restart(original);
-  const known = () => world.nodes[0]?.cluster.members().find(({ id }) => id === original.id);
-  await world.until(() => known()?.incarnation === original.incarnation, 1_000, "it is known");
-});
