@@ -6,13 +6,10 @@ interface Waiting {
 /** Limits concurrency. Waiters run in ascending order of rank, and first in, first out within a rank. */
 export class Semaphore {
   #free: number;
-  readonly #pause: (next: () => void) => void;
   readonly #waiting: Waiting[] = [];
 
-  /** `pause` runs after each task, and calls `next` when the following task may start. */
-  constructor(atOnce: number, pause: (next: () => void) => void = (next) => next()) {
+  constructor(atOnce: number) {
     this.#free = atOnce;
-    this.#pause = pause;
   }
 
   async take<T>(act: () => Promise<T>, rank = 0): Promise<T> {
@@ -21,7 +18,7 @@ export class Semaphore {
     try {
       return await act();
     } finally {
-      this.#pause(this.#next);
+      this.#next();
     }
   }
 
@@ -31,9 +28,9 @@ export class Semaphore {
   }
 
   /** Hands the permit directly to the next waiter, so that a newcomer cannot jump the queue. */
-  readonly #next = (): void => {
+  #next(): void {
     const next = this.#waiting.shift();
     if (next === undefined) this.#free++;
     else next.enter();
-  };
+  }
 }

@@ -11,7 +11,6 @@ import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import { DamagedValueError, type LargeValues, type NamedWriter } from "../contract/large-values.ts";
-import { adaptivePause } from "./adaptive-pause.ts";
 import { fileBytesOf } from "./piece-format.ts";
 import { PieceWriter } from "./piece-writer.ts";
 import { readPiece } from "./read-piece.ts";
@@ -57,8 +56,8 @@ export class StoredValues implements LargeValues {
     readonly onReleased: (name: string, key: Key) => void;
     readonly onDamaged: (name: string) => void;
   }) {
-    this.#writing = new Semaphore(PIECES_WRITTEN_MAX, adaptivePause(parts.clock));
-    this.#reading = new Semaphore(PIECES_READ_MAX, adaptivePause(parts.clock));
+    this.#writing = new Semaphore(PIECES_WRITTEN_MAX);
+    this.#reading = new Semaphore(PIECES_READ_MAX);
     this.#clock = parts.clock;
     this.#files = parts.valueFiles;
     this.#hasher = parts.hasher;

@@ -23,20 +23,6 @@ test("limits concurrency, and runs waiters in arrival order", async () => {
   await Promise.all(all);
 });
 
-test("the next task starts when the pause ends", async () => {
-  const pauses: (() => void)[] = [];
-  const turns = new Semaphore(1, (next) => pauses.push(next));
-  await turns.take(async () => undefined);
-  let isBegun = false;
-  const second = turns.take(async () => {
-    isBegun = true;
-  });
-  expect(isBegun).toBe(false);
-  pauses[0]?.();
-  await second;
-  expect(isBegun).toBe(true);
-});
-
 test("lower ranks run first, and equal ranks in arrival order", async () => {
   const turns = new Semaphore(1);
   const begun: string[] = [];
