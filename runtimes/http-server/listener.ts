@@ -87,7 +87,7 @@ export interface ClientListenOptions {
 
 export interface HttpsListenOptions extends ClientListenOptions {
   /** Read for each new connection. */
-  readonly certificate: { readonly pair: KeyPair };
+  readonly certificate: { readonly pems: KeyPair };
 }
 
 /** Timeout for bodies that the application does not time: small or unread ones. Then 408, and the connection closes. */

@@ -19,12 +19,12 @@ export class TlsFront {
     string,
     { readonly socket: Socket; readonly timer: NodeJS.Timeout }
   >();
-  readonly #certificate: { readonly pair: KeyPair };
+  readonly #certificate: { readonly pems: KeyPair };
   readonly #timeoutMs: number;
-  #current: { readonly pair: KeyPair; readonly server: TlsServer } | null = null;
+  #current: { readonly pems: KeyPair; readonly server: TlsServer } | null = null;
 
   /** `timeoutMs` counts from the accept, however the client spreads its bytes. */
-  constructor(server: Server, certificate: { readonly pair: KeyPair }, timeoutMs: number) {
+  constructor(server: Server, certificate: { readonly pems: KeyPair }, timeoutMs: number) {
     this.#server = server;
     this.#certificate = certificate;
     this.#timeoutMs = timeoutMs;
@@ -69,9 +69,9 @@ export class TlsFront {
 
   /** A renewal gets a new server. Open connections keep the one that they began with. */
   #tlsServer(): TlsServer {
-    const { pair } = this.#certificate;
-    if (this.#current?.pair === pair) return this.#current.server;
-    const server = httpsServer(pair);
+    const { pems } = this.#certificate;
+    if (this.#current?.pems === pems) return this.#current.server;
+    const server = httpsServer(pems);
     // Not logged: a public port gets scans all day, and a client that refuses the certificate says why itself.
     server.on("tlsClientError", (_, socket) => socket.destroy());
     server.on("secureConnection", (socket) => {
@@ -81,7 +81,7 @@ export class TlsFront {
       if ("Deno" in globalThis) pauseTcpToo(socket);
       this.#server.emit("connection", socket);
     });
-    this.#current = { pair, server };
+    this.#current = { pems, server };
     return server;
   }
 }

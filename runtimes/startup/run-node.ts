@@ -25,7 +25,8 @@ import { freeSpaceAt } from "../system/disk-size.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
 import { createSystemFiles } from "../system/system-files.ts";
-import { HttpsCertificate } from "../tls/https-certificate.ts";
+import { type HttpsCertificate, openHttpsCertificate } from "../tls/https-certificate.ts";
+import { urlNamedBy } from "../tls/https-credentials.ts";
 import { PeerTls } from "../tls/peer-tls.ts";
 import type { RuntimeParts } from "./runtime-parts.ts";
 import { warmUpIfDue, warmUpWhileWaiting } from "./warm-up.ts";
@@ -176,9 +177,9 @@ async function openHttps(
   opened: Opened[],
 ): Promise<{ readonly https: HttpsCertificate | null; readonly url: string }> {
   if (given === null) return { https: null, url };
-  const https = await HttpsCertificate.open(given, env);
+  const https = await openHttpsCertificate(given, env);
   opened.push({ stop: () => https.close() });
-  return { https, url: given.choosesUrl ? https.named(url) : url };
+  return { https, url: given.choosesUrl ? urlNamedBy(https.chain[0].x509, url) : url };
 }
 
 /** Commits use open descriptors, so they would go on in a directory that the next start does not find. */

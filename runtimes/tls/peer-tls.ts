@@ -16,7 +16,7 @@ import {
 } from "./derived-credentials.ts";
 import { type Pems, tlsClient, tlsServer, verifyError } from "./handshake.ts";
 import { HandshakeFailures } from "./handshake-failures.ts";
-import { PeerCertificateFiles } from "./peer-certificate-files.ts";
+import { openPeerCertificate, type PeerCertificate } from "./peer-certificate.ts";
 
 /** Timeout for the handshake, or for the first byte of a plain connection. */
 const HANDSHAKE_MS = 10_000;
@@ -43,7 +43,7 @@ export class PeerTls implements PeerTlsStatus {
   readonly allowsPlain: boolean;
   readonly failures: HandshakeFailures;
   /** At least one of these two is set. A connection uses one of them, for both its certificate and its trust. */
-  readonly #files: PeerCertificateFiles | null;
+  readonly #files: PeerCertificate | null;
   readonly #derived: DerivedCredentials | null;
 
   /** REQUIRES: `secrets`, if `isAuto`. @throws Error with the cause if no peer could connect. */
@@ -58,7 +58,7 @@ export class PeerTls implements PeerTlsStatus {
       throw new Error(`Cannot use ${flag} on Deno: run this node on Node or Bun`);
     }
     const derived = options.isAuto && secrets ? deriveCredentials(secrets) : null;
-    const files = "certFile" in options ? await PeerCertificateFiles.open(options, env) : null;
+    const files = "certFile" in options ? await openPeerCertificate(options, env) : null;
     if (derived !== null) {
       const { issuer, authorities } = derived;
       env.logger.info("peer-certificate-derived", { issuer, trusted: authorities.join(",") });
@@ -69,7 +69,7 @@ export class PeerTls implements PeerTlsStatus {
   private constructor(
     allowsPlain: boolean,
     env: TlsEnv,
-    files: PeerCertificateFiles | null,
+    files: PeerCertificate | null,
     derived: DerivedCredentials | null,
   ) {
     this.allowsPlain = allowsPlain;

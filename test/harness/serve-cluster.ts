@@ -104,8 +104,8 @@ export class ServeCluster {
     const { nodes, regions, https } = this.#options;
     const ports = await freePorts((https === true ? 3 : 2) * nodes);
     if (https === true) {
-      const { ca, pair } = testCertificate();
-      for (const [name, text] of Object.entries({ ca, ...pair }))
+      const { ca, pems } = testCertificate();
+      for (const [name, text] of Object.entries({ ca, ...pems }))
         writeFileSync(join(this.directory, `${name}.pem`), text);
     }
     writeFileSync(this.secretFile, `${randomBytes(32).toString("hex")}\n`, { mode: 0o600 });

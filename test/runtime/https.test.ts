@@ -9,7 +9,8 @@ import { trusting } from "../../runtimes/cli/trusting-fetch.ts";
 import { createNode } from "../../runtimes/embedded.ts";
 import { listenHttps } from "../../runtimes/http-server/listen-node.ts";
 import { systemClock } from "../../runtimes/system/system-clock.ts";
-import { HttpsCertificate } from "../../runtimes/tls/https-certificate.ts";
+import { openHttpsCertificate } from "../../runtimes/tls/https-certificate.ts";
+import { urlNamedBy } from "../../runtimes/tls/https-credentials.ts";
 import { freePorts } from "../harness/ports.ts";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { createFakePlatform } from "../support/cli-platform.ts";
@@ -51,7 +52,7 @@ async function serve(name: string, times: { handshakeMs?: number; headMs?: numbe
   const log = (event: string, fields?: object) => {
     seen.events.push(`${event} ${JSON.stringify(fields)}`);
   };
-  const certificate = await HttpsCertificate.open(FILES, {
+  const certificate = await openHttpsCertificate(FILES, {
     logger: { debug: log, info: log, warn: log, error: log },
     clock: { ...systemClock, wallMs: () => Date.now() + seen.aheadMs },
   });
@@ -172,9 +173,15 @@ describe("the certificate", () => {
 
   test("gives its own name to an address that it is not valid for", async () => {
     const { certificate } = await serve("named");
-    expect(certificate.named("https://10.0.0.1:7443")).toBe("https://one.example:7443");
-    expect(certificate.named("https://[fd00::1]:7443")).toBe("https://one.example:7443");
-    expect(certificate.named("https://a.kv.example:7443")).toBe("https://a.kv.example:7443");
+    expect(urlNamedBy(certificate.chain[0].x509, "https://10.0.0.1:7443")).toBe(
+      "https://one.example:7443",
+    );
+    expect(urlNamedBy(certificate.chain[0].x509, "https://[fd00::1]:7443")).toBe(
+      "https://one.example:7443",
+    );
+    expect(urlNamedBy(certificate.chain[0].x509, "https://a.kv.example:7443")).toBe(
+      "https://a.kv.example:7443",
+    );
   });
 });
 

@@ -15,7 +15,7 @@ export const IS_HTTPS = process.env["TEST_HTTPS"] === "1";
 interface TestCertificate {
   /** The text of each PEM file. */
   readonly ca: string;
-  readonly pair: { readonly cert: string; readonly key: string };
+  readonly pems: { readonly cert: string; readonly key: string };
 }
 
 let made: TestCertificate | undefined;
@@ -28,7 +28,7 @@ export function testCertificate(): TestCertificate {
     makeAuthority(directory, "ca");
     makeCertificate(directory, "server", "ca", {}, "IP:127.0.0.1,DNS:localhost");
     const read = (name: string) => readFileSync(join(directory, name), "utf8");
-    made = { ca: read("ca.pem"), pair: { cert: read("server.pem"), key: read("server.key") } };
+    made = { ca: read("ca.pem"), pems: { cert: read("server.pem"), key: read("server.key") } };
     return made;
   } finally {
     rmSync(directory, { recursive: true });
