@@ -17,10 +17,11 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { fileURLToPath } from "node:url";
 import { gyreCommand, type Runtime } from "../harness/dev-cluster.ts";
 import type { ReleasedProgram } from "../harness/released-program.ts";
 
-const INJECT = new URL("inject.mjs", import.meta.url).pathname;
+const INJECT = fileURLToPath(new URL("inject.mjs", import.meta.url));
 const POLL_MS = 50;
 /** The size of its file system: many times the campaign's rows, yet small enough to fill quickly. */
 const DISK_MIB = 192;

@@ -3,7 +3,7 @@
  * and one nemesis. Needs root on Linux.
  *
  *     npm run chaos -- [--nemesis NAME,...|all] [--runs 1] [--seconds 60] [--runtime node|bun] [--seed N]
- *                      [--released none,VERSION,...] [--keep DIR] [--results FILE] [--docs docs/development/chaos.md]
+ *                      [--released none,VERSION,...] [--keep DIR] [--results FILE] [--docs FILE]
  *     npm run chaos -- --nemesis stall [--seconds 600]     no healthy node is ever believed down (stall.ts)
  *
  * `--results` adds each run to a file, one line of JSON for each; the table is then of all runs in it, so that a long
@@ -12,7 +12,7 @@
  * Exit code 1 on any violation, and when a run had too few operations to prove anything.
  */
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -113,11 +113,6 @@ function commit(): string {
   }
 }
 
-/** The sections below the table are written by hand. */
-function sectionsOf(file: string): string {
-  return existsSync(file) ? (/\n## .*/s.exec(readFileSync(file, "utf8"))?.[0] ?? "") : "";
-}
-
 async function campaign(): Promise<boolean> {
   const file = values.results;
   const added: KeptRun[] = [];
@@ -141,7 +136,7 @@ async function campaign(): Promise<boolean> {
   }
   const page = chaosPage(file === undefined ? added : keptRuns(file));
   say(`\n${page}`);
-  if (values.docs !== undefined) writeFileSync(values.docs, page + sectionsOf(values.docs));
+  if (values.docs !== undefined) writeFileSync(values.docs, page);
   return (
     added.length > 0 && added.every((result) => result.violations.length === 0 && !result.isIdle)
   );

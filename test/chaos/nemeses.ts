@@ -305,3 +305,22 @@ export const NEMESES: readonly Nemesis[] = [
     strike: mixed,
   },
 ];
+
+/** Returns how many strikes injected a fault. Each fault is noted, so a strike without a note has only waited. */
+export async function strikeWhile(
+  nemesis: Nemesis,
+  strike: Strike,
+  goesOn: () => boolean,
+): Promise<number> {
+  let faults = 0;
+  while (goesOn()) {
+    let isNoted = false;
+    const note = (text: string): void => {
+      isNoted = true;
+      strike.note(text);
+    };
+    await nemesis.strike({ ...strike, note });
+    if (isNoted) faults++;
+  }
+  return faults;
+}

@@ -16,7 +16,7 @@ import type { Violation } from "./checkers/violation.ts";
 import { type Coverage, coverageOf, uncovered } from "./coverage.ts";
 import { Health } from "./health.ts";
 import { History, mayBeStale } from "./history.ts";
-import type { Nemesis } from "./nemeses.ts";
+import { type Nemesis, strikeWhile } from "./nemeses.ts";
 import { finalValues, ringOf, untilAgreed, untilHandedOver } from "./settle.ts";
 import { Workload } from "./workload.ts";
 
@@ -172,10 +172,7 @@ class Run {
       health: new Health(),
     };
     await wait(1_000);
-    while (performance.now() < endMs) {
-      await nemesis.strike(strike);
-      this.#strikes++;
-    }
+    this.#strikes = await strikeWhile(nemesis, strike, () => performance.now() < endMs);
   }
 
   #check(values: Awaited<ReturnType<typeof finalValues>>["values"]): void {
