@@ -4,13 +4,15 @@
  */
 import { createHash } from "node:crypto";
 import { LARGE_VALUE_BYTES } from "../../src/core/base/limits.ts";
-import { askWhenReady, parallel, until } from "../harness/requests.ts";
+import { ask, askWhenReady, jsonOf, parallel, until } from "../harness/requests.ts";
 import { askLightly, type LightReply } from "./light-request.ts";
 
 /** Key prefix of large values. */
 const LARGE = "large";
 const WRITERS = 64;
 const READERS = 32;
+const BATCH_KEYS = 500;
+const BATCHES_AT_ONCE = 3;
 const VALUE_BYTES_MAX = 2_000;
 /** With `hasLarge`, one key in this many gets a large value. */
 const KEYS_PER_LARGE = 5;
@@ -127,10 +129,22 @@ export class RegisterLoad {
 
   /** Reads these keys and all registers, round robin over the nodes. Adds wrong results to `missing`. */
   async verify(keys: readonly string[]): Promise<void> {
-    await parallel(keys, READERS, async (key, index) => {
-      const got = await this.#read(index % this.#nodes, key);
-      if (got.status === 200 && this.isRight(key, got.body)) return;
-      this.missing.push(`${key}: ${got.status}, ${got.body.length} bytes`);
+    const singles = keys.filter((key) => key.startsWith(LARGE));
+    const small = keys.filter((key) => !key.startsWith(LARGE));
+    // Even a few keys are spread over all nodes.
+    const count = Math.max(this.#nodes, Math.ceil(small.length / BATCH_KEYS));
+    const batches = [...Map.groupBy(small, (_, index) => index % count).values()];
+    await parallel(batches, BATCHES_AT_ONCE, async (batch, index) => {
+      const results = await this.#readBatch(index % this.#nodes, batch);
+      for (const [at, key] of batch.entries()) {
+        const got = results[at];
+        // Only a key without an answer is read again: read repair could hide a wrong one.
+        if (got === undefined || got.status === 503) singles.push(key);
+        else this.#judge(key, got);
+      }
+    });
+    await parallel(singles, READERS, async (key, index) => {
+      this.#judge(key, await this.#read(index % this.#nodes, key));
     });
     await parallel([...this.#registers], READERS, async ([key, register], index) => {
       const got = await this.#read(index % this.#nodes, key);
@@ -138,6 +152,30 @@ export class RegisterLoad {
       if (value === register.acknowledged || register.unacknowledged.has(value)) return;
       this.missing.push(`${key}: ${got.status} ${value}, want ${register.acknowledged}`);
     });
+  }
+
+  #judge(key: string, { status, body }: LightReply): void {
+    if (status === 200 && this.isRight(key, body)) return;
+    this.missing.push(`${key}: ${status}, ${body.length} bytes`);
+  }
+
+  /** Returns no results if the node is unavailable. */
+  async #readBatch(node: number, keys: readonly string[]): Promise<LightReply[]> {
+    const response = await ask(`${this.#urlOf(node)}/v1/batch/default`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ ops: keys.map((key) => ({ op: "get", key })) }),
+    }).catch((error: unknown) => {
+      if (error instanceof TypeError) return null;
+      throw error;
+    });
+    if (response === null || response.status === 503) return [];
+    if (response.status !== 200) throw new Error(`Batch: ${response.status} ${response.body}`);
+    const { results } = jsonOf<{ results: { status: number; value?: string }[] }>(response);
+    return results.map(({ status, value = "" }) => ({
+      status,
+      body: Buffer.from(value, "base64"),
+    }));
   }
 
   async #read(node: number, key: string): Promise<LightReply> {
