@@ -1,13 +1,15 @@
 /** The bookkeeping of `npm run test:release`, with fake commands. */
 import { afterAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { parse } from "yaml";
 import { NEMESES } from "../chaos/nemeses.ts";
 import { exitCodeOf } from "../support/goals.ts";
 import { lackOf } from "./needs.ts";
 import { Progress } from "./progress.ts";
 import { runSteps } from "./schedule.ts";
+import { SCOPES } from "./scopes.ts";
 import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
 import { rowOf } from "./table.ts";
@@ -18,8 +20,8 @@ const directory = mkdtempSync(join(tmpdir(), "gyre-evidence-"));
 afterAll(() => rmSync(directory, { recursive: true }));
 let files = 0;
 const newFile = (): string => join(directory, `${files++}.jsonl`);
-const progressIn = (file: string, product = "first", machine = "small"): Progress =>
-  new Progress(file, { product, machine });
+const progressIn = (file: string, version = "first", machine = "small"): Progress =>
+  new Progress(file, { version, machine }, () => ({ code: "c1", covered: "c1" }));
 
 function stepOf(names: readonly string[], more: Partial<Step> = {}): Step {
   return {
@@ -63,7 +65,7 @@ describe("the release checks", () => {
     expect(await attempt(file, step)).toEqual({
       ran: ["a"],
       isPassed: true,
-      text: "| `kills` | kills | 2 of 2 | 1,200 kills | 1.0 | passed; earlier attempts that failed: 1 |",
+      text: "| `kills` | kills | 2 of 2 | 1,200 kills | 1.0 | `c1` | passed; earlier attempts that failed: 1 |",
     });
     expect((await attempt(file, step)).ran).toEqual([]);
     expect(await attempt(file, step, { b: [1, ""] }, true)).toMatchObject({
@@ -72,7 +74,7 @@ describe("the release checks", () => {
     });
   });
 
-  test("resume on another machine, and start again once the product has changed", async () => {
+  test("resume on another machine, and start again with a new version", async () => {
     const file = newFile();
     const [a, b] = step.runs as [Run, Run];
     const passed = { fault: null, seconds: 1, figures: {} };
@@ -85,6 +87,33 @@ describe("the release checks", () => {
     expect(changed.hasPassed(a)).toBe(false);
     changed.add(b, passed);
     expect((await attempt(file, step)).ran).toEqual(["a", "b"]);
+  });
+
+  test("keep the runs that a late fix does not concern, and name the code of each", async () => {
+    const file = newFile();
+    await attempt(file, step);
+    const fixed = new Progress(file, { version: "first", machine: "small" }, ({ name }) => ({
+      code: "c2",
+      covered: name === "a" ? "c2" : "c1",
+    }));
+    expect(step.runs.map((run) => fixed.hasPassed(run))).toEqual([false, true]);
+    expect(rowOf(step, fixed, []).text).toContain("| 1 of 2 | 600 kills |");
+    fixed.add(step.runs[0] as Run, { fault: null, seconds: 1, figures: { kills: 600 } });
+    expect(rowOf(step, fixed, []).text).toContain("| 1 on `c2`, 1 on `c1` (earlier) | passed |");
+  });
+
+  test("begin with the benchmarks, at full size", async () => {
+    const ran: string[] = [];
+    await runSteps(stepsOf(false, ""), false, {
+      progress: progressIn(newFile()),
+      execute: (_, { command }) => {
+        ran.push(command.slice(3).join(" "));
+        return Promise.resolve({ status: 0, output: "", seconds: 0 });
+      },
+    });
+    const benchmarks = ran.filter((line) => line.startsWith("bench"));
+    expect(ran.slice(0, benchmarks.length)).toEqual(benchmarks);
+    expect(benchmarks).toContain("bench:large --");
   });
 
   test.each(["399 kills", "skipped"])("fail if a run exits with 0 after %s", async (output) => {
@@ -141,6 +170,31 @@ describe("the steps of a release", () => {
     );
     expect(long.filter((name) => !used.includes(name))).toEqual([]);
     expect(new Set(commands.map(String)).size).toBe(commands.length);
+  });
+
+  test("each have a scope, whose paths and sample exist", () => {
+    const steps = stepsOf(false, "");
+    expect(Object.keys(SCOPES)).toEqual(steps.map(({ name }) => name));
+    for (const { name, runs } of steps) {
+      const { covers = [], inputs = [], sample } = SCOPES[name] ?? {};
+      const globs = [
+        ...covers.map((start) => `${start}*`),
+        ...inputs.map((glob) => glob.replace(/\*\*.*/, "*")),
+      ];
+      expect(globs.filter((glob) => globSync(glob, { cwd: ROOT }).length === 0)).toEqual([]);
+      if (sample !== undefined) expect(runs.map((run) => run.name)).toContain(sample);
+    }
+  });
+
+  test("each belong to one weekly job, which needs at most half of its timeout", () => {
+    const { release } = parse(text(".github/workflows/checks.yml")).jobs;
+    const jobs: string[][] = release.strategy.matrix.steps.map((list: string) => list.split(","));
+    const minutes = new Map(stepsOf(false, "").map((step) => [step.name, step.minutes]));
+    expect(jobs.flat().sort()).toEqual([...minutes.keys()].sort());
+    const sums = jobs.map((names) =>
+      names.reduce((sum, name) => sum + (minutes.get(name) ?? 0), 0),
+    );
+    expect(Math.max(...sums)).toBeLessThan(release["timeout-minutes"] / 2);
   });
 
   test("run every nemesis for a minute on Node and on Bun", () => {

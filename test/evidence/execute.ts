@@ -31,7 +31,7 @@ export function execute({ command, env }: Run, log: string, slot: number): Promi
   const file = openSync(log, "w");
   const child = spawn(program, args, {
     // test/harness/ports.ts gives each worker of vitest its own range of ports, and so each slot.
-    env: { ...process.env, ...env, VITEST_POOL_ID: String(slot) },
+    env: { ...process.env, ...env, REQUIRE_HISTORY: "1", VITEST_POOL_ID: String(slot) },
     stdio: ["ignore", file, file],
     detached: true,
   });

@@ -2,28 +2,27 @@
  * `npm run test:release`: runs all that the gate leaves out, and prints the table of evidence
  * (docs/development/testing.md, "Before a release"). scripts/test-release.mjs starts this file in the repository's root.
  */
-import { createHash } from "node:crypto";
-import { globSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";
 import process from "node:process";
 import { VERSION } from "../../src/node/node-config.ts";
 import { readCommandLine } from "../support/command-line.ts";
+import { type Digests, Sources } from "./digests.ts";
 import { execute, stopAll } from "./execute.ts";
 import { lackOf } from "./needs.ts";
 import { type Ended, outcomeOf, Progress } from "./progress.ts";
 import { runSteps } from "./schedule.ts";
+import { SCOPES, type Scope } from "./scopes.ts";
 import type { Run, Step } from "./step.ts";
 import { stepsOf } from "./steps.ts";
 import { rowOf, TABLE_HEAD } from "./table.ts";
 
-/** Results hold until one of these changes. Correcting a test or a page does not discard hours of them. */
-const PRODUCT = [
-  "{src,runtimes,bin}/**",
-  "deploy/**/!(*.md)",
-  "package*.json",
-  "scripts/bundle*.mjs",
-  "scripts/runtimes/package-lock.json",
-];
+const PAGE = "docs/development/evidence.md";
+const PAGE_HEAD = `# Evidence
+
+These are the results of [the release checks](testing.md#before-a-release), written by \`npm run test:release -- --publish\`.
+Minutes are summed over the runs, of which two often run at once.
+`;
 const RECORD = "test/evidence/record.jsonl";
 const LOG_LINES_SHOWN = 20;
 
@@ -31,32 +30,30 @@ const names = stepsOf(false, "").map(({ name }) => name);
 const values = await readCommandLine({
   name: "npm run test:release --",
   description:
-    "Runs all that the gate leaves out. Resumes where it stopped, unless the product has changed",
+    "Runs all that the gate leaves out. Resumes where it stopped, and repeats what a change concerns",
   options: {
     only: { type: "choices", of: names, default: names.join(), description: "Steps" },
     small: { type: "flag", description: "A small size of each step, to try it. Proves nothing" },
     again: { type: "flag", description: "Also repeat the runs that have passed" },
     list: { type: "flag", description: "Only list the steps, their times and what is missing" },
     table: { type: "flag", description: "Only print the table of the results so far" },
+    publish: { type: "flag", description: `Like --table, and write it to ${PAGE}` },
   },
 });
 
-function digestOfProduct(): string {
-  const hash = createHash("sha256");
-  for (const path of globSync(PRODUCT).sort()) {
-    if (statSync(path).isFile()) hash.update(`${path}\n`).update(readFileSync(path));
-  }
-  return hash.digest("hex").slice(0, 12);
-}
-
-const digest = digestOfProduct();
-const folder = `.cache/release/${digest}${values.small ? "-small" : ""}`;
+const onlyReports = values.table || values.publish;
+const folder = `.cache/release/${VERSION}${values.small ? "-small" : ""}`;
 mkdirSync(folder, { recursive: true });
-const progress = new Progress(values.small ? `${folder}/record.jsonl` : RECORD, {
-  product: digest,
-  machine: `${availableParallelism()} cores of ${cpus()[0]?.model}`,
-});
 const steps = stepsOf(values.small, folder);
+const digestsOf = (step: Step, sources: Sources): ReadonlyMap<Run, Digests> =>
+  sources.digestsOf(step, SCOPES[step.name] as Scope);
+const atStart = new Sources(".");
+const digests = new Map(values.list ? [] : steps.flatMap((step) => [...digestsOf(step, atStart)]));
+const progress = new Progress(
+  values.small ? `${folder}/record.jsonl` : RECORD,
+  { version: VERSION, machine: `${availableParallelism()} cores of ${cpus()[0]?.model}` },
+  (run) => digests.get(run) as Digests,
+);
 const chosen = steps.filter(({ name }) => values.only.includes(name));
 const missing = new Map(
   chosen.map((step) => [step, step.needs.flatMap((need) => lackOf(need) ?? [])]),
@@ -76,7 +73,8 @@ async function runAndTell(step: Step, run: Run, slot: number): Promise<Ended> {
   const log = `${folder}/${step.name}-${run.name}-${progress.attemptsOf(run).length + 1}.log`;
   console.log(`== ${title}: ${run.command.join(" ")}`);
   const ended = await execute(run, log, slot);
-  if (digestOfProduct() !== digest) stop("The product changed during the checks: start them again");
+  if (digestsOf(step, new Sources(".")).get(run)?.code !== progress.codeOf(run))
+    stop(`The code of ${step.name} changed during the checks. The same command resumes`);
   const { fault } = outcomeOf(step, ended);
   if (fault === null) console.log(`passed: ${title}, ${ended.seconds.toFixed(0)} s`);
   else {
@@ -98,9 +96,10 @@ function report(): void {
   const rows = steps.map((step) => ({ step, ...rowOf(step, progress, missing.get(step) ?? []) }));
   const size = values.small ? " **At the small size, which proves nothing.**" : "";
   const machines = progress.machines().join(", and on ") || "no machine yet";
-  const caption = `Gyre ${VERSION}, with the digest \`${digest}\`, on ${machines}.${size}`;
+  const caption = `Gyre ${VERSION}, on ${machines}.${size}`;
   const table = [caption, "", TABLE_HEAD, ...rows.map(({ text }) => text), ""].join("\n");
   writeFileSync(`${folder}/evidence.md`, table);
+  if (values.publish) writeFileSync(PAGE, `${PAGE_HEAD}\n${table}`);
   const passed = rows.filter(({ step, isPassed }) => isPassed && chosen.includes(step)).length;
   console.log(`\n${table}\n${passed} passed, ${chosen.length - passed} failed`);
   process.exitCode = passed === chosen.length ? 0 : 1;
@@ -108,9 +107,9 @@ function report(): void {
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
   process.on(signal, () => stop("Stopped. The same command resumes"));
-if (!values.table) list();
+if (!onlyReports) list();
 if (!values.list) {
   const possible = chosen.filter((step) => missing.get(step)?.length === 0);
-  if (!values.table) await runSteps(possible, values.again, { progress, execute: runAndTell });
+  if (!onlyReports) await runSteps(possible, values.again, { progress, execute: runAndTell });
   report();
 }

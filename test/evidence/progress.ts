@@ -1,8 +1,9 @@
 /**
- * The outcomes of all runs on one state of the product. The file has a line of JSON for each, and is committed, so the
+ * The outcomes of all runs for one version. The file has a line of JSON for each, and is committed, so the
  * checks can resume on another machine.
  */
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import type { Digests } from "./digests.ts";
 import type { Run, Step } from "./step.ts";
 
 export interface Outcome {
@@ -14,40 +15,57 @@ export interface Outcome {
 }
 
 export interface Origin {
-  /** The digest of the product. */
-  readonly product: string;
+  readonly version: string;
   readonly machine: string;
 }
 
-interface Attempt extends Origin, Outcome {
+interface Attempt extends Origin, Outcome, Digests {
   readonly command: string;
 }
 
 export class Progress {
   readonly #file: string;
   readonly #origin: Origin;
+  readonly #digestsOf: (run: Run) => Digests;
 
-  constructor(file: string, origin: Origin) {
+  constructor(file: string, origin: Origin, digestsOf: (run: Run) => Digests) {
     this.#file = file;
     this.#origin = origin;
+    this.#digestsOf = digestsOf;
   }
 
-  /** Oldest first. A failure stays on record after a later attempt has passed. */
-  attemptsOf(run: Run): readonly Outcome[] {
+  /** Oldest first. A failure stays on record after a fix, and after a later attempt has passed. */
+  attemptsOf(run: Run): readonly Attempt[] {
     return this.#attempts().filter(({ command }) => command === keyOf(run));
   }
 
+  /** The last attempt, unless the code that the run covers has changed since. */
+  resultOf(run: Run): Attempt | undefined {
+    const last = this.attemptsOf(run).at(-1);
+    return last?.covered === this.#digestsOf(run).covered ? last : undefined;
+  }
+
   hasPassed(run: Run): boolean {
-    return this.attemptsOf(run).at(-1)?.fault === null;
+    return this.resultOf(run)?.fault === null;
+  }
+
+  /** The digest of the code on which it would run now. */
+  codeOf(run: Run): string {
+    return this.#digestsOf(run).code;
   }
 
   machines(): readonly string[] {
     return [...new Set(this.#attempts().map(({ machine }) => machine))];
   }
 
-  /** The first outcome of a changed product replaces those of the previous one. */
+  /** The first outcome of a new version replaces those of the previous one. */
   add(run: Run, outcome: Outcome): void {
-    const attempt: Attempt = { command: keyOf(run), ...outcome, ...this.#origin };
+    const attempt: Attempt = {
+      command: keyOf(run),
+      ...outcome,
+      ...this.#digestsOf(run),
+      ...this.#origin,
+    };
     const write = this.#attempts().length === 0 ? writeFileSync : appendFileSync;
     write(this.#file, `${JSON.stringify(attempt)}\n`);
   }
@@ -58,7 +76,7 @@ export class Progress {
       .split("\n")
       .filter((line) => line !== "")
       .map((line): Attempt => JSON.parse(line))
-      .filter(({ product }) => product === this.#origin.product);
+      .filter(({ version }) => version === this.#origin.version);
   }
 }
 

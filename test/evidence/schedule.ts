@@ -28,8 +28,11 @@ export async function runSteps(
   // A run may have failed for lack of processor time, so it is repeated alone.
   const shares = ({ step, run }: (typeof due)[number]): boolean =>
     step.sharesMachine === true && run.isAlone !== true && !progress.attemptsOf(run).at(-1)?.fault;
-  const sharing = due.filter(shares);
-  const alone = due.filter((each) => !shares(each));
+  const first = due.filter(({ step }) => step.isFirst);
+  const later = due.filter(({ step }) => !step.isFirst);
+  const sharing = later.filter(shares);
+  const alone = later.filter((each) => !shares(each));
+  await drain(first, 0);
   await Promise.all(Array.from({ length: SIDE_BY_SIDE }, (_, slot) => drain(sharing, slot)));
   await drain(alone, 0);
 }

@@ -10,6 +10,8 @@ export interface Step {
   readonly needs: readonly string[];
   /** Its runs use no fixed port and judge no speed, so two such runs may share the machine. */
   readonly sharesMachine?: true;
+  /** It runs before all others, because its findings are the likeliest to change the code. */
+  readonly isFirst?: true;
   /** An interrupted step resumes at the first run that has not passed. */
   readonly runs: readonly Run[];
   readonly figures: readonly Figure[];

@@ -35,6 +35,8 @@ const E2E_NEEDS = [
 const CHAOS_NEEDS = ["root", "ip"];
 /** On half a machine, too few operations succeed under these nemeses for a run to count. */
 const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
+/** The operational steps that can share the machine. */
+const MEASURE_NO_SPEED = ["monitoring", "helm", "partition-keys", "import"];
 /** The planted bugs are split into this many runs, so that one missed bug does not repeat all. */
 const PLANTED_RUNS = 10;
 
@@ -170,7 +172,7 @@ function simulatorSteps(size: Size): Step[] {
   ];
 }
 
-/** `folder`: where the table of docs/development/chaos.md is written. */
+/** `folder`: where the table of each nemesis's results is written. */
 function chaosSteps(size: Size, folder: string): Step[] {
   const seconds = size(60, 15);
   const nemeses = size(
@@ -226,7 +228,7 @@ function chaosSteps(size: Size, folder: string): Step[] {
           `watch-${runtime}`,
           `chaos:watch --runtime ${runtime} --writes ${size(2_000, 100)} ${few}`,
         ),
-      ]),
+      ]).map(bundled),
       figures: [],
     },
   ];
@@ -234,7 +236,12 @@ function chaosSteps(size: Size, folder: string): Step[] {
 
 function suiteSteps(size: Size): Step[] {
   const units = [suite("bun", "coverage"), suite("node"), suite("deno-rest")];
-  const e2e = [suite("e2e-client"), suite("e2e-rest-all"), suite("e2e-upgrade")];
+  const e2e = [
+    suite("e2e-client"),
+    suite("e2e-alone"),
+    suite("e2e-rest-all"),
+    suite("e2e-upgrade"),
+  ];
   return [
     {
       name: "unit-tests",
@@ -290,7 +297,8 @@ function operationSteps(size: Size): Step[] {
     what,
     minutes,
     needs,
-    runs: [npm("once", `e2e:${name} ${args}`)],
+    ...(MEASURE_NO_SPEED.includes(name) && { sharesMachine: true }),
+    runs: [bundled(npm("once", `e2e:${name} ${args}`))],
     figures: [],
   });
   return [
@@ -346,7 +354,7 @@ function operationSteps(size: Size): Step[] {
   ];
 }
 
-/** The least that shows that each benchmark still works. Their figures mean nothing at this size. */
+/** For `--small`: the least that shows that each benchmark still works. Their figures mean nothing at this size. */
 const BENCHMARKS = [
   "bench --runtime node --seconds 1 --rounds 1 --warmup 1 --many 20000 --few 10000",
   "bench:anti-entropy --keys 10000 --differences 10 --missed 1000",
@@ -368,24 +376,42 @@ const BENCHMARKS = [
   "bench:watch --stores gyre --watchers 100 --events 1 --seconds 1 --rounds 1 --warmup 1",
 ];
 
-const BENCHMARK_STEP: Step = {
-  name: "benchmarks",
-  what: "a second of each benchmark",
-  minutes: 11,
-  needs: ["history", "etcd", "strace"],
-  runs: BENCHMARKS.map((line) => npm(line.replace(/^bench:| .*/g, ""), line)),
-  figures: [],
+/** At full size a benchmark has its defaults, or these arguments of docs/development/benchmarks.md. */
+const PUBLISHED_ARGUMENTS: Readonly<Record<string, string>> = {
+  bench: "--only million --runtime node --warmup 8",
+  "bench:bulk": "--only puts,gets,coalescing,import --rounds 2",
+  "bench:disk": "--stores node,etcd",
+  "bench:gray": "--stores node,etcd",
+  "bench:peers": "--stores node,etcd --rounds 3 --warmup 16",
+  "bench:start": "--rounds 2 --steady 15 --starts usual,cold,long",
+  "bench:watch": "--warmup 15 --rounds 3",
 };
 
-/** In the order in which they run, after those that share the machine. */
+function benchmarkStep(size: Size): Step {
+  return {
+    name: "benchmarks",
+    what: size("each benchmark at full size", "a second of each benchmark"),
+    minutes: 100,
+    needs: ["history", "etcd", "strace"],
+    isFirst: true,
+    runs: BENCHMARKS.map((small) => {
+      const [script = ""] = small.split(" ");
+      const full = `${script} ${PUBLISHED_ARGUMENTS[script] ?? ""}`;
+      return npm(script.replace("bench:", ""), size(full, small));
+    }),
+    figures: [],
+  };
+}
+
+/** After the benchmarks come the steps that share the machine, and then the others in this order. */
 export function stepsOf(isSmall: boolean, folder: string): readonly Step[] {
   const size: Size = (full, small) => (isSmall ? small : full);
   return [
+    benchmarkStep(size),
     ...storageSteps(size),
     ...simulatorSteps(size),
     ...suiteSteps(size),
     ...operationSteps(size),
-    BENCHMARK_STEP,
     ...chaosSteps(size, folder),
   ];
 }
