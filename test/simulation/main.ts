@@ -20,7 +20,7 @@ import onceFailing from "./found-seeds.json" with { type: "json" };
 import { runCanary } from "./planted/mutant-runs.ts";
 import { flagsOf, PROFILES, type Profile, type Variant } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
-import { runSchedulesInChildren, runSeeds, serveSeeds } from "./seed-jobs.ts";
+import { runSchedulesInChildren, runSeeds, type SeedJob, serveSeeds } from "./seed-jobs.ts";
 import { addToTotals, digestOfCode, freshSeeds, nameOfTotal, readTotals } from "./totals.ts";
 
 /** A smoke run fills up the regression seeds of a profile to this many, with worlds that have partition keys. */
@@ -82,16 +82,19 @@ function printTable(figures: Figures): void {
   print("");
 }
 
+function jobsOf(seeds: readonly number[], variant: Variant): SeedJob[] {
+  return seeds.map((seed) => ({ ...variant, seed }));
+}
+
 /** Returns how many failed. */
 async function inPortions(
-  seeds: readonly number[],
-  variant: Variant,
+  seeds: readonly SeedJob[],
   jobs: number,
   onPortion: (figures: Figures, seeds: readonly number[]) => void,
 ): Promise<number> {
   if (seeds.length === 0) return 0;
-  const flags = flagsOf(variant).join(" ");
-  print(`${seeds.length} seeds from ${seeds[0]} ${flags} commit=${commit()} jobs=${jobs}`);
+  for (const [flags, group] of Map.groupBy(seeds, (job) => flagsOf(job).join(" ")))
+    print(`${group.length} seeds from ${group[0]?.seed} ${flags} commit=${commit()} jobs=${jobs}`);
   let failed = 0;
   let portion: SeedResult[] = [];
   let sinceMs = performance.now();
@@ -103,21 +106,21 @@ async function inPortions(
     portion = [];
     sinceMs = performance.now();
   };
-  await runSeeds(seeds, variant, jobs, (result) => {
+  await runSeeds(seeds, jobs, (result, job) => {
     if (portion.push(result) === PORTION_SEEDS) endPortion();
     if (result.violations.length === 0) return;
     failed++;
     printVerdict(result);
-    print(`  replay: npm run sim -- --seed ${result.seed} ${flags} --trace`);
+    print(`  replay: npm run sim -- --seed ${result.seed} ${flagsOf(job).join(" ")} --trace`);
   });
   if (portion.length > 0) endPortion();
   return failed;
 }
 
 /** Prints the figures of these seeds. Returns how many failed. */
-async function many(seeds: readonly number[], variant: Variant, jobs: number): Promise<number> {
+async function many(seeds: readonly SeedJob[], jobs: number): Promise<number> {
   const portions: Figures[] = [];
-  const failed = await inPortions(seeds, variant, jobs, (figures) => portions.push(figures));
+  const failed = await inPortions(seeds, jobs, (figures) => portions.push(figures));
   if (portions.length > 0) printTable(portions.reduce(addFigures));
   return failed;
 }
@@ -134,7 +137,7 @@ function addTo(
   const fresh = freshSeeds(readTotals(file)[nameOfTotal(digest, variant)], first, count);
   print(`${count - fresh.length} of these seeds have been run on this code before`);
   const at = commit();
-  return inPortions(fresh, variant, jobs, (figures, seeds) => {
+  return inPortions(jobsOf(fresh, variant), jobs, (figures, seeds) => {
     addToTotals(file, digest, variant, at, seeds, figures);
   });
 }
@@ -160,17 +163,23 @@ function foundIn(profile: Profile, partitionKeys: boolean): number[] {
     .map((entry) => entry.seed);
 }
 
-async function smoke(parts: readonly ("seeds" | "schedules")[], jobs: number): Promise<void> {
-  let ran = 0;
-  let failed = 0;
-  for (const profile of parts.includes("seeds") ? PROFILES : []) {
+/** One list for all profiles, because each new child process must load and optimize the whole store. */
+function smokeSeeds(): SeedJob[] {
+  return PROFILES.flatMap((profile) => {
     const [without, found] = [foundIn(profile, false), foundIn(profile, true)];
     const count = (SMOKE_SEEDS[profile] ?? 0) - without.length;
     const seeds = withFresh(found, Math.max(count, found.length + FRESH_SEEDS_MIN));
-    ran += without.length + seeds.length;
-    failed += await many(without, { profile, partitionKeys: false }, jobs);
-    failed += await many(seeds, { profile, partitionKeys: true }, jobs);
-  }
+    return [
+      ...jobsOf(without, { profile, partitionKeys: false }),
+      ...jobsOf(seeds, { profile, partitionKeys: true }),
+    ];
+  });
+}
+
+async function smoke(parts: readonly ("seeds" | "schedules")[], jobs: number): Promise<void> {
+  const seeds = parts.includes("seeds") ? smokeSeeds() : [];
+  let ran = seeds.length;
+  let failed = await many(seeds, jobs);
   if (parts.includes("schedules")) {
     const names = SCHEDULES.map(({ name }) => name);
     failed += await runSchedulesInChildren(names, jobs);
@@ -230,7 +239,7 @@ async function main(): Promise<void> {
   const { jobs, profile, first } = values;
   const isForced = values["partition-keys"] || values["without-partition-keys"];
   const variant = { profile, partitionKeys: isForced ? values["partition-keys"] : undefined };
-  if (values.serve) return serveSeeds(variant);
+  if (values.serve) return serveSeeds();
   if (values.smoke) return smoke(values.part, jobs);
   if (values.seed !== undefined) {
     const ok = await one(values.seed, variant, values.trace, values.hash);
@@ -240,13 +249,10 @@ async function main(): Promise<void> {
   const { table } = values;
   if (table !== undefined && values.seeds === undefined) return showTotals(table);
   const count = values.seeds ?? 100;
+  const seeds = Array.from({ length: count }, (_, i) => first + i);
   const failed =
     table === undefined
-      ? await many(
-          Array.from({ length: count }, (_, i) => first + i),
-          variant,
-          jobs,
-        )
+      ? await many(jobsOf(seeds, variant), jobs)
       : await addTo(table, variant, first, count, jobs);
   if (table !== undefined) showTotals(table);
   print(`${count - failed} passed, ${failed} failed`);

@@ -3,7 +3,7 @@ import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
-import { flagsOf, type Variant } from "./profile.ts";
+import type { Variant } from "./profile.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 
 const MAIN = fileURLToPath(new URL("./main.ts", import.meta.url));
@@ -16,21 +16,24 @@ export const SEED_LIMIT_MS = 120_000;
 /** The limit is counted in ticks, so a run that was suspended for an hour misses only one tick and continues. */
 const TICK_MS = 1_000;
 
+export interface SeedJob extends Variant {
+  readonly seed: number;
+}
+
 /** Runs all seeds, `jobs` at a time, and calls `onResult` as each one finishes. */
 export async function runSeeds(
-  seeds: readonly number[],
-  variant: Variant,
+  seeds: readonly SeedJob[],
   jobs: number,
-  onResult: (result: SeedResult) => void,
+  onResult: (result: SeedResult, job: SeedJob) => void,
 ): Promise<void> {
   let done = 0;
   let next = 0;
   const task = async (): Promise<void> => {
-    const child = startChild(MAIN, variant);
+    const child = startChild(MAIN);
     try {
       for (let at = next++; at < seeds.length; at = next++) {
-        const result = await child.run(seeds[at] as number);
-        onResult(result);
+        const job = seeds[at] as SeedJob;
+        onResult(await child.run(job), job);
         showProgress(++done, seeds.length);
       }
     } finally {
@@ -62,7 +65,7 @@ export async function runSchedulesInChildren(
 }
 
 interface SeedChild {
-  run(seed: number): Promise<SeedResult>;
+  run(job: SeedJob): Promise<SeedResult>;
   end(): void;
 }
 
@@ -84,9 +87,9 @@ export function runtimeFlagsOfChild(): readonly string[] {
 }
 
 /** Starts a child with `--serve`, which reads seeds from stdin and writes one result line for each. */
-export function startChild(main: string, variant: Variant): SeedChild {
+export function startChild(main: string): SeedChild {
   const runtimeFlags = runtimeFlagsOfChild();
-  const args = [...runtimeFlags, main, "--serve", ...flagsOf(variant)];
+  const args = [...runtimeFlags, main, "--serve"];
   const child: ChildProcess = spawn(process.execPath, args, {
     stdio: ["pipe", "pipe", "inherit"],
   });
@@ -97,18 +100,18 @@ export function startChild(main: string, variant: Variant): SeedChild {
   createInterface({ input: stdout }).on("line", (line) => resolve?.(line));
   child.on("exit", (code) => reject?.(new Error(`a simulator process ended with ${code}`)));
   return {
-    run: async (seed) => {
+    run: async (job) => {
       let ticks = 0;
       const timer = setInterval(() => {
         if (++ticks * TICK_MS < SEED_LIMIT_MS) return;
-        reject?.(new Error(`seed ${seed} took more than ${SEED_LIMIT_MS} ms`));
+        reject?.(new Error(`seed ${job.seed} took more than ${SEED_LIMIT_MS} ms`));
         child.kill("SIGKILL");
       }, TICK_MS);
       try {
         const line = await new Promise<string>((onLine, onEnd) => {
           resolve = onLine;
           reject = onEnd;
-          stdin.write(`${seed}\n`);
+          stdin.write(`${JSON.stringify(job)}\n`);
         });
         return JSON.parse(line) as SeedResult;
       } finally {
@@ -121,12 +124,13 @@ export function startChild(main: string, variant: Variant): SeedChild {
   };
 }
 
-export async function serveSeeds({ profile, partitionKeys }: Variant): Promise<void> {
+export async function serveSeeds(): Promise<void> {
   const hasher = await createSystemHasher();
   // A lossy network causes thousands of errors. Their unread stack traces would take a sixth of the time.
   Error.stackTraceLimit = 0;
   for await (const line of createInterface({ input: process.stdin })) {
-    const result = await runSeed(Number(line), hasher, profile, false, partitionKeys);
+    const { seed, profile, partitionKeys }: SeedJob = JSON.parse(line);
+    const result = await runSeed(seed, hasher, profile, false, partitionKeys);
     process.stdout.write(`${JSON.stringify(result)}\n`);
   }
 }

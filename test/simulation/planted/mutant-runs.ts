@@ -119,14 +119,12 @@ async function search(
     const flags = ["--only", founding, "--first", String(from), "--seeds", String(seeds)];
     return play(join(root, FOUNDING_MAIN), flags);
   }
-  const child = startChild(join(root, SEEDS_MAIN), {
-    profile,
-    partitionKeys: partitionKeys === true,
-  });
+  const child = startChild(join(root, SEEDS_MAIN));
+  const variant = { profile, partitionKeys: partitionKeys === true };
   let seed = from;
   try {
     for (; seed <= to; seed++) {
-      const [first] = (await child.run(seed)).violations;
+      const [first] = (await child.run({ ...variant, seed })).violations;
       if (first !== undefined) return { ...first, seed };
     }
     return null;

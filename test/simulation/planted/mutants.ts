@@ -13,19 +13,32 @@ const values = await readCommandLine({
     only: { type: "text", hint: "TEXT", default: "", description: "Bugs with this in their name" },
     every: { type: "count", default: 1, description: "Only every Nth bug, to split a run" },
     first: { type: "count", default: 1, description: "The number of the bug to begin with" },
+    list: { type: "flag", description: "Only print a table of the bugs and their rules" },
   },
 });
 const chosen = MUTATIONS.filter((mutation) => mutation.name.includes(values.only))
   .slice(values.first - 1)
   .filter((_, index) => index % values.every === 0);
-const verdicts: MutantVerdict[] = [];
-await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
-  verdicts.push(verdict);
-  const { mutation, seeds, checker, text } = verdict;
-  const where = mutation.schedule ?? mutation.founding ?? `seed ${seeds}`;
-  const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(23)} ${checker}`;
-  process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
-});
-const missed = verdicts.filter((verdict) => verdict.seeds === null).length;
-process.stdout.write(`${verdicts.length - missed} caught, ${missed} not caught\n`);
-process.exitCode = missed === 0 && verdicts.length > 0 ? 0 : 1;
+
+function list(): void {
+  console.log("| rule | planted bug | schedule or profile | checker |\n|---|---|---|---|");
+  for (const { rule = "", name, schedule, founding, profile = "full", checker = "" } of chosen)
+    console.log(`| ${rule} | ${name} | ${schedule ?? founding ?? profile} | ${checker} |`);
+}
+
+async function plant(): Promise<void> {
+  const verdicts: MutantVerdict[] = [];
+  await runMutants(chosen, values.seeds, values.jobs, (verdict) => {
+    verdicts.push(verdict);
+    const { mutation, seeds, checker, text } = verdict;
+    const where = mutation.schedule ?? mutation.founding ?? `seed ${seeds}`;
+    const found = seeds === null ? "NOT CAUGHT" : `${where.padEnd(23)} ${checker}`;
+    process.stdout.write(`${mutation.name.padEnd(74)} ${found}\n    ${text}\n`);
+  });
+  const missed = verdicts.filter((verdict) => verdict.seeds === null).length;
+  process.stdout.write(`${verdicts.length - missed} caught, ${missed} not caught\n`);
+  process.exitCode = missed === 0 && verdicts.length > 0 ? 0 : 1;
+}
+
+if (values.list) list();
+else await plant();

@@ -15,6 +15,10 @@ export interface Edit {
 
 export interface Mutation extends Edit {
   readonly name: string;
+  /** The rule that it breaks, unless the name says so. */
+  readonly rule?: string;
+  /** The checker that is meant to catch it. A violation of any other counts too. */
+  readonly checker?: string;
   /** Further edits, such as one for a second guard of the same rule. */
   readonly also?: readonly Edit[];
   /** The directed schedule that catches it. Without one, random worlds are searched. */

@@ -25,6 +25,7 @@ const DECIDE_EARLY = "batch[i].decide(result, { primary: 1, fallback: 0, of: 1 }
 const BUGS: readonly Mutation[] = [
   {
     name: "a rebuilding owner copies rows without their promises",
+    rule: "Promises are part of the row",
     schedule: "promise-rebuilt",
     file: "src/replication/transfer/take-rows.ts",
     find: "r.replica.merge(key, record, head);",
@@ -42,6 +43,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a write needs only the owners that serve reads",
+    rule: "A round needs a majority of each owner set",
     ...ONE_SET,
     replace: `if (this.isGet) ${ONE_SET.find}`,
     also: [MARK_GETS],
@@ -49,6 +51,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a rebuilding owner counts in rounds",
+    rule: "Only owners with complete data count",
     seed: 270,
     file: TALLY,
     find: "isYes(voter) && voter.vote?.counts !== false",
@@ -56,6 +59,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a write counts the vote of a lost database",
+    rule: "A vote counts only while its database exists",
     schedule: "late-vote",
     ...WITHDRAWN,
     replace: `if (this.isGet) ${WITHDRAWN.find}`,
@@ -63,6 +67,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a term is promised twice",
+    rule: "A term has one holder",
     schedule: "same-term",
     file: PROPOSER,
     find: "({ before }) => (before < term ? term : null)",
@@ -70,6 +75,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a term may lie below the reap horizon",
+    rule: "A term lies above all that was reaped",
     schedule: "slow-clock-after-reap",
     file: VOTE,
     find: "if (horizon < STAMP_MAX) return termOf(horizon);",
@@ -77,6 +83,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a write ignores higher promises",
+    rule: "A promise shuts out older terms",
     schedule: "promise-kept",
     file: PROPOSER,
     find: "vote.ballot === sent && vote.promise === termOf(sent)",
@@ -84,6 +91,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a term outlasts a newer row at its holder",
+    rule: "A term ends with the next promise, or after 1,000 steps",
     seed: 7,
     file: "src/replication/atomic/terms.ts",
     find: "return ballotOf(row) === ballot && promiseOf(row) === termOf(ballot);",
@@ -91,6 +99,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a term has no last step",
+    rule: "A term ends with the next promise, or after 1,000 steps",
     schedule: "term-used-up",
     file: PROPOSER,
     find: "ballot % TERM_STEPS === 0 ? null : { base, ballot }",
@@ -98,6 +107,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a failed condition is answered before the round is won",
+    rule: "Nobody is answered before the round is won",
     schedule: "deposed-writer",
     file: PROPOSER,
     find: BEFORE_ROUND,
@@ -105,6 +115,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a batch that changes nothing is answered without a round",
+    rule: "Nobody is answered before the round is won",
     schedule: "deposed-writer",
     file: PROPOSER,
     find: BEFORE_ROUND,
@@ -112,6 +123,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a new term gives the value a new revision",
+    rule: "Revisions rise with changes, and only then",
     seed: 1,
     file: "src/core/atomic/columns.ts",
     find: "valueSibling(ballot, value.stamp, value)",
@@ -119,6 +131,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a revision may lie below its ballot",
+    rule: "Revisions rise with changes, and only then",
     schedule: "slow-clock-after-reap",
     file: "src/core/atomic/revision.ts",
     find: "Math.floor(nowMs) * 1000, ballot)",
@@ -126,6 +139,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a retry is applied again",
+    rule: "A write takes effect once",
     seed: 1,
     file: LEDGER,
     find: "last.sequence >= retry.sequence",
@@ -133,6 +147,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a failed condition leaves no receipt",
+    rule: "A write takes effect once",
     schedule: "refusal-repeated",
     file: LEDGER,
     find: "const effect = apply();",
@@ -140,6 +155,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a write with an outdated sequence is applied",
+    rule: "A write takes effect once",
     seed: 1,
     file: LEDGER,
     find: "last.sequence >= retry.sequence",
@@ -147,6 +163,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an evicted receipt leaves no horizon",
+    rule: "An evicted receipt shuts out its retries",
     seed: 5,
     file: LEDGER,
     find: "if (issuedMs !== null && isBehindHorizon(dated, issuedMs)) return this.#dropped();",
@@ -154,6 +171,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a write that a lost round may have applied is refused for certain",
+    rule: "An evicted receipt shuts out its retries",
     schedule: "evicted-unheard",
     file: "src/replication/atomic/job.ts",
     find: "if (this.#mayHaveEffect && lacksReceipt(result)) this.giveUp();",
@@ -161,6 +179,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a get reports an expiry without writing it",
+    rule: "Expiry is a write",
     schedule: "expiry-on-two-clocks",
     file: READ,
     find: "if (mayHaveExpired(r, route, value)) return;",
@@ -168,6 +187,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a get takes the highest of different ballots",
+    rule: "A get needs a round that agrees on one ballot",
     schedule: "half-written",
     file: READ,
     find: "return promise === termOf(ballot) ? ballot : null;",
@@ -182,6 +202,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a get ignores higher promises",
+    rule: "A get needs a round that agrees on one ballot",
     schedule: "lost-ballot",
     file: READ,
     find: "return promise === termOf(ballot) ? ballot : null;",
@@ -189,6 +210,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a get needs only the owners that serve reads",
+    rule: "A get needs a round that agrees on one ballot",
     schedule: "get-during-round",
     ...ONE_SET,
     replace: `if (!this.isGet) ${ONE_SET.find}`,
@@ -196,6 +218,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a get counts the vote of a lost database",
+    rule: "A get needs a round that agrees on one ballot",
     schedule: "late-vote-of-get",
     ...WITHDRAWN,
     replace: `if (!this.isGet) ${WITHDRAWN.find}`,
@@ -203,6 +226,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a restored row is merged whatever the reap horizons",
+    rule: "A restored row must not undo a reap",
     schedule: "restore-after-reap",
     file: "src/core/atomic/restored.ts",
     find: "newest === 0 && reports.some((owner) => mayHaveReaped(owner, ballot))",

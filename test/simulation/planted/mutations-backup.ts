@@ -11,6 +11,8 @@ const READ = "src/replication/backup/read-window.ts";
 export const BACKUP_MUTATIONS: readonly Mutation[] = [
   {
     name: "backup: hints are left out",
+    rule: "Hints are read too",
+    checker: "backups",
     schedule: "hints-only",
     file: READ,
     find: "...(request.owned ? [] : hintTables).map(",
@@ -18,6 +20,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "backup: owners are read before hints",
+    rule: "Hints are read first",
+    checker: "backups",
     schedule: "handoff-meanwhile",
     file: GATHER,
     find: "await pass({ to, owned: false, senders: [] });",
@@ -26,6 +30,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "backup: only owners count as missing",
+    rule: "A quorum may be on any nodes",
+    checker: "backups",
     schedule: "quorum-apart",
     file: POLL,
     find: "if (!reads.includes(id) && !this.#mayHoldOthers(id, policy)) return [];",
@@ -33,6 +39,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "backup: a majority may be missing",
+    rule: "Fewer nodes than a quorum may be missing",
+    checker: "backups",
     schedule: "quorum-apart",
     file: POLL,
     find: "return nodes.length >= majorityOf(reads.length) ? nodes : null;",
@@ -40,6 +48,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "backup: a deleted copy is skipped before the merge",
+    rule: "Copies are merged before deleted keys are left out",
+    checker: "backups",
     schedule: "missed-delete",
     file: READ,
     find: "if (record !== undefined) rows.push({ ...cursor, record });",
@@ -48,6 +58,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: positions are taken last",
+    rule: "Positions are taken first",
+    checker: "backups",
     schedule: "increment-write-meanwhile",
     file: POINT,
     find: "advance(before, start, incomplete)",
@@ -55,6 +67,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: hints are not named",
+    rule: "Hints count",
+    checker: "backups",
     schedule: "increment-hints",
     file: CHANGES,
     find: "request.owned ? null : await scanHints(r, request, found)",
@@ -62,6 +76,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: hints are not read",
+    rule: "Hints count",
+    checker: "backups",
     schedule: "increment-hints",
     file: CHANGES,
     find: "owned ? [] : sideRowsIfHints(r.store, key)",
@@ -69,6 +85,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: orphaned rows are not named",
+    rule: "Orphaned rows count",
+    checker: "backups",
     schedule: "increment-orphan",
     file: CHANGES,
     find: "?.includes(r.self) === owned",
@@ -76,6 +94,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: owners name their keys before the hints",
+    rule: "Hints and orphaned rows come before the owners",
+    checker: "backups",
     schedule: "increment-handoff-naming",
     file: INCREMENT,
     find: "NAMING_PASSES = [false, true]",
@@ -83,6 +103,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: owners are read before the hints",
+    rule: "Hints and orphaned rows come before the owners",
+    checker: "backups",
     schedule: "increment-handoff-reading",
     file: INCREMENT,
     find: "READING_PASSES = [false, true]",
@@ -90,6 +112,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: only the changed rows are read",
+    rule: "A named key is read from all members",
+    checker: "backups",
     schedule: "increment-late-row",
     file: INCREMENT,
     find: "for (const response of responses.values()) {",
@@ -105,6 +129,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: deletions are left out",
+    rule: "A key without a value is recorded",
+    checker: "backups",
     schedule: "increment-delete",
     file: INCREMENT,
     find: ", ...deletions(r, covered, merged.entries)]",
@@ -112,6 +138,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: the position of a silent member advances",
+    rule: "Only a complete member advances",
+    checker: "backups",
     schedule: "increment-silent-member",
     file: POINT,
     find: "now !== null && !incomplete.has(node)",
@@ -119,6 +147,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: a silent member keeps a recent position",
+    rule: "A recent position of an incomplete member is dropped",
+    checker: "backups",
     schedule: "increment-hidden-row",
     file: POINT,
     find: "was !== null && start.fromMs - was.atMs > start.writeLifeMs",
@@ -126,6 +156,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: a new database needs no full point",
+    rule: "A new database ends the generation",
+    checker: "backups",
     schedule: "increment-lost-disk",
     file: POINT,
     find: "if (replaced === undefined) return null;",
@@ -133,6 +165,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: other members need no full point",
+    rule: "Other members end the generation",
+    checker: "backups",
     schedule: "increment-lost-member",
     file: POINT,
     find: 'return "the storage nodes have changed";',
@@ -140,6 +174,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: the parent may be of any age",
+    rule: "An old parent ends the generation",
+    checker: "backups",
     schedule: "increment-reaped",
     file: POINT,
     find: "now.toMs - parent.startedAtMs > now.graceMs / 3",
@@ -147,6 +183,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "increment: the parent's age is checked only at the start",
+    rule: "An old parent ends the generation",
+    checker: "backups",
     schedule: "increment-reaped-meanwhile",
     file: POINT,
     find: "if (whyNot !== null) return await takePoint(source, whyNot);",

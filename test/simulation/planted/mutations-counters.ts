@@ -6,6 +6,7 @@ const COUNTER = "src/core/records/counter.ts";
 const BUGS: readonly Mutation[] = [
   {
     name: "a new epoch continues the total of the old one",
+    rule: "A share belongs to one epoch",
     seed: 43,
     file: COUNTER,
     find: "const own = siblingIn(local, dot);",
@@ -14,6 +15,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a share carries its total into the next window",
+    rule: "A share belongs to one window",
     seed: 7,
     file: COUNTER,
     find: "BigInt(continued?.metadata ?? 0)",
@@ -21,6 +23,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an add keeps the shares of ended windows",
+    rule: "A share belongs to one window",
     seed: 8,
     file: COUNTER,
     find: "let context = expiredDots(local, nowMs);",
@@ -28,6 +31,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a delete replaces the shares and writes no reversals",
+    rule: "A delete reads, and reverses what it sees",
     schedule: "add-after-missed-delete",
     file: COUNTER,
     find: "return mergeRecords(whole, { context: reversals.map(({ dot }) => dot), siblings: reversals });",
@@ -42,6 +46,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a delete reverses what one owner holds",
+    rule: "A delete reads, and reverses what it sees",
     schedule: "delete-after-missed-add",
     file: "src/replication/counters/counter-requests.ts",
     find: "const deadlineMs = r.env.clock.monotonicMs() + request.timeoutMs;",

@@ -4,6 +4,8 @@ import type { Mutation } from "./mutation.ts";
 export const GRAY_MUTATIONS: readonly Mutation[] = [
   {
     name: "gray: a forward is hedged",
+    rule: "A forward is sent once",
+    checker: "duplicates",
     schedule: "late-forward",
     file: "src/replication/put/forward.ts",
     find: "const response = await sendPut(r, node, request, encode, timeoutMs, group);",
@@ -13,6 +15,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: a forward is resent",
+    rule: "A forward is sent once",
+    checker: "duplicates",
     schedule: "late-forward",
     file: "src/replication/messages/forward-message.ts",
     find: "isAwaited: true,",
@@ -27,6 +31,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: a refusal of the second copy means that nothing was stored",
+    rule: "A refusal of one copy says nothing about the other",
+    checker: "linearizable",
     schedule: "full-between-copies",
     file: "src/cluster/peers/caller/peer-message.ts",
     find: "refusal(fields, response.isRepeated === true)",
@@ -34,6 +40,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: owners are ordered without their lag",
+    rule: "Lag orders the owners",
+    checker: "latency",
     schedule: "silent-owner",
     file: "src/replication/routing/route.ts",
     find: "const waitedMs = r.lag.waitedMs(node);",
@@ -41,6 +49,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: an overdue owner gets a fallback for a put",
+    rule: "Lag brings in no fallback",
+    checker: "latency",
     schedule: "slow-owners",
     file: "src/replication/put/fan-out.ts",
     find: "Math.max(r.patienceMs(node, leftMs), heavyMs)",
@@ -55,6 +65,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: an overdue owner gets a fallback for a get",
+    rule: "Lag brings in no fallback",
+    checker: "latency",
     schedule: "slow-owners",
     file: "src/replication/get/read-round.ts",
     find: "(this.#sloppy && this.#r.isSilent(node))",
@@ -62,6 +74,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: a slow forward causes no ping",
+    rule: "A slow forward causes a ping",
+    checker: "latency",
     schedule: "only-forwards",
     file: "src/cluster/peers/lanes/direct-lane.ts",
     find: "kind.isAwaited && pinger?.begin(queuedMs)",
@@ -69,6 +83,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: a past stall lengthens the wait for an owner",
+    rule: "Waits follow the median",
+    checker: "latency",
     schedule: "silent-owner",
     file: "src/replication/routing/peer-patience.ts",
     find: "Math.min(r.patienceMs(node, leftMs), r.lag.overdueMs(node))",
@@ -76,6 +92,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: stalls move the median",
+    rule: "Waits follow the median",
+    checker: "latency",
     schedule: "silent-nearby-writer",
     file: "src/cluster/peers/lanes/peer-lane.ts",
     find: "if (queuedMs >= this.#stallEndMs) ",
@@ -83,6 +101,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: nothing is resent",
+    rule: "An overdue request is resent on a new connection",
+    checker: "latency",
     schedule: "silent-owner",
     file: "src/cluster/peers/caller/resender.ts",
     find: "this.#unheard.add(unheard);",
@@ -90,6 +110,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: the second copy takes a pooled connection",
+    rule: "An overdue request is resent on a new connection",
+    checker: "latency",
     schedule: "dead-pool",
     file: "src/cluster/peers/caller/resender.ts",
     find: "isTrial ? { deadForMs: resentMs - sentMs } : {}",
@@ -97,6 +119,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: a request is resent before it is overdue",
+    rule: "An overdue request is resent on a new connection",
+    checker: "latency",
     schedule: "silent-owner",
     file: "src/cluster/peers/caller/resender.ts",
     find: "return usualMs + bytes / THIN_LINK_BYTES_PER_MS;",
@@ -104,6 +128,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: large records share the lane of small ones",
+    rule: "Large records have their own lane",
+    checker: "latency",
     schedule: "thin-link",
     file: "src/cluster/peers/peer-client.ts",
     find: "options.isHeavy === true ? peer.heavy : peer.lane",
@@ -111,6 +137,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: an owner competes with a writer that it cannot reach",
+    rule: "A busy atomic key has one writer",
+    checker: "latency",
     schedule: "silent-writer",
     file: "src/replication/atomic/router.ts",
     find: "if (relay !== undefined) return relay;",
@@ -118,6 +146,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: an owner that misses the writes takes the key for idle",
+    rule: "A busy atomic key has one writer",
+    checker: "latency",
     schedule: "silent-writer",
     file: "src/replication/atomic/passing.ts",
     find: "this.#terms.served(key);",
@@ -125,6 +155,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: an owner that was made to write competes until it wins",
+    rule: "A busy atomic key has one writer",
+    checker: "latency",
     schedule: "forced-writers",
     file: "src/replication/atomic/router.ts",
     find: "hops >= HOPS_MAX && !wasOutvoted",
@@ -132,6 +164,8 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "gray: a pass waits for an overdue owner",
+    rule: "A pass is left when its owner is overdue",
+    checker: "latency",
     schedule: "silent-nearby-writer",
     file: "src/replication/atomic/passing.ts",
     find: "if (atMs >= endMs || r.lag.isOverdue(node)) moveOn();",

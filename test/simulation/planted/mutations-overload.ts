@@ -8,6 +8,7 @@ const DEMAND = "src/service/demand.ts";
 export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   {
     name: "overload: a refused operation runs all the same",
+    rule: "A refusal means that nothing was done",
     seed: 9,
     file: "src/service/entry.ts",
     find: 'usage?.count(given.kind, "overloaded");',
@@ -15,6 +16,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: a client that has gone is served",
+    rule: "No work for a client that has gone",
     schedule: "flood",
     file: LIMIT,
     find: 'if (waiter.client.isGone?.() === true) return "gone";',
@@ -22,6 +24,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: a write starts although its time is nearly up",
+    rule: "Waiting makes no write indeterminate",
     schedule: "flood",
     file: ADMISSION,
     find: "return Math.max(timeoutMs - finishMs,",
@@ -29,6 +32,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: a standing queue is first in, first out",
+    rule: "A standing queue serves the newest first",
     schedule: "flood",
     file: "src/service/admission/wait-queue.ts",
     find: "if (waitedMs < ADMISSION_FIFO_MS) return oldest;",
@@ -36,6 +40,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: all namespaces share one queue",
+    rule: "Namespaces are isolated",
     schedule: "flood",
     file: ADMISSION,
     find: "this.#options.hasNamespace(namespace) ? namespace : OTHER;",
@@ -43,6 +48,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: administration queues",
+    rule: "Administration never waits",
     schedule: "flood",
     file: "src/service/entry.ts",
     find: "return begin(new Running(parts, operation, null, null), work);",
@@ -52,6 +58,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: the time in the queue does not count against the timeout",
+    rule: "Waiting counts against the timeout",
     schedule: "stuck-window",
     file: "src/service/entry.ts",
     find: "return ((this.#ticket?.waitedMs ?? 0) + this.#lookupMs) | 0;",
@@ -59,6 +66,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: stuck operations stay in the window",
+    rule: "Stuck work leaves the window",
     schedule: "stuck-window",
     file: LIMIT,
     find: "else if (isStuck)",
@@ -66,6 +74,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: gets share the window of puts",
+    rule: "Gets do not wait for puts",
     schedule: "stuck-window",
     file: DEMAND,
     find: 'return "read";',
@@ -73,6 +82,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: the window does not grow with the distance",
+    rule: "The window covers the round trip",
     schedule: "distant-window",
     file: ADMISSION,
     find: "unitsPerMs * idleMs);",
@@ -80,6 +90,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: a list costs as much as a get",
+    rule: "A list pays for its size",
     schedule: "many-lists",
     file: DEMAND,
     find: "return scanCost(operation.limit);",
@@ -87,6 +98,7 @@ export const OVERLOAD_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "overload: a busy node takes itself for a paused one",
+    rule: "A busy node is not a paused node",
     schedule: "long-turn",
     file: "src/cluster/members/pause-detector.ts",
     find: "    this.#dueMs = nowMs + SUSPICION_TICK_MS;",

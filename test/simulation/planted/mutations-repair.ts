@@ -56,6 +56,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "peers do not retire a database that its node has replaced",
+    rule: "Every snapshot of a replaced database is a copy",
     schedule: "former-database",
     file: "src/replication/recovery/actors-seen.ts",
     find: "if (former !== undefined) values.set(metaNameOf(former), encode(RETIRED));",
@@ -91,6 +92,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "a hint is dropped as soon as one owner has it",
+    checker: "custody",
     file: "src/replication/handoff/handoff-row.ts",
     find: "custodyEnded: writes.every((set) => missingIn(set) <= 0),",
     replace: "custodyEnded: round.holders.size >= 1,",
@@ -228,6 +230,7 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "restored rows are merged without asking peers",
+    rule: "A restored row must not undo a reap",
     file: "src/replication/reaping/restored.ts",
     find: "this.#settle(route.owners.all, row, responses)",
     replace: "this.#settle(route.owners.all, row, responses.slice(responses.length))",

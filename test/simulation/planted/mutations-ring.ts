@@ -4,6 +4,8 @@ import type { Mutation } from "./mutation.ts";
 export const RING_MUTATIONS: readonly Mutation[] = [
   {
     name: "ring: reads switch before any node has copied",
+    rule: "A majority of the next owners has copied",
+    checker: "strict-reads",
     schedule: "stayer-lacks",
     file: "src/core/rebalance/next-step.ts",
     find: "const lacking = facts.filter(({ copied }) => copied !== round.id);",
@@ -11,6 +13,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: reads switch when only the new owners have copied",
+    rule: "A majority of the next owners has copied",
+    checker: "strict-reads",
     schedule: "stayer-lacks",
     file: "src/core/rebalance/next-step.ts",
     find: "const lacking = facts.filter(({ copied }) => copied !== round.id);",
@@ -19,6 +23,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a round ends before the current owners know that reads have switched",
+    rule: "No majority is left that serves stale reads",
+    checker: "strict-reads",
     schedule: "one-set-only",
     file: "src/core/rebalance/next-step.ts",
     find: "if (present.length - late.length < blockOf(present.length))",
@@ -26,6 +32,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a round ends while the next owners are rebuilding",
+    rule: "The current owners stay until the next ones are complete",
+    checker: "strict-reads",
     schedule: "loss-after-switch",
     file: "src/core/rebalance/next-step.ts",
     find: "return copied !== round.id || version < moved;",
@@ -33,6 +41,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a round is aborted after reads have switched",
+    rule: "A switched round cannot be aborted",
+    checker: "strict-reads",
     schedule: "late-abort",
     file: "src/core/rebalance/round-steps.ts",
     find: 'const isCopying = before.round?.phase === "copying";',
@@ -47,6 +57,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a round waits for a dead new owner",
+    rule: "A round that cannot end is aborted",
+    checker: "liveness",
     schedule: "newcomer-dies",
     file: "src/core/rebalance/next-step.ts",
     find: "isHopeless ||= away.some(({ owner }) => !present.includes(owner));",
@@ -54,6 +66,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a round waits for next owners that have no majority",
+    rule: "A round that cannot end is aborted",
+    checker: "liveness",
     schedule: "stayer-dies",
     file: "src/core/rebalance/next-step.ts",
     find: "isHopeless ||= next.length - away.length < majorityOf(next.length);",
@@ -61,6 +75,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a round waits for a silent new owner that writes need",
+    rule: "A round that cannot end is aborted",
+    checker: "liveness",
     schedule: "deaf-newcomer",
     file: "src/core/rebalance/next-step.ts",
     find: "isHopeless ||= lacksQuorum && down.some(({ owner }) => !present.includes(owner));",
@@ -68,6 +84,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: heartbeats keep an unreachable new owner in its round",
+    rule: "A round that cannot end is aborted",
+    checker: "liveness",
     schedule: "deaf-newcomer",
     file: "src/cluster/rebalance/monitor.ts",
     find: "return this.#isAlive(node) && this.#parts.reachability.problem(node) === null;",
@@ -76,6 +94,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   {
     // A round replaces all owners at once, so there is no guard to remove. This bug replaces the live ones first.
     name: "ring: a dead owner leaves after the live ones",
+    rule: "A dead owner blocks nothing",
+    checker: "liveness",
     schedule: "dead-owner",
     file: "src/core/rebalance/next-step.ts",
     find: "eachInSteps(wanted, (next, partition) => {",
@@ -84,6 +104,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a leaving node is removed while it holds rows",
+    rule: "A leaving node is removed when it is empty under the newest layout",
+    checker: "custody",
     schedule: "only-copy",
     file: "src/core/rebalance/next-step.ts",
     find: "emptyUnder === current.version ||",
@@ -91,6 +113,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a leaving node is removed because it was empty under an older layout",
+    rule: "A leaving node is removed when it is empty under the newest layout",
+    checker: "custody",
     schedule: "leaver-behind",
     file: "src/core/rebalance/next-step.ts",
     find: "emptyUnder === current.version ||",
@@ -98,6 +122,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: voters change only with a round",
+    rule: "Voters follow the members",
+    checker: "liveness",
     schedule: "voter-leaves",
     file: "src/core/rebalance/next-step.ts",
     find: " ?? newVoters(input)",
@@ -105,6 +131,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a recovering node becomes a voter",
+    rule: "New voters can vote",
+    checker: "liveness",
     schedule: "successor-recovers",
     file: "src/core/rebalance/next-step.ts",
     find: "return isUp && mayVote;",
@@ -112,6 +140,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a voter votes after losing its promises",
+    rule: "A voter that may have lost its promises abstains",
+    checker: "layouts",
     schedule: "forgotten-vote",
     file: "src/cluster/layout/acceptor.ts",
     find: "const current = this.#layouts.current();",
@@ -131,6 +161,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: no node finishes a layout that was accepted but not decided",
+    rule: "Recovery does not wait for a proposer that is gone",
+    checker: "liveness",
     schedule: "orphaned-vote",
     file: "src/cluster/layout/version-finisher.ts",
     find: "Math.max(layouts.frozenForMs(), acceptor.undecidedForMs())",
@@ -138,6 +170,8 @@ export const RING_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a node uses a layout before it is durable",
+    rule: "A layout is stored first",
+    checker: "layouts",
     schedule: "two-behind",
     file: "src/cluster/layout/layout-store.ts",
     find: "this.#meta.set(DOCUMENT, next.encoded);",

@@ -18,6 +18,8 @@ function rebuildEndsBy(sets: string): Edit {
 export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   {
     name: "ring: one current owner is enough to copy from",
+    rule: "The sources intersect every majority",
+    checker: "rebuilding",
     schedule: "poor-sources",
     file: "src/replication/rebalance/copier.ts",
     find: "return copiedFrom.size + own >= blockOf(current.length);",
@@ -25,6 +27,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: owners that stay copy nothing",
+    rule: "The sources intersect every majority",
+    checker: "strict-reads",
     schedule: "stayer-lacks",
     file: "src/replication/rebalance/copier.ts",
     find: "return copiedFrom.size + own >= blockOf(current.length);",
@@ -39,6 +43,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a copy from any round counts",
+    rule: "Only copies of this round count",
+    checker: "rebuilding",
     schedule: "second-try",
     file: "src/replication/rebalance/copier.ts",
     find: "if (this.#progress?.round === round.id) return this.#progress;",
@@ -54,6 +60,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: an earlier copy between the same sets counts",
+    rule: "Only copies of this round count",
+    checker: "rebuilding",
     schedule: "second-try",
     file: "src/replication/rebalance/copier.ts",
     find: "    const progress = this.#progressOf(round);",
@@ -69,6 +77,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a source responds before it knows of the round",
+    rule: "Only copies of this round count",
+    checker: "strict-reads",
     schedule: "source-behind",
     file: "src/replication/data-guard.ts",
     find: "    return this.#r.refreshLayout(from).then(",
@@ -85,6 +95,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a row that arrives with its body is not stored",
+    rule: "A page counts once its rows are stored",
+    checker: "rebuilding",
     schedule: "empty-newcomer",
     file: "src/replication/transfer/take-rows.ts",
     find: "const merged = r.replica.merge(key, record, head);",
@@ -92,6 +104,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a rebuilding owner is a source",
+    rule: "Sources are not rebuilding",
+    checker: "rebuilding",
     schedule: "poor-sources",
     file: "src/replication/transfer/shard-source.ts",
     find: "r.may.showAsAll && r.may.countForShard({ layout, policy, partition });",
@@ -99,21 +113,29 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a rebuild consults only the read set",
+    rule: "A rebuild consults the current owners",
+    checker: "strict-reads",
     schedule: "loss-after-switch",
     ...rebuildEndsBy("[reads]"),
   },
   {
     name: "ring: a rebuild needs the node's own sets and the read set",
+    rule: "A rebuild consults the current owners",
+    checker: "liveness",
     schedule: "rebuild-beside-crash",
     ...rebuildEndsBy("[...writes.filter(isOwn), reads]"),
   },
   {
     name: "ring: a rebuild needs the node's own sets and the current owners",
+    rule: "A rebuild consults the current owners",
+    checker: "liveness",
     schedule: "rebuild-beside-crash",
     ...rebuildEndsBy("[...writes.filter(isOwn), writes[0]]"),
   },
   {
     name: "ring: rows are handed over as soon as reads have switched",
+    rule: "Current owners keep their rows until the round ends",
+    checker: "strict-reads",
     schedule: "loss-after-switch",
     file: "src/replication/rebalance/orphaned-rows.ts",
     find: "if (layout.owners(policy, partition).all.includes(r.self)) ownsAny = true;",
@@ -129,6 +151,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: orphaned rows are deleted without being sent",
+    rule: "An orphaned row is deleted when its current owners hold it",
+    checker: "custody",
     schedule: "only-copy",
     file: "src/replication/rebalance/orphaned-rows.ts",
     find: "r.store.remove(going)",
@@ -136,6 +160,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: an owner confirms orphaned rows that it lacks",
+    rule: "An orphaned row is deleted when its current owners hold it",
+    checker: "custody",
     schedule: "only-copy",
     file: "src/replication/transfer/held-rows.ts",
     find: "lacking.push(index);",
@@ -143,6 +169,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: a row is deleted although its shard has returned",
+    rule: "An orphaned row is deleted when its current owners hold it",
+    checker: "rebuilding",
     schedule: "shard-returns",
     file: "src/replication/rebalance/orphaned-rows.ts",
     find: "    if (r.membership.layout()?.moved !== layout.moved) return;\n    const going",
@@ -150,6 +178,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: the reaper asks the owners only",
+    rule: "Reaping checks for orphaned rows",
+    checker: "reaping",
     schedule: "orphaned-value",
     file: "src/replication/reaping/reaper.ts",
     find: "const members = membersOf(layout, r.self);\n    const responses",
@@ -158,6 +188,8 @@ export const SHARD_COPY_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "ring: an orphaned row does not keep its key from being reaped",
+    rule: "Reaping checks for orphaned rows",
+    checker: "reaping",
     schedule: "orphaned-value",
     file: "src/replication/reaping/reap-judge.ts",
     find: 'if (!isOwner) return mayReturn(stored.record, item.stamp) ? "aside" : "agreed";',

@@ -19,6 +19,7 @@ const FAR_STAMPS = {
 const BUGS: readonly Mutation[] = [
   {
     name: "an expired receipt leaves no horizon",
+    rule: "A dated receipt never goes without raising the horizon",
     schedule: "copy-after-receipt",
     file: LEDGER,
     find: "raiseHorizon(dated, issuedMs);",
@@ -26,6 +27,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a write from a clock that is ahead counts as undated",
+    rule: "A dated receipt never goes without raising the horizon",
     schedule: "copy-from-fast-clock",
     file: LEDGER,
     find: "if (issuedMs > this.#presentMs + ISSUED_FAR_AHEAD_MS) return false;",
@@ -33,18 +35,21 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a swept ledger has no horizon",
+    rule: "The horizon never goes",
     schedule: "copy-after-sweep",
     ...ASSUMED,
     replace: "if (ballotOf(base) === 0) ledger.assumeHorizon(time.startMs - args.graceMs);",
   },
   {
     name: "a reaped key has no horizon",
+    rule: "The horizon never goes",
     schedule: "copy-after-reap",
     ...ASSUMED,
     replace: "ledger.assumeHorizon(ballotOf(base) > 0 ? time.startMs : 0);",
   },
   {
     name: "a TTL starts when its write arrives",
+    rule: "A TTL starts when its write is applied",
     schedule: "ttl-waits",
     file: APPLY,
     find: "withTtlStarted(write, this.#time.startMs);",
@@ -52,6 +57,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a write that is passed on loses its TTL's length",
+    rule: "A TTL starts when its write is applied",
     schedule: "ttl-waits",
     file: "src/replication/atomic/pass-message.ts",
     find: "ttlMs: appended(count, 0),",
@@ -59,6 +65,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "atomic values end by the upper median",
+    rule: "Values end by the lower median, and start at the upper",
     schedule: "atomic-beside-dead-peer",
     file: APPLY,
     find: "isLive(this.value, this.#time.passedMs)",
@@ -66,6 +73,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "atomic TTLs start at the lower median",
+    rule: "Values end by the lower median, and start at the upper",
     schedule: "atomic-beside-dead-peer",
     file: APPLY,
     find: "withTtlStarted(write, this.#time.startMs);",
@@ -73,6 +81,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "plain values end by the node's own clock",
+    rule: "Values end by the lower median, and start at the upper",
     schedule: "plain-beside-dead-peer",
     file: CLOCK,
     find: "this.#guard?.agreed().passedMs ?? this.#readWallMs()",
@@ -80,6 +89,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "plain TTLs start at the lower median",
+    rule: "Values end by the lower median, and start at the upper",
     schedule: "plain-beside-dead-peer",
     file: CLOCK,
     find: "this.#guard?.agreed().startMs",
@@ -87,6 +97,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an add counts in the window of the lower median",
+    rule: "Values end by the lower median, and start at the upper",
     schedule: "counter-beside-dead-peer",
     file: "src/core/records/counter-time.ts",
     find: "? startMs : counterMs;",
@@ -94,6 +105,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a clock is trusted until two peers refute it",
+    rule: "Values end by the lower median, and start at the upper",
     schedule: "atomic-beside-dead-peer",
     file: HEARD,
     find: "if (this.#samples.size === 0) return null;",
@@ -102,6 +114,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an atomic key is written without a sample",
+    rule: "An atomic write needs a peer's clock",
     schedule: "atomic-without-sample",
     file: "src/cluster/time/time-source.ts",
     find: "isOnlyOwner && isAlone ? clocks.agreed() : null",
@@ -109,6 +122,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "stamps move the time of atomic keys",
+    rule: "Stamps do not move the time, or by at most 5 s",
     schedule: "atomic-future-stamp",
     file: "src/node/node-replication.ts",
     find: "time: cluster.time,",
@@ -118,11 +132,13 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "stamps move the time of plain keys by a minute",
+    rule: "Stamps do not move the time, or by at most 5 s",
     schedule: "plain-future-stamp",
     ...FAR_STAMPS,
   },
   {
     name: "a get whose votes differ waits for a slow owner",
+    rule: "A past stall lengthens no wait",
     schedule: "disputed-get",
     file: "src/replication/atomic/round.ts",
     find: "Math.min(patienceMs, ATOMIC_DISPUTE_MAX_MS)",
@@ -130,6 +146,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a past stall lengthens the waits of atomic keys",
+    rule: "A past stall lengthens no wait",
     schedule: "past-stall",
     file: "src/replication/routing/peer-patience.ts",
     find: "Math.max(10 * client.latencyMs(node, 10), FALLBACK_AFTER_MIN_MS)",

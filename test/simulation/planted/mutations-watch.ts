@@ -1,4 +1,4 @@
-/** Each rule of watch (docs/internals/watch.md), left out once. docs/development/planted-bugs.md has their numbers. */
+/** Each rule of watch (docs/internals/watch.md), left out once. */
 import type { Mutation } from "./mutation.ts";
 
 const ATOMIC = "src/replication/watch/confirmed-atomic.ts";
@@ -17,6 +17,7 @@ const WATCHER = "src/replication/watch/watcher.ts";
 const BUGS: readonly Mutation[] = [
   {
     name: "a full page of a scan is the last one",
+    rule: "Watch rule 1",
     schedule: "watch-resume",
     file: ROWS,
     find: "this.last = { namespace, bytes: row.keyBytes };",
@@ -24,6 +25,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a source trusts a ring that does not reach back",
+    rule: "Watch rule 2",
     schedule: "watch-resume",
     file: "src/replication/watch/changes-ring.ts",
     find: "return this.#from <= after;",
@@ -31,6 +33,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a source lists rows that are not durable",
+    rule: "Watch rule 3",
     schedule: "watch-lost-commit",
     file: CHANGES,
     find: 'import { committed } from "../replica/rows.ts";',
@@ -38,6 +41,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a position holds in any database",
+    rule: "Watch rule 3",
     schedule: "watch-new-database",
     file: PROGRESS,
     find: "if (position?.databaseTag === databaseTagOf(database)) {",
@@ -45,6 +49,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a source without a position is followed from now",
+    rule: "Watch rule 3",
     schedule: "watch-new-source",
     file: PROGRESS,
     find: "position === undefined && this.#isFromNow ?",
@@ -52,6 +57,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "the position is that of the last page",
+    rule: "Watch rule 4",
     schedule: "watch-between-pages",
     file: PASS,
     find: "pages.set(scan.source, page);",
@@ -59,6 +65,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a read may be older than the named head",
+    rule: "Watch rule 5",
     schedule: "watch-named-early",
     file: ROUND,
     find: " && this.#reachesNamed(record)",
@@ -66,6 +73,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "nothing is written back",
+    rule: "Watch rule 6",
     schedule: "watch-single-copy",
     file: ROUND,
     find: "isHeld: this.#isHeld(record)",
@@ -73,6 +81,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "only the owners that serve reads must hold a record",
+    rule: "Watch rule 6",
     schedule: "watch-during-round",
     file: ROUND,
     find: "this.#question.route.owners.writes.every(",
@@ -80,6 +89,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a read counts the response of a lost database",
+    rule: "Watch rule 6",
     schedule: "watch-late-response",
     file: ROUND,
     find: " && !this.#superseded.has(node)",
@@ -87,6 +97,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "polled rows are used after a later read of their key",
+    rule: "Watch rule 20",
     schedule: "watch-late-polls",
     file: DISPATCHER,
     find: "this.polledRows.noteResult(key);",
@@ -94,6 +105,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "polled rows are used after a newcomer has arrived",
+    rule: "Watch rule 20",
     schedule: "watch-polls-before-newcomer",
     file: POLLED,
     find: "if (this.#subscriptions.arrivals > arrivals) return false;",
@@ -101,6 +113,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "polled rows are counted under a later layout",
+    rule: "Watch rule 20",
     schedule: "watch-polls-before-move",
     file: POLLED,
     find: "return this.#hub.owners().layout === layout;",
@@ -109,6 +122,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "polled rows need not agree",
+    rule: "Watch rule 20",
     schedule: "watch-polls-differ",
     file: "src/replication/watch/confirmed-read.ts",
     find: " || !round.isHeld) return null;",
@@ -116,6 +130,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "reads of one key overlap",
+    rule: "Watch rule 7",
     schedule: "watch-slow-read",
     file: DISPATCHER,
     find: "this.#queues.set(key.id, queue);",
@@ -123,6 +138,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a key that was told once is skipped",
+    rule: "Watch rule 8",
     schedule: "watch-second-range",
     file: DISPATCHER,
     find: " && request.heads.every((head) => isCovered(last, head))",
@@ -130,6 +146,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a widened range keeps its end",
+    rule: "Watch rule 8",
     schedule: "watch-second-range",
     file: "src/replication/watch/subscriptions.ts",
     find: "wider.push({ ...range, end: (ranges[at] as KeyRange).end });",
@@ -137,6 +154,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a newcomer gets the result of an earlier read",
+    rule: "Watch rule 9",
     schedule: "watch-newcomer",
     file: DISPATCHER,
     find: "listener.arrival > arrivals",
@@ -144,6 +162,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a newcomer that misses a result is not behind",
+    rule: "Watch rule 10",
     schedule: "watch-during-write-back",
     file: DISPATCHER,
     find: "> arrivals) listener.fallBehind();",
@@ -151,6 +170,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watcher with a full queue is not behind",
+    rule: "Watch rule 10",
     schedule: "watch-slow-reader",
     file: DISPATCHER,
     find: "this.#overflow(listener);",
@@ -158,6 +178,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a follower passes a failed read",
+    rule: "Watch rule 10",
     schedule: "watch-failed-read",
     file: FOLLOWER,
     find: "of this.#subscriptions.of(named.key))",
@@ -165,6 +186,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watcher's own pass ignores a failed read",
+    rule: "Watch rule 10",
     schedule: "watch-failed-read",
     file: "src/replication/watch/catch-up.ts",
     find: "pass.drop(named.sources);",
@@ -172,6 +194,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watcher joins a poll that lacks its range",
+    rule: "Watch rule 11",
     schedule: "watch-second-range",
     file: FOLLOWER,
     find: " && group.sinceVersion <= this.#version",
@@ -179,6 +202,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "ranges that are widened again keep their version",
+    rule: "Watch rule 11",
     schedule: "watch-widened-again",
     file: "src/replication/watch/subscriptions.ts",
     find: "if (ranges.length > max) this.version++;",
@@ -186,6 +210,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "one owner is enough for a mark",
+    rule: "Watch rule 12",
     schedule: "watch-minority",
     file: COVERAGE,
     find: "newestFirst[majorityOf(owners.length) - 1]",
@@ -193,6 +218,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a rebuilding source counts for a mark",
+    rule: "Watch rule 12",
     schedule: "watch-rebuilding",
     file: PASS,
     find: "if (page.isRebuilding) scan.heard = null;",
@@ -200,6 +226,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a source heard under an earlier layout counts",
+    rule: "Watch rule 12",
     schedule: "watch-heard-before-copy",
     file: COVERAGE,
     find: "heard?.step === this.#step ?",
@@ -207,6 +234,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a mark overtakes the queue",
+    rule: "Watch rule 12",
     schedule: "watch-slow-reader",
     file: "src/replication/watch/outbox.ts",
     find: "this.#queue.push(shared)",
@@ -214,6 +242,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an id lacks the next expiry",
+    rule: "Watch rule 13",
     schedule: "watch-expiry",
     file: WATCHER,
     find: "dueMs: this.#expiries.dueMs,",
@@ -221,6 +250,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an id lacks its time",
+    rule: "Watch rule 13",
     schedule: "watch-resume",
     file: WATCHER,
     find: "asOfMs: passedMs - (nowMs - untilMs),",
@@ -228,6 +258,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "no pass asks for expired rows",
+    rule: "Watch rule 14",
     schedule: "watch-expiry",
     file: WATCHER,
     find: "this.#expiries.dueMs - r.clock.nowForExpiryMs(),",
@@ -235,6 +266,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an id never grows too old",
+    rule: "Watch rule 15",
     schedule: "watch-old-id",
     file: WATCHER,
     find: "ageMs > this.#hub.idLifeMs || ",
@@ -242,6 +274,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a row is reaped soon after it arrives",
+    rule: "Watch rule 16",
     schedule: "watch-late-delete",
     file: "src/replication/reaping/retention.ts",
     find: "return sequence <= this.#rows.quietUpTo(nowMs);",
@@ -249,6 +282,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a row is reaped soon after its shard has moved",
+    rule: "Watch rule 16",
     schedule: "watch-moved-delete",
     file: "src/replication/reaping/retention.ts",
     find: "if (nowMs - changedMs < this.#heldMs) return false;",
@@ -256,6 +290,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "the access token is checked only once",
+    rule: "Watch rule 17",
     schedule: "watch-revoked",
     file: "src/http/routes/watch-route.ts",
     find: 'this.#auth.enter(this.#req, "any-token")',
@@ -263,6 +298,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an older node counts as a source without changes",
+    rule: "Watch rule 18",
     schedule: "watch-old-nodes",
     file: SERVICE,
     find: "return ask(this.#r, node, CHANGES, question, options);",
@@ -274,6 +310,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "the client dates a mark by its arrival",
+    rule: "Watch rule 19",
     schedule: "watch-late-mark",
     file: "src/client/watch/connection.ts",
     find: "if (event) yield event;",
@@ -282,6 +319,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watch of one key needs every shard",
+    rule: "Watch rule 21",
     schedule: "watch-narrow",
     file: WATCHER,
     find: "?? policy, this.#partition());",
@@ -289,6 +327,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watch of one key follows another shard",
+    rule: "Watch rule 21",
     schedule: "watch-narrow",
     file: WATCHER,
     find: "hashOf(hasher, range.namespace, range.start)",
@@ -296,6 +335,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watcher keeps the followers of its first layout",
+    rule: "Watch rule 21",
     schedule: "watch-narrow-move",
     file: WATCHER,
     find: "    this.#followOwners();",
@@ -303,6 +343,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a former owner is still followed",
+    rule: "Watch rule 21",
     schedule: "watch-narrow-move",
     file: WATCHER,
     find: "this.#hub.followers.release(former);",
@@ -310,6 +351,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an id that names no owner resumes",
+    rule: "Watch rule 22",
     schedule: "watch-narrow-unknown-owners",
     file: PROGRESS,
     find: 'this.#isUnverified = typeof start !== "string";',
@@ -317,6 +359,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watcher's own pass verifies its id",
+    rule: "Watch rule 22",
     schedule: "watch-narrow-unknown-owners",
     file: PROGRESS,
     find: "this.#strangers.has(source) || ",
@@ -324,6 +367,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "an id must name every owner",
+    rule: "Watch rule 22",
     schedule: "watch-narrow-move",
     file: PROGRESS,
     find: "if (this.#isUnverified && ",
@@ -331,6 +375,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "the named value with the highest ballot is told",
+    rule: "Watch of atomic keys",
     schedule: "watch-lost-ballot",
     file: ATOMIC,
     find: "const read = await keys.value(job);",
@@ -341,6 +386,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a get settles a newer value that was named",
+    rule: "Watch of atomic keys",
     schedule: "watch-retried-write",
     file: ATOMIC,
     find: "if (isSettled(first)) return first;",
@@ -348,6 +394,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "no get is queued behind a named value",
+    rule: "Watch of atomic keys",
     schedule: "watch-abandoned-write",
     file: ATOMIC,
     find: "if (isSettled(first)) return first;",
@@ -355,6 +402,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a watcher moves past a value that has lost",
+    rule: "Watch of atomic keys",
     schedule: "watch-retried-write",
     file: ATOMIC,
     find: "return isSettled(state) ? state : null;",
@@ -362,6 +410,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a higher ballot covers any revision",
+    rule: "Watch of atomic keys",
     schedule: "watch-retried-write",
     file: "src/replication/watch/key-state.ts",
     find: " && (value?.stamp ?? 0) < state.revision",
@@ -369,6 +418,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a promise or a receipt is a change",
+    rule: "Watch of atomic keys",
     schedule: "watch-refused-writes",
     file: CHANGES,
     find: "if (isOnlyConsensus(before, record)) return;",
@@ -376,6 +426,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "a key that was never written is named",
+    rule: "Watch of atomic keys",
     schedule: "watch-refused-writes",
     file: ROWS,
     find: "return isAtomicRecord(record) && (valueSiblingOf(record)?.stamp ?? 0) === 0;",

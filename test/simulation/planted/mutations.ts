@@ -137,6 +137,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: "no rebuilding: a lost database reports absent, and counts",
+    checker: "rebuilding",
     file: "src/replication/replica/rebuild-state.ts",
     find: "= parts.forgotten || ",
     replace: "= ",
