@@ -1,6 +1,8 @@
 // Says why tests were skipped. No runner reports that, so this reads the test's `skipIf`. Must run on Node 18.
 import { readFileSync } from "node:fs";
 
+export const NEEDS_HISTORY = "need the git history (git fetch --unshallow)";
+
 /**
  * What a condition means. The first match counts, and a condition without one is printed as it is.
  * @type {[RegExp, string][]}
@@ -19,7 +21,7 @@ const REASONS = [
   [/proxy\.program/, "need nginx with its stream module, or Caddy"],
   [/seesRequests/, "need a proxy that reads HTTP"],
   [/OLD_NODE/, "need a Node that is too old for Gyre"],
-  [/released/, "need the git history"],
+  [/released/, NEEDS_HISTORY],
   [/hasBurst/, "need the git history, and do not apply to Deno"],
   [/getuid/, "cannot run as root"],
   [/platform|"\/proc\/|"\/dev\//, "need another operating system"],

@@ -22,6 +22,8 @@ const ADAPTER_TESTS = ["test/contract/", "test/runtime/"];
 const QUICK_ON_NODE = ["test/contract/", "test/released/public-names.test.ts"];
 /** These use no platform API, and the simulator runs their code on Node. The gate runs them only on Bun. */
 const ONLY_ON_BUN = ["test/cluster/", "test/replication/"];
+/** These check the repository's text, so a second runtime would only repeat them. */
+const TEXT_TESTS = ["test/documents.test.ts", "test/simulation/planted/", "test/tidy.test.ts"];
 /** Long unit tests of files and sockets. `full` runs them on Bun and on Node. */
 const SLOW_ON_BOTH = [
   "test/cli/entry.test.ts",
@@ -82,7 +84,9 @@ const QUICK_E2E = ["test/e2e/dev.test.ts"];
 const CLIENT_E2E = ["test/e2e/client-runtimes.test.ts"];
 /** A step of its own, because it takes a cluster of each release through an upgrade, one after another. */
 const UPGRADE_E2E = ["test/e2e/upgrade.test.ts"];
-const OWN_E2E_STEPS = [...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E];
+/** These have failed by chance beside other clusters, so they run one at a time with the machine to themselves. */
+const ALONE_E2E = ["test/e2e/copied-directory.test.ts", "test/e2e/region-down.test.ts"];
+const OWN_E2E_STEPS = [...ALONE_E2E, ...QUICK_E2E, ...CLIENT_E2E, ...UPGRADE_E2E];
 /** Only `test:release` and `test:e2e` run these files. The first three are short forms of campaigns. */
 const LONG_E2E_FILES = [
   "test/e2e/cluster-backup.test.ts",
@@ -119,7 +123,7 @@ const BUNDLED = { env: { E2E_BUNDLED: "1" } };
 const ON_DISK = { onDisk: true };
 /** For the steps that run a whole suite, which the gate only runs in parts. */
 const WHOLE_SUITE = { timeoutMs: 7_200_000 };
-/** For steps that use the processor time which the end-to-end tests beside them leave. */
+/** For steps that use the processor time which the tests beside them leave. */
 const LOW_PRIORITY = { hasLowPriority: true };
 const SIMULATE = ["node", "test/simulation/main.ts"];
 
@@ -144,7 +148,7 @@ export const STEPS = {
     "node-rest",
     NODE,
     "unit",
-    without([...QUICK_ON_NODE, ...ONLY_ON_BUN, ...SLOW_ON_BUN]),
+    without([...QUICK_ON_NODE, ...ONLY_ON_BUN, ...TEXT_TESTS, ...SLOW_ON_BUN]),
   ),
   deno: { ...vitest("deno", DENO, "unit"), ...WHOLE_SUITE },
   "deno-adapters": { ...vitest("deno-adapters", DENO, "unit", ADAPTER_TESTS), ...ON_DISK },
@@ -156,7 +160,7 @@ export const STEPS = {
   walls: { command: ["node", "scripts/walls.ts"], count: countLastLine, ...LOW_PRIORITY },
   work: { command: ["node", "test/work/main.ts"], count: countLastLine },
   "sim-quick": {
-    command: [...SIMULATE, "--profile", "smoke", "--seeds", "40"],
+    command: [...SIMULATE, "--profile", "smoke", "--seeds", "40", "--jobs", "1"],
     count: countLastLine,
   },
   sim: {
@@ -167,6 +171,7 @@ export const STEPS = {
   "sim-seeds": { command: [...SIMULATE, "--smoke", "--part", "seeds"], count: countLastLine },
   "e2e-quick": { ...vitest("e2e-quick", NODE, "e2e", QUICK_E2E), ...ON_DISK },
   "e2e-client": { ...e2e("e2e-client", CLIENT_E2E), install: ensureEdgeRuntimes },
+  "e2e-alone": e2e("e2e-alone", [...ALONE_E2E, "--no-file-parallelism"]),
   "e2e-rest": e2e("e2e-rest", without([...OWN_E2E_STEPS, ...LONG_E2E_FILES]), LONG_E2E_TESTS),
   "e2e-rest-all": { ...e2e("e2e-rest-all", without(OWN_E2E_STEPS)), ...WHOLE_SUITE },
   "e2e-upgrade": e2e("e2e-upgrade", UPGRADE_E2E),
@@ -179,23 +184,24 @@ export const STEPS = {
 };
 
 /**
- * Steps that are joined by `+` run side by side. Each of them leaves a core free or has a low priority, and at most one opens ports.
+ * Steps that are joined by `+` run side by side. One uses the time that the other leaves, and at most one opens ports.
  * @type {Record<string, string[]>}
  */
 export const GROUPS = {
-  quick: ["types", "lint", "dead-code+node-quick", "bun-quick", "sim-quick", "work+e2e-quick"],
+  quick: ["types+lint", "dead-code+node-quick", "bun-quick+sim-quick", "work+e2e-quick"],
   full: [
     "bun-slow",
     "sim-seeds",
     "node-rest",
     "deno-adapters",
     "e2e-client+sim",
+    "e2e-alone",
     "e2e-rest",
     "e2e-upgrade-short",
     "conformance+walls",
   ],
-  ok: ["types", "lint", "dead-code", "bun-quick", "sim-quick"],
-  e2e: ["e2e-quick", "e2e-client", "e2e-rest-all", "e2e-upgrade"],
+  ok: ["types", "lint", "dead-code", "bun-quick+sim-quick"],
+  e2e: ["e2e-quick", "e2e-client", "e2e-alone", "e2e-rest-all", "e2e-upgrade"],
 };
 
 /**

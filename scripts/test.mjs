@@ -13,7 +13,7 @@ import { constants, getPriority, setPriority } from "node:os";
 import { COMPILED, ensureInstalled } from "./ensure.mjs";
 import { createMemoryFolder } from "./memory-folder.mjs";
 import { countLastLine } from "./test-reports.mjs";
-import { describeSkips, reasonFor } from "./test-skips.mjs";
+import { describeSkips, NEEDS_HISTORY, reasonFor } from "./test-skips.mjs";
 import { GROUPS, REPORTS, STEPS } from "./test-steps.mjs";
 
 /**
@@ -140,7 +140,11 @@ function judge(step, done) {
     const failures = [`exited with ${done.status ?? "a signal"}: see its output`];
     return { ...counts, passed: step.report ? counts.passed : 0, failed: 1, failures };
   }
-  return counts.passed + counts.failed === 0 ? { ...counts, failed: 1 } : counts;
+  if (counts.passed + counts.failed > 0) return counts;
+  const lacksHistory = counts.skips?.some(
+    (skip) => reasonFor(skip, step.leavesOut) === NEEDS_HISTORY,
+  );
+  return lacksHistory ? counts : { ...counts, failed: 1, failures: ["ran no test"] };
 }
 
 /**

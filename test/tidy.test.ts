@@ -7,9 +7,13 @@ import { anchorsOf } from "./support/anchors.ts";
 
 const ROOT = resolve(import.meta.dirname, "..");
 const NOT_OURS = new Set(["node_modules", ".git", ".cache", "dist", "data"]);
+/** Other pages at the root, such as a NOTES.md, are somebody's private files. */
+const PRIVATE_PAGE = /^(?!(?:README|CHANGELOG|CONTRIBUTING|SECURITY)\.md$)[^/]+\.md$/;
 
 /** Paths relative to the root, with slashes, of all files that belong to the project. */
-const FILES = walk(ROOT).map((path) => relative(ROOT, path).split(sep).join("/"));
+const FILES = walk(ROOT)
+  .map((path) => relative(ROOT, path).split(sep).join("/"))
+  .filter((path) => !PRIVATE_PAGE.test(path));
 const SOURCES = FILES.filter((path) => /^src\/.*\.tsx?$/.test(path));
 const TESTS = FILES.filter((path) => /^test\/.*\.ts$/.test(path));
 const PAGES = FILES.filter((path) => path.endsWith(".md"));

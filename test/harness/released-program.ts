@@ -26,6 +26,7 @@ export interface ReleasedProgram {
 /**
  * Takes a version or a commit. Returns null if git or the commit is missing, as in a source archive or a shallow clone.
  * `more`: further paths to extract.
+ * @throws Error instead if REQUIRE_HISTORY or CI is set, where a skipped test would go unnoticed.
  */
 export function takeReleased(
   release: string = RELEASE_0_1,
@@ -40,8 +41,9 @@ export function takeReleased(
   let archive: Buffer;
   try {
     archive = git("archive", "--format=tar", commit, "src", "runtimes", "package.json", ...more);
-  } catch {
-    return null;
+  } catch (cause) {
+    if (!(process.env["REQUIRE_HISTORY"] || process.env["CI"])) return null;
+    throw new Error(`Cannot take ${release} from the git history: use a full clone`, { cause });
   }
   const root = `${mkdtempSync(join(tmpdir(), "gyre-released-"))}/`;
   execFileSync("tar", ["-x", "-C", root], { input: archive });
