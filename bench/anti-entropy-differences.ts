@@ -1,4 +1,5 @@
 /** Two nodes in one process, with function calls as the peer transport and SQLite in a temporary directory. */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,6 +11,7 @@ import type { Hasher } from "../src/core/base/hasher.ts";
 import { actorIdFromBytes, parseNamespaceId } from "../src/core/base/ids.ts";
 import { type Key, makeKey, partitionOf } from "../src/core/base/key.ts";
 import type { CausalRecord } from "../src/core/records/version.ts";
+import { Scheduler } from "../src/env/scheduler.ts";
 import type { PeerHandler, Transport } from "../src/env/transport.ts";
 import { createNode, type GyreNode, type NodeData } from "../src/node.ts";
 import { openData } from "../src/offline/open-data.ts";
@@ -138,6 +140,7 @@ function fill(pair: Pair, keys: number, differences: number): number {
       disk: data.disk,
       valueFiles: data.values,
       clock: { ...env.clock, endOfTurn: (act) => void ends.push(act) },
+      scheduler: new Scheduler(env.clock, () => 0),
       cacheBytes: 1 << 20,
       digestKey: new Uint8Array(32),
       maxBatchRecords: COMMIT_ROWS,

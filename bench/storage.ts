@@ -6,6 +6,7 @@
  *
  * Runs on Node, Bun and Deno; prints one line per figure.
  */
+
 import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -21,6 +22,7 @@ import { parseNamespaceId } from "../src/core/base/ids.ts";
 import { type Key, makeKey } from "../src/core/base/key.ts";
 import { CACHE_BYTES_DEFAULT } from "../src/core/base/limits.ts";
 import type { CausalRecord } from "../src/core/records/version.ts";
+import { Scheduler } from "../src/env/scheduler.ts";
 import { openSqliteDisk } from "../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../src/storage/sqlite/sqlite-disk.ts";
 import { Store } from "../src/storage/store.ts";
@@ -91,6 +93,7 @@ function openStore(file: string): { store: Store; disk: SqliteDisk } {
     disk,
     valueFiles: openValueFiles(`${file}-values`, true),
     clock: systemClock,
+    scheduler: new Scheduler(systemClock, () => 0),
     hasher,
     random: createSystemRandom(),
     logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },

@@ -23,6 +23,7 @@ import type { DeadlineEnv, Env } from "./env/env.ts";
 import type { HttpsStatus } from "./env/https-status.ts";
 import type { PeerTlsStatus } from "./env/peer-tls-status.ts";
 import type { ProcessStats } from "./env/process-stats.ts";
+import { Scheduler } from "./env/scheduler.ts";
 import type { PeerHandler, PeerRequestFilter } from "./env/transport.ts";
 import type { ValueFiles } from "./env/value-files.ts";
 import { WakefulClock } from "./env/wakeful-clock.ts";
@@ -54,7 +55,7 @@ import { localRead } from "./replication/get/local-read.ts";
 import type { ReadResponse } from "./replication/messages/data-messages.ts";
 import { quarantinePage } from "./replication/reaping/quarantine.ts";
 import { setApart } from "./replication/recovery/set-apart.ts";
-import type { Counters } from "./replication/replica/counters.ts";
+import { type Counters, requestsOf } from "./replication/replica/counters.ts";
 import { hintUsage } from "./replication/replica/hint-rows.ts";
 import { isHeldElsewhere } from "./replication/routing/held-elsewhere.ts";
 import type { AdmissionSignals } from "./service/admission/admission.ts";
@@ -171,6 +172,7 @@ export function createNode(options: NodeOptions): GyreNode {
       awakeClock: env.clock,
       data,
       keyring: base.keyring,
+      scheduler: base.scheduler,
       store,
       client,
       cluster,
@@ -237,6 +239,7 @@ interface Base extends NodeOptions {
   /** Its clock runs on while the machine sleeps, so that a node never acts on a response from before a sleep. */
   readonly wakeful: DeadlineEnv;
   readonly keyring: Keyring;
+  readonly scheduler: Scheduler;
   readonly fsyncs: FsyncTimes;
   readonly space: SpaceMonitor;
   readonly process: ProcessMetrics | undefined;
@@ -249,25 +252,28 @@ function createBase(options: NodeOptions): Base {
   const { config, env } = options;
   const lifeMs = config.messageLifeMs ?? MESSAGE_LIFE_MS;
   assert(config.requestTimeoutMs < lifeMs, "no request may outlive a message");
+  const dataPlane = new Late<DataPlane>();
   return {
     ...options,
     lifeMs,
     wakeful: { ...env, clock: new WakefulClock(env.clock) },
     keyring: new Keyring(env.crypto, config.secrets),
+    scheduler: new Scheduler(env.clock, () => requestsOf(dataPlane.get().replication.counters)),
     fsyncs: new FsyncTimes(env.clock),
     space: new SpaceMonitor(env.clock, options.data.freeSpace),
     process: options.processStats && new ProcessMetrics(env.clock, options.processStats),
     cluster: new Late(),
-    dataPlane: new Late(),
+    dataPlane,
     service: new Late(),
   };
 }
 
-function openStore({ config, env, data, keyring, fsyncs, cluster }: Base): Store {
+function openStore({ config, env, data, keyring, scheduler, fsyncs, cluster }: Base): Store {
   return Store.open({
     disk: data.disk,
     valueFiles: data.values,
     clock: env.clock,
+    scheduler,
     hasher: env.hasher,
     random: env.random,
     logger: env.logger,
@@ -349,7 +355,7 @@ function createMembership(
   return cluster;
 }
 
-function processReport({ data, tls, https, dataPlane }: Base): ProcessReport {
+function processReport({ data, tls, https, scheduler, dataPlane }: Base): ProcessReport {
   const { bytes = 0, freeBytes = 0 } = data.freeSpace?.() ?? {};
   return {
     version: VERSION,
@@ -364,7 +370,7 @@ function processReport({ data, tls, https, dataPlane }: Base): ProcessReport {
             isReloadRefused: tls.isReloadRefused,
           },
     isRebuilding: dataPlane.get().replication.rebuild.any,
-    hasClients: !dataPlane.get().replication.threadShare.isIdle,
+    hasClients: scheduler.hasClients,
     https: https
       ? { expiresAtMs: https.expiresAtMs, isReloadRefused: https.isReloadRefused }
       : null,

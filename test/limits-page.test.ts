@@ -152,10 +152,8 @@ const FIGURES: Readonly<Record<string, string>> = {
   "stored hints": bytes(core.HINT_BYTES_MAX),
   "age of a hint": time(core.HINT_AGE_MAX_MS),
   "data copied per second in a rebalance": `${bytes(core.COPY_BYTES_PER_SECOND)}, with each row counted as at least ${bytes(core.COPY_ROW_BYTES)}`,
-  "share of the node's time for rebalancing and repair, while it has clients": `${core.BUSY_THREAD_PERCENT_MIN} % to ${core.BUSY_THREAD_PERCENT_MAX} %`,
-  "large values transferred per second for them, while it has clients": bytes(
-    core.BUSY_VALUE_BYTES_PER_SECOND,
-  ),
+  "share of a saturated node's time for urgent background work": `${core.URGENT_THREAD_PERCENT} %`,
+  "share of a node's time for housekeeping, while it has clients": `${core.HOUSEKEEPING_THREAD_PERCENT} %, or ${core.BEHIND_THREAD_PERCENT} % while overdue`,
   "anti-entropy traffic per second": bytes(core.ANTI_ENTROPY_BYTES_PER_SECOND),
   "typical time of an fsync": `${SLOW_DISK_FACTOR} times the peers', but at least ${SLOW_DISK_MIN_MS} ms and at most ${SLOW_DISK_ALWAYS_MS} ms`,
   "clock offset from peers": time(CLOCK_OFFSET_ALARM_MS),

@@ -1,11 +1,11 @@
 /** Whole nodes on a virtual clock: three that hold keys, and a fourth that joins them. */
 import { expect, test } from "bun:test";
-import { BUSY_SLICE_ROWS } from "../src/core/base/limits.ts";
 import { sleep } from "../src/env/worker.ts";
 import type { GyreNode } from "../src/node.ts";
 import { SeededRandom } from "./simulation/seeded-random.ts";
 import { SimDisk } from "./simulation/sim-disk.ts";
 import { LiveCluster } from "./support/live-cluster.ts";
+import { BUSY_SLICE_ROWS } from "./support/store-bench.ts";
 import { VirtualClock } from "./support/virtual-clock.ts";
 
 const FOUNDERS = 3;
@@ -106,17 +106,6 @@ test(
     await cluster.until(() => cluster.dropped > 0);
     expect(newcomer.keysWhileWaiting()).toBeNull();
     expect(cluster.largestSlice).toBeGreaterThan(BUSY_SLICE_ROWS);
-  },
-  TIMEOUT_MS,
-);
-
-test(
-  "a newcomer that no request has reached copies in small slices while other members have clients",
-  async () => {
-    const cluster = new Resizing();
-    await cluster.start();
-    await cluster.load("GET", 200, () => cluster.dropped > 0);
-    expect(cluster.largestSlice).toBe(BUSY_SLICE_ROWS);
   },
   TIMEOUT_MS,
 );

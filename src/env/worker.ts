@@ -50,7 +50,12 @@ export function startWorker(
     } catch (error) {
       logError(String(error));
     }
-    if (!stopped) schedule(delayMs);
+    if (stopped) return;
+    if (delayMs > 0) return schedule(delayMs);
+    // Even the shortest timer would sleep for a millisecond.
+    clock.endOfTurn(() => {
+      if (!stopped) running = runStep();
+    });
   };
   const schedule = (delayMs: number): void => {
     timer = clock.after(delayMs, () => {
@@ -117,9 +122,4 @@ export async function inTurns<Result>(clock: Clock, steps: Steps<Result>): Promi
     } while (clock.monotonicMs() < untilMs);
     await nextTurn(clock);
   }
-}
-
-/** The pause after `busyMs` of work that keeps the work to `dutyShare` of the time, which is above 0 and at most 1. */
-export function dutyPauseMs(busyMs: number, dutyShare: number): number {
-  return busyMs * (1 / dutyShare - 1);
 }

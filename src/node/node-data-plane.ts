@@ -110,7 +110,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...windowHandlers(r, guard),
     ...incrementHandlers(r, guard),
   ];
-  const repairWorkers = [treeWorker(r.env, trees), antiEntropy.worker(), scrub];
+  const repairWorkers = [treeWorker(r, trees), antiEntropy.worker(), scrub];
   const workers = (): Worker[] => [
     introductions(r),
     recoveryWorker(r, isStopping, syncHorizons, (peer) => antiEntropy.pullAll(peer)),
@@ -118,7 +118,7 @@ export function createDataPlane(parts: DataPlaneParts): DataPlane {
     ...reaping.workers,
     expired,
     copyCheck,
-    spaceWorker(awakeClock, store),
+    spaceWorker(r.scheduler, store),
     ...store.workers,
     ...repairWorkers,
     ...transfer.workers,

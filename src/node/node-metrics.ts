@@ -21,7 +21,7 @@ import type { Store } from "../storage/store.ts";
 import type { FsyncTimes } from "./fsync-times.ts";
 
 export function nodeMetrics(parts: {
-  readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild" | "threadShare">;
+  readonly replication: Pick<Replication, "counters" | "gaps" | "rebuild" | "scheduler">;
   readonly store: Store;
   readonly client: PeerClient;
   readonly clocks: ClockMonitor;
@@ -43,9 +43,13 @@ export function nodeMetrics(parts: {
     ...rebalanceMetrics(parts.rebalance.work()),
     gauge(
       "transfer_thread_share",
-      "Share of the event loop that bulk transfers may use while this node has clients, from 0.1 to 0.5.",
-      parts.replication.threadShare.share,
+      "Share of the event loop that urgent background work keeps however many requests wait.",
+      parts.replication.scheduler.urgentShare,
     ),
+    ...Array.from(parts.replication.scheduler.spentMs, ([worker, ms]) => ({
+      ...counter("background_seconds", "Time of background work on the event loop.", ms / 1000),
+      labels: { worker },
+    })),
     ...parts.client.metrics(),
   ];
 }

@@ -5,6 +5,7 @@ import { type NodeId, parseRegionId } from "../core/base/ids.ts";
 import { GRACE_DEFAULT_MS, HINT_AGE_MAX_MS, MESSAGE_LIFE_MS } from "../core/base/limits.ts";
 import { HybridClock } from "../core/records/clock.ts";
 import type { DeadlineEnv } from "../env/env.ts";
+import type { Scheduler } from "../env/scheduler.ts";
 import { ActorBook } from "../replication/replica/actor-book.ts";
 import type { Replication } from "../replication/replica/context.ts";
 import { newCounters } from "../replication/replica/counters.ts";
@@ -15,7 +16,6 @@ import { RebuildState } from "../replication/replica/rebuild-state.ts";
 import { Replica } from "../replication/replica/replica.ts";
 import { RestoreGaps } from "../replication/replica/restore-gaps.ts";
 import { Sweeper } from "../replication/replica/sweeper.ts";
-import { roundState, ThreadShare } from "../replication/replica/thread-share.ts";
 import { ValuesUnderWay } from "../replication/replica/values-under-way.ts";
 import { peerPatience } from "../replication/routing/peer-patience.ts";
 import { RESTORED_SIDE_TABLE } from "../storage/contract/side-tables.ts";
@@ -31,6 +31,7 @@ export interface ReplicationParts {
     readonly forgotten: boolean | "rows";
   };
   readonly store: Store;
+  readonly scheduler: Scheduler;
   readonly client: PeerClient;
   readonly cluster: Cluster;
   readonly mayBeCopy: () => boolean;
@@ -74,7 +75,7 @@ export function createReplication(parts: ReplicationParts): Replication {
     sweeper,
     underWay: new ValuesUnderWay(store, sweeper),
     counters,
-    threadShare: new ThreadShare(env.clock, counters, roundState(cluster)),
+    scheduler: parts.scheduler,
     rebuild,
     newShards,
     gaps,

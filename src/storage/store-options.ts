@@ -4,12 +4,14 @@ import type { Disk } from "../env/disk.ts";
 import type { Env } from "../env/env.ts";
 import type { Logger } from "../env/logger.ts";
 import type { Random } from "../env/random.ts";
+import type { Scheduler } from "../env/scheduler.ts";
 import type { ValueFiles } from "../env/value-files.ts";
 
 export interface StoreOptions {
   readonly disk: Disk;
   readonly valueFiles: ValueFiles;
   readonly clock: Clock;
+  readonly scheduler: Scheduler;
   readonly hasher: Hasher;
   readonly random: Random;
   readonly logger: Logger;

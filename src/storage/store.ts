@@ -230,9 +230,8 @@ export class Store implements RecordStore {
   /** `tidy` does nothing while an fsync is under way. This resolves when the current one has ended. */
   whenSyncEnded = (): Promise<void> => this.#batch.whenSyncEnded();
 
-  /** `onCommitted` is called when the open batch is committed, and the step itself begins. */
-  tidy(pages: number, onCommitted?: () => void): boolean {
-    const isMore = this.#batch.tidy(pages, onCommitted);
+  tidy(pages: number): boolean {
+    const isMore = this.#batch.tidy(pages);
     // The counts must see only committed rows.
     if (this.#closed || this.#batch.hasOpenTransaction) return isMore;
     return this.#live.step() || this.sizes.step(this.#partitions?.()) || isMore;

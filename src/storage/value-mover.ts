@@ -5,19 +5,13 @@ import { type Key, makeKey, RING_POSITIONS } from "../core/base/key.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../core/base/limits.ts";
 import { decodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord, Sibling } from "../core/records/version.ts";
-import type { Clock } from "../env/clock.ts";
 import { DiskFullError, type PositionCursor } from "../env/disk.ts";
-import { dutyPauseMs, type Worker } from "../env/worker.ts";
+import type { Scheduler } from "../env/scheduler.ts";
+import type { Worker } from "../env/worker.ts";
 import { VALUES_MOVED_META } from "./contract/meta-names.ts";
 import type { PlacedRow, RecordStore } from "./contract/record-store.ts";
 
 const REST_MS = 10_000;
-const PAUSE_MS = 10;
-/** The share of the time that moves may take. Other work needs the disk too. */
-const MOVE_DUTY_SHARE = 0.2;
-/** Limits scanning to a tenth of the time. After a crash it visits every row, in a large database one page each. */
-const SCAN_DUTY_SHARE = 0.1;
-const ROWS_PER_STEP = 256;
 const ALL = { from: 0, to: RING_POSITIONS };
 
 type Rows = Pick<RecordStore, "meta" | "read" | "scanHeads" | "scanPositions" | "values" | "write">;
@@ -30,7 +24,7 @@ export class ValueMover implements Worker {
   readonly name = "move-values";
   readonly #store: Rows;
   readonly #hasher: Hasher;
-  readonly #clock: Clock;
+  readonly #scheduler: Scheduler;
   /** The keys with inline large values, by id. */
   readonly #keys = new Map<string, Key>();
   #isScanned: boolean;
@@ -39,12 +33,12 @@ export class ValueMover implements Worker {
   /** `isUnclean`: the last process may have written inline large values without recording that. */
   constructor(
     store: Rows,
-    { hasher, clock }: { readonly hasher: Hasher; readonly clock: Clock },
+    { hasher, scheduler }: { readonly hasher: Hasher; readonly scheduler: Scheduler },
     isUnclean: boolean,
   ) {
     this.#store = store;
     this.#hasher = hasher;
-    this.#clock = clock;
+    this.#scheduler = scheduler;
     this.#isScanned = !isUnclean && store.meta.get(VALUES_MOVED_META) !== undefined;
   }
 
@@ -61,7 +55,7 @@ export class ValueMover implements Worker {
   readonly step = async (): Promise<number> => {
     const [key] = this.#keys.values();
     if (key !== undefined) {
-      const startMs = this.#clock.monotonicMs();
+      await this.#scheduler.turn("value-files");
       this.#keys.delete(key.id);
       try {
         await this.#move(key);
@@ -70,20 +64,15 @@ export class ValueMover implements Worker {
         if (error instanceof DiskFullError) return REST_MS;
         throw error;
       }
-      return PAUSE_MS + dutyPauseMs(this.#clock.monotonicMs() - startMs, MOVE_DUTY_SHARE);
+      return 0;
     }
     if (this.#isScanned) return REST_MS;
-    const startMs = this.#clock.monotonicMs();
-    this.#scan();
-    return Math.max(PAUSE_MS, dutyPauseMs(this.#clock.monotonicMs() - startMs, SCAN_DUTY_SHARE));
+    await this.#scheduler.run("value-files", (limit) => this.#scan(limit), this.name);
+    return 0;
   };
 
-  #scan(): void {
-    const { rows, next } = this.#store.scanPositions({
-      ...ALL,
-      after: this.#cursor,
-      limit: ROWS_PER_STEP,
-    });
+  #scan(limit: number): void {
+    const { rows, next } = this.#store.scanPositions({ ...ALL, after: this.#cursor, limit });
     for (const row of rows) {
       if (row.state !== "record" || !mayBeWhole(row.head)) continue;
       const key = makeKey(this.#hasher, parseNamespaceId(row.namespace), utf8Decode(row.keyBytes));
@@ -122,7 +111,8 @@ export class ValueMover implements Worker {
     const writer = this.#store.values.begin(key);
     try {
       for (let at = 0; at < value.length; at += PIECE_BYTES) {
-        await writer.write(value.subarray(at, at + PIECE_BYTES));
+        const piece = value.subarray(at, at + PIECE_BYTES);
+        await this.#scheduler.run("value-files", () => writer.write(piece));
       }
       return await writer.end();
     } catch (error) {

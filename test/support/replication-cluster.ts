@@ -37,6 +37,7 @@ import type { NamespaceKind } from "../../src/core/layout/namespace-kind.ts";
 import { HybridClock } from "../../src/core/records/clock.ts";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { DeadlineEnv } from "../../src/env/env.ts";
+import { Scheduler } from "../../src/env/scheduler.ts";
 import { AntiEntropy } from "../../src/replication/anti-entropy/anti-entropy.ts";
 import { treeWorld } from "../../src/replication/anti-entropy/tree-world.ts";
 import { incrementHandlers } from "../../src/replication/backup/read-changes.ts";
@@ -50,7 +51,7 @@ import {
 } from "../../src/replication/rebalance/shard-transfer.ts";
 import { ActorBook } from "../../src/replication/replica/actor-book.ts";
 import type { Replication } from "../../src/replication/replica/context.ts";
-import { newCounters } from "../../src/replication/replica/counters.ts";
+import { newCounters, requestsOf } from "../../src/replication/replica/counters.ts";
 import { Hints } from "../../src/replication/replica/hints.ts";
 import { NewShards } from "../../src/replication/replica/new-shards.ts";
 import { Permissions } from "../../src/replication/replica/permissions.ts";
@@ -66,7 +67,6 @@ import type {
 import { RestoreGaps } from "../../src/replication/replica/restore-gaps.ts";
 import { noteUnreadable } from "../../src/replication/replica/rows.ts";
 import { Sweeper } from "../../src/replication/replica/sweeper.ts";
-import { roundState, ThreadShare } from "../../src/replication/replica/thread-share.ts";
 import { ValuesUnderWay } from "../../src/replication/replica/values-under-way.ts";
 import { RESTORED_SIDE_TABLE } from "../../src/storage/contract/side-tables.ts";
 import { Trees } from "../../src/storage/trees/trees.ts";
@@ -290,7 +290,7 @@ export class ReplicationCluster {
       sweeper,
       underWay: new ValuesUnderWay(store, sweeper),
       counters,
-      threadShare: new ThreadShare(this.clock, counters, roundState(membership)),
+      scheduler: new Scheduler(this.clock, () => requestsOf(counters)),
       rebuild,
       newShards,
       gaps,

@@ -11,6 +11,7 @@ import type { Clock, Timer } from "../../src/env/clock.ts";
 import type { Disk } from "../../src/env/disk.ts";
 import type { LogFields, Logger } from "../../src/env/logger.ts";
 import type { Random } from "../../src/env/random.ts";
+import { Scheduler } from "../../src/env/scheduler.ts";
 import { SqliteDisk } from "../../src/storage/sqlite/sqlite-disk.ts";
 import { Store } from "../../src/storage/store.ts";
 import type { StoreOptions } from "../../src/storage/store-options.ts";
@@ -47,6 +48,16 @@ export class TurnClock implements Clock {
     for (const act of ends) act();
     return ends.length;
   }
+}
+
+/** The rows of a slice under a clock on which work takes no time. */
+export const BUSY_SLICE_ROWS = 64;
+export const IDLE_SLICE_ROWS = 256;
+
+/** Runs each slice in a promise job, so that a test can await a worker's step without ending a turn. */
+export function eagerScheduler(clock = new TurnClock()): Scheduler {
+  clock.endOfTurn = (act) => queueMicrotask(act);
+  return new Scheduler(clock, () => 0);
 }
 
 export class FailStop extends Error {
@@ -118,6 +129,7 @@ export function storeOver(
     disk,
     valueFiles: new SimValueFiles().open(),
     clock,
+    scheduler: eagerScheduler(),
     hasher,
     random,
     logger,

@@ -184,12 +184,8 @@ export const QUIET_LIVES = 4;
 export const REAP_ROUND_LIVES = 2;
 /** Records in one reap round, which sends each member a single request for all of them. */
 export const REAP_KEYS_MAX = 128;
-/** Rows that the reaper checks in one step: a millisecond or two. */
+/** The most rows that the reaper checks in one slice. It may remove them all in one commit. */
 export const REAP_STEP_ROWS = 128;
-/** Pause between reaper steps: a million rows take 15 minutes and 1 % of a core. */
-export const REAP_STEP_PAUSE_MS = 100;
-/** The pause shrinks to this as more rows are due, so that reaping keeps up with writes of short-lived values. */
-export const REAP_STEP_PAUSE_MIN_MS = 5;
 /** How often a node asks peers whether its database is a clone of another one. */
 export const COPY_CHECK_INTERVAL_MS = 1_000;
 /** How long a starting node waits for all members to respond before it mints dots. Other owners take the puts. */
@@ -316,10 +312,6 @@ export const HINT_DISK_PERCENT = 10;
  * only once as many owners as the put required have the hint's data.
  */
 export const HINT_AGE_MAX_MS = 3 * 3_600_000;
-/** Hinted handoff rate of a node that has clients: the returning owner then has some to serve too. */
-export const HANDOFF_ROWS_PER_SECOND = 5000;
-/** The same limit in bytes. */
-export const HANDOFF_BYTES_PER_SECOND = 32 * MIB;
 /** Hints in flight, to hide the round trip between regions. */
 export const HANDOFF_ROWS_AT_ONCE = 256;
 /** Bytes of hints in flight, estimated from the mean row size of their side table. A single hint always fits. */
@@ -333,8 +325,6 @@ export const HANDOFF_REMEMBERED_MAX = 65_536;
 export const ANTI_ENTROPY_INTERVAL_MS = 10_000;
 /** Throughput limit, sent plus received, for a rebuild and the anti-entropy rounds that a node starts. */
 export const ANTI_ENTROPY_BYTES_PER_SECOND = 256 * MIB;
-/** Rows that they compare or exchange per second while the node has clients. Each takes about 20 us. */
-export const ANTI_ENTROPY_ROWS_PER_SECOND = 20_000;
 /** Anti-entropy requests that a node serves concurrently; one round sends four. More: refused as overloaded. */
 export const ANTI_ENTROPY_RESPONSES_MAX = 16;
 /** Rows that a node reads for one message of ranges. The peer asks again for the ranges that are left. */
@@ -355,26 +345,16 @@ export const COPY_BYTES_PER_SECOND = 256 * MIB;
 export const COPY_ROW_BYTES = 4096;
 /** One message carries what a rate limit allows in this time, so that a low limit is not exceeded in bursts. */
 export const TRANSFER_BURST_MS = 100;
-/** A node that has served no client for this long transfers rows at full speed. */
-export const IDLE_AFTER_MS = 1_000;
-/** Rows that a transfer then reads, writes or drops in one turn of the event loop: a full commit batch. */
-export const IDLE_SLICE_ROWS = 256;
-/** The same while the node has clients, whose requests wait for the slice: this sets their p99. */
-export const BUSY_SLICE_ROWS = 12;
-/** Such a slice of a shard's copy ends after this long, with fewer rows: they may be large, or the code still cold. */
-export const BUSY_SLICE_MS = 1;
-/** The rows that it handles in any case, because each slice may wait for an fsync. */
-export const BUSY_SLICE_ROWS_MIN = 4;
 /** Records that one push may carry however small the slices are, because each push waits for a round trip. */
 export const PUSH_ROWS_MIN = 32;
-/** Share of the event loop for all transfers of a node that has clients, as long as their requests do not queue. */
-export const BUSY_THREAD_PERCENT_MAX = 50;
-/** The share that remains however much they queue, so that a transfer ends. */
-export const BUSY_THREAD_PERCENT_MIN = 10;
-/** The same while a rebalance copies shards, because the new owners relieve the cluster only afterwards. */
-export const COPYING_THREAD_PERCENT_MIN = 30;
-/** Rate at which such a node transfers large values in the background. More would slow its clients. */
-export const BUSY_VALUE_BYTES_PER_SECOND = 32 * MIB;
+/** Share of the event loop that urgent background work keeps however many requests wait, so that it ends. */
+export const URGENT_THREAD_PERCENT = 20;
+/** The most that all housekeeping together takes beside clients. */
+export const HOUSEKEEPING_THREAD_PERCENT = 10;
+/** The same while housekeeping is overdue. */
+export const BEHIND_THREAD_PERCENT = 30;
+/** A copy rate above the default raises each of these shares in proportion, up to this. */
+export const THREAD_PERCENT_MAX = 50;
 /** Time budget for reading one shard response, pauses included. The requester then asks for the rest. */
 export const SHARD_RESPONSE_MS = 500;
 /** Shards requested from an owner at once. Otherwise message overhead would dominate for small shards. */
@@ -389,16 +369,12 @@ export const SHARD_RESPONSES_MAX = 32;
 export const SHARD_COPIES_AT_ONCE = 4;
 /** Orphaned rows that are checked with their owners at once. */
 export const ORPHANED_ROWS_AT_ONCE = 1024;
-/** Rows read for a Merkle tree before yielding to the event loop: a few ms of work. */
-export const TREE_SLICE_ROWS = 256;
 /** How often a scrub reads every row and rebuilds the trees for comparison: weekly, as is usual for ZFS. */
 export const SCRUB_INTERVAL_MS = 7 * 24 * 3_600_000;
 /** A process that repaired its database at startup, and ends itself within this time, was not helped by the repair. */
 export const REPAIR_PROBATION_MS = 3_600_000;
 /** A repaired symptom that returns within this time was not repaired. It may take the next scrub to hit it again. */
 export const REPAIR_MEMORY_MS = 2 * SCRUB_INTERVAL_MS;
-/** Scrub rate: a million rows take ten minutes. More would slow clients on a slow disk. */
-export const SCRUB_ROWS_PER_SECOND = 2000;
 /** Fallbacks that one read asks. The ring may have hundreds, but a hint is nearly always on the first. */
 export const FALLBACK_READS_MAX = 8;
 

@@ -321,11 +321,10 @@ export class AntiEntropyRound {
   };
 
   async #send(kind: MessageKind, fields: WireFields, fetchedBytes: number): Promise<WireFields> {
-    const { r, figures, bytesThrottle, rowsThrottle, isStopping } = this.#parts;
+    const { r, figures, bytesThrottle, isStopping } = this.#parts;
     // A push has already waited, before reading its rows, so that they are fresh when sent.
     if (kind !== TREE_PUSH) {
       await bytesThrottle.wait();
-      await rowsThrottle.wait();
     }
     if (this.#failure !== null) throw this.#failure.error;
     if (isStopping()) throw new RoundAborted("the node is stopping");

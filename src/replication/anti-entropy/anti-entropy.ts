@@ -2,11 +2,7 @@
 
 import { type MessageHandlers, PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
-import {
-  ANTI_ENTROPY_BYTES_PER_SECOND,
-  ANTI_ENTROPY_INTERVAL_MS,
-  ANTI_ENTROPY_ROWS_PER_SECOND,
-} from "../../core/base/limits.ts";
+import { ANTI_ENTROPY_BYTES_PER_SECOND, ANTI_ENTROPY_INTERVAL_MS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { Shard } from "../../core/layout/shard-owners.ts";
 import { DiskFullError } from "../../env/disk.ts";
@@ -63,7 +59,7 @@ export class AntiEntropy {
       keyId,
       figures: this.figures,
       bytesThrottle: new Throttle(clock, options.bytesPerSecond ?? ANTI_ENTROPY_BYTES_PER_SECOND),
-      rowsThrottle: new Throttle(clock, ANTI_ENTROPY_ROWS_PER_SECOND, () => r.threadShare.isIdle),
+      rowsThrottle: new Throttle(clock, Number.POSITIVE_INFINITY),
       busy: new Busy(clock),
       isStopping: () => this.#stopping,
     };

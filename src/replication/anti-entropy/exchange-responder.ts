@@ -222,7 +222,7 @@ export class ExchangeResponder {
     const records: (CausalRecord | null)[] = [];
     let bytes = 0;
     while (records.length < keys.length && bytes <= ANTI_ENTROPY_MESSAGE_BYTES) {
-      const slice = await this.#r.threadShare.run((rows) => {
+      const slice = await this.#r.scheduler.run("send-rows", (rows) => {
         refuseIfStopping(this.#parts);
         const some = keys.slice(records.length, records.length + rows);
         return committed(this.#r, () => this.#read(some, bytes, records.length === 0));
@@ -266,7 +266,7 @@ export class ExchangeResponder {
     const others = foreign.length === 0 ? records : records.filter((one) => !foreign.includes(one));
     let stored = 0;
     try {
-      await this.#r.threadShare.inSlices(others, async (slice, before) => {
+      await this.#r.scheduler.inSlices("receive-rows", others, async (slice, before) => {
         if (stored < before) return;
         refuseIfStopping(this.#parts);
         // While the slice waited, its keys may have been reaped, or have moved to other owners.

@@ -66,15 +66,13 @@ async function repairSome(
   { parts, peer, policy, isFull }: RangeRepair,
   chunk: readonly PositionRange[],
 ): Promise<{ readonly rows: number; readonly left: readonly PositionRange[] }> {
-  const { r, trees, rowsThrottle } = parts;
+  const { r, trees } = parts;
   const items: RowsItem[] = [];
   const rowsOf: RangeRow[][] = [];
   const asked: PositionRange[] = [];
   const left: PositionRange[] = [];
   for (const range of chunk) {
-    const scanned = { rows: 0 };
-    const rows = await rowsToCompare(r, trees, policy, range, scanned);
-    rowsThrottle.used(rows?.length ?? scanned.rows);
+    const rows = await rowsToCompare(r, trees, policy, range, { rows: 0 });
     if (rows === null) {
       left.push(...partsOf(range, ALL_PARTS));
       continue;

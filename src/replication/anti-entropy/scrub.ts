@@ -1,7 +1,8 @@
-import { RING_POSITIONS } from "../../core/base/key.ts";
-import { SCRUB_INTERVAL_MS, SCRUB_ROWS_PER_SECOND } from "../../core/base/limits.ts";
+import { type Key, RING_POSITIONS } from "../../core/base/key.ts";
+import { SCRUB_INTERVAL_MS } from "../../core/base/limits.ts";
+import { largeBytesOf } from "../../core/records/large-value.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import { dutyPauseMs, type Worker } from "../../env/worker.ts";
+import type { Worker } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import { RangeScan } from "../../storage/trees/tree-scan.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
@@ -10,25 +11,22 @@ import { keyOf, noteUnreadable } from "../replica/rows.ts";
 import { scrubValues } from "../values/scrub-values.ts";
 import type { AntiEntropyFigures } from "./anti-entropy-figures.ts";
 
-type Deps = Needs<"env" | "rebuild" | "store">;
+type Deps = Needs<"env" | "rebuild" | "scheduler" | "store">;
 
 export interface ScrubOptions {
   readonly r: Deps;
   readonly trees: Trees;
   readonly figures: AntiEntropyFigures;
   readonly intervalMs?: number | undefined;
-  readonly rowsPerSecond?: number;
 }
 
 /** When the last scrub ended, by the wall clock: 8 bytes, ms since 1970. */
 const META_SCRUBBED_AT = "scrubbed-at";
 const IDLE_MS = 10_000;
+/** How often to check whether the trees have been compared. */
+const POLL_MS = 100;
 /** The pause after a step that found the disk full. The scrub then resumes where it stopped. */
 const FULL_MS = 10_000;
-/** Rows checked per step. Each is read in full from the disk. */
-const STEP_ROWS = 32;
-/** The share of the time that reading large values may take, to leave the disk to others. */
-const DUTY_SHARE = 0.2;
 
 /**
  * Reads every row and value once a week to find corruption in cold data, since SQLite's file has no checksums. A
@@ -38,7 +36,7 @@ const DUTY_SHARE = 0.2;
 export function scrubWorker(options: ScrubOptions): Worker {
   const { r, trees, figures } = options;
   const intervalMs = options.intervalMs ?? SCRUB_INTERVAL_MS;
-  const stepMs = (STEP_ROWS * 1000) / (options.rowsPerSecond ?? SCRUB_ROWS_PER_SECOND);
+  let beganMs = 0;
   let scan: RangeScan | null = null;
   let unchecked: PlacedRow[] = [];
   let comparing = false;
@@ -46,6 +44,7 @@ export function scrubWorker(options: ScrubOptions): Worker {
   const begin = (): void => {
     // Scan the ring position index. A scan in key order would miss a row that a lookup by key cannot find.
     scan = new RangeScan(r.store, { from: 0, to: RING_POSITIONS });
+    beganMs = r.env.clock.monotonicMs();
     r.env.logger.info("scrub-started", {});
   };
   const end = (): void => {
@@ -56,36 +55,49 @@ export function scrubWorker(options: ScrubOptions): Worker {
     if (mismatches > 0) r.env.logger.error("tree-mismatch", { units: mismatches });
     r.env.logger.info("scrub-ended", { mismatches, unreadable: figures.rowsUnreadable });
   };
-  const step = async (): Promise<number> => {
-    if (comparing) {
-      if (!trees.isBuilding) end();
-      return stepMs;
-    }
-    if (scan === null) {
-      if (trees.state !== "built" || !isDue(r, intervalMs)) return Math.min(IDLE_MS, intervalMs);
-      begin();
-      return stepMs;
-    }
+  /** Returns the key of a row with large values, at which the slice ends. */
+  const slice = (limit: number, isOver: () => boolean): Key | null => {
     if (unchecked.length === 0) {
-      const rows = scan.next(STEP_ROWS);
+      const rows = scan?.next(limit) ?? null;
       if (rows === null) {
         scan = null;
         comparing = true;
         mismatchesBefore = trees.mismatches;
         trees.startScrub();
-        return stepMs;
-      }
-      unchecked = [...rows];
+      } else unchecked = [...rows];
     }
-    for (let row = unchecked[0]; row !== undefined; row = unchecked[0]) {
-      const startMs = r.env.clock.monotonicMs();
-      const hadLargeValues = await checkRow(r, figures, row);
-      unchecked.shift();
-      if (hadLargeValues) {
-        return stepMs + dutyPauseMs(r.env.clock.monotonicMs() - startMs, DUTY_SHARE);
-      }
+    for (let row = unchecked[0]; row !== undefined; row = isOver() ? undefined : unchecked[0]) {
+      const key = keyOf(r, row.namespace, row.keyBytes);
+      const state = key === null ? "unknown" : r.store.checkRow(key);
+      const found = key !== null && state === "sound" ? r.store.peek(key) : null;
+      if (found?.state === "record" && largeBytesOf(found.record) > 0) return key;
+      checked(state);
     }
-    return stepMs;
+    return null;
+  };
+  const checked = (state: ReturnType<Deps["store"]["checkRow"]>): void => {
+    const row = unchecked.shift() as PlacedRow;
+    if (state === "healed") figures.rowsHealed++;
+    else if (state === "unknown" || row.state === "unknown") {
+      figures.rowsUnreadable++;
+      noteUnreadable(r, row);
+    }
+  };
+  const step = async (): Promise<number> => {
+    if (comparing) {
+      if (!trees.isBuilding) end();
+      return POLL_MS;
+    }
+    if (scan === null) {
+      if (trees.state !== "built" || !isDue(r, intervalMs)) return Math.min(IDLE_MS, intervalMs);
+      begin();
+    }
+    if (r.env.clock.monotonicMs() - beganMs > intervalMs) r.scheduler.noteBehind();
+    const large = await r.scheduler.run("scrub", slice);
+    if (large === null) return 0;
+    await scrubValues(r.store, large);
+    checked(r.store.checkRow(large));
+    return 0;
   };
   return { name: "scrub", step: () => orLater(step) };
 }
@@ -98,23 +110,6 @@ async function orLater(step: () => Promise<number>): Promise<number> {
     if (error instanceof DiskFullError) return FULL_MS;
     throw error;
   }
-}
-
-/** Returns true if it read large values. */
-async function checkRow(r: Deps, figures: AntiEntropyFigures, row: PlacedRow): Promise<boolean> {
-  const key = keyOf(r, row.namespace, row.keyBytes);
-  let state = key === null ? "unknown" : r.store.checkRow(key);
-  let hadLargeValues = false;
-  if (key !== null && state === "sound") {
-    hadLargeValues = await scrubValues(r.store, key);
-    if (hadLargeValues) state = r.store.checkRow(key);
-  }
-  if (state === "healed") figures.rowsHealed++;
-  else if (state === "unknown" || row.state === "unknown") {
-    figures.rowsUnreadable++;
-    noteUnreadable(r, row);
-  }
-  return hadLargeValues;
 }
 
 /** A new node starts its interval now. So does a node whose last scrub is dated in the future. */

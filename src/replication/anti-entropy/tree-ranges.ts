@@ -1,13 +1,8 @@
 /** Reads this node's Merkle tree sums and rows for anti-entropy. Results never include uncommitted data. */
 import type { NamespaceId } from "../../core/base/ids.ts";
-import {
-  ANTI_ENTROPY_RANGE_ROWS_MAX,
-  ANTI_ENTROPY_SPLIT_ROWS,
-  SCAN_SLICE_ROWS,
-} from "../../core/base/limits.ts";
+import { ANTI_ENTROPY_RANGE_ROWS_MAX, ANTI_ENTROPY_SPLIT_ROWS } from "../../core/base/limits.ts";
 import { powerOfTwo } from "../../core/base/power-of-two.ts";
 import type { PositionCursor } from "../../env/disk.ts";
-import { nextTurn } from "../../env/worker.ts";
 import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { RowDigest } from "../../storage/contract/row-digest.ts";
 import { addDigests, ZERO_DIGEST } from "../../storage/trees/shard-tree.ts";
@@ -35,9 +30,9 @@ export interface ScanCount {
   readonly max?: number;
 }
 
-type Parts = Needs<"store" | "env" | "rebuild" | "membership">;
+type Parts = Needs<"store" | "env" | "rebuild" | "membership" | "scheduler">;
 
-/** Up to `limit` rows of the policy (or one slice more) in ring order. Yields to the event loop after each slice. */
+/** Up to `limit` rows of the policy (or one slice more) in ring order. */
 export async function rowsOfRange(
   r: Parts,
   trees: Trees,
@@ -50,22 +45,15 @@ export async function rowsOfRange(
   const to = range.from + powerOfTwo(POSITION_BITS - range.bits);
   let after: PositionCursor | null = null;
   for (;;) {
-    const from: PositionCursor | null = after;
-    const slice: PositionScanResponse = await committed(r, () =>
-      r.store.scanPositions({
-        from: range.from,
-        to,
-        after: from,
-        limit: Math.min(limit, SCAN_SLICE_ROWS),
-      }),
-    );
+    const slice: PositionScanResponse = await r.scheduler.run("anti-entropy", (fitting) => {
+      const scan = { from: range.from, to, after, limit: Math.min(limit, fitting) };
+      return committed(r, () => r.store.scanPositions(scan));
+    });
     for (const row of slice.rows) {
       if (row.state === "unknown") noteUnreadable(r, row);
       else if (policyOf(r, row.namespace) === policy)
         rows.push({ ...row, digest: trees.digestOf(row) });
     }
-    // Also after the last slice, because callers go through thousands of short ranges.
-    await nextTurn(r.env.clock);
     after = slice.next;
     scanned.rows += slice.rows.length;
     if (after === null || rows.length >= limit || scanned.rows >= (scanned.max ?? Infinity)) {

@@ -77,7 +77,8 @@ async function loadGroup(
       if (failure !== null) return;
       const given = group[index] as EntryToLoad;
       const isAtomic = r.membership.layout()?.namespaceById(given.key.namespace)?.kind === "atomic";
-      const failed = await (isAtomic ? loadAtomic(atomic, given) : loadEntry(r, reader, given));
+      const load = () => (isAtomic ? loadAtomic(atomic, given) : loadEntry(r, reader, given));
+      const failed = await r.scheduler.run("restore", load, "entry");
       failure ??= failed;
     },
     skip: () => {

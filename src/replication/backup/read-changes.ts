@@ -12,13 +12,12 @@ import {
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { recordBytes, withoutValues } from "../../core/records/record.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import { nextTurn } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import { notReady } from "../messages/refusals.ts";
 import type { Needs } from "../replica/context.ts";
 import { hintTarget, hintUsage, sideRowsIfHints } from "../replica/hint-rows.ts";
-import { committed, keyOf, noteUnreadable } from "../replica/rows.ts";
+import { keyOf, noteUnreadable } from "../replica/rows.ts";
 import {
   type Completeness,
   earlier,
@@ -37,6 +36,7 @@ import {
   type PositionResponse,
 } from "./increment-messages.ts";
 import {
+  backupSlice,
   isRebuilding,
   lackingShards,
   readOwnersOf,
@@ -66,7 +66,7 @@ export function incrementHandlers(r: ChangesDeps, guard: Guard): MessageHandlers
 export async function readPosition(r: ChangesDeps): Promise<PositionResponse> {
   const { store, graceMs } = r;
   if (!r.may.showRows) throw notReady("the database may be an old copy");
-  return await committed(r, () => ({
+  return await backupSlice(r, () => ({
     database: actorIdToHex(store.databaseId),
     sequence: store.lastSequence(),
     graceMs,
@@ -112,7 +112,7 @@ async function scanHints(
   let last = after;
   for (let count = 0; count < rowsMax; count += BACKUP_SLICE_HINTS) {
     const from = { namespace: last.namespace, bytes: last.keyBytes };
-    const rows = await committed(r, () => r.store.sideRowsAfter(from, BACKUP_SLICE_HINTS));
+    const rows = await backupSlice(r, () => r.store.sideRowsAfter(from, BACKUP_SLICE_HINTS));
     for (const { state, sideTable, key } of rows) {
       if (state !== "record") found.isDamaged = true;
       // A damaged key may be out of order, and must not turn the scan back.
@@ -120,7 +120,6 @@ async function scanHints(
       if (state === "record" && hintTarget(sideTable) !== null) found.names.push(last);
     }
     if (rows.length < BACKUP_SLICE_HINTS || found.isDamaged) return null;
-    await nextTurn(r.env.clock);
   }
   return last;
 }
@@ -145,11 +144,10 @@ async function scanRows(
       const from: KeyName = { namespace, keyBytes: start };
       // Even an empty namespace takes a turn. No key is empty, so this ends the page before the namespace.
       if (start === NO_BYTES && ++namespaces > CHANGES_SCAN_SLICES_MAX) return from;
-      const { rows, last } = await committed(r, () => slice(r, from, afterSequence));
+      const { rows, last } = await backupSlice(r, () => slice(r, from, afterSequence));
       for (const row of rows) addRow(r, layout, owned, row, found);
       // The rows of the other pass count too, so that both passes end at about the same key.
       count += rows.length;
-      await nextTurn(r.env.clock);
       if (last === null) break;
       const end = { namespace, keyBytes: last };
       if (compareKeys(end, from) < 0) {
@@ -203,9 +201,8 @@ export async function readKeyRows(
   let end: WindowRow | null = null;
   let bytes = 0;
   for (let at = 0; at < request.names.length && end === null; at += BACKUP_SLICE_ROWS) {
-    if (at > 0) await nextTurn(r.env.clock);
     const names = request.names.slice(at, at + BACKUP_SLICE_ROWS);
-    const found = await committed(r, () =>
+    const found = await backupSlice(r, () =>
       rowsOfKeys(r, layout, { ...request, names, bytesMax: request.bytesMax - bytes }),
     );
     rows.push(...found.rows);

@@ -14,7 +14,6 @@ import { recordBytes, withoutValues } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { PositionCursor } from "../../env/disk.ts";
-import { nextTurn } from "../../env/worker.ts";
 import type { PlacedRow } from "../../storage/contract/record-store.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import type { Needs } from "../replica/context.ts";
@@ -31,7 +30,7 @@ import {
 } from "./backup-messages.ts";
 
 export type WindowDeps = Needs<"env" | "may" | "membership" | "rebuild" | "self" | "store"> &
-  Needs<"underWay">;
+  Needs<"scheduler" | "underWay">;
 
 /** The next rows of one table. A row without `record` is not for this pass. */
 interface Slice {
@@ -76,13 +75,12 @@ export async function readWindow(
     ...(request.owned ? [] : hintTables).map(
       (name) => (after: PositionCursor) => hintSlice(r, name, after, request.to),
     ),
-    (after: PositionCursor) => rowSlice(r, layout, request, after),
+    (after: PositionCursor, limit: number) => rowSlice(r, layout, request, after, limit),
   ];
   const rows: WindowRow[] = [];
   let end: PositionCursor | null = null;
   let used = 0;
   for (const table of tables) {
-    if (table !== tables[0]) await nextTurn(r.env.clock);
     const read = await readTable(r, table, request, request.bytesMax / tables.length, rows);
     end = earlier(end, read.end, compareCursors);
     used = Math.max(used, read.used);
@@ -90,6 +88,11 @@ export async function readWindow(
   }
   rebuilding ||= isRebuilding(r);
   return { rows, end, usedPercent: Math.ceil(100 * used), rebuilding, lacking };
+}
+
+/** Reads durable rows when the scheduler allows it. */
+export function backupSlice<T>(r: WindowDeps, read: (rows: number) => T): Promise<T> {
+  return r.scheduler.run("backup", (rows) => committed(r, () => read(rows)));
 }
 
 export function isRebuilding({ may }: WindowDeps): boolean {
@@ -114,10 +117,10 @@ export function lackingShards(
   return lacking;
 }
 
-/** Appends to `rows` until the window or a limit ends. Yields between slices, so that clients are not held up. */
+/** Appends to `rows` until the window or a limit ends. */
 async function readTable(
   r: WindowDeps,
-  sliceAfter: (after: PositionCursor) => Slice,
+  sliceAfter: (after: PositionCursor, limit: number) => Slice,
   { after, rowsMax }: WindowRequest,
   bytesMax: number,
   rows: WindowRow[],
@@ -127,7 +130,9 @@ async function readTable(
   let isDamaged = false;
   for (let next = after; ; ) {
     const from = next;
-    const slice = await committed(r, () => sliceAfter(from));
+    const slice = await backupSlice(r, (fitting) =>
+      sliceAfter(from, Math.min(fitting, BACKUP_SLICE_ROWS)),
+    );
     isDamaged ||= slice.isDamaged === true;
     for (const { record, ...cursor } of slice.rows) {
       if (record !== undefined) rows.push({ ...cursor, record });
@@ -138,7 +143,6 @@ async function readTable(
       return { end: null, used: Math.max(count / rowsMax, bytes / bytesMax), isDamaged };
     }
     next = slice.next;
-    await nextTurn(r.env.clock);
   }
 }
 
@@ -163,9 +167,10 @@ function rowSlice(
   layout: ActiveLayout,
   request: WindowRequest,
   after: PositionCursor,
+  limit: number,
 ): Slice {
   const { to } = request;
-  const scan = r.store.scanPositions({ from: after.position, to, after, limit: BACKUP_SLICE_ROWS });
+  const scan = r.store.scanPositions({ from: after.position, to, after, limit });
   const rows: Slice["rows"][number][] = [];
   let bytes = 0;
   for (const row of scan.rows) {

@@ -22,7 +22,7 @@ import { SpareBudget } from "./spare-budget.ts";
 type Deps = RecordMerge &
   LocalRead &
   Needs<"adoptRefusal" | "clock" | "hints" | "isSilent" | "patienceMs" | "lag" | "region"> &
-  Needs<"sessionLostMs" | "sweeper" | "usualMs">;
+  Needs<"scheduler" | "sessionLostMs" | "sweeper" | "usualMs">;
 
 /** One get in this many asks every owner, so that a replica too far away for any quorum is repaired too. */
 const ASK_ALL_ONE_IN = 16;

@@ -10,10 +10,8 @@
 import type { NodeId } from "../../core/base/ids.ts";
 import {
   HANDOFF_BYTES_AT_ONCE,
-  HANDOFF_BYTES_PER_SECOND,
   HANDOFF_REMEMBERED_MAX,
   HANDOFF_ROWS_AT_ONCE,
-  HANDOFF_ROWS_PER_SECOND,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { DiskFullError, type PositionCursor, type SideTableUsage } from "../../env/disk.ts";
@@ -24,9 +22,7 @@ import { decodeHintNote } from "../replica/hint-note.ts";
 import { hintTarget, isCorruptName } from "../replica/hint-rows.ts";
 import { type Delivery, deliverHint } from "./handoff-row.ts";
 
-type Deps = RecordMerge &
-  RowJudge &
-  Needs<"actors" | "adoptRefusal" | "hints" | "lag" | "region" | "threadShare">;
+type Deps = RecordMerge & RowJudge & Needs<"actors" | "adoptRefusal" | "hints" | "lag" | "region">;
 
 /** The poll interval while no hint is due. */
 const IDLE_MS = 250;
@@ -114,21 +110,35 @@ class Handoff {
       sideTable.passBeganMs = beganMs;
       sideTable.hasMoved = false;
     }
-    const limit = rowsAtOnce(usage);
-    const { rows, next } = this.#r.store.scanSideTable(name, sideTable.cursor, limit);
+    const { rows, next } = await this.#scan(name, sideTable.cursor, rowsAtOnce(usage));
     const hints = rows.filter((row) => row.state === "record");
-    // Keep the large values, because the rows may be replaced or dropped while in flight.
-    for (const { record } of hints) this.#r.underWay.keep(record, beganMs + this.#r.lifeMs);
     if (!(await this.#areDurable(hints))) return RETRY_MS;
     sideTable.cursor = next;
     if (this.#r.store.mayCommit) this.#dropUnreadable(name, sideTable, rows);
     const verdicts = await this.#deliver(layout, sideTable, hints);
     if (this.#isStopping()) return IDLE_MS;
-    await this.#r.store.whenMayCommit(() => this.#drop(layout, name, sideTable, verdicts));
-    const nowMs = this.#r.env.clock.monotonicMs();
-    this.#schedule(sideTable, verdicts, nowMs);
-    if (this.#r.threadShare.isIdle) return 1;
-    return Math.max(1, paceMs(hints) - (nowMs - beganMs));
+    const drop = (): void => this.#drop(layout, name, sideTable, verdicts);
+    await this.#r.store.whenMayCommit(() => this.#r.scheduler.runNow("handoff", drop, "hints"));
+    this.#schedule(sideTable, verdicts, this.#r.env.clock.monotonicMs());
+    return 0;
+  }
+
+  async #scan(name: string, after: PositionCursor | null, limit: number) {
+    const { env, lifeMs, scheduler, store, underWay } = this.#r;
+    const found = { rows: [] as SideRowFound[], next: after };
+    let left = limit;
+    do {
+      await scheduler.run("handoff", (fitting) => {
+        const { rows, next } = store.scanSideTable(name, found.next, Math.min(fitting, left));
+        // Keep the large values, because the rows may be replaced or dropped while in flight.
+        for (const row of rows)
+          if (row.state === "record") underWay.keep(row.record, env.clock.monotonicMs() + lifeMs);
+        found.rows.push(...rows);
+        found.next = next;
+        left -= fitting;
+      });
+    } while (found.next !== null && left > 0);
+    return found;
   }
 
   /** A hint is never sent before its commit: if a full disk rolls it back, later writes reuse its dots. */
@@ -343,15 +353,4 @@ class Handoff {
 function rowsAtOnce({ rows, bytes }: SideTableUsage): number {
   const fitting = Math.floor((HANDOFF_BYTES_AT_ONCE * rows) / Math.max(1, bytes));
   return Math.max(1, Math.min(HANDOFF_ROWS_AT_ONCE, fitting));
-}
-
-/** How long these hints must take at the rate limit. */
-function paceMs(hints: readonly SideRecord[]): number {
-  let bytes = 0;
-  for (const { record } of hints) for (const { valueBytes } of record.siblings) bytes += valueBytes;
-  const seconds = Math.max(
-    hints.length / HANDOFF_ROWS_PER_SECOND,
-    bytes / HANDOFF_BYTES_PER_SECOND,
-  );
-  return Math.ceil(seconds * 1000);
 }

@@ -9,7 +9,6 @@ import type { Key } from "../../core/base/key.ts";
 import {
   LARGE_VALUE_BYTES,
   REAP_KEYS_MAX,
-  REAP_STEP_PAUSE_MIN_MS,
   REQUEST_TIMEOUT_DEFAULT_MS,
 } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
@@ -18,7 +17,7 @@ import { freed, isFreeable } from "../../core/records/freed.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import { DiskFullError } from "../../env/disk.ts";
-import { dutyPauseMs, type Worker } from "../../env/worker.ts";
+import type { Worker } from "../../env/worker.ts";
 import { ask } from "../messages/ask.ts";
 import { checkedLayout, type Guard } from "../messages/declaration.ts";
 import type { Needs, RowJudge } from "../replica/context.ts";
@@ -28,9 +27,6 @@ import { type ExpiredRow, FREE_ASK, FREE_DO, type FreeMessage } from "./free-mes
 import { isDamage } from "./gone-namespaces.ts";
 import { REMOVED_BYTES_MAX, valueBytesOf } from "./reap-acts.ts";
 
-/** Rows per step, which takes a few ms. Most are tombstones or another node's to free. */
-const STEP_ROWS = 512;
-const DUTY_SHARE = 0.1;
 /** Passes that begin in the time for which a value is kept. */
 const PASSES_PER_KEPT = 10;
 const PASS_PAUSE_MIN_MS = 200;
@@ -94,15 +90,17 @@ export class ExpiredValues implements Worker {
     const cursor = this.#cursors.shift();
     if (cursor === undefined) return Math.max(1, this.#nextPassMs - beganMs);
     try {
-      const due = this.#scan(layout, cursor);
-      const scanMs = r.env.clock.monotonicMs() - beganMs;
+      const due = await r.scheduler.run(
+        "reaper",
+        (rows) => this.#scan(layout, cursor, rows),
+        this.name,
+      );
       if (due.length > 0) await this.#round(layout, cursor.namespace, due);
-      return Math.max(REAP_STEP_PAUSE_MIN_MS, dutyPauseMs(scanMs, DUTY_SHARE));
     } catch (error) {
       // The next pass finds these rows again.
-      if (error instanceof DiskFullError || isDamage(error)) return REAP_STEP_PAUSE_MIN_MS;
-      throw error;
+      if (!(error instanceof DiskFullError || isDamage(error))) throw error;
     }
+    return 0;
   }
 
   #beginPasses(layout: ActiveLayout): void {
@@ -115,9 +113,9 @@ export class ExpiredValues implements Worker {
   }
 
   /** Returns at most one round's worth of rows, and queues the rest of the namespace. */
-  #scan(layout: ActiveLayout, { namespace, start }: Cursor): DueRow[] {
+  #scan(layout: ActiveLayout, { namespace, start }: Cursor, limit: number): DueRow[] {
     const { r, keptMs } = this.#parts;
-    const request = { namespace, start, end: null, reverse: false, limit: STEP_ROWS };
+    const request = { namespace, start, end: null, reverse: false, limit };
     const nowMs = r.clock.nowForExpiryMs();
     const due: DueRow[] = [];
     let bytes = 0;
@@ -131,7 +129,7 @@ export class ExpiredValues implements Worker {
           bytes += Math.min(valueBytesOf(head), LARGE_VALUE_BYTES);
         }
       }
-      if (at + 1 < STEP_ROWS && due.length < REAP_KEYS_MAX && bytes < REMOVED_BYTES_MAX) continue;
+      if (at + 1 < limit && due.length < REAP_KEYS_MAX && bytes < REMOVED_BYTES_MAX) continue;
       this.#cursors.push({ namespace, start: keyAfter(row.keyBytes) });
       break;
     }

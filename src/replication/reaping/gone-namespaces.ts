@@ -1,6 +1,6 @@
 import { keyAfter } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
-import { REAP_STEP_PAUSE_MIN_MS, REAP_STEP_ROWS } from "../../core/base/limits.ts";
+import { REAP_STEP_ROWS } from "../../core/base/limits.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { SqliteError } from "../../env/sqlite.ts";
 import type { Worker } from "../../env/worker.ts";
@@ -8,8 +8,6 @@ import { type Reaping, removeGone } from "./reap-acts.ts";
 
 /** How often to poll for a new layout. */
 const REST_MS = 2_000;
-/** Namespaces looked up per step. Almost all of them need no work. */
-const STEP_NAMESPACES = 128;
 const START = new Uint8Array(0);
 
 /**
@@ -30,19 +28,28 @@ export class GoneNamespaces implements Worker {
     this.#reaping = reaping;
   }
 
-  step(): Promise<number> {
+  async step(): Promise<number> {
+    const { membership, scheduler, store } = this.#reaping.r;
+    if (this.#passed === null && membership.layout() === this.#layout) return REST_MS;
+    await scheduler.turn("reaper");
+    return store.whenMayCommit(() =>
+      scheduler.runNow("reaper", (rows) => this.#slice(rows), this.name),
+    );
+  }
+
+  #slice(rows: number): number {
     // Undefined while this node's layout is unconfirmed.
     const layout = this.#reaping.r.membership.layout();
-    if (layout === undefined) return Promise.resolve(REST_MS);
+    if (layout === undefined) return REST_MS;
     if (this.#passed === null && layout !== this.#layout) {
       this.#layout = layout;
       this.#passed = 0;
     }
-    for (let i = 0; i < STEP_NAMESPACES && this.#passed !== null; i++) {
-      if (this.#clear()) break;
+    for (let i = 0; i < rows && this.#passed !== null; i++) {
+      if (this.#clear(Math.min(rows, REAP_STEP_ROWS))) break;
       this.#passed = this.#seek(layout, this.#passed);
     }
-    return Promise.resolve(this.#passed === null ? REST_MS : REAP_STEP_PAUSE_MIN_MS);
+    return this.#passed === null ? REST_MS : 0;
   }
 
   /** Ids are sparse, so this asks the store for the next one that has rows. Null at the end. */
@@ -61,11 +68,11 @@ export class GoneNamespaces implements Worker {
   }
 
   /** Removes some rows of the deleted namespace. False when there are no more. */
-  #clear(): boolean {
+  #clear(limit: number): boolean {
     const clearing = this.#clearing;
     if (clearing === null) return false;
     try {
-      const request = { ...clearing, end: null, reverse: false, limit: REAP_STEP_ROWS };
+      const request = { ...clearing, end: null, reverse: false, limit };
       const { rows } = this.#reaping.r.store.scanHeads(request);
       const last = rows.at(-1);
       if (last !== undefined) {

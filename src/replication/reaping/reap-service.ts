@@ -13,7 +13,8 @@ export function reapHandlers(reaping: Reaping, guard: Guard): MessageHandlers {
       items.map((item) => judge(reaping, checkedLayout(r), item)),
     ),
     guard.serve(REAP_DO, ({ items, actors }) => {
-      const { done, sequences } = reapHere(reaping, checkedLayout(r), items, actors);
+      const reap = () => reapHere(reaping, checkedLayout(r), items, actors);
+      const { done, sequences } = r.scheduler.runNow("reaper", reap, "round");
       if (sequences.every((sequence) => r.store.isDurable(sequence))) return done;
       return r.store.whenAllDurable(sequences).then(() => done);
     }),

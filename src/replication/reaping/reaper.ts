@@ -15,8 +15,6 @@ import {
   QUIET_LIVES,
   REAP_KEYS_MAX,
   REAP_ROUND_LIVES,
-  REAP_STEP_PAUSE_MIN_MS,
-  REAP_STEP_PAUSE_MS,
   REAP_STEP_ROWS,
   REQUEST_TIMEOUT_DEFAULT_MS,
 } from "../../core/base/limits.ts";
@@ -63,6 +61,8 @@ const POSTPONED_PAUSE_MS = 10_000;
 const WALKS_PER_GRACE = 24;
 const WALK_PAUSE_MIN_MS = 100;
 const WALK_PAUSE_MAX_MS = 3_600_000;
+/** A large node with nothing due rests longer, so that its walks take about 1 % of the time. */
+const REST_PER_ROW_MS = 1;
 
 interface DueItem extends ReapItem {
   /** The size of its values. */
@@ -85,6 +85,8 @@ export class Reaper implements Worker {
   /** The number of removed members at the last check. */
   #removed = 0;
   #restUntilMs = 0;
+  /** Rows that this walk has checked since its last round. */
+  #rowsInVain = 0;
   #postponed: ReaperStatus["postponed"] = null;
   #kept: Partial<Record<ReapResponse, number>> = {};
   #keptBefore: Partial<Record<ReapResponse, number>> = {};
@@ -126,12 +128,16 @@ export class Reaper implements Worker {
       this.#hasExchanged = true;
     }
     // A step scans more rows than a round takes, so do not scan while a full round is waiting.
-    const dueBefore = this.#due.length;
-    if (!this.#isWalked && !this.#isFull) this.#walk(layout);
-    let found = this.#due.length - dueBefore;
+    await r.store.whenMayCommit(() => undefined);
+    await r.scheduler.run("reaper", (rows) => {
+      if (!this.#isWalked && !this.#isFull && r.membership.layout() === layout)
+        this.#walk(layout, Math.min(rows, REAP_STEP_ROWS));
+    });
+    if (r.membership.layout() !== layout) return 0;
     if (this.#due.length > 0 && (this.#isWalked || this.#isFull)) {
       const items = this.#takeRound();
-      found = Math.max(found, items.length);
+      if (nowMs - this.#restUntilMs > this.#walkPauseMs) r.scheduler.noteBehind();
+      this.#rowsInVain = 0;
       const blocker = await this.#round(layout, items);
       if (blocker !== null) {
         // The next round judges these records again.
@@ -140,16 +146,16 @@ export class Reaper implements Worker {
       }
       this.#postponed = null;
     }
-    if (!this.#isWalked || this.#due.length > 0) {
-      return Math.max(REAP_STEP_PAUSE_MIN_MS, REAP_STEP_PAUSE_MS / (1 + found));
-    }
+    if (!this.#isWalked || this.#due.length > 0) return 0;
     // The walk is complete, and every member has responded.
     this.#postponed = null;
     this.#isWalked = false;
     this.#hasExchanged = false;
     this.#keptBefore = this.#kept;
     this.#kept = {};
-    return this.#rest(this.#walkPauseMs);
+    const restMs = Math.min(this.#rowsInVain * REST_PER_ROW_MS, this.#reaping.graceMs);
+    this.#rowsInVain = 0;
+    return this.#rest(Math.max(this.#walkPauseMs, restMs));
   }
 
   /**
@@ -189,13 +195,14 @@ export class Reaper implements Worker {
   }
 
   /** Scans the next rows and collects those that are due. */
-  #walk(layout: ActiveLayout): void {
+  #walk(layout: ActiveLayout, limit: number): void {
     const { rows, next } = this.#reaping.r.store.scanPositions({
       from: 0,
       to: RING_POSITIONS,
       after: this.#cursor,
-      limit: REAP_STEP_ROWS,
+      limit,
     });
+    this.#rowsInVain += rows.length;
     // Remove rows of deleted namespaces first. If one step cannot remove them all, the next one rescans from here.
     if (!removeGone(this.#reaping, rows)) return;
     const actors = actorsInUse(this.#reaping.r, layout);
@@ -276,7 +283,8 @@ export class Reaper implements Worker {
     // If this fails, only this node has the records. Anti-entropy spreads them again and the next walk retries.
     await r.store.whenMayCommit(async () => {
       if (isVoid()) return;
-      await r.store.whenAllDurable(reapHere(this.#reaping, layout, items, actors).sequences);
+      const reap = () => reapHere(this.#reaping, layout, items, actors);
+      await r.store.whenAllDurable(r.scheduler.runNow("reaper", reap, "round").sequences);
     });
     return null;
   }

@@ -44,7 +44,6 @@ type Deps = RowJudge & Needs<"adoptRefusal" | "channel" | "lifeMs" | "rebuild" |
 const IDLE_MS = 1_000;
 /** The pause before retrying rows that still wait for an owner. */
 const RETRY_MS = 1_000;
-const BETWEEN_STEPS_MS = 5;
 
 export function restoredHandlers(r: Deps, horizons: Horizons, guard: Guard): MessageHandlers {
   return [
@@ -102,18 +101,22 @@ export class RestoredWorker implements Worker {
   }
 
   async step(): Promise<number> {
-    const { store } = this.#r;
+    const { store, scheduler } = this.#r;
     if (store.isRestoring) {
-      store.drainRestored(RESTORED_KEYS_AT_ONCE);
+      const drain = (rows: number) => store.drainRestored(Math.min(rows, RESTORED_KEYS_AT_ONCE));
+      const before = store.lastSequence();
+      await scheduler.run("restore", drain);
       await store.whenDurable(store.lastSequence());
-      return BETWEEN_STEPS_MS;
+      // No row moves while too many commits wait for an fsync.
+      return store.lastSequence() === before ? 1 : 0;
     }
     if (!store.sideTableUsage().has(RESTORED_SIDE_TABLE)) return IDLE_MS;
     const layout = this.#r.membership.layout();
     if (layout?.member(this.#r.self) === undefined) return RETRY_MS;
     if (this.#cursor === null && !this.#begin(layout)) return RETRY_MS;
-    await this.#decide(layout, this.#withoutWaiting(layout, this.#next()));
-    return this.#cursor === null ? RETRY_MS : BETWEEN_STEPS_MS;
+    const rows = await scheduler.run("restore", (_, isOver) => this.#next(isOver), this.name);
+    await this.#decide(layout, this.#withoutWaiting(layout, rows));
+    return this.#cursor === null ? RETRY_MS : 0;
   }
 
   /**
@@ -143,7 +146,7 @@ export class RestoredWorker implements Worker {
   }
 
   /** The next readable rows of the side table, read one at a time because many large rows may not fit in memory. */
-  #next(): SideRecord[] {
+  #next(isOver: () => boolean): SideRecord[] {
     const readable: SideRecord[] = [];
     let bytes = 0;
     for (let i = 0; i < RESTORED_KEYS_AT_ONCE && bytes < RESTORED_BYTES_AT_ONCE; i++) {
@@ -160,6 +163,7 @@ export class RestoredWorker implements Worker {
           if (largeValueOf(sibling) === null) bytes += sibling.valueBytes;
         }
       }
+      if (isOver()) break;
     }
     return readable;
   }

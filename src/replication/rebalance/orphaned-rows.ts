@@ -12,6 +12,7 @@ import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Shard } from "../../core/layout/shard-owners.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import { DiskFullError, type PositionCursor } from "../../env/disk.ts";
+import type { Work } from "../../env/scheduler.ts";
 import { inTurns, type Worker } from "../../env/worker.ts";
 import type { PositionScanResponse } from "../../storage/contract/record-store.ts";
 import type { Trees } from "../../storage/trees/trees.ts";
@@ -158,7 +159,7 @@ export class OrphanedRows implements Worker {
     const sets = layout.owners(shard.policy, shard.partition).writes;
     let after: PositionCursor | null = null;
     while (range !== undefined) {
-      const slice: PositionScanResponse = await r.threadShare.run((limit) =>
+      const slice: PositionScanResponse = await r.scheduler.run(this.#work, (limit) =>
         committed(r, () => r.store.scanPositions({ ...range, after, limit })),
       );
       if (this.#isOver(layout)) return;
@@ -223,9 +224,18 @@ export class OrphanedRows implements Worker {
     }
     await Promise.all([...byOwner].map(([owner, owned]) => this.#give(layout, owner, owned)));
     this.#kept += rows.length;
-    await r.threadShare.inSlices(rows, (slice) =>
-      r.store.whenMayCommit(() => this.#drop(layout, slice)),
-    );
+    for (const left = [...rows]; left.length > 0; ) {
+      const drop = (count: number): void => this.#drop(layout, left.splice(0, count));
+      await r.scheduler.turn(this.#work);
+      await r.store.whenMayCommit(() => r.scheduler.runNow(this.#work, drop, "drop"));
+    }
+  }
+
+  /** An operator waits for a node that is leaving. */
+  get #work(): Work {
+    const { membership, self } = this.#parts.r;
+    const isLeaving = membership.layout()?.document.change?.leaving.some(({ id }) => id === self);
+    return isLeaving ? "drain" : "orphaned-rows";
   }
 
   /** Removes the rows that enough owners hold. */

@@ -79,7 +79,7 @@ export function createShardTransfer(options: ShardTransferOptions): ShardTransfe
     parts.bytesThrottle.setRate(bytesPerSecond);
     parts.rowsThrottle.setRate(bytesPerSecond / COPY_ROW_BYTES);
     // An operator who asks for more than the default accepts slower requests.
-    r.threadShare.setUrgency(bytesPerSecond / COPY_BYTES_PER_SECOND);
+    r.scheduler.urgency = Math.max(1, bytesPerSecond / COPY_BYTES_PER_SECOND);
   };
   setCopyRate(rate);
 

@@ -28,7 +28,7 @@ import { routeOf } from "../routing/route.ts";
 import { stillOwns } from "../routing/still-owns.ts";
 import { mergeShown } from "../values/merge-shown.ts";
 
-type Deps = RecordMerge & Needs<"refreshLayout" | "threadShare">;
+type Deps = RecordMerge & Needs<"refreshLayout" | "scheduler">;
 
 const FETCHES_AT_ONCE = 16;
 /** The most rows to retry one by one. Beyond that, a full rescan of the peer takes fewer messages. */
@@ -149,7 +149,7 @@ async function notHeld(
     return head === null || !holdsDurably(r, key, decodeHead(head));
   };
   const wanted: ScanRow[] = [];
-  await r.threadShare.inSlices(rows, (slice) => {
+  await r.scheduler.inSlices("recovery", rows, (slice) => {
     wanted.push(...slice.filter(isWanted));
   });
   return wanted;

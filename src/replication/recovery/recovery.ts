@@ -15,7 +15,7 @@ import { mergeShown } from "../values/merge-shown.ts";
 import { introduce } from "./introduction.ts";
 import { allOf, mergeRanges, readFrom } from "./recovery-scan.ts";
 
-type Deps = RecordMerge & Needs<"actors" | "rebuild" | "refreshLayout" | "threadShare">;
+type Deps = RecordMerge & Needs<"actors" | "rebuild" | "refreshLayout" | "scheduler">;
 
 const IDLE_MS = 1_000;
 const AFTER_FAILURE_MS = 500;

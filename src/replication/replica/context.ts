@@ -10,6 +10,7 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { HybridClock } from "../../core/records/clock.ts";
 import type { Stamp } from "../../core/records/version.ts";
 import type { DeadlineEnv } from "../../env/env.ts";
+import type { Scheduler } from "../../env/scheduler.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
 import type { ActorBook } from "./actor-book.ts";
 import type { Counters } from "./counters.ts";
@@ -20,7 +21,6 @@ import type { RebuildState } from "./rebuild-state.ts";
 import type { Replica } from "./replica.ts";
 import type { RestoreGaps } from "./restore-gaps.ts";
 import type { Sweeper } from "./sweeper.ts";
-import type { ThreadShare } from "./thread-share.ts";
 import type { ValuesUnderWay } from "./values-under-way.ts";
 
 export interface Replication {
@@ -36,8 +36,7 @@ export interface Replication {
   readonly time: TimeSource;
   readonly sweeper: Sweeper;
   readonly counters: Counters;
-  /** Schedules rebalancing and repair around client requests. */
-  readonly threadShare: ThreadShare;
+  readonly scheduler: Scheduler;
   /** The shards and rows that this node has lost and is rebuilding. `may` gives the consequences. */
   readonly rebuild: RebuildState;
   /** The shards that this node has yet to copy. `may` gives the consequences. */
@@ -99,7 +98,7 @@ export type RecordSend = Needs<"channel" | "env" | "membership" | "store" | "und
 export type RecordMerge = RecordSend & Needs<"counters" | "lifeMs" | "replica" | "self">;
 /** To decide whether a row may be reaped. */
 export type RowJudge = Needs<
-  "clock" | "counters" | "env" | "may" | "membership" | "self" | "store"
+  "clock" | "counters" | "env" | "may" | "membership" | "scheduler" | "self" | "store"
 >;
 
 /** Adopts a peer's reap horizons for the shards that both own. False if it did not respond. */

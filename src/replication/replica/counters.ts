@@ -77,3 +77,8 @@ export type Counters = Counts<typeof COUNTED>;
 export function newCounters(): Counters {
   return zeros(COUNTED);
 }
+
+/** The requests that this node has served, as a coordinator or as a replica. */
+export function requestsOf({ gets, puts, lists, replicaReads, replicaWrites }: Counters): number {
+  return gets + puts + lists + replicaReads + replicaWrites;
+}

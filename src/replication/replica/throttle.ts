@@ -8,16 +8,13 @@ const WAIT_STEP_MS = 5_000;
 /** Rate limiter for a background worker. The worker reports its usage afterwards and waits before it does more. */
 export class Throttle {
   readonly #clock: Clock;
-  readonly #isLifted: () => boolean;
   #perSecond: number;
   /** When the usage so far is paid off, on the monotonic clock. */
   #paidMs = Number.NEGATIVE_INFINITY;
 
-  /** Usage is free while `isLifted`. */
-  constructor(clock: Clock, perSecond: number, isLifted: () => boolean = () => false) {
+  constructor(clock: Clock, perSecond: number) {
     this.#clock = clock;
     this.#perSecond = perSecond;
-    this.#isLifted = isLifted;
   }
 
   /** How much one message should use, from 1 to `most`. */
@@ -38,7 +35,6 @@ export class Throttle {
   }
 
   used(amount: number): void {
-    if (this.#isLifted()) return;
     const start = Math.max(this.#paidMs, this.#clock.monotonicMs());
     this.#paidMs = start + (amount * 1000) / this.#perSecond;
   }

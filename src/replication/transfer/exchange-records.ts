@@ -110,7 +110,7 @@ async function pullSome(
     );
     const foreign = found.filter(({ record }) => hasForeignValue(record));
     const complete = found.filter(({ record }) => !hasForeignValue(record));
-    await r.threadShare.inSlices(complete, async (slice) => {
+    await r.scheduler.inSlices("receive-rows", complete, async (slice) => {
       // The keys of records that waited too long may have been reaped since. The next round fetches them again.
       if (r.env.clock.monotonicMs() > diesMs) return;
       await r.store.whenAllDurable(slice.map(({ key, record }) => merge(key, record)));
@@ -131,8 +131,6 @@ async function pullLarge(
   const { key, record } = incoming;
   const bytes = largeBytesOf(record);
   await bytesThrottle.wait();
-  await r.threadShare.largeValues.wait();
-  r.threadShare.largeValues.used(bytes);
   try {
     await withOwnValues(r, incoming, (own) =>
       stillOwns(r, key) ? r.store.whenDurable(merge(key, own)) : undefined,
@@ -177,11 +175,10 @@ async function pushSome(
     // Throttle before reading the rows: during a long wait, a record held in memory may be reaped everywhere else.
     await bytesThrottle.wait();
     await rowsThrottle.wait();
-    await r.threadShare.largeValues.wait();
     const records: PushedRecord[] = [];
     let bytes = 0;
     const sequences: number[] = [];
-    await r.threadShare.run((rows) => {
+    await r.scheduler.run("send-rows", (rows) => {
       for (; at < keys.length && records.length < Math.max(rows, PUSH_ROWS_MIN); at++) {
         const key = keys[at] as Key;
         const found = r.store.peek(key);
@@ -189,7 +186,6 @@ async function pushSome(
         bytes += recordBytes(found.record);
         if (records.length > 0 && bytes > ANTI_ENTROPY_MESSAGE_BYTES) break;
         r.underWay.keep(found.record, r.env.clock.monotonicMs() + r.lifeMs);
-        r.threadShare.largeValues.used(largeBytesOf(found.record));
         sequences.push(found.sequence);
         records.push({ key, record: found.record });
       }

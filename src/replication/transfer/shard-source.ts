@@ -113,7 +113,7 @@ async function readPage(
     if (after !== null && after.position >= to) continue;
     let at: PositionCursor | null = after !== null && after.position >= from ? after : null;
     do {
-      const slice: Slice = await r.threadShare.run((limit, isOver) => {
+      const slice: Slice = await r.scheduler.run("send-rows", (limit, isOver) => {
         refuseIfStopping({ isStopping });
         const scan = { from, to, after: at, limit };
         return committed(r, () => readSlice(r, policy, scan, wantsBody, budget, isOver));

@@ -29,11 +29,11 @@ export async function takeRows(
   const { r, figures, rowsThrottle } = parts;
   const lacking = new Map<ShardRow, Key>();
   let changed = 0;
-  await r.threadShare.inTimedSlices(rows, async (slice, taken) => {
+  await r.scheduler.inSlices("receive-rows", rows, async (slice, from) => {
     const merged = await takeSlice(parts, peer, slice, diesMs, lacking);
     changed += merged;
     figures.rowsReceived += merged;
-    onProgress((taken() - lacking.size) / rows.length);
+    onProgress((from + slice.length - lacking.size) / rows.length);
   });
   const keys = [...lacking.values()];
   const sized = expecting(peer, lacking.keys());
@@ -45,7 +45,7 @@ export async function takeRows(
   }
   onProgress(1);
   const missing = new Map<ShardRow, Key>();
-  await r.threadShare.inSlices([...lacking.keys()], async (slice) => {
+  await r.scheduler.inSlices("receive-rows", [...lacking.keys()], async (slice) => {
     await takeSlice(parts, peer, slice, Number.NEGATIVE_INFINITY, missing);
   });
   return { missing, changed };

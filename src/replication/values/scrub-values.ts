@@ -4,11 +4,11 @@ import { largeValueOf } from "../../core/records/large-value.ts";
 import { DamagedValueError } from "../../storage/contract/large-values.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
 
-/** Reads a row's large values; false if it has none. As on any read, a damaged value marks the row unknown. */
+/** Reads a row's large values. As on any read, a damaged value marks the row unknown. */
 export async function scrubValues(
   store: Pick<RecordStore, "read" | "values">,
   key: Key,
-): Promise<boolean> {
+): Promise<void> {
   const found = store.read(key);
   const siblings = found.state === "record" ? found.record.siblings : [];
   const held = siblings.flatMap((sibling) => {
@@ -27,5 +27,4 @@ export async function scrubValues(
   } finally {
     for (const { release } of held) release();
   }
-  return held.length > 0;
 }

@@ -303,13 +303,12 @@ export class CommitBatch {
   }
 
   /** One step of disk maintenance, which blocks if it has to write. None while an fsync is under way. See Disk.tidy. */
-  tidy(pages: number, onCommitted?: () => void): boolean {
+  tidy(pages: number): boolean {
     if (this.#closed) return false;
     if (this.#disk.tidy === undefined) return !this.end();
     // The step may make a commit that is not counted here.
     if (this.#syncs.isBusy || this.#syncs.commitsLeft < UNSYNCED_COMMITS_MAX - 1) return true;
     this.commitOpen();
-    onCommitted?.();
     try {
       return this.#disk.tidy(pages);
     } catch (error) {

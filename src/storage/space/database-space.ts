@@ -83,8 +83,8 @@ export class DatabaseSpace {
     // Finish a renewal even if the free pages are reused meanwhile: it tracks every change until it ends.
     if (this.#renewal?.isUnderWay === true) return this.#renew(pages, all - free);
     if (this.isPointerMapDamaged && this.#renew(pages, all - free)) return true;
-    const parts = this.#isReleasing ? FREE_PARTS * 4 : FREE_PARTS;
-    this.#isReleasing = free >= FREE_PAGES_MIN && free * parts >= all;
+    const weighted = this.#isReleasing ? 4 * free : free;
+    this.#isReleasing = weighted >= FREE_PAGES_MIN && weighted * FREE_PARTS >= all;
     if (!this.#isReleasing) return false;
     // Files from the first releases have no pointer map, without which no page can be moved.
     if (numberIn(this.#autoVacuum) === 0) return this.#renew(pages, all - free);

@@ -212,6 +212,10 @@ export class Trees implements RowObserver {
     this.#onWork();
   }
 
+  get isScrubbing(): boolean {
+    return this.#build?.compares === true;
+  }
+
   get isBuilding(): boolean {
     return this.#build !== null;
   }

@@ -3,14 +3,13 @@ import type { Hasher } from "../../core/base/hasher.ts";
 import { parseNamespaceId } from "../../core/base/ids.ts";
 import { type Key, makeKey } from "../../core/base/key.ts";
 import { PIECE_BYTES } from "../../core/base/limits.ts";
+import type { Scheduler } from "../../env/scheduler.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import type { Worker } from "../../env/worker.ts";
 import { HEADER_BYTES, lastPieceOf, readFileHeader } from "./piece-format.ts";
 import { readPiece } from "./read-piece.ts";
 
 const REST_MS = 500;
-/** The pause between two steps of a full sweep. */
-const PAUSE_MS = 10;
 const FILES_PER_STEP = 32;
 /** Each file is freed in parts, and a shutdown waits for the current step. */
 const REMOVED_PER_STEP = 4;
@@ -41,6 +40,7 @@ export class ValueSweeper implements Worker {
   readonly name = "sweep-values";
   readonly #files: ValueFiles;
   readonly #hasher: Hasher;
+  readonly #scheduler: Scheduler;
   readonly #rows: NamingRows;
   readonly #isHeld: (name: string) => boolean;
   /** The files to check, each with the key whose rows may reference it. */
@@ -53,13 +53,18 @@ export class ValueSweeper implements Worker {
 
   /** `isWalkDue`: the last process may have left unreferenced files. */
   constructor(
-    parts: { readonly valueFiles: ValueFiles; readonly hasher: Hasher },
+    parts: {
+      readonly valueFiles: ValueFiles;
+      readonly hasher: Hasher;
+      readonly scheduler: Scheduler;
+    },
     rows: NamingRows,
     isHeld: (name: string) => boolean,
     isWalkDue: boolean,
   ) {
     this.#files = parts.valueFiles;
     this.#hasher = parts.hasher;
+    this.#scheduler = parts.scheduler;
     this.#rows = rows;
     this.#isHeld = isHeld;
     this.#hasLostRows = rows.isRestoring();
@@ -82,11 +87,11 @@ export class ValueSweeper implements Worker {
   }
 
   readonly step = async (): Promise<number> => {
-    if (this.#rows.isRestoring()) return REST_MS;
-    const isMore = await this.#judge();
-    if (this.#walk === null && !this.#isWalkDue) return isMore ? PAUSE_MS : REST_MS;
+    if (this.#rows.isRestoring() || !this.isDue) return REST_MS;
+    const isMore = await this.#scheduler.run("value-files", () => this.#judge());
+    if (this.#walk === null && !this.#isWalkDue) return isMore ? 0 : REST_MS;
     await this.#walkOn();
-    return PAUSE_MS;
+    return 0;
   };
 
   /** Returns true if more files may be left to remove. */

@@ -13,7 +13,7 @@ import { SimDisk } from "../../simulation/sim-disk.ts";
 import { SimValueFiles } from "../../simulation/sim-value-files.ts";
 import { createTestHasher } from "../../support/hasher.ts";
 import { writeLarge } from "../../support/large-rows.ts";
-import { type StoreBench, storeOver } from "../../support/store-bench.ts";
+import { eagerScheduler, type StoreBench, storeOver } from "../../support/store-bench.ts";
 
 const hasher = await createTestHasher();
 const WEEK_MS = 7 * 24 * 3_600_000;
@@ -34,6 +34,7 @@ function start(handle: Disk = disk.open()): void {
   const r = {
     store: bench.store,
     env: { clock: bench.clock, hasher, logger: bench.logger },
+    scheduler: eagerScheduler(),
     rebuild: {
       noteUnreadable: (key: { text: string }) => noted.push(key.text),
     },
@@ -45,7 +46,7 @@ function start(handle: Disk = disk.open()): void {
     onUnreadable: (row) => noteUnreadable(r, row),
   });
   figures = newAntiEntropyFigures();
-  builder = treeWorker(r.env, trees);
+  builder = treeWorker(r, trees);
   scrub = scrubWorker({ r, trees, figures });
 }
 
@@ -219,7 +220,7 @@ test("a page that cannot be read stops neither the node nor the log", async () =
     onUnreadable: () => undefined,
   });
   builder = treeWorker(
-    { clock: bench.clock, logger: bench.logger } as unknown as Replication["env"],
+    { env: bench, scheduler: eagerScheduler() } as unknown as Replication,
     trees,
   );
   expect(await builder.step()).toBe(60_000);

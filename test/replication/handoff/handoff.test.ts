@@ -1,7 +1,7 @@
 /** Hinted handoff: custody, delivery, and when a hint may be dropped. */
 
 import { describe, expect, test } from "bun:test";
-import { HANDOFF_ROWS_PER_SECOND, HINT_AGE_MAX_MS } from "../../../src/core/base/limits.ts";
+import { HINT_AGE_MAX_MS } from "../../../src/core/base/limits.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import { withMembers } from "../../../src/core/layout/layout-rules.ts";
 import { stableOwners } from "../../../src/core/layout/shard-owners.ts";
@@ -455,10 +455,8 @@ describe("when the ring has changed", () => {
 });
 
 describe("the worker", () => {
-  test("hands over at a bounded rate only while it has clients", async () => {
-    const boundMs = (200 / HANDOFF_ROWS_PER_SECOND) * 1000;
-    expect(await handOverMs(true)).toBeGreaterThanOrEqual(boundMs);
-    expect(await handOverMs(false)).toBeLessThan(boundMs);
+  test("does not sleep for clients that are not waiting", async () => {
+    expect(await handOverMs(true)).toBe(await handOverMs(false));
   });
 
   /** The virtual time for 200 hints. */

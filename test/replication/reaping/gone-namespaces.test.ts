@@ -31,7 +31,8 @@ async function deletedThree(ids = [1, 2, 3, 4], nextNamespaceId = 5) {
     }
     return counts;
   };
-  return { gone: new GoneNamespaces(reaping), store, rows };
+  const worker = new GoneNamespaces(reaping);
+  return { gone: { step: () => c.settle(worker.step()) }, store, rows };
 }
 
 test("rows of deleted namespaces are removed in quick steps, and then the worker rests", async () => {

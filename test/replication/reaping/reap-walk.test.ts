@@ -1,7 +1,7 @@
 /** The reaper's walk: what it keeps in memory, and where it resumes. */
 import { afterEach, expect, test } from "bun:test";
 import type { Key } from "../../../src/core/base/key.ts";
-import { REAP_KEYS_MAX, REAP_STEP_PAUSE_MS } from "../../../src/core/base/limits.ts";
+import { REAP_KEYS_MAX } from "../../../src/core/base/limits.ts";
 import { compileLayout } from "../../../src/core/layout/active-layout.ts";
 import { dotOf, siblingOf, tombstoneOf } from "../../support/arbitraries.ts";
 import { GRACE_MS, LIFE_MS, QUIET_MS, ReapingCluster } from "../../support/reaping-cluster.ts";
@@ -110,7 +110,7 @@ test("resumes where it was after a member was briefly down", async () => {
   one.store.scanPositions = (request) => {
     if (++pages % 2 === 0) {
       c.down.add(other.id);
-      c.clock.after(2 * REAP_STEP_PAUSE_MS, () => c.down.delete(other.id));
+      c.clock.after(200, () => c.down.delete(other.id));
     }
     return scanPositions.call(one.store, request);
   };

@@ -1,12 +1,8 @@
 /** Thousands of rows, counted in messages, commits and virtual time. */
+
 import { beforeEach, describe, expect, test } from "bun:test";
 import { PeerError, type WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
-import {
-  BUSY_SLICE_ROWS,
-  COPY_ROW_BYTES,
-  IDLE_SLICE_ROWS,
-  MESSAGE_LIFE_MS,
-} from "../../../src/core/base/limits.ts";
+import { COPY_ROW_BYTES, MESSAGE_LIFE_MS } from "../../../src/core/base/limits.ts";
 import { encodeHead } from "../../../src/core/records/record-codec.ts";
 import { sleep } from "../../../src/env/worker.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
@@ -14,7 +10,7 @@ import { createTestHasher } from "../../support/hasher.ts";
 import type { MessageName } from "../../support/peer-messages.ts";
 import { RebalancingRing } from "../../support/rebalancing-ring.ts";
 import { type FakeNode, ReplicationCluster } from "../../support/replication-cluster.ts";
-import { recordOf } from "../../support/store-bench.ts";
+import { BUSY_SLICE_ROWS, IDLE_SLICE_ROWS, recordOf } from "../../support/store-bench.ts";
 
 const hasher = await createTestHasher();
 const ROWS = 2_000;
@@ -152,12 +148,12 @@ describe("a new owner", () => {
     ring.give([0]);
     fill([0], 200);
     const slices = [0, 3].map((node) => {
-      const { threadShare } = c.node(node).replication;
-      const run = threadShare.run.bind(threadShare);
+      const { scheduler } = c.node(node).replication;
+      const run = scheduler.run.bind(scheduler);
       const counted = { slices: 0 };
-      threadShare.run = (slice) => {
+      scheduler.run = (work, slice) => {
         counted.slices++;
-        return run((rows) => slice(rows, () => true));
+        return run(work, (rows) => slice(work === "send-rows" ? rows : 1, () => true));
       };
       return counted;
     });

@@ -1,0 +1,223 @@
+import {
+  BEHIND_THREAD_PERCENT,
+  HOUSEKEEPING_THREAD_PERCENT,
+  THREAD_PERCENT_MAX,
+  URGENT_THREAD_PERCENT,
+} from "../core/base/limits.ts";
+import type { Clock } from "./clock.ts";
+
+/** Work that restores redundancy, or that an operator waits for. */
+const URGENT = [
+  "anti-entropy",
+  "backup",
+  "drain",
+  "handoff",
+  "receive-rows",
+  "recovery",
+  "restore",
+  "send-rows",
+  "transfer-values",
+  "trees",
+] as const;
+
+type Housekeeping = "orphaned-rows" | "reaper" | "scrub" | "space" | "value-files";
+export type Work = (typeof URGENT)[number] | Housekeeping;
+
+/** `rows` are expected to fit into its time. If rows differ much in cost, it also stops once `isOver`. */
+type Slice<Result> = (rows: number, isOver: () => boolean) => Result;
+
+/** The length of a slice. A request that arrives meanwhile waits for it. */
+const SLICE_MS = { withClients: 2, idle: 8, max: 25 };
+/** The estimated time of a row, before the first slice and at least. */
+const ROW_MS = { first: 1 / 32, min: 1 / 64 };
+/** A slice has fixed costs too, such as a commit. */
+const ROWS_MIN = 4;
+/** A shorter turn of the event loop, or slice, has found nothing to do. */
+const EMPTY_MS = 0.1;
+/** A node is idle this long after its last request. */
+const IDLE_AFTER_MS = 1_000;
+/** This long shows whether requests, or urgent slices, are still arriving. */
+const PROBE_MS = 100;
+const BEHIND_FOR_MS = 10_000;
+
+interface WorkClass {
+  readonly waiting: ((untilMs: number) => void)[];
+  /** A token bucket of thread time, which fills at the share of the class. */
+  creditMs: number;
+  /** A stall of the machine during a slice must not stop the class for long. */
+  readonly debtMaxMs: number;
+}
+
+/**
+ * Decides when background work runs on the thread that serves clients (docs/internals/scheduler.md). Only the
+ * synchronous part of a slice counts, so other slices run while one waits for an fsync or a peer.
+ */
+export class Scheduler {
+  readonly spentMs = new Map<Work, number>();
+  /** Multiplies the shares, for an operator who accepts slower requests. At least 1. */
+  urgency = 1;
+  readonly #clock: Clock;
+  readonly #countRequests: () => number;
+  readonly #urgent: WorkClass = { waiting: [], creditMs: 0, debtMaxMs: 10 };
+  readonly #housekeeping: WorkClass = { waiting: [], creditMs: 0, debtMaxMs: 200 };
+  readonly #rowMs = new Map<string, number>();
+  #isScheduled = false;
+  #hasTimer = false;
+  #creditedMs = Number.NEGATIVE_INFINITY;
+  #behindUntilMs = Number.NEGATIVE_INFINITY;
+  /** Urgent work is under way, although it may now wait for an fsync or a peer. */
+  #urgentUntilMs = Number.NEGATIVE_INFINITY;
+  #requests = 0;
+  #countedMs = Number.NEGATIVE_INFINITY;
+  #idleFromMs = Number.NEGATIVE_INFINITY;
+
+  /** @param countRequests the clients' requests so far, as a coordinator or as a replica. */
+  constructor(clock: Clock, countRequests: () => number) {
+    this.#clock = clock;
+    this.#countRequests = countRequests;
+  }
+
+  get hasClients(): boolean {
+    const requests = this.#countRequests();
+    const nowMs = this.#clock.monotonicMs();
+    if (requests !== this.#requests) {
+      const areRecent = nowMs - this.#countedMs < IDLE_AFTER_MS;
+      this.#idleFromMs = nowMs + (areRecent ? IDLE_AFTER_MS : PROBE_MS);
+    }
+    this.#requests = requests;
+    this.#countedMs = nowMs;
+    return nowMs < this.#idleFromMs;
+  }
+
+  /** The share of the thread that urgent work keeps however many requests wait, from 0 to 1. */
+  get urgentShare(): number {
+    return this.#shareOf(URGENT_THREAD_PERCENT);
+  }
+
+  /** Raises the share of housekeeping for a while. A worker calls this at each step while it is overdue. */
+  noteBehind(): void {
+    this.#behindUntilMs = this.#clock.monotonicMs() + BEHIND_FOR_MS;
+  }
+
+  /** Runs a slice when its turn has come. Slices of one `kind` share an estimate of the time of a row. */
+  run<Result>(work: Work, slice: Slice<Result>, kind: string = work): Promise<Awaited<Result>> {
+    return new Promise((resolve) => {
+      const start = async (untilMs: number): Promise<Awaited<Result>> =>
+        await this.runNow(work, slice, kind, untilMs);
+      this.#classOf(work).waiting.push((untilMs) => resolve(start(untilMs)));
+      this.#schedule();
+    });
+  }
+
+  /** For a slice that has to wait for the disk after its turn has come, and then uses `runNow`. */
+  turn(work: Work): Promise<void> {
+    return this.run(work, () => undefined, "turn");
+  }
+
+  /** Runs a slice without waiting. Later slices of its class wait for the time that it takes. */
+  runNow<Result>(
+    work: Work,
+    slice: Slice<Result>,
+    kind: string = work,
+    untilMs: number = this.#clock.monotonicMs() + this.#sliceMs(),
+  ): Result {
+    const beganMs = this.#clock.monotonicMs();
+    const rowMs = this.#rowMs.get(kind) ?? ROW_MS.first;
+    const rows = Math.max(ROWS_MIN, Math.round((untilMs - beganMs) / rowMs));
+    try {
+      return slice(rows, () => this.#clock.monotonicMs() >= untilMs);
+    } finally {
+      const tookMs = this.#clock.monotonicMs() - beganMs;
+      // It falls slowly, since a slice may have found fewer rows. One garbage collection must not raise it much.
+      const estimateMs = Math.max(ROW_MS.min, 0.8 * rowMs, Math.min(tookMs / rows, 4 * rowMs));
+      if (tookMs > EMPTY_MS) this.#rowMs.set(kind, estimateMs);
+      this.charge(work, tookMs);
+    }
+  }
+
+  /** Counts thread time that no slice has measured. */
+  charge(work: Work, ms: number): void {
+    this.spentMs.set(work, (this.spentMs.get(work) ?? 0) + ms);
+    const own = this.#classOf(work);
+    if (own === this.#urgent && ms > EMPTY_MS)
+      this.#urgentUntilMs = this.#clock.monotonicMs() + PROBE_MS;
+    if (this.#isContended()) own.creditMs = Math.max(-own.debtMaxMs, own.creditMs - ms);
+  }
+
+  /** Passes all items to `act`, one slice after another. `from` is the index of the slice's first item. */
+  async inSlices<Item>(
+    work: Work,
+    items: readonly Item[],
+    act: (slice: readonly Item[], from: number) => void | Promise<void>,
+  ): Promise<void> {
+    let at = 0;
+    const next = (rows: number): void | Promise<void> => {
+      const from = at;
+      at += rows;
+      return act(items.slice(from, at), from);
+    };
+    while (at < items.length) await this.run(work, next, `${work} items`);
+  }
+
+  #classOf(work: Work): WorkClass {
+    return (URGENT as readonly Work[]).includes(work) ? this.#urgent : this.#housekeeping;
+  }
+
+  #shareOf(percent: number): number {
+    return Math.min(THREAD_PERCENT_MAX, this.urgency * percent) / 100;
+  }
+
+  #sliceMs(): number {
+    return this.hasClients ? SLICE_MS.withClients : SLICE_MS.idle;
+  }
+
+  #isContended(): boolean {
+    return this.hasClients || this.#clock.monotonicMs() < this.#urgentUntilMs;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    const sinceMs = this.#clock.monotonicMs();
+    this.#clock.endOfTurn(() => this.#dispatch(sinceMs));
+  }
+
+  /** Other work has had the thread from `sinceMs` until now. */
+  #dispatch(sinceMs: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    const turnMs = nowMs - sinceMs;
+    const passedMs = nowMs - this.#creditedMs;
+    this.#creditedMs = nowMs;
+    const isBehind = nowMs < this.#behindUntilMs;
+    const share = this.#shareOf(isBehind ? BEHIND_THREAD_PERCENT : HOUSEKEEPING_THREAD_PERCENT);
+    const areClientsWaiting = turnMs > EMPTY_MS && this.hasClients;
+    this.#serve(this.#housekeeping, passedMs * share, turnMs, !this.#isContended());
+    this.#serve(this.#urgent, passedMs * this.urgentShare, turnMs, !areClientsWaiting);
+    this.#isScheduled = false;
+    const { waiting, creditMs } = this.#housekeeping;
+    const mayGoOn = waiting.length > 0 && (creditMs >= 0 || !this.#isContended());
+    if (this.#urgent.waiting.length > 0 || mayGoOn) this.#schedule();
+    else if (waiting.length > 0 && !this.#hasTimer) {
+      this.#hasTimer = true;
+      this.#clock.after(Math.min(PROBE_MS, Math.ceil(-creditMs / share)), () => {
+        this.#hasTimer = false;
+        this.#schedule();
+      });
+    }
+  }
+
+  /** `isFree`: nothing more important wants the thread, so one slice runs even without credit. */
+  #serve(own: WorkClass, earnedMs: number, turnMs: number, isFree: boolean): void {
+    own.creditMs = Math.min(SLICE_MS.max, own.creditMs + earnedMs);
+    if (own.creditMs < 0 && !isFree) return;
+    // Beside long turns, short slices would not add up to the share.
+    const sliceMs = Math.max(this.#sliceMs(), Math.min(own.creditMs, turnMs));
+    const beganMs = this.#clock.monotonicMs();
+    do own.waiting.shift()?.(beganMs + sliceMs);
+    while (
+      own.waiting.length > 0 &&
+      own.creditMs >= 0 &&
+      this.#clock.monotonicMs() - beganMs < sliceMs / 2
+    );
+  }
+}

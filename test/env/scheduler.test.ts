@@ -1,0 +1,175 @@
+import { beforeEach, expect, test } from "bun:test";
+import type { Clock } from "../../src/env/clock.ts";
+import { Scheduler, type Work } from "../../src/env/scheduler.ts";
+import { nextTurn, startWorker } from "../../src/env/worker.ts";
+import { recordingLogger } from "../support/store-bench.ts";
+
+/** An event loop on which work takes time. */
+class Loop implements Clock {
+  nowMs = 0;
+  turns = 0;
+  requests = 0;
+  timers: { readonly atMs: number; readonly act: () => void }[] = [];
+  ends: (() => void)[] = [];
+
+  wallMs = (): number => this.nowMs;
+  monotonicMs = (): number => this.nowMs;
+  endOfTurn = (act: () => void): void => void this.ends.push(act);
+  after: Clock["after"] = (delayMs, act) => {
+    this.timers.push({ atMs: this.nowMs + Math.max(1, delayMs), act });
+    return { cancel: () => undefined };
+  };
+
+  /** A request of `requestMs` arrives in the first turn after each `everyMs`. */
+  async run(forMs: number, everyMs = Infinity, requestMs = 1): Promise<void> {
+    const endMs = this.nowMs + forMs;
+    for (let dueMs = this.nowMs + everyMs; this.nowMs < endMs; this.turns++) {
+      const wakeMs = Math.min(endMs, dueMs, ...this.timers.map(({ atMs }) => atMs));
+      this.nowMs = Math.max(this.nowMs + 0.01, this.ends.length === 0 ? wakeMs : 0);
+      if (this.nowMs >= dueMs) {
+        this.requests++;
+        this.nowMs += requestMs;
+        dueMs += everyMs;
+      }
+      const due = this.timers.filter(({ atMs }) => atMs <= this.nowMs);
+      this.timers = this.timers.filter((timer) => !due.includes(timer));
+      for (const { act } of due) act();
+      for (const act of this.ends.splice(0)) act();
+      for (let job = 0; job < 20; job++) await undefined;
+    }
+  }
+}
+
+const RUN_MS = 4_000;
+let loop: Loop;
+let scheduler: Scheduler;
+let slicesMs: number[];
+
+beforeEach(() => {
+  loop = new Loop();
+  scheduler = new Scheduler(loop, () => loop.requests);
+  slicesMs = [];
+});
+
+/** Starts a worker that never runs out of rows. Each slice then waits `fsyncTurns`. */
+function endless(work: Work, rowMs = 0.05, fsyncTurns = 0): void {
+  const slice = async (rows: number): Promise<number> => {
+    loop.nowMs += rows * rowMs;
+    slicesMs.push(rows * rowMs);
+    for (let turn = 0; turn < fsyncTurns; turn++) await nextTurn(loop);
+    return 0;
+  };
+  startWorker(loop, recordingLogger(), { name: work, step: () => scheduler.run(work, slice) }, 0);
+}
+
+function expectShare(works: readonly Work[], percent: number): void {
+  const spentMs = works.reduce((sum, work) => sum + (scheduler.spentMs.get(work) ?? 0), 0);
+  expect(Math.abs((100 * spentMs) / loop.nowMs - percent)).toBeLessThan(2);
+}
+
+test.each(["trees", "scrub"] as const)(
+  "without clients, %s gets the whole thread",
+  async (work) => {
+    endless(work);
+    await loop.run(RUN_MS);
+    expectShare([work], 100);
+  },
+);
+
+test("urgent work gets all the time that requests leave", async () => {
+  endless("trees");
+  await loop.run(RUN_MS, 10);
+  expectShare(["trees"], 90);
+});
+
+test.each([0.5, 5, 20])("urgent work keeps a fifth beside endless turns of %d ms", async (ms) => {
+  endless("receive-rows", 0.05, 2);
+  await loop.run(RUN_MS, 0, ms);
+  expectShare(["receive-rows"], 20);
+});
+
+test.each([
+  ["few requests", 50],
+  ["saturation", 0],
+])("all housekeeping together gets a tenth beside %s", async (_, everyMs) => {
+  loop.requests++;
+  endless("scrub");
+  endless("reaper");
+  await loop.run(RUN_MS, everyMs);
+  expectShare(["scrub"], 5);
+  expectShare(["scrub", "reaper"], 10);
+  expect(loop.turns).toBeLessThan(2 * RUN_MS);
+});
+
+test("both classes keep their shares under saturation", async () => {
+  endless("reaper");
+  endless("trees");
+  await loop.run(RUN_MS, 0);
+  expectShare(["reaper"], 10);
+  expectShare(["trees"], 20);
+});
+
+test("housekeeping gives way to urgent work without clients too", async () => {
+  endless("reaper");
+  endless("trees", 0.05, 1);
+  await loop.run(RUN_MS);
+  expectShare(["reaper"], 10);
+});
+
+test("housekeeping gets more while it is behind, and only then", async () => {
+  endless("reaper");
+  scheduler.noteBehind();
+  await loop.run(10_000, 10);
+  expectShare(["reaper"], 30);
+  await loop.run(10_000, 10);
+  expectShare(["reaper"], 20);
+});
+
+test.each([
+  [2, 40],
+  [100, 50],
+])("a copy rate of %d times the default gives urgent work %d percent", async (urgency, percent) => {
+  scheduler.urgency = urgency;
+  endless("trees");
+  await loop.run(RUN_MS, 0);
+  expectShare(["trees"], percent);
+});
+
+test.each([0.02, 0.4])("slices of rows of %d ms take 2 ms until the clients leave", async (ms) => {
+  endless("trees", ms);
+  await loop.run(1_000, 10);
+  expect(slicesMs.at(-1)).toBeCloseTo(2, 0);
+  await loop.run(1_100);
+  expect(slicesMs.at(-1)).toBeCloseTo(8, 0);
+});
+
+test("a slice learns when its time is over", async () => {
+  const rows = scheduler.run("scrub", (_, isOver) => {
+    let count = 0;
+    for (; !isOver(); count++) loop.nowMs += 3;
+    return count;
+  });
+  await loop.run(1);
+  expect(await rows).toBe(3);
+});
+
+test("a slice that waits or throws holds up no other, and then the node is idle", async () => {
+  void scheduler.run("trees", () => new Promise(() => undefined));
+  const failed = scheduler.run("trees", () => JSON.parse("")).catch(() => "failed");
+  const items = Array.from({ length: 1_000 }, (_, i) => i);
+  const seen: number[] = [];
+  void scheduler.inSlices("trees", items, (slice, from) => void seen.splice(from, 0, ...slice));
+  await loop.run(1_000);
+  expect([await failed, seen]).toEqual(["failed", items]);
+  expect([loop.ends, loop.timers]).toEqual([[], []]);
+});
+
+test("time that was spent outside of slices delays the next ones", async () => {
+  const piece = async (): Promise<void> => {
+    for (;;) await scheduler.run("scrub", () => scheduler.charge("scrub", 1.5));
+  };
+  loop.requests++;
+  void piece();
+  await loop.run(RUN_MS, 10);
+  expectShare(["scrub"], 10);
+});
