@@ -1,4 +1,5 @@
 import { type FileHandle, open } from "node:fs/promises";
+import { spareThreads } from "../system/spare-threads.ts";
 
 /** Pages per backup slice, better-sqlite3's default: 400 KiB. */
 const SLICE_PAGES = 100;
@@ -42,7 +43,7 @@ export class Flush {
 
   async #sync(): Promise<void> {
     try {
-      await this.#file.datasync();
+      await spareThreads.take(() => this.#file.datasync());
     } catch (error) {
       // A later fsync may succeed, although these pages are lost.
       this.#failure = { error };

@@ -1,13 +1,19 @@
-import { existsSync, statSync } from "node:fs";
+import { Buffer } from "node:buffer";
+import fs, { closeSync, existsSync, fstatSync, statSync } from "node:fs";
 import { type FileHandle, open, opendir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { promisify } from "node:util";
 import { DiskFullError } from "../../src/env/disk.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
 import { FileSyncs } from "./file-syncs.ts";
 import { lackOfSpace } from "./free-space.ts";
 import { makeDirectoryAsync, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
+import { spareThreads } from "./spare-threads.ts";
+
+const openDescriptor = promisify(fs.open);
+const readDescriptor = promisify(fs.read);
 
 const OWNER_FILE = 0o600;
 const NAME = /^[0-9a-f]{24}$/;
@@ -27,18 +33,18 @@ export function openValueFiles(directory: string, isSynced: boolean): ValueFiles
   const names = new DirectoryNames(directory);
   return {
     create: (name) =>
-      withNamedErrors("write", pathOf(name), async () => {
+      onSpareThread("write", pathOf(name), async () => {
         const syncName = await names.prepare();
         const file = await open(pathOf(name), "wx", OWNER_FILE);
         return new WrittenFile(file, pathOf(name), isSynced ? syncName : null);
       }),
     read: (name, at, length) =>
-      withNamedErrors("read", pathOf(name), () => readPart(pathOf(name), at, length)),
+      onSpareThread("read", pathOf(name), () => readPart(pathOf(name), at, length)),
     sizeBytes: (name) => statSync(pathOf(name), { throwIfNoEntry: false })?.size,
     remove: (name) => withNamedErrors("remove", pathOf(name), () => removeInParts(pathOf(name))),
     markDamaged: async (name) => {
       try {
-        await rename(pathOf(name), `${pathOf(name)}.damaged`);
+        await spareThreads.take(() => rename(pathOf(name), `${pathOf(name)}.damaged`));
       } catch (error) {
         if (!isMissing(error)) throw error;
       }
@@ -89,7 +95,7 @@ class WrittenFile implements ValueFile {
   }
 
   append(bytes: Uint8Array): Promise<void> {
-    return withNamedErrors("write", this.#path, async () => {
+    return onSpareThread("write", this.#path, async () => {
       for (let done = 0; done < bytes.length; ) {
         const left = bytes.length - done;
         const { bytesWritten } = await this.#file.write(bytes, done, left, this.#bytes);
@@ -102,7 +108,7 @@ class WrittenFile implements ValueFile {
   }
 
   end(): Promise<void> {
-    return withNamedErrors("write", this.#path, async () => {
+    return onSpareThread("write", this.#path, async () => {
       await this.#sync();
       await this.#file.close();
       await this.#syncName?.();
@@ -120,24 +126,26 @@ class WrittenFile implements ValueFile {
   }
 }
 
+/** Only opening and reading can wait for the disk. Each other hand-over to a thread would cost a turn for nothing. */
 async function readPart(path: string, at: number, length: number): Promise<Uint8Array | undefined> {
   const file = await openIfThere(path);
   if (file === undefined) return undefined;
   try {
-    const bytes = new Uint8Array(length);
+    const wanted = Math.max(0, Math.min(length, fstatSync(file).size - at));
+    const bytes = new Uint8Array(Buffer.allocUnsafeSlow(wanted).buffer, 0, wanted);
     let done = 0;
-    for (let got = -1; got !== 0 && done < length; done += got) {
-      got = (await file.read(bytes, done, length - done, at + done)).bytesRead;
+    for (let got = -1; got !== 0 && done < wanted; done += got) {
+      got = (await readDescriptor(file, bytes, done, wanted - done, at + done)).bytesRead;
     }
     return bytes.subarray(0, done);
   } finally {
-    await file.close();
+    closeSync(file);
   }
 }
 
-async function openIfThere(path: string): Promise<FileHandle | undefined> {
+async function openIfThere(path: string): Promise<number | undefined> {
   try {
-    return await open(path, "r");
+    return await openDescriptor(path, "r");
   } catch (error) {
     if (isMissing(error)) return undefined;
     throw error;
@@ -153,6 +161,10 @@ async function* namesIn(directory: string): AsyncIterable<string> {
     throw nameOpenFiles(error);
   }
   for await (const { name } of entries) if (NAME.test(name)) yield name;
+}
+
+function onSpareThread<T>(act: string, path: string, run: () => Promise<T>): Promise<T> {
+  return withNamedErrors(act, path, () => spareThreads.take(run));
 }
 
 /** @throws DiskFullError if the disk is full, or OpenFilesError; rethrows other errors. */
@@ -180,26 +192,26 @@ let last: Promise<void> = Promise.resolve();
  */
 async function removeInParts(path: string, opened?: FileHandle): Promise<void> {
   // A file that cannot be opened is removed in one step.
-  const file = opened ?? (await open(path, "r+").catch(() => null));
+  const file = opened ?? (await spareThreads.take(() => open(path, "r+")).catch(() => null));
   try {
-    await rm(path, { force: true });
+    await spareThreads.take(() => rm(path, { force: true }));
     if (file === null) return;
     const freeNext = (): Promise<void> => freeInParts(file);
     last = last.then(freeNext, freeNext);
     await last;
   } finally {
-    await file?.close();
+    if (file !== null) await spareThreads.take(() => file.close());
   }
 }
 
 async function freeInParts(file: FileHandle): Promise<void> {
-  const { nlink, size } = await file.stat();
+  const { nlink, size } = fstatSync(file.fd);
   // A backup has a hard link to it.
   if (nlink > 0) return;
   for (let left = size - PART_BYTES; left > 0; left -= PART_BYTES) {
-    await file.truncate(left);
+    await spareThreads.take(() => file.truncate(left));
     // Otherwise the file system defers all parts to its next commit.
-    await file.datasync();
+    await spareThreads.take(() => file.datasync());
     await pause(PAUSE_MS);
   }
 }

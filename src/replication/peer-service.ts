@@ -172,7 +172,8 @@ export class PeerService {
   ): Promise<WireFields> {
     const { layoutVersion, key, record } = message;
     const { diesMs } = context;
-    return withOwnValues(this.#r, { key, record, diesMs }, (own) =>
+    const priority = message.isBackground === true ? "transfer-values" : "replica";
+    return withOwnValues(this.#r, { key, record, diesMs }, priority, (own) =>
       this.#guard.checkKeys(checks, layoutVersion, key.namespace, context, () =>
         merge({ ...message, record: own, isFetched: true }),
       ),

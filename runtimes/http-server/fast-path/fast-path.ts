@@ -9,6 +9,8 @@ import { PlainConnection, type PlainTerms } from "./plain-connection.ts";
 import { PlainResponses } from "./plain-response.ts";
 
 const SWEEP_MS = 1_000;
+/** Long bodies are buffered before their token is checked. More go to node:http, which checks it first. */
+const LONG_REQUESTS_BYTES_MAX = 16 * 1024 * 1024;
 
 export class FastPath {
   readonly #connections = new Map<Socket, PlainConnection>();
@@ -21,6 +23,7 @@ export class FastPath {
     const terms: PlainTerms = {
       ...given,
       responses: new PlainResponses(server.keepAliveTimeout),
+      longRequests: { freeBytes: LONG_REQUESTS_BYTES_MAX },
       firstRequestMs: server.headersTimeout,
       // Like node:http, wait a little longer than advertised to clients.
       idleMs: server.keepAliveTimeout + SWEEP_MS,

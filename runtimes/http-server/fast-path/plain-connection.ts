@@ -2,6 +2,7 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import process from "node:process";
+import { READER_SILENCE_MAX_MS } from "../../../src/core/base/limits.ts";
 import type { LiveBody } from "../../../src/env/live-body.ts";
 import type { ClientFetch } from "../listener.ts";
 import { FAILED, LATE, problemResponse } from "../refusals.ts";
@@ -15,6 +16,8 @@ export interface PlainTerms {
   /** See ClientListenOptions.fastPath. */
   readonly prefixes: readonly string[];
   readonly responses: PlainResponses;
+  /** The memory budget that all connections share for bodies above SHORT_BODY_BYTES. */
+  readonly longRequests: { freeBytes: number };
   readonly firstRequestMs: number;
   readonly idleMs: number;
   /** True once the server is stopping. node:http then sends the responses, and closes their connections. */
@@ -27,12 +30,15 @@ export interface PlainTerms {
 
 /** Many clients send the body in separate packets. A slower body is left to node:http to time or reject early. */
 const BODY_PATIENCE_MS = 50;
+const SHORT_BODY_BYTES = 32_768;
 
 export class PlainConnection {
   readonly #socket: Socket;
   readonly #terms: PlainTerms;
   /** All bytes since the start of the first unanswered request. */
   #received: Buffer | null = null;
+  /** Holds the whole of a long request, so that its chunks are copied only once. It counts against the budget. */
+  #long: Buffer | null = null;
   #state: "reading" | "responding" | "leaving" = "reading";
   #bodyTimer: NodeJS.Timeout | undefined;
   /** The last response that `respond` created, with its parts. */
@@ -60,7 +66,9 @@ export class PlainConnection {
     if (this.#received !== null) return;
     this.#idleMs += ms;
     const { firstRequestMs, idleMs } = this.#terms;
-    if (this.#idleMs > idleMs) this.#socket.destroy();
+    // A response that the client is still reading has up to two pieces.
+    const limitMs = this.#socket.writableLength > 0 ? 2 * READER_SILENCE_MAX_MS : idleMs;
+    if (this.#idleMs > limitMs) this.#socket.destroy();
     else if (this.#host === null && this.#idleMs > firstRequestMs && this.#socket.writable) {
       refuseOnWire(this.#socket, LATE);
       endGently(this.#socket);
@@ -68,16 +76,40 @@ export class PlainConnection {
   }
 
   onClosed(): void {
+    this.#releaseLong();
     this.#live?.body.cancel();
   }
 
   readonly #onData = (chunk: Buffer): void => {
     if (this.#socket.writableEnded) return;
     this.#idleMs = 0;
-    this.#received = this.#received === null ? chunk : Buffer.concat([this.#received, chunk]);
+    this.#received = this.#received === null ? chunk : this.#append(this.#received, chunk);
     if (this.#state === "reading") this.#read(this.#received);
     else if (this.#state === "responding") this.#socket.pause();
   };
+
+  #append(received: Buffer, chunk: Buffer): Buffer {
+    const length = received.length + chunk.length;
+    if (this.#long === null || length > this.#long.length) return Buffer.concat([received, chunk]);
+    this.#long.set(chunk, received.length);
+    return this.#long.subarray(0, length);
+  }
+
+  /** False if the budget has no space for the request. */
+  #reserve({ headBytes, bodyBytes }: PlainRequest, received: Buffer): boolean {
+    if (bodyBytes <= SHORT_BODY_BYTES || this.#long !== null) return true;
+    const bytes = headBytes + bodyBytes;
+    if (bytes > this.#terms.longRequests.freeBytes) return false;
+    this.#terms.longRequests.freeBytes -= bytes;
+    this.#long = Buffer.allocUnsafeSlow(bytes);
+    this.#long.set(received);
+    return true;
+  }
+
+  #releaseLong(): void {
+    this.#terms.longRequests.freeBytes += this.#long?.length ?? 0;
+    this.#long = null;
+  }
 
   /** As with node:http, a client that half-closes abandons its unanswered requests. */
   readonly #onEnd = (): void => {
@@ -105,6 +137,7 @@ export class PlainConnection {
     const isAhead = missing < 0 || this.#socket.writableLength > 0;
     if (request === null || isAhead || !this.#isOurs(request)) this.#leave();
     else if (missing === 0) this.#handle(request, received);
+    else if (!this.#reserve(request, received)) this.#leave();
     else this.#bodyTimer ??= setTimeout(() => this.#leave(), BODY_PATIENCE_MS);
   }
 
@@ -174,6 +207,7 @@ export class PlainConnection {
   };
 
   readonly #send = (response: Response): void => {
+    this.#releaseLong();
     // `respondLive` has responded.
     if (this.#live !== null || this.#state !== "responding") return;
     const made = this.#terms.isDraining?.() === true ? null : this.#made;
@@ -182,12 +216,22 @@ export class PlainConnection {
     if (bytes !== null && this.#received?.length === this.#requestBytes && this.#socket.writable) {
       this.#received = null;
       this.#state = "reading";
-      this.#socket.write(bytes);
+      if (Array.isArray(bytes)) this.#writeLong(...bytes);
+      else this.#socket.write(bytes);
       return;
     }
     this.#terms.keep(this.#socket, response);
     this.#leave();
   };
+
+  #writeLong(head: string, body: Uint8Array): void {
+    this.#socket.cork();
+    this.#socket.write(head, "latin1");
+    this.#socket.write(body, () => {
+      this.#idleMs = 0;
+    });
+    this.#socket.uncork();
+  }
 
   #leave(): void {
     this.#state = "leaving";
@@ -197,6 +241,7 @@ export class PlainConnection {
   }
 
   #handOver(): void {
+    this.#releaseLong();
     const socket = this.#socket;
     const received = this.#received;
     this.#received = null;

@@ -3,6 +3,7 @@
  * node:http, which implements all of HTTP and its errors.
  */
 import type { Buffer } from "node:buffer";
+import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
 
 export interface PlainRequest {
   readonly method: string;
@@ -17,12 +18,11 @@ export interface PlainRequest {
 
 /** Well below the limits of node:http, so that it alone enforces them. */
 const HEAD_BYTES_MAX = 12_288;
-const BODY_BYTES_MAX = 32_768;
 
 /** A target without "\" or "#", then up to 64 ASCII fields with one space after the colon and none trailing. */
 const HEAD =
   /^(?:GET|PUT|DELETE|POST) \/[!$-[\]-~]* HTTP\/1\.1\r\n(?:[A-Za-z0-9-]+: [!-~][ -~]*(?<! )\r\n){1,64}\r\n$/;
-const LENGTH = /^(?:0|[1-9]\d{0,4})$/;
+const LENGTH = /^(?:0|[1-9]\d{0,5})$/;
 const VERSION = " HTTP/1.1\r\n";
 
 /** Parses the first request. Null if it is not plain or its head is incomplete. The body may still be missing. */
@@ -38,7 +38,7 @@ export function readPlainRequest(bytes: Buffer): PlainRequest | null {
   const length = headers["content-length"];
   const isCounted = method === "PUT" ? LENGTH.test(length ?? "") : (length ?? "0") === "0";
   const bodyBytes = Number(length ?? 0);
-  if (!isCounted || bodyBytes > BODY_BYTES_MAX) return null;
+  if (!isCounted || bodyBytes > LARGE_VALUE_BYTES) return null;
   const target = head.slice(method.length + 1, targetEnd);
   return { method, target, headers, head, headBytes: end + 4, bodyBytes };
 }

@@ -1,6 +1,7 @@
-/** Encodes small responses for a single write, with the same fields as node:http would send. */
+/** Encodes responses for a single write, with the same fields as node:http would send. */
 import { Buffer } from "node:buffer";
 import { STATUS_CODES } from "node:http";
+import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import { takeBytes } from "../../system/send-slab.ts";
 
 export interface ResponseParts {
@@ -10,8 +11,10 @@ export interface ResponseParts {
   readonly body: string | Uint8Array | ReadableStream<Uint8Array> | null;
 }
 
-/** The kernel usually accepts this much in one write. */
-const BODY_BYTES_MAX = 32_768;
+/** A longer body is written beside its head, without a copy. */
+const COPIED_BYTES_MAX = 32_768;
+/** As much as a stream holds for a slow client. */
+const BODY_BYTES_MAX = 2 * PIECE_BYTES;
 const NOT_PLAIN = /[^ -~]/;
 
 /**
@@ -38,7 +41,11 @@ export class PlainResponses {
   }
 
   /** Null if the response is large, streamed, or has non-ASCII headers. */
-  encode({ status, headers, body }: ResponseParts): string | Buffer | null {
+  encode({
+    status,
+    headers,
+    body,
+  }: ResponseParts): string | Buffer | [head: string, body: Uint8Array] | null {
     const fields = this.#fieldsOf(headers);
     if (fields === null) return null;
     const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}${fields}${this.#closingFields()}`;
@@ -46,9 +53,10 @@ export class PlainResponses {
     const isText = typeof body === "string";
     if (!isText && !(body instanceof Uint8Array)) return null;
     const bytes = isText ? Buffer.byteLength(body) : body.length;
-    if (bytes > BODY_BYTES_MAX) return null;
+    if (bytes > (isText ? COPIED_BYTES_MAX : BODY_BYTES_MAX)) return null;
     const whole = `${head}Content-Length: ${bytes}\r\n\r\n`;
     if (isText) return whole + body;
+    if (bytes > COPIED_BYTES_MAX) return [whole, body];
     const response = takeBytes(whole.length + bytes);
     response.write(whole, 0, "latin1");
     response.set(body, whole.length);

@@ -30,6 +30,8 @@ export class Slab {
   }
 
   copy(bytes: Uint8Array): Uint8Array {
+    // Unlike `take`, this does not zero the array first.
+    if (bytes.length > this.#largestBytes) return new Uint8Array(bytes);
     const copied = this.take(bytes.length);
     copied.set(bytes);
     return copied;

@@ -15,9 +15,9 @@ import { announcedBytes, BodyStream, checkLength, notArrived } from "./body-stre
  */
 export async function readBody(req: HttpRequest, bytesMax: number): Promise<Uint8Array> {
   const announced = announcedBytes(req, bytesMax);
+  const arrived = announced === null ? null : takeArrivedBody(req, announced);
+  if (arrived !== null) return arrived;
   if (announced !== null && announced <= BODY_BYTES_UNTIMED) {
-    const arrived = takeArrivedBody(req, announced);
-    if (arrived !== null) return arrived;
     holdBytes(req, announced);
     let bytes: ArrayBuffer;
     try {
@@ -43,11 +43,13 @@ export async function readBody(req: HttpRequest, bytesMax: number): Promise<Uint
   }
 }
 
-/** Like `readBody`, for a short body that came whole with its head. Null for any other. @throws Refusal 503 */
+/** Like `readBody`, for a body that the listener already has. Null for any other. @throws Refusal 503 */
 export function takeArrivedBody(req: HttpRequest, announced: number): Uint8Array | null {
-  if (req.wireBody?.length !== announced || announced > BODY_BYTES_UNTIMED) return null;
+  if (req.wireBody?.length !== announced) return null;
   holdBytes(req, announced);
-  return keptBytes.copy(req.wireBody);
+  if (announced <= BODY_BYTES_UNTIMED) return keptBytes.copy(req.wireBody);
+  // So long a body shares its buffer only with its head.
+  return new Uint8Array(req.wireBody.buffer, req.wireBody.byteOffset, announced);
 }
 
 /** A growing buffer for one body, counted against the memory budget. */

@@ -71,8 +71,11 @@ export interface Begun {
 export async function beginSegments(segments: readonly Segment[]): Promise<Begun> {
   const rest = piecesOf(segments);
   try {
-    const { value } = await rest.next();
-    return { first: value ?? new Uint8Array(0), rest };
+    const first = (await rest.next()).value ?? new Uint8Array(0);
+    if (totalBytes(segments) > 2 * PIECE_BYTES) return { first, rest };
+    // A stream would hold the second piece too, and costs more than this copy.
+    const { value: second } = await rest.next();
+    return { first: second === undefined ? first : concatBytes(first, second), rest };
   } catch (error) {
     closeSegments(segments);
     throw error;
@@ -146,7 +149,7 @@ async function* piecesOf(segments: readonly Segment[]): AsyncGenerator<Uint8Arra
       bytes = 0;
     }
   }
-  if (bytes > 0) yield joinBytes(gathered);
+  if (bytes > 0) yield gathered.length === 1 ? (gathered[0] as Uint8Array) : joinBytes(gathered);
 }
 
 async function* readSegment(segment: ValueSegment): AsyncGenerator<Uint8Array, void, void> {

@@ -278,10 +278,15 @@ export class ExchangeResponder {
       });
       for (const { key, record } of foreign) {
         if (stored < others.length) break;
-        stored += await withOwnValues(this.#r, { key, record, diesMs }, (own) => {
-          this.#mayMerge([{ key }], this.#r.membership.layout() ?? layout);
-          return this.#merge([{ key, record: own }]);
-        });
+        stored += await withOwnValues(
+          this.#r,
+          { key, record, diesMs },
+          "transfer-values",
+          (own) => {
+            this.#mayMerge([{ key }], this.#r.membership.layout() ?? layout);
+            return this.#merge([{ key, record: own }]);
+          },
+        );
       }
     } catch (error) {
       if (!(error instanceof DiskFullError) || stored === 0) throw error;

@@ -124,7 +124,7 @@ async function readLarge(
   { valueBytes }: BackupSibling,
   stream: ByteStream,
 ): Promise<TakenValue> {
-  const writer = r.store.values.begin(key);
+  const writer = r.store.values.begin(key, "transfer-values");
   try {
     for await (const part of stream.parts(valueBytes, PIECE_BYTES)) await writer.write(part);
     return await writer.end();

@@ -144,7 +144,7 @@ function entryOf(r: Deps, { key, record }: Merged): BackupPage["entries"] {
   const values = kept.map((one) => {
     if (!isLive(one, nowMs)) return new Uint8Array(0);
     if (largeValueOf(one) === null) return bytesOfValue(one);
-    return new OwnersReader(r, key, one, BACKUP_WINDOW_TIMEOUT_MS);
+    return new OwnersReader(r, key, one, BACKUP_WINDOW_TIMEOUT_MS, true);
   });
   return [{ entry: { namespace: key.namespace, key: key.text, siblings }, values }];
 }

@@ -78,7 +78,7 @@ export class ReadRepair {
     if (whole.siblings.some(lacksValue)) return;
     if (!hasForeignValue(whole)) return this.#sendAll(key, route, behind, whole, beganMs);
     const incoming = { key, record: whole, diesMs: beganMs + this.#r.lifeMs };
-    await withOwnValues(this.#r, incoming, (own) =>
+    await withOwnValues(this.#r, incoming, "transfer-values", (own) =>
       this.#sendAll(key, route, behind, own, beganMs),
     );
   }
@@ -110,7 +110,7 @@ export class ReadRepair {
       }
       const fields = encodeWrite(route.layout.version, key, record);
       const timeoutMs = timeoutForBytes(largeBytesOf(record));
-      await sendRecord(this.#r, node, WRITE, fields, record, timeoutMs);
+      await sendRecord(this.#r, node, WRITE, fields, record, timeoutMs, true);
     } catch (error) {
       // The node stays behind until a later read repairs it. The store has already logged a full local disk.
       if (!(error instanceof PeerError || error instanceof DiskFullError)) throw error;

@@ -112,7 +112,7 @@ class HintRound {
     const fields = encodeWrite(this.#layout.version, key, record);
     const timeoutMs = timeoutForBytes(recordBytes(record));
     const response = await this.#responseOf(owner, () =>
-      sendRecord(this.#r, owner, WRITE, fields, record, timeoutMs).then((ack) =>
+      sendRecord(this.#r, owner, WRITE, fields, record, timeoutMs, true).then((ack) =>
         decodeAck(ack, this.#owners.length),
       ),
     );

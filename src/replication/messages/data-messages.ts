@@ -140,6 +140,8 @@ export interface WriteMessage extends Addressed {
   readonly record: CausalRecord;
   /** A copy of the record's head. The decoder accepts only what encodeHead would produce. */
   readonly head: Uint8Array;
+  /** No put waits for its large values. */
+  readonly isBackground?: true;
 }
 
 /** @throws PeerError refused `bad_message`, also when a value does not match its hash: damage is never merged. */
@@ -148,7 +150,8 @@ export function decodeWrite(hasher: Hasher, fields: WireFields, from: NodeId): W
   const head = readBytes(fields, 3, "head", Number.MAX_SAFE_INTEGER);
   const body = readBytes(fields, 4, "body", Number.MAX_SAFE_INTEGER);
   const record = decodeWireRecord(hasher, head, body, from);
-  return { layoutVersion, key, record, head: passingBytes.copy(head) };
+  const message = { layoutVersion, key, record, head: passingBytes.copy(head) };
+  return fields[5] === true ? { ...message, isBackground: true } : message;
 }
 
 /** Values are copies and may be kept. Large ones refer to `from`. @throws PeerError refused `bad_message` */

@@ -370,7 +370,9 @@ export class FanOut implements Waiting {
     if (outcome === "won") this.#finish("won");
     else if (this.#open === 0) this.#finish("lost");
     else if (outcome === "lost") this.#hurry();
-    if (this.#open === 0) this.#r.sweeper.delete(this);
+    if (this.#open > 0) return;
+    this.#r.sweeper.delete(this);
+    if (this.#outcome === "won") this.#r.underWay.unpin(this.#written.record, this.#written);
   }
 
   #askFallbacksForOverloaded(): boolean {

@@ -166,7 +166,10 @@ export class PutPath {
     if (written.status === "disk-full") return this.#onDiskFull(attempt, written);
     if (!isWritten) return written;
     // A sole owner skips #spread, which saves an asynchronous call.
-    if (isAlone(this.#r, plan.route)) return putDone(this.#r, request, written, ALONE);
+    if (isAlone(this.#r, plan.route)) {
+      this.#r.underWay.unpin(written.record, written);
+      return putDone(this.#r, request, written, ALONE);
+    }
     return this.#spread(request, plan, written, { keptFor, deadlineMs, durable: null });
   }
 
@@ -209,7 +212,7 @@ export class PutPath {
     try {
       const written = this.#r.replica.coordinate(put, keptFor);
       if (written.status !== "written") return written;
-      this.#r.underWay.keep(written.record, deadlineMs);
+      this.#r.underWay.keep(written.record, deadlineMs, written);
       if (add === undefined) this.#siblings.check(request, written.record);
       else this.#countAdd(written);
       return written;

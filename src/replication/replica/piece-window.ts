@@ -48,12 +48,14 @@ export class PieceBudget {
     return this.#free;
   }
 
-  lease(): PieceLease {
+  /** Background transfers leave half of the budget to clients. */
+  lease(isBackground = false): PieceLease {
+    const reserved = isBackground ? PIECES_AHEAD_MAX / 2 : 0;
     let held = 0;
     return {
       hold: (pieces) => {
         const more = Math.max(0, pieces) - held;
-        if (more > this.#free) return false;
+        if (more > Math.max(0, this.#free - reserved)) return false;
         this.#free -= more;
         held += more;
         return true;

@@ -1,6 +1,7 @@
 import { PIECES_REMEMBERED_MAX } from "../../core/base/limits.ts";
 import type { LargeValue } from "../../core/records/version.ts";
 import { freeBytes } from "../../env/free-bytes.ts";
+import type { PiecePriority } from "../../storage/contract/large-values.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
 
 /** Call `release` once, when the bytes are no longer used. */
@@ -20,7 +21,12 @@ export class RecentPieces {
   }
 
   /** As LargeValues.read, but the bytes are shared: they must not be changed. */
-  take(value: LargeValue, at: number, length: number): TakenPiece {
+  take(
+    value: LargeValue,
+    at: number,
+    length: number,
+    priority: PiecePriority = "replica",
+  ): TakenPiece {
     const name = `${value.name} ${at} ${length}`;
     const known = this.#pieces.get(name);
     if (known !== undefined) {
@@ -28,7 +34,7 @@ export class RecentPieces {
       // The cache's reference passes to the caller.
       return known;
     }
-    const piece = new SharedPiece(this.#store.values.read(value, at, length));
+    const piece = new SharedPiece(this.#store.values.read(value, at, length, priority));
     this.#pieces.set(name, piece);
     piece.bytes.catch(() => this.#pieces.delete(name));
     if (this.#pieces.size > PIECES_REMEMBERED_MAX) this.#forgetOldest();

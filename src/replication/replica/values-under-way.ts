@@ -1,6 +1,6 @@
 /**
  * Large values in transit between nodes. Storage deletes a file that no row refers to, so a request that has read or
- * sent a record pins its values here until its deadline.
+ * sent a record pins its values here until its deadline, or until they are delivered.
  */
 
 import type { NodeId } from "../../core/base/ids.ts";
@@ -8,7 +8,7 @@ import { PIECES_FROM_PEER_MAX, PUSHED_VALUES_MAX } from "../../core/base/limits.
 import { BoundedMap } from "../../core/collections/bounded-map.ts";
 import { NO_POSITION } from "../../core/collections/roster.ts";
 import { Semaphore } from "../../core/collections/semaphore.ts";
-import { largeValueOf } from "../../core/records/large-value.ts";
+import { largeNamesIn, largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, Dot, LargeValue } from "../../core/records/version.ts";
 import type { TakenValue } from "../../storage/contract/large-values.ts";
 import type { RecordStore } from "../../storage/contract/record-store.ts";
@@ -17,10 +17,15 @@ import { RecentPieces } from "./recent-pieces.ts";
 import type { Sweeper, Waiting } from "./sweeper.ts";
 
 const NEVER = Number.NEGATIVE_INFINITY;
+/** The rest of PIECES_FROM_PEER_MAX is kept for clients. */
+const BACKGROUND_PIECES_MAX = 12;
+
+/** Who has pinned a value: a put, a message, or a peer that copies it. Null for all whose pins only expire. */
+type Holder = object | NodeId | null;
 
 interface Kept {
-  /** Monotonic. */
-  untilMs: number;
+  /** When each pin expires, monotonic. */
+  readonly pins: Map<Holder, number>;
   readonly release: () => void;
   /** False if it is kept only because a peer has fetched a piece. */
   isInRecord: boolean;
@@ -65,6 +70,7 @@ interface PeerLink {
   /** Nothing is pushed to it before this time, monotonic. */
   pushFromMs: number;
   readonly pieces: Semaphore;
+  readonly backgroundPieces: Semaphore;
   /** Whole values in memory, for a peer that cannot fetch pieces. */
   readonly wholes: Semaphore;
   /** When it last asked for a piece of any value, monotonic. */
@@ -73,6 +79,7 @@ interface PeerLink {
 
 export class ValuesUnderWay implements Waiting {
   position = NO_POSITION;
+  dueMs = Number.POSITIVE_INFINITY;
   readonly budget = new PieceBudget();
   readonly recent: RecentPieces;
   readonly #store: Pick<RecordStore, "values">;
@@ -96,50 +103,64 @@ export class ValuesUnderWay implements Waiting {
   }
 
   /** Pins the record's local values. REQUIRES: they are held, or the record was read in this event-loop turn. */
-  keep(record: CausalRecord, untilMs: number): void {
+  keep(record: CausalRecord, untilMs: number, holder: Holder = null): void {
     for (const sibling of record.siblings) {
       const value = largeValueOf(sibling);
-      if (value !== null && value.node === null) this.#keepValue(value, untilMs).isInRecord = true;
+      if (value?.node === null) this.#keepValue(value, untilMs, holder).isInRecord = true;
     }
   }
 
-  #keepValue(value: LargeValue, untilMs: number): Kept {
+  /** Ends the holder's pins early. */
+  unpin(record: CausalRecord, holder: NonNullable<Holder>): void {
+    if (this.#kept.size === 0) return;
+    for (const name of largeNamesIn(record)) {
+      const kept = this.#kept.get(name);
+      if (kept?.pins.delete(holder) === true && kept.pins.size === 0) this.#sweepAt(NEVER);
+    }
+  }
+
+  #keepValue(value: LargeValue, untilMs: number, holder: Holder): Kept {
     let kept = this.#kept.get(value.name);
     if (kept === undefined) {
       const release = this.#store.values.hold(value);
-      kept = { untilMs, release, isInRecord: false, fetchedMs: new Map() };
+      kept = { pins: new Map(), release, isInRecord: false, fetchedMs: new Map() };
       this.#kept.set(value.name, kept);
-      this.#sweeper.add(this);
     }
-    kept.untilMs = Math.max(kept.untilMs, untilMs);
+    this.#sweepAt(untilMs);
+    kept.pins.set(holder, Math.max(kept.pins.get(holder) ?? NEVER, untilMs));
     return kept;
   }
 
-  get dueMs(): number {
-    let dueMs = Number.POSITIVE_INFINITY;
-    for (const { untilMs } of this.#kept.values()) dueMs = Math.min(dueMs, untilMs);
-    for (const { untilMs } of this.#arriving.values()) dueMs = Math.min(dueMs, untilMs);
-    return dueMs;
+  #sweepAt(dueMs: number): void {
+    if (dueMs >= this.dueMs) return;
+    this.dueMs = dueMs;
+    this.#sweeper.add(this);
   }
 
   tick(nowMs: number): void {
-    for (const [name, { untilMs, release }] of this.#kept) {
-      if (untilMs > nowMs) continue;
+    this.dueMs = Number.POSITIVE_INFINITY;
+    const isOver = (untilMs: number): boolean => {
+      if (untilMs > nowMs) this.#sweepAt(untilMs);
+      return untilMs <= nowMs;
+    };
+    for (const [name, kept] of this.#kept) {
+      for (const [holder, untilMs] of kept.pins) if (isOver(untilMs)) kept.pins.delete(holder);
+      if (kept.pins.size > 0) continue;
       this.#kept.delete(name);
       this.#pushed.delete(name);
-      release();
+      kept.release();
     }
     for (const [dot, { untilMs, taken }] of this.#arriving) {
-      if (untilMs > nowMs) continue;
+      if (!isOver(untilMs)) continue;
       this.#arriving.delete(dot);
       taken?.release();
     }
     if (this.#kept.size === 0 && this.#arriving.size === 0) this.#sweeper.delete(this);
   }
 
-  /** The peer fetches a piece, and wants the value kept for `keepMs` more. */
-  noteFetch(peer: NodeId, value: LargeValue, nowMs: number, keepMs: number): void {
-    this.#keepValue(value, nowMs + keepMs).fetchedMs.set(peer, nowMs);
+  /** The peer fetches a piece, and wants the value kept for `keepMs` more. `isCopy`: for a file of its own. */
+  noteFetch(peer: NodeId, value: LargeValue, nowMs: number, keepMs: number, isCopy: boolean): void {
+    this.#keepValue(value, nowMs + keepMs, isCopy ? peer : null).fetchedMs.set(peer, nowMs);
     this.linkTo(peer).fetchedMs = nowMs;
   }
 
@@ -167,6 +188,7 @@ export class ValuesUnderWay implements Waiting {
         window: new PieceWindow(),
         pushFromMs: NEVER,
         pieces: new Semaphore(PIECES_FROM_PEER_MAX),
+        backgroundPieces: new Semaphore(BACKGROUND_PIECES_MAX),
         wholes: new Semaphore(1),
         fetchedMs: NEVER,
       };
@@ -263,7 +285,7 @@ export class ValuesUnderWay implements Waiting {
       return;
     }
     arriving.untilMs = untilMs;
-    this.#sweeper.add(this);
+    this.#sweepAt(untilMs);
   }
 }
 

@@ -132,7 +132,7 @@ async function pullLarge(
   const bytes = largeBytesOf(record);
   await bytesThrottle.wait();
   try {
-    await withOwnValues(r, incoming, (own) =>
+    await withOwnValues(r, incoming, "transfer-values", (own) =>
       stillOwns(r, key) ? r.store.whenDurable(merge(key, own)) : undefined,
     );
     bytesThrottle.used(bytes);

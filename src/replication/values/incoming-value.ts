@@ -46,6 +46,7 @@ export class IncomingValue implements Receiving {
   readonly #r: Deps;
   readonly #node: NodeId;
   readonly #value: LargeValue;
+  readonly #isBackground: boolean;
   readonly #lease: PieceLease;
   /** By piece number. */
   readonly #slots = new Map<number, Slot>();
@@ -58,11 +59,12 @@ export class IncomingValue implements Receiving {
   readonly #taken: Promise<TakenValue>;
 
   /** `name`: of the file at `node`. */
-  constructor(r: Deps, node: NodeId, name: string, writer: ValueWriter) {
+  constructor(r: Deps, node: NodeId, name: string, writer: ValueWriter, isBackground = false) {
     this.#r = r;
     this.#node = node;
     this.#value = { name, node };
-    this.#lease = r.underWay.budget.lease();
+    this.#isBackground = isBackground;
+    this.#lease = r.underWay.budget.lease(isBackground);
     this.dueMs = r.env.clock.monotonicMs() + PUSHED_VALUE_KEPT_MS;
     this.#taken = this.#write(writer);
     // Only a claim reports a failure.
@@ -185,7 +187,8 @@ export class IncomingValue implements Receiving {
     const length = Math.min(PIECE_BYTES, valueBytes - at);
     // The holder keeps the value long enough for all tries of the next piece.
     const keepMs = (PIECE_TRIES + 1) * pieceTimeoutMs(this.#r, this.#node);
-    const piece = { node: this.#node, value: this.#value, at, length, keepMs };
+    const isBackground = this.#isBackground;
+    const piece = { node: this.#node, value: this.#value, at, length, keepMs, isBackground };
     const isWanted = (): boolean => slot.bytes === null && this.#slots.get(number) === slot;
     for (let tries = 1; isWanted(); tries++) {
       try {

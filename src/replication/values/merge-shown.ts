@@ -19,7 +19,7 @@ export async function mergeShown(r: RecordMerge, incoming: Incoming): Promise<bo
   };
   if (!hasForeignValue(record)) return await merge(record);
   try {
-    return await withOwnValues(r, incoming, merge);
+    return await withOwnValues(r, incoming, "transfer-values", merge);
   } catch (error) {
     if (!(error instanceof PeerError)) throw error;
     r.env.logger.debug("value-not-fetched", { error: error.message });
@@ -30,7 +30,7 @@ export async function mergeShown(r: RecordMerge, incoming: Incoming): Promise<bo
 /** A peer's record with its large values fetched, and kept until it expires. Null when they cannot be fetched. */
 export async function ownCopy(r: RecordMerge, incoming: Incoming): Promise<CausalRecord | null> {
   const { clock } = r.env;
-  const copied = withOwnValues(r, incoming, (own) => {
+  const copied = withOwnValues(r, incoming, "client", (own) => {
     r.underWay.keep(own, incoming.diesMs);
     return own;
   });

@@ -11,7 +11,12 @@ import { equalDots } from "../../core/records/context.ts";
 import type { CausalRecord, LargeValue, Sibling } from "../../core/records/version.ts";
 import { OpenFilesError } from "../../env/files.ts";
 import { within } from "../../env/worker.ts";
-import type { TakenValue, ValueWriter } from "../../storage/contract/large-values.ts";
+import {
+  isBackground,
+  type PiecePriority,
+  type TakenValue,
+  type ValueWriter,
+} from "../../storage/contract/large-values.ts";
 import { badMessage } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import type { PutContent } from "../replica/requests.ts";
@@ -51,12 +56,14 @@ export function hasForeignValue({ siblings }: CausalRecord): boolean {
 export async function withOwnValues<T>(
   r: Deps,
   { key, record, diesMs }: Incoming,
+  priority: PiecePriority,
   act: (own: CausalRecord) => T | Promise<T>,
 ): Promise<T> {
   const own: OwnValue[] = [];
   let isMerged = false;
   try {
-    for (const sibling of record.siblings) own.push(await ownValueOf(r, key, sibling, diesMs));
+    for (const sibling of record.siblings)
+      own.push(await ownValueOf(r, key, sibling, diesMs, priority));
     // An expired record must not be merged: the key may have been reaped everywhere since.
     if (r.env.clock.monotonicMs() > diesMs) throw expiredInTransfer();
     const siblings = record.siblings.map((sibling, i) => ({
@@ -84,7 +91,13 @@ function nothing(): void {
   // A value in memory needs no release.
 }
 
-async function ownValueOf(r: Deps, key: Key, sibling: Sibling, diesMs: number): Promise<OwnValue> {
+async function ownValueOf(
+  r: Deps,
+  key: Key,
+  sibling: Sibling,
+  diesMs: number,
+  priority: PiecePriority,
+): Promise<OwnValue> {
   const { value, dot } = sibling;
   if (value === null) return { value, release: nothing };
   const isSmall = value instanceof Uint8Array && value.length <= LARGE_VALUE_BYTES;
@@ -101,10 +114,13 @@ async function ownValueOf(r: Deps, key: Key, sibling: Sibling, diesMs: number): 
     await within(clock, diesMs - clock.monotonicMs(), other.ended);
     if (clock.monotonicMs() >= diesMs) throw expiredInTransfer();
   }
+  const begin = (): ValueWriter => r.store.values.begin(key, priority);
+  // Background pieces may queue until their record has expired. The value then waits here for the record's next try.
+  const endMs = isBackground(priority) ? Number.POSITIVE_INFINITY : diesMs;
   const take =
     value instanceof Uint8Array
-      ? takeWhole(r.store.values.begin(key), value)
-      : fetchValue(r, () => r.store.values.begin(key), sibling, value, diesMs);
+      ? takeWhole(begin(), value)
+      : fetchValue(r, begin, sibling, value, endMs, priority);
   const taken = await r.underWay.takeIn(dot, take);
   return {
     value: taken.value,
@@ -152,8 +168,8 @@ export function takeGiven(
   given: PutContent["value"],
   endMs: number,
 ): Promise<TakenValue> {
-  if (given instanceof Uint8Array) return takeWhole(r.store.values.begin(key), given);
-  return fetchValue(r, () => beginRelay(r, key), given, given.value, endMs);
+  if (given instanceof Uint8Array) return takeWhole(r.store.values.begin(key, "replica"), given);
+  return fetchValue(r, () => beginRelay(r, key), given, given.value, endMs, "replica");
 }
 
 async function takeWhole(writer: ValueWriter, value: Uint8Array): Promise<TakenValue> {
@@ -175,11 +191,12 @@ async function fetchValue(
   { valueBytes, valueHash }: Pick<Sibling, "valueBytes" | "valueHash">,
   { node, name }: LargeValue,
   endMs: number,
+  priority: PiecePriority,
 ): Promise<TakenValue> {
   if (node === null) throw new Error("Cannot fetch a value that is already local");
   let incoming = r.underWay.receiving(node, name);
   if (incoming?.isClaimable !== true) {
-    incoming = new IncomingValue(r, node, name, begin());
+    incoming = new IncomingValue(r, node, name, begin(), isBackground(priority));
     r.underWay.beginReceiving(node, name, incoming);
   }
   let taken: TakenValue;

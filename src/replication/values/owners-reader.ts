@@ -36,6 +36,7 @@ export class OwnersReader implements ValueReader {
   readonly #key: Key;
   readonly #sibling: Sibling;
   readonly #pieceTimeoutMs: number;
+  readonly #isBackground: boolean;
   readonly #ahead: ReadAhead;
   /** When the last read was finished, or else when the value was opened. */
   #readMs: number;
@@ -53,12 +54,13 @@ export class OwnersReader implements ValueReader {
   #finding: Promise<void> | null = null;
 
   /** REQUIRES: as ReplicatedStore.openValue. A local value is held from now on. */
-  constructor(r: Deps, key: Key, sibling: Sibling, pieceTimeoutMs: number) {
+  constructor(r: Deps, key: Key, sibling: Sibling, pieceTimeoutMs: number, isBackground = false) {
     this.#r = r;
     this.#key = key;
     this.#sibling = sibling;
     this.#pieceTimeoutMs = pieceTimeoutMs;
-    this.#ahead = new ReadAhead(r.underWay.budget.lease());
+    this.#isBackground = isBackground;
+    this.#ahead = new ReadAhead(r.underWay.budget.lease(isBackground));
     this.#askedMs = r.env.clock.monotonicMs();
     this.#readMs = this.#askedMs;
     const { value } = sibling;
@@ -144,8 +146,10 @@ export class OwnersReader implements ValueReader {
   #readFrom(source: Source, at: number, length: number, endMs: number): Promise<Uint8Array> {
     if (source instanceof Uint8Array) return Promise.resolve(source.subarray(at, at + length));
     const { node } = source;
-    if (node === null) return this.#r.store.values.read(source, at, length);
-    const piece = { node, value: source, at, length, keepMs: this.#keepMs() };
+    const isBackground = this.#isBackground;
+    const priority = isBackground ? "transfer-values" : "client";
+    if (node === null) return this.#r.store.values.read(source, at, length, priority);
+    const piece = { node, value: source, at, length, keepMs: this.#keepMs(), isBackground };
     return askPiece(this.#r, piece, this.#halfWay(endMs));
   }
 

@@ -7,7 +7,14 @@ import {
   type WireFields,
 } from "../../cluster/peers/wire/peer-channel.ts";
 import { readBytes } from "../../cluster/peers/wire/wire-read.ts";
-import { exactBytes, flag, int, mapped, wireStruct } from "../../cluster/peers/wire/wire-struct.ts";
+import {
+  exactBytes,
+  flag,
+  int,
+  mapped,
+  optional,
+  wireStruct,
+} from "../../cluster/peers/wire/wire-struct.ts";
 import { bytesToHex, hexToBytes } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import {
@@ -41,6 +48,8 @@ export interface Piece {
   readonly length: number;
   /** How long the holder is to keep the value for the next piece, even if it is replaced. */
   readonly keepMs: number;
+  /** No request of a client waits for it. */
+  readonly isBackground?: boolean | undefined;
 }
 
 interface PieceRequest extends Omit<Piece, "node" | "value"> {
@@ -66,6 +75,7 @@ export const PIECE = dataMessage({
     length: int(1, PIECE_BYTES),
     keepMs: int(0, READ_VALUE_KEPT_MAX_MS),
     unlessPushed: flag,
+    isBackground: optional(flag),
   }),
   response: {
     encode: (piece: Uint8Array | null) => [piece],
@@ -89,14 +99,16 @@ export async function askUnlessPushed(
 }
 
 function ask(r: Deps, piece: Piece, endMs: number, unlessPushed: boolean): Promise<WireFields> {
-  const { node, value, at, length, keepMs } = piece;
-  return r.underWay.linkTo(node).pieces.take(async () => {
+  const { node, value, at, length, keepMs, isBackground } = piece;
+  const { pieces, backgroundPieces } = r.underWay.linkTo(node);
+  const send = async (): Promise<WireFields> => {
     const timeoutMs = Math.min(pieceTimeoutMs(r, node), endMs - r.env.clock.monotonicMs());
     if (timeoutMs <= 0)
       throw new PeerError("unreachable", "expired", "No time is left to fetch it");
-    const fields = PIECE.request.encode({ name: value.name, at, length, keepMs, unlessPushed });
-    return await sendInWindow(r, node, PIECE, fields, timeoutMs);
-  });
+    const request = { name: value.name, at, length, keepMs, unlessPushed, isBackground };
+    return await sendInWindow(r, node, PIECE, PIECE.request.encode(request), timeoutMs);
+  };
+  return isBackground === true ? backgroundPieces.take(() => pieces.take(send)) : pieces.take(send);
 }
 
 function bytesUnlessPushed(response: WireFields, piece: Pick<Piece, "length">): Uint8Array | null {
@@ -144,17 +156,19 @@ export function pieceHandlers(r: Deps, guard: Guard): MessageHandlers {
 
 async function givePiece(
   r: Deps,
-  { name, at, length, keepMs, unlessPushed }: PieceRequest,
+  { name, at, length, keepMs, unlessPushed, isBackground }: PieceRequest,
   { from, whenEncoded }: MessageContext,
 ): Promise<Uint8Array | null> {
   const value: LargeValue = { name, node: null };
-  r.underWay.noteFetch(from, value, r.env.clock.monotonicMs(), keepMs);
+  r.underWay.noteFetch(from, value, r.env.clock.monotonicMs(), keepMs, unlessPushed);
   // A record is small, and overtakes the pieces that were pushed before it. They must not cross the link twice.
   const pushed = unlessPushed ? r.underWay.pushedTo(from, value) : undefined;
   const accepted = pushed?.pieces[at / PIECE_BYTES];
   if (accepted !== undefined && (await accepted)) return null;
   try {
-    const piece = r.underWay.recent.take(value, at, length);
+    const waiter = unlessPushed ? "replica" : "client";
+    const priority = isBackground === true ? "transfer-values" : waiter;
+    const piece = r.underWay.recent.take(value, at, length, priority);
     whenEncoded?.(piece.release);
     return await piece.bytes;
   } catch (error) {

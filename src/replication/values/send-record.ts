@@ -14,7 +14,8 @@ const BODY_AT = 4;
 
 /**
  * `fields` begin with those of encodeWrite. REQUIRES: large values are local and held, or the record was read in this
- * event-loop turn. They are kept until the timeout. @throws PeerError and nothing else.
+ * event-loop turn. They are kept until the response. `isBackground`: a `write` that no put waits for.
+ * @throws PeerError and nothing else.
  */
 export function sendRecord(
   r: RecordSend,
@@ -23,20 +24,31 @@ export function sendRecord(
   fields: WireFields,
   record: CausalRecord,
   timeoutMs: number,
+  isBackground = false,
 ): Promise<WireFields> {
   if (!hasLargeValue(record)) {
     const isHeavy = (fields[BODY_AT] as Uint8Array).length > HEAVY_RECORD_BYTES;
     return r.channel.send(node, kind, fields, { timeoutMs, lane: "batch", isHeavy });
   }
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
-  r.underWay.keep(record, endMs);
-  // In a batch the other messages would wait while the receiver fetches the values.
-  if (!isSentWhole(r, node, record)) {
-    return r.channel.send(node, kind, fields, { timeoutMs, lane: "direct" });
-  }
-  return withWholeValues(r, node, [record], endMs, ([whole]) => {
+  const message = isBackground ? [...fields, true] : [...fields];
+  r.underWay.keep(record, endMs, message);
+  const sendWhole = ([whole]: readonly CausalRecord[]): Promise<WireFields> => {
     const leftMs = Math.max(1, endMs - r.env.clock.monotonicMs());
     const changed = fields.with(BODY_AT, encodeBody(whole ?? record));
     return r.channel.send(node, kind, changed, { timeoutMs: leftMs, lane: "batch", isHeavy: true });
-  });
+  };
+  // In a batch the other messages would wait while the receiver fetches the values.
+  const sent = isSentWhole(r, node, record)
+    ? withWholeValues(r, node, [record], endMs, sendWhole)
+    : r.channel.send(node, kind, message, { timeoutMs, lane: "direct" });
+  const unpin = (...holders: (WireFields | NodeId)[]): void => {
+    for (const holder of holders) r.underWay.unpin(record, holder);
+  };
+  // After a failure the node may still be fetching.
+  sent.then(
+    () => unpin(message, node),
+    () => unpin(message),
+  );
+  return sent;
 }

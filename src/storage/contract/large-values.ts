@@ -6,15 +6,28 @@ import type { Hash64 } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { LargeValue } from "../../core/records/version.ts";
 
+/** Who waits for a piece, most urgent first: a put for its `replica`, a `client` (the default), or background work. */
+export type PiecePriority = "replica" | "client" | BackgroundPriority;
+type BackgroundPriority = "transfer-values" | "scrub" | "value-files";
+
+export function isBackground(priority: PiecePriority): priority is BackgroundPriority {
+  return priority !== "replica" && priority !== "client";
+}
+
 export interface LargeValues {
-  /** Starts a value for a record of this key. `replica`: the copy of another node's upload, whose put waits for it. */
-  begin(key: Key, priority?: "replica"): NamedWriter;
+  /** Starts a value for a record of this key. */
+  begin(key: Key, priority?: PiecePriority): NamedWriter;
   /**
    * Reads up to `length` bytes from offset `at`. The caller owns the result and may free it. REQUIRES: the value is
    * local, and is either held or belongs to a row that was read in this event-loop turn. @throws DamagedValueError if
    * the bytes are missing or corrupt. The row that references them then reads as `unknown`.
    */
-  read(value: LargeValue, at: number, length: number): Promise<Uint8Array>;
+  read(
+    value: LargeValue,
+    at: number,
+    length: number,
+    priority?: PiecePriority,
+  ): Promise<Uint8Array>;
   /** Keeps the value's file, even if no row references it, until the returned function is called. Holds can overlap. */
   hold(value: LargeValue): () => void;
 }

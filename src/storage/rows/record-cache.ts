@@ -29,6 +29,11 @@ const MISSES_FOR_ONE = 8;
 const ENCODED_HITS = 32;
 /** A larger record is kept decoded from the start: its object overhead is small, and copying it is expensive. */
 const COPIED_BYTES_MAX = 4096;
+/**
+ * A full cache admits a longer record only on one in ENCODED_HITS disk reads. Otherwise each would grow old there, and
+ * need a full collection. For values of 16 KB the lost hits cost more than that.
+ */
+const LONG_BYTES = 32_768;
 
 /**
  * Caches recently used records by key id, and keeps those that the open transaction replaced for a rollback. Records
@@ -96,10 +101,18 @@ export class RecordCache {
   /** Offers a record that was just read from disk. REQUIRES: it is not cached. */
   offer(id: string, found: FoundRecord, row: RowBytes): void {
     const isLarge = found.encodedBytes > COPIED_BYTES_MAX;
-    if (isLarge || !this.#encoded.isFull || ++this.#misses % MISSES_FOR_ONE === 0) {
-      this.add(id, found, row);
-      return;
-    }
+    const isFull = isLarge ? this.#isFullFor(row) : this.#encoded.isFull;
+    const missesForOne = isLarge ? ENCODED_HITS : MISSES_FOR_ONE;
+    if (isFull && ++this.#misses % missesForOne !== 0) this.#noteLast(id, found);
+    else if (isLarge) this.#keepDecoded(id, found);
+    else this.add(id, found, row);
+  }
+
+  #isFullFor({ body: { length } }: RowBytes): boolean {
+    return length > LONG_BYTES && this.#records.calculatedSize + 2 * length > this.#decodedBytesMax;
+  }
+
+  #noteLast(id: string, found: FoundRecord): void {
     this.#isLastHot = false;
     this.#lastId = id;
     this.#last = found;
@@ -107,15 +120,14 @@ export class RecordCache {
 
   /** Caches a record that was just written. */
   add(id: string, found: FoundRecord, row: RowBytes): void {
-    if (found.encodedBytes > COPIED_BYTES_MAX) {
-      this.#keepDecoded(id, found);
-      return;
-    }
-    this.#records.delete(id);
-    this.#isLastHot = false;
-    this.#encoded.set(id, found, row);
-    this.#lastId = id;
-    this.#last = found;
+    if (found.encodedBytes <= COPIED_BYTES_MAX) {
+      this.#records.delete(id);
+      this.#encoded.set(id, found, row);
+      this.#noteLast(id, found);
+    } else if (this.#isFullFor(row) && !this.#records.has(id)) {
+      this.#encoded.delete(id);
+      this.#noteLast(id, found);
+    } else this.#keepDecoded(id, found);
   }
 
   #decode(id: string): FoundRecord | undefined {

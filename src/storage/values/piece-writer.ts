@@ -2,20 +2,21 @@ import { assert } from "../../core/base/assert.ts";
 import { hexToBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../../core/base/limits.ts";
-import type { Semaphore } from "../../core/collections/semaphore.ts";
 import type { LargeValue } from "../../core/records/version.ts";
+import { freeBytes } from "../../env/free-bytes.ts";
 import type { ValueFile, ValueFiles } from "../../env/value-files.ts";
 import type { NamedWriter, TakenValue } from "../contract/large-values.ts";
 import type { RowName } from "../contract/record-store.ts";
-import { encodeFileHeader, PIECE_HEAD_BYTES, sealPiece } from "./piece-format.ts";
+import { encodeFileHeader, HEADER_BYTES, PIECE_HEAD_BYTES, sealPiece } from "./piece-format.ts";
+import type { InTurn } from "./piece-queue.ts";
+
+/** The buffer begins with the file's header, which is written together with the first piece. */
+const DATA_AT = HEADER_BYTES + PIECE_HEAD_BYTES;
 
 interface WriterParts {
   readonly files: ValueFiles;
   readonly hasher: Hasher;
-  /** Limits how many pieces the whole node hashes and writes at a time. */
-  readonly semaphore: Semaphore;
-  /** Start order. Earlier values go first: with round-robin, all of them would miss their deadlines under load. */
-  readonly rank: number;
+  readonly inTurn: InTurn;
   readonly name: string;
   readonly row: RowName;
   /** Releases the hold that the file has from the start. Called once. */
@@ -49,9 +50,9 @@ export class PieceWriter implements NamedWriter {
 
   async write(bytes: Uint8Array): Promise<void> {
     for (let from = 0; from < bytes.length; ) {
-      this.#buffer ??= new Uint8Array(PIECE_HEAD_BYTES + PIECE_BYTES);
+      this.#buffer ??= new Uint8Array(DATA_AT + PIECE_BYTES);
       const part = bytes.subarray(from, from + PIECE_BYTES - this.#filled);
-      this.#buffer.set(part, PIECE_HEAD_BYTES + this.#filled);
+      this.#buffer.set(part, DATA_AT + this.#filled);
       this.#filled += part.length;
       from += part.length;
       if (this.#filled === PIECE_BYTES) await this.#writePiece();
@@ -64,8 +65,9 @@ export class PieceWriter implements NamedWriter {
     const file = this.#file;
     assert(file !== null, "a value has a file once a piece was written");
     assert(this.#valueBytes > LARGE_VALUE_BYTES, "a value that fits into its row has no file");
-    const { semaphore, rank, release } = this.#parts;
-    await this.#alone(() => semaphore.take(() => file.end(), rank));
+    const { inTurn, release } = this.#parts;
+    await this.#alone(() => inTurn(() => file.end()));
+    if (this.#buffer !== null) freeBytes(this.#buffer);
     this.#buffer = null;
     const valueHash = this.#hash.end();
     return { value: this.value, valueBytes: this.#valueBytes, valueHash, release };
@@ -84,22 +86,22 @@ export class PieceWriter implements NamedWriter {
   }
 
   async #writePiece(): Promise<void> {
-    const { files, hasher, semaphore, rank, name, row } = this.#parts;
+    const { files, hasher, inTurn, name, row } = this.#parts;
     await this.#alone(() =>
-      semaphore.take(async () => {
+      inTurn(async () => {
         if (this.#isAbandoned) throw new Error("This value was abandoned while it was written");
-        if (this.#file === null) {
-          this.#file = await files.create(name);
-          await this.#file.append(encodeFileHeader(hasher, name, row));
-        }
-        const buffer = this.#buffer ?? new Uint8Array(PIECE_HEAD_BYTES);
-        this.#hash.add(buffer.subarray(PIECE_HEAD_BYTES, PIECE_HEAD_BYTES + this.#filled));
+        this.#file ??= await files.create(name);
+        const buffer = this.#buffer ?? new Uint8Array(DATA_AT);
+        const end = DATA_AT + this.#filled;
+        this.#hash.add(buffer.subarray(DATA_AT, end));
         const piece = { name: this.#name, number: this.#number, bytes: this.#filled };
-        await this.#file.append(sealPiece(hasher, buffer, piece));
+        const sealed = sealPiece(hasher, buffer.subarray(HEADER_BYTES), piece);
+        if (piece.number === 0) buffer.set(encodeFileHeader(hasher, name, row));
+        await this.#file.append(piece.number === 0 ? buffer.subarray(0, end) : sealed);
         this.#valueBytes += this.#filled;
         this.#number++;
         this.#filled = 0;
-      }, rank),
+      }),
     );
   }
 

@@ -1,8 +1,7 @@
 import { bytesToHex, concatBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Key } from "../../core/base/key.ts";
-import { PIECE_BYTES, UPLOAD_BYTES, UPLOADS_BYTES_MAX } from "../../core/base/limits.ts";
-import { Semaphore } from "../../core/collections/semaphore.ts";
+import { PIECE_BYTES } from "../../core/base/limits.ts";
 import { LARGE_NAME_BYTES, largeValueOf } from "../../core/records/large-value.ts";
 import type { CausalRecord, LargeValue } from "../../core/records/version.ts";
 import type { Clock } from "../../env/clock.ts";
@@ -10,22 +9,19 @@ import { DiskFullError } from "../../env/disk.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
-import { DamagedValueError, type LargeValues, type NamedWriter } from "../contract/large-values.ts";
+import {
+  DamagedValueError,
+  type LargeValues,
+  type NamedWriter,
+  type PiecePriority,
+} from "../contract/large-values.ts";
 import { fileBytesOf } from "./piece-format.ts";
+import { PieceQueue } from "./piece-queue.ts";
 import { PieceWriter } from "./piece-writer.ts";
 import { readPiece } from "./read-piece.ts";
 
 /** Repair retries a refused value again and again, and the log may be on the same disk. */
 const REFUSAL_LOG_PAUSE_MS = 60_000;
-/** Concurrent piece writes. With two, small requests waited 50 % longer and large values finished no sooner. */
-const PIECES_WRITTEN_MAX = 1;
-/** The same for reads, by clients and by peers. */
-const PIECES_READ_MAX = 1;
-/**
- * A replica is written before the uploads that are under way here: they have no deadline yet, and its put soon will. It
- * overtakes only this many values, so that none starves.
- */
-const REPLICA_HEAD_START = UPLOADS_BYTES_MAX / UPLOAD_BYTES;
 
 /** The large values of one node. References from rows are tracked by the row writers and the sweeper. */
 export class StoredValues implements LargeValues {
@@ -33,10 +29,8 @@ export class StoredValues implements LargeValues {
   readonly #hasher: Hasher;
   readonly #random: Random;
   readonly #logger: Logger;
-  readonly #writing: Semaphore;
-  readonly #reading: Semaphore;
+  readonly #queue: PieceQueue;
   readonly #clock: Clock;
-  #begun = 0;
   #refused = 0;
   #refusalLoggedMs = Number.NEGATIVE_INFINITY;
   /** Hold counts by file name. */
@@ -56,8 +50,7 @@ export class StoredValues implements LargeValues {
     readonly onReleased: (name: string, key: Key) => void;
     readonly onDamaged: (name: string) => void;
   }) {
-    this.#writing = new Semaphore(PIECES_WRITTEN_MAX);
-    this.#reading = new Semaphore(PIECES_READ_MAX);
+    this.#queue = new PieceQueue();
     this.#clock = parts.clock;
     this.#files = parts.valueFiles;
     this.#hasher = parts.hasher;
@@ -67,7 +60,7 @@ export class StoredValues implements LargeValues {
     this.#onDamaged = parts.onDamaged;
   }
 
-  begin(key: Key, priority?: "replica"): NamedWriter {
+  begin(key: Key, priority: PiecePriority = "client"): NamedWriter {
     const name = bytesToHex(this.#random.bytes(LARGE_NAME_BYTES));
     const end = this.hold({ name, node: null });
     let isHeld = true;
@@ -80,8 +73,7 @@ export class StoredValues implements LargeValues {
     return new PieceWriter({
       files: this.#files,
       hasher: this.#hasher,
-      semaphore: this.#writing,
-      rank: this.#begun++ - (priority === "replica" ? REPLICA_HEAD_START : 0),
+      inTurn: this.#queue.join("write", priority),
       name,
       row: key,
       release,
@@ -104,11 +96,16 @@ export class StoredValues implements LargeValues {
     this.#logger.error("disk-full", { records: 1, reason: error.message });
   }
 
-  async read({ name }: LargeValue, at: number, length: number): Promise<Uint8Array> {
+  async read(
+    { name }: LargeValue,
+    at: number,
+    length: number,
+    priority: PiecePriority = "client",
+  ): Promise<Uint8Array> {
     const parts: Uint8Array[] = [];
     for (let number = Math.floor(at / PIECE_BYTES); number * PIECE_BYTES < at + length; number++) {
       const from = number * PIECE_BYTES;
-      const piece = await this.#piece(name, number);
+      const piece = await this.#piece(name, number, priority);
       parts.push(piece.subarray(Math.max(0, at - from), at + length - from));
       if (piece.length < PIECE_BYTES) break;
     }
@@ -147,12 +144,11 @@ export class StoredValues implements LargeValues {
   }
 
   /** Empty past the end. */
-  async #piece(name: string, number: number): Promise<Uint8Array> {
+  async #piece(name: string, number: number, priority: PiecePriority): Promise<Uint8Array> {
+    const inTurn = this.#queue.join("read", priority);
     // Retry once: the error may be in the read rather than on the disk.
     for (let round = 0; round < 2; round++) {
-      const piece = await this.#reading.take(() =>
-        readPiece(this.#files, this.#hasher, name, number),
-      );
+      const piece = await inTurn(() => readPiece(this.#files, this.#hasher, name, number));
       if (typeof piece !== "string") return piece;
       if (piece === "missing") {
         // Usually a peer asking too late for a replaced value. A row that still references it will read as damaged.

@@ -60,6 +60,7 @@ export const fastPath: Target = {
     new PlainConnection(socket as unknown as Socket, {
       prefixes: ["/v1/kv/"],
       responses,
+      longRequests: { freeBytes: 1 << 20 },
       firstRequestMs: 0,
       idleMs: 0,
       fetch: (request, info = {}) => {

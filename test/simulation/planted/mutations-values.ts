@@ -5,8 +5,8 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
   {
     name: "a row is committed before its large value is synced",
     file: "src/storage/values/piece-writer.ts",
-    find: "await this.#alone(() => semaphore.take(() => file.end(), rank));",
-    replace: "void this.#alone(() => semaphore.take(() => file.end(), rank));",
+    find: "await this.#alone(() => inTurn(() => file.end()));",
+    replace: "void this.#alone(() => inTurn(() => file.end()));",
   },
   {
     name: "the sweep of large values ignores hints",
@@ -17,8 +17,8 @@ export const VALUE_MUTATIONS: readonly Mutation[] = [
   {
     name: "a record is merged although it expired while its large value was fetched",
     file: "src/replication/peer-service.ts",
-    find: "withOwnValues(this.#r, { key, record, diesMs }, (own) =>",
-    replace: "withOwnValues(this.#r, { key, record, diesMs: diesMs + 60_000 }, (own) =>",
+    find: "withOwnValues(this.#r, { key, record, diesMs }, priority, (own) =>",
+    replace: "withOwnValues(this.#r, { key, record, diesMs: diesMs + 60_000 }, priority, (own) =>",
     seed: 4,
   },
   {

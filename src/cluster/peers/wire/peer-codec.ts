@@ -30,13 +30,15 @@ const READ_LIMITS: ReadLimits = {
 };
 /** The library counts the values in the innermost container as one more level. */
 const ENCODING = { maxDepth: DEPTH_MAX + 1, initialBufferSize: 64 * 1024 };
+/** Twice a full batch. Growing a new buffer for each long message causes full garbage collections. */
+const ENCODER_BYTES_KEPT = 4 << 20;
 // Encoding is synchronous and keeps no state between calls, so all nodes in the process share one encoder.
 let encoder = new Encoder(ENCODING);
 
 /** The caller owns the result. REQUIRES: well-formed text; a lone surrogate yields bytes that no reader accepts. */
 function encode(envelope: WireFields): Uint8Array {
   const bytes = encoder.encodeSharedRef(envelope);
-  if (bytes.buffer.byteLength === ENCODING.initialBufferSize) return bodyBytes.copy(bytes);
+  if (bytes.buffer.byteLength <= ENCODER_BYTES_KEPT) return bodyBytes.copy(bytes);
   // Replace the encoder: it would keep its largest buffer forever, which is twice the size of the content.
   encoder = new Encoder(ENCODING);
   return new Uint8Array(bytes.buffer.transfer(bytes.length));
