@@ -54,7 +54,6 @@ const SETTLE_MS = 10_000;
 const KILL_AFTER_SHARE = 0.25;
 const READS_AT_ONCE = 4;
 
-const RATIO_GOAL = 5;
 const STALL_GOAL_MS = 100;
 const MEMORY_GOAL_MIB = 150;
 /** Memory above the baseline, some seconds after the run. Allocators keep some for reuse. */
@@ -167,9 +166,8 @@ const reportSmall: Report = (run, seen) => {
   );
   row("  failed", failed);
   if (run.death !== null) reportDeath(run.death, run.stored, seen.small);
-  const worst = Math.max(...ratios);
-  if (worst <= RATIO_GOAL) return [];
-  return [`p99 of small requests is ${worst.toFixed(1)} times that of before`];
+  // Uploads fill the cores, so the goal for this p99 is relative to etcd: see peers-sizes.ts.
+  return [];
 };
 
 const reportStalls: Report = (run, seen, nodes) => {

@@ -16,6 +16,7 @@ export interface Store {
   /** Request path. `{n}` is the key's number. */
   readonly path: string;
   readonly servers: readonly Server[];
+  readonly isForSmallValues?: true;
   /** One-time setup after all servers are ready. */
   prepare?(): Promise<void>;
 }
@@ -102,6 +103,7 @@ export function least(workspace: Workspace, port: number): Store {
   return {
     ...OURS,
     title: "the least store on Bun",
+    isForSmallValues: true,
     servers: workspace.least("bun", COPIES, port),
   };
 }

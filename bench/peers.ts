@@ -6,7 +6,8 @@
  *
  * First measures peak throughput with 64 connections in a closed loop. Then measures latency, from each request's due
  * time, at half of the slowest store's peak. Gyre also runs at a fifth of that peak, to show how much of its p99 is due
- * to load. Values are 100 bytes. Prints Markdown tables.
+ * to load. Values are 100 bytes. Then Gyre and etcd over gRPC get the longer values of `--sizes`. Prints Markdown
+ * tables. Exits with 1 if Gyre fails a request in that last part, and with `--goals` also if it misses its goal.
  *
  * A put is acknowledged when two of three nodes have fsynced it. NATS by default fsyncs only every two minutes, so from
  * 2.10 on it also runs with `sync_interval: always`. A get is served by two nodes of Gyre, by one of etcd after a
@@ -22,8 +23,10 @@ import process from "node:process";
 import { CliError } from "../src/cli/kit/errors.ts";
 import { RELEASE_0_1 } from "../test/harness/released-program.ts";
 import { readCommandLine } from "../test/support/command-line.ts";
+import { exitCodeOf, GOALS_OPTION } from "../test/support/goals.ts";
 import { Processors } from "../test/support/processors.ts";
 import { Load, type LoadOptions, type LoadResult } from "./load.ts";
+import { compareSize } from "./peers-sizes.ts";
 import {
   canSyncEachWrite,
   etcd,
@@ -56,6 +59,13 @@ const values = await readCommandLine({
       default: RELEASE_0_1,
       description: "What `released` runs",
     },
+    sizes: {
+      type: "choices",
+      of: ["100", "4k", "64k", "1m"],
+      default: "100,4k,64k,1m",
+      description: "Bytes of the values",
+    },
+    goals: GOALS_OPTION,
     seconds: { type: "count", default: 1, description: "Length of each measurement" },
     rounds: { type: "count", default: 11, description: "Measurements of each" },
     warmup: { type: "count", default: 10, description: "Seconds of warm-up per store" },
@@ -99,7 +109,8 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   if (stores.includes("released")) found.push(released(workspace, port + 5, values.commit));
   if (stores.includes("least")) found.push(least(workspace, port + 15));
   if (etcdPath !== null) {
-    const overGrpc = await etcd(workspace, etcdPath, port + 20);
+    const options = { "quota-backend-bytes": 8 * 2 ** 30 };
+    const overGrpc = await etcd(workspace, etcdPath, port + 20, { options });
     found.push(overGrpc, overHttp(overGrpc));
   }
   if (natsPath !== null) {
@@ -113,6 +124,11 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
   return found;
 }
 
+function smallLoad({ servers, path, wire }: Store, method: Method): LoadOptions {
+  const usual = loadOn(servers, method, values.seconds);
+  return { ...usual, warmupSeconds: SETTLING_SECONDS, keys: values.keys, path, wire };
+}
+
 async function load(
   store: Store,
   method: Method,
@@ -120,14 +136,7 @@ async function load(
 ): Promise<Measured> {
   const beforeMs = cpuMsOf(store.servers);
   // The client runs in this process. A new process per run would spend CPU on JIT compilation during the measurement.
-  const client = new Load({
-    ...loadOn(store.servers, method, values.seconds),
-    warmupSeconds: SETTLING_SECONDS,
-    keys: values.keys,
-    path: store.path,
-    wire: store.wire,
-    ...options,
-  });
+  const client = new Load({ ...smallLoad(store, method), ...options });
   const result = await client.run();
   if (result.failures > 0) progress(`${store.title}: ${result.failures} requests failed`);
   const serversUs = (1000 * (cpuMsOf(store.servers) - beforeMs)) / result.answered;
@@ -251,7 +260,18 @@ try {
     await store.prepare?.();
     await load(store, "PUT", { isFill: true });
   }
-  for (const method of METHODS) report(method, ...(await measure(stores, method)));
+  const takeLong = stores.filter(
+    ({ wire, isForSmallValues }) =>
+      wire === "etcd" || (wire === "http" && isForSmallValues !== true),
+  );
+  for (const size of values.sizes) {
+    if (size === "100") {
+      for (const method of METHODS) report(method, ...(await measure(stores, method)));
+    } else {
+      const outcome = await compareSize(size, takeLong, smallLoad, values.rounds);
+      process.exitCode ||= exitCodeOf(outcome, values.goals);
+    }
+  }
   await Promise.all(servers.map((server) => server.stop()));
 } catch (error) {
   if (!(error instanceof CliError)) throw error;

@@ -48,7 +48,26 @@ export function openWire(name: WireName, host: string, id: number): Wire {
   }
 }
 
+/** A longer body is skipped as it arrives, because gathering it would cost the client more than the server. */
+const GATHERED_BYTES_MAX = 65_536;
+
 function httpWire(host: string): Wire {
+  let answered = false;
+  /** What is left of a long body, or of one chunk. */
+  let left = 0;
+  let hasMoreChunks = false;
+  const skipBody = (data: Buffer): Read | null => {
+    if (left === 0) {
+      const lineEnd = data.indexOf("\r\n");
+      if (lineEnd < 0) return null;
+      const size = Number.parseInt(data.toString("latin1", 0, lineEnd), 16);
+      hasMoreChunks = size > 0;
+      left = lineEnd + 2 + size + 2;
+    }
+    const bytes = Math.min(left, data.length);
+    left -= bytes;
+    return left > 0 || hasMoreChunks ? { bytes } : { bytes, answered };
+  };
   return {
     hello: Buffer.alloc(0),
     request({ method, path, body }) {
@@ -57,13 +76,17 @@ function httpWire(host: string): Wire {
       return Buffer.from(`${head}${length}\r\n${method === "GET" ? "" : body}`, "latin1");
     },
     read(data) {
+      if (left > 0 || hasMoreChunks) return skipBody(data);
       const headEnd = data.indexOf("\r\n\r\n");
       if (headEnd < 0) return null;
       const head = data.toString("latin1", 0, headEnd);
       const length = /\r\ncontent-length: (\d+)/i.exec(head)?.[1];
       const bytes = headEnd + 4 + Number(length ?? 0);
-      if (data.length < bytes) return null;
-      return { bytes, answered: head.startsWith("200", 9) || head.startsWith("204", 9) };
+      answered = head.startsWith("200", 9) || head.startsWith("204", 9);
+      hasMoreChunks = length === undefined && /\r\ntransfer-encoding: chunked/i.test(head);
+      if (Number(length) > GATHERED_BYTES_MAX) left = Number(length);
+      if (left > 0 || hasMoreChunks) return { bytes: headEnd + 4 };
+      return data.length < bytes ? null : { bytes, answered };
     },
   };
 }
@@ -122,13 +145,24 @@ function natsWire(id: number): Wire {
 }
 
 /** Of HTTP/2 (RFC 9113, sections 4.1 and 6). */
-const FRAME = { data: 0, headers: 1, resetStream: 3, settings: 4, ping: 6, goAway: 7 } as const;
+const FRAME = {
+  data: 0,
+  headers: 1,
+  resetStream: 3,
+  settings: 4,
+  ping: 6,
+  goAway: 7,
+  windowUpdate: 8,
+} as const;
 const FRAME_HEAD_BYTES = 9;
 const GRPC_PREFIX_BYTES = 5;
 const END_STREAM = 1;
 const ACK = 1;
 const END_HEADERS = 4;
 const LARGEST_WINDOW = 2 ** 31 - 1;
+const FIRST_WINDOW = 65_535;
+const FRAME_BYTES_MAX = 16_384;
+const INITIAL_WINDOW_SETTING = 4;
 
 function frame(type: number, flags: number, stream: number, payload: Buffer): Buffer {
   const head = Buffer.alloc(FRAME_HEAD_BYTES);
@@ -200,17 +234,13 @@ function etcdWire(host: string): Wire {
 /** Watches the keys that begin with the request's path. It sends one request, and `onMessage` gets each response. */
 export function etcdWatchWire(host: string, onMessage: (response: Buffer) => void): Wire {
   const headers = grpcHeaders(host, "/etcdserverpb.Watch/Watch");
-  const wire = grpcWire(
+  return grpcWire(
     ({ path }) => [headers, field(1, [field(1, path), field(2, `${path}\xff`)])],
     (response) => {
       onMessage(response);
       return true;
     },
   );
-  const window = Buffer.alloc(4);
-  window.writeUInt32BE(LARGEST_WINDOW - 65_535);
-  const widen = frame(8, 0, 1, window);
-  return { ...wire, request: (asked) => Buffer.concat([wire.request(asked), widen]) };
 }
 
 /** Of a comparison in a transaction (rpc.proto). */
@@ -250,6 +280,51 @@ function etcdIncrementWire(host: string): Wire {
   );
 }
 
+/** Flow control for one request at a time (RFC 9113, section 6.9). Each method returns the frames to send now. */
+class DataSender {
+  #stream = 0;
+  #unsent: Buffer = Buffer.alloc(0);
+  #connectionWindow = FIRST_WINDOW;
+  #initialWindow = FIRST_WINDOW;
+  /** The stream's updates, less what it has sent. */
+  #streamCredit = 0;
+
+  begin(stream: number, message: Buffer): Buffer {
+    this.#stream = stream;
+    this.#unsent = message;
+    this.#streamCredit = 0;
+    return this.#frames();
+  }
+
+  widen(stream: number, bytes: number): Buffer {
+    if (stream === 0) this.#connectionWindow += bytes;
+    else if (stream === this.#stream) this.#streamCredit += bytes;
+    return this.#frames();
+  }
+
+  apply(settings: Buffer): Buffer {
+    for (let at = 0; at < settings.length; at += 6) {
+      if (settings.readUInt16BE(at) === INITIAL_WINDOW_SETTING)
+        this.#initialWindow = settings.readUInt32BE(at + 2);
+    }
+    return this.#frames();
+  }
+
+  #frames(): Buffer {
+    const frames: Buffer[] = [];
+    for (;;) {
+      const window = Math.min(this.#connectionWindow, this.#initialWindow + this.#streamCredit);
+      const bytes = Math.min(this.#unsent.length, FRAME_BYTES_MAX, window);
+      if (bytes <= 0) return Buffer.concat(frames);
+      const flags = bytes === this.#unsent.length ? END_STREAM : 0;
+      frames.push(frame(FRAME.data, flags, this.#stream, this.#unsent.subarray(0, bytes)));
+      this.#unsent = this.#unsent.subarray(bytes);
+      this.#connectionWindow -= bytes;
+      this.#streamCredit -= bytes;
+    }
+  }
+}
+
 /** `call` gives the headers, followed by the fields of the message. */
 function grpcWire(
   call: (asked: Asked) => readonly [Buffer, ...Buffer[]],
@@ -258,7 +333,9 @@ function grpcWire(
   const window = Buffer.alloc(4);
   window.writeUInt32BE(LARGEST_WINDOW - 65_535);
   // Disable the dynamic header table. Responses can be classified without decoding their headers.
-  const settings = frame(FRAME.settings, 0, 0, Buffer.from([0, 1, 0, 0, 0, 0]));
+  // The second setting gives each stream the largest window.
+  const settings = frame(FRAME.settings, 0, 0, Buffer.from("00010000000000047fffffff", "hex"));
+  const sender = new DataSender();
   let stream = -1;
   let hasSucceeded = false;
   return {
@@ -274,7 +351,7 @@ function grpcWire(
       message.writeUInt32BE(message.length - GRPC_PREFIX_BYTES, 1);
       return Buffer.concat([
         frame(FRAME.headers, END_HEADERS, stream, headers),
-        frame(FRAME.data, END_STREAM, stream, message),
+        sender.begin(stream, message),
       ]);
     },
     read(data) {
@@ -289,13 +366,19 @@ function grpcWire(
         case FRAME.headers:
           // A failed gRPC call ends without a message.
           return (flags & END_STREAM) === 0 ? { bytes } : { bytes, answered: hasSucceeded };
+        case FRAME.windowUpdate: {
+          const reply = sender.widen(data.readUInt32BE(5), data.readUInt32BE(FRAME_HEAD_BYTES));
+          return reply.length === 0 ? { bytes } : { bytes, reply };
+        }
         case FRAME.resetStream:
           return { bytes, answered: false };
         case FRAME.settings:
         case FRAME.ping: {
           if ((flags & ACK) !== 0) return { bytes };
-          const seen = type === FRAME.ping ? data.subarray(FRAME_HEAD_BYTES, bytes) : "";
-          return { bytes, reply: frame(type, ACK, 0, Buffer.from(seen)) };
+          const payload = data.subarray(FRAME_HEAD_BYTES, bytes);
+          if (type === FRAME.ping) return { bytes, reply: frame(type, ACK, 0, payload) };
+          const ack = frame(type, ACK, 0, Buffer.alloc(0));
+          return { bytes, reply: Buffer.concat([ack, sender.apply(payload)]) };
         }
         case FRAME.goAway:
           throw new Error(`etcd ends the connection: ${data.toString("latin1", 17, bytes)}`);
