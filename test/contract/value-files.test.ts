@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { existsSync, linkSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { stat } from "node:fs/promises";
 import { join } from "node:path";
+import { spareThreads } from "../../runtimes/system/spare-threads.ts";
 import { openValueFiles } from "../../runtimes/system/value-files.ts";
 import { equalBytes } from "../../src/core/base/bytes.ts";
 import type { ValueFiles } from "../../src/env/value-files.ts";
@@ -138,4 +140,27 @@ test("a removed or abandoned file leaves a hard link to it whole", async () => {
     expect(readFileSync(join(directory.path, name)).equals(long)).toBe(true);
   }
   directory.remove();
+});
+
+test("value files wait for a spare thread, and leave the fourth to the log", async () => {
+  const directory = temporaryDirectory();
+  const files = openValueFiles(directory.path, true);
+  const [appended, ended] = [await files.create(A), await files.create(B)];
+  const busy = Promise.withResolvers<void>();
+  for (let i = 0; i < 3; i++) void spareThreads.take(() => busy.promise);
+  let done = 0;
+  const all = [
+    appended.append(LONG.slice(0, 9)),
+    ended.end(),
+    files.read(B, 0, 1),
+    files.create("c".repeat(24)).then((file) => file.end()),
+    files.remove("d".repeat(24)),
+  ].map((act) => act.then(() => done++));
+  for (let i = 0; i < 50; i++) await stat(directory.path);
+  const early = done;
+  busy.resolve();
+  await Promise.all(all);
+  await appended.end();
+  directory.remove();
+  expect(early).toBe(0);
 });

@@ -3,14 +3,21 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { Socket } from "node:net";
+import process from "node:process";
+import { Duplex } from "node:stream";
 import { setTimeout as after } from "node:timers/promises";
 import fc from "fast-check";
 import { bindServer } from "../../runtimes/http-server/bind-server.ts";
 import { FastPath } from "../../runtimes/http-server/fast-path/fast-path.ts";
 import {
+  PlainConnection,
+  type PlainTerms,
+} from "../../runtimes/http-server/fast-path/plain-connection.ts";
+import {
   readPlainRequest,
   readRepeatedRequest,
 } from "../../runtimes/http-server/fast-path/plain-request.ts";
+import { PlainResponses } from "../../runtimes/http-server/fast-path/plain-response.ts";
 import type { ClientFetch } from "../../runtimes/http-server/listener.ts";
 import type { LiveBody } from "../../src/env/live-body.ts";
 import { respondPlainly } from "../../src/http/message/http-request.ts";
@@ -41,6 +48,7 @@ const SHORT_LIVED: LiveBody = {
 function bodyFor(target: string): Parameters<typeof respondPlainly>[2] {
   if (target.endsWith("stream")) return new Blob(["in pieces"]).stream();
   if (target.endsWith("long")) return "x".repeat(40_000);
+  if (target.endsWith("value")) return new Uint8Array(40_000).map((_, i) => i % 251);
   return target.endsWith("bytes") ? Uint8Array.of(0, 255) : "grüß";
 }
 
@@ -122,6 +130,48 @@ describe.skipIf("Bun" in globalThis || "Deno" in globalThis)("the fast path", ()
     ];
     const ways = await waysOf([...plain, get("/other"), get("/kv/a")]);
     expect(ways.join(" ")).toBe("short short short short long long long");
+  });
+
+  test("sends a long value, and then serves the next request", async () => {
+    expect(await waysOf([get("/kv/value"), get("/kv/a")])).toEqual(["short", "short", "long"]);
+  });
+
+  test("gathers long bodies within a budget, which a response, a close and a hand-over return", async () => {
+    const body = Buffer.alloc(100_000, "abcdefg");
+    const head = Buffer.from(put(`Content-Length: ${body.length}\r\n`, ""));
+    const budgetBytes = 3 * (head.length + body.length);
+    const seen: unknown[] = [];
+    const terms: PlainTerms = {
+      fetch: (_, { wireBody = Buffer.of(), respond = respondPlainly }) => {
+        seen.push(body.equals(wireBody));
+        return respond(204, {}, null);
+      },
+      prefixes: ["/"],
+      responses: new PlainResponses(1_000),
+      longRequests: { freeBytes: budgetBytes },
+      firstRequestMs: 1_000,
+      idleMs: 1_000,
+      keep: () => undefined,
+      handOver: () => seen.push("handed over"),
+    };
+    const begin = () => {
+      const socket = new Duplex({
+        read: () => undefined,
+        write: (_bytes, _encoding, done) => done(),
+      });
+      const connection = new PlainConnection(socket as Socket, terms);
+      socket.emit("data", head);
+      return { socket, connection };
+    };
+    const [whole, closed, ended] = [begin(), begin(), begin(), begin()];
+    await new Promise((resolve) => process.nextTick(resolve));
+    expect([terms.longRequests.freeBytes, ...seen]).toEqual([0, "handed over"]);
+    for (let at = 0; at < body.length; at += 30_000)
+      whole.socket.emit("data", body.subarray(at, at + 30_000));
+    closed.connection.onClosed();
+    ended.socket.emit("end");
+    expect(seen).toEqual(["handed over", true, "handed over"]);
+    expect(terms.longRequests.freeBytes).toBe(budgetBytes);
   });
 
   test("sends a long-lived body, and then serves the next request", async () => {

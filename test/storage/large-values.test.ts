@@ -362,7 +362,7 @@ test("a full disk in the middle of a value refuses it and leaves nothing", async
   expect(files.spaceBytes).toBe(2 * PIECE_BYTES);
 });
 
-test("concurrent values write one piece at a time", async () => {
+test("concurrent values write two pieces at a time", async () => {
   let now = 0;
   let most = 0;
   kill();
@@ -374,17 +374,17 @@ test("concurrent values write one piece at a time", async () => {
   bench = storeOver(hasher, disk.open(), { valueFiles: slow, random });
   await Promise.all(Array.from({ length: 10 }, (_, i) => take(`k${i}`)));
   expect(files.names).toHaveLength(10);
-  expect(most).toBe(1);
+  expect(most).toBe(2);
 });
 
 test("the oldest of concurrent values is written first", async () => {
   const begunWhenEnded: number[] = [];
-  const all = Array.from({ length: 5 }, async (_, i) => {
+  const all = Array.from({ length: 20 }, async (_, i) => {
     await take(`k${i}`);
     begunWhenEnded.push(files.names.length);
   });
   await Promise.all(all);
-  expect(begunWhenEnded[0]).toBeLessThan(3);
+  expect(begunWhenEnded[0]).toBeLessThan(6);
 });
 
 test("a replica, whose put has a deadline, is written before the uploads that began earlier", async () => {

@@ -29,7 +29,7 @@ export const PIECES_AHEAD_MAX = 64;
 export const PUSHED_VALUES_MAX = 128;
 /** Time that a pushed value waits for its next piece or its record. Then: its file is removed. */
 export const PUSHED_VALUE_KEPT_MS = 30_000;
-/** Time for a node to write a large value after the last piece (ten pauses of a busy node). Then: use a fallback. */
+/** Time for a node to write a large value after the last piece. Then: use a fallback. */
 export const VALUE_WRITE_WAIT_MS = 2_000;
 /** Concurrent piece fetches from one peer, over all values: 4 MiB, or 4 s on a slow link. More are queued. */
 export const PIECES_FROM_PEER_MAX = 16;

@@ -3,6 +3,8 @@ import { expect, test } from "bun:test";
 import { estimateWireBytes } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
+import { PieceBudget } from "../../../src/replication/replica/piece-window.ts";
+import type { LargeValues } from "../../../src/storage/contract/large-values.ts";
 import { done } from "../../support/hint-cluster.ts";
 import { LargeCluster, largeBytes, sweep } from "../../support/large-cluster.ts";
 import type { FakeNode } from "../../support/replication-cluster.ts";
@@ -158,4 +160,47 @@ test("in the end no file is held open, and each node has one", async () => {
     expect([...held.values()].filter((count) => count !== 0)).toEqual([]);
     expect(files.size).toBe(owners.includes(node) ? 1 : 0);
   }
+});
+
+/** Collects the priorities with which any node reads or writes values from now on. */
+function watchPriorities(world: LargeCluster): Set<string> {
+  const seen = new Set<string>();
+  for (const { store } of world.nodes) {
+    const values: LargeValues = store.values;
+    const [begin, read] = [values.begin.bind(values), values.read.bind(values)];
+    values.begin = (key, priority) => {
+      seen.add(`write ${priority}`);
+      return begin(key);
+    };
+    values.read = (value, at, length, priority) => {
+      seen.add(`read ${priority}`);
+      return read(value, at, length);
+    };
+  }
+  return seen;
+}
+
+test.each(["handoff", "push", "pull"])(
+  "unlike a put, a %s is background work on both nodes",
+  async (way) => {
+    const world = new LargeCluster();
+    const [, has, away] = world.positions("k").owners as [FakeNode, FakeNode, FakeNode];
+    const seen = watchPriorities(world);
+    world.leave(away);
+    done(await world.putLarge(has, "k", VALUE));
+    await world.clock.run(world.clock.monotonicMs() + 1_000);
+    expect([...seen]).toEqual(["write replica", "read replica"]);
+    seen.clear();
+    world.comeBack(away);
+    if (way === "handoff") await world.handOffFor(5_000);
+    else await (way === "push" ? round(world, has, away) : round(world, away, has));
+    expect([...seen]).toEqual(["write transfer-values", "read transfer-values"]);
+  },
+);
+
+test("background transfers leave half of the budget to clients, and can always return their share", () => {
+  const budget = new PieceBudget();
+  const background = budget.lease(true);
+  expect([background.hold(33), background.hold(32)]).toEqual([false, true]);
+  expect([budget.lease().hold(32), background.hold(31)]).toEqual([true, true]);
 });

@@ -159,6 +159,22 @@ describe("the cache of records", () => {
     expect(kept(2_000, 2_080)).toBe(10);
   });
 
+  test("when full, admits a long value on one read in 32, and forgets the version that a write replaces", () => {
+    const cache = new RecordCache(1_000_000);
+    add(cache, "1/replaced", found(1));
+    for (let n = 2; n < 20; n++) add(cache, `1/k${n}`, found(n, 40_000));
+    add(cache, "1/replaced", found(20, 40_000));
+    add(cache, "1/k2", found(21, 40_000));
+    add(cache, "1/shorter", found(22, 16_000));
+    const sequences = ["k2", "replaced", "shorter"].map((key) => cache.peek(`1/${key}`)?.sequence);
+    expect(sequences).toEqual([21, undefined, 22]);
+    const one = found(23, 40_000);
+    const row = { head: encodeHead(one.record), body: encodeBody(one.record) };
+    const ids = Array.from({ length: 64 }, (_, i) => `1/read${i}`);
+    for (const id of ids) cache.offer(id, one, row);
+    expect(ids.filter((id) => cache.peek(id) !== undefined)).toHaveLength(2);
+  });
+
   test("keeps several times as many as it has decoded", () => {
     const cache = new RecordCache(1_000_000);
     for (let n = 1; n <= 1_500; n++) add(cache, `1/k${n}`, found(n, 100));
