@@ -1,5 +1,5 @@
 import { type FileHandle, open } from "node:fs/promises";
-import { spareThreads } from "../system/spare-threads.ts";
+import { spareThreads } from "../../src/env/spare-threads.ts";
 
 /** Pages per backup slice, better-sqlite3's default: 400 KiB. */
 const SLICE_PAGES = 100;

@@ -5,12 +5,12 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { DiskFullError } from "../../src/env/disk.ts";
+import { spareThreads } from "../../src/env/spare-threads.ts";
 import type { ValueFile, ValueFiles } from "../../src/env/value-files.ts";
 import { FileSyncs } from "./file-syncs.ts";
 import { lackOfSpace } from "./free-space.ts";
 import { makeDirectoryAsync, syncDirectoryAsync } from "./make-directory.ts";
 import { nameOpenFiles } from "./open-files.ts";
-import { spareThreads } from "./spare-threads.ts";
 
 const openDescriptor = promisify(fs.open);
 const readDescriptor = promisify(fs.read);

@@ -2,7 +2,6 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import process from "node:process";
-import { READER_SILENCE_MAX_MS } from "../../../src/core/base/limits.ts";
 import type { LiveBody } from "../../../src/env/live-body.ts";
 import type { ClientFetch } from "../listener.ts";
 import { FAILED, LATE, problemResponse } from "../refusals.ts";
@@ -31,6 +30,8 @@ export interface PlainTerms {
 /** Many clients send the body in separate packets. A slower body is left to node:http to time or reject early. */
 const BODY_PATIENCE_MS = 50;
 const SHORT_BODY_BYTES = 32_768;
+/** The time to read a whole response. A stream allows half of it for each piece. */
+const RESPONSE_READ_MAX_MS = 240_000;
 
 export class PlainConnection {
   readonly #socket: Socket;
@@ -66,8 +67,7 @@ export class PlainConnection {
     if (this.#received !== null) return;
     this.#idleMs += ms;
     const { firstRequestMs, idleMs } = this.#terms;
-    // A response that the client is still reading has up to two pieces.
-    const limitMs = this.#socket.writableLength > 0 ? 2 * READER_SILENCE_MAX_MS : idleMs;
+    const limitMs = this.#socket.writableLength > 0 ? RESPONSE_READ_MAX_MS : idleMs;
     if (this.#idleMs > limitMs) this.#socket.destroy();
     else if (this.#host === null && this.#idleMs > firstRequestMs && this.#socket.writable) {
       refuseOnWire(this.#socket, LATE);

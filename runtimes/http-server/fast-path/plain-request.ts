@@ -3,7 +3,6 @@
  * node:http, which implements all of HTTP and its errors.
  */
 import type { Buffer } from "node:buffer";
-import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
 
 export interface PlainRequest {
   readonly method: string;
@@ -18,6 +17,7 @@ export interface PlainRequest {
 
 /** Well below the limits of node:http, so that it alone enforces them. */
 const HEAD_BYTES_MAX = 12_288;
+const BODY_BYTES_MAX = 262_144;
 
 /** A target without "\" or "#", then up to 64 ASCII fields with one space after the colon and none trailing. */
 const HEAD =
@@ -38,7 +38,7 @@ export function readPlainRequest(bytes: Buffer): PlainRequest | null {
   const length = headers["content-length"];
   const isCounted = method === "PUT" ? LENGTH.test(length ?? "") : (length ?? "0") === "0";
   const bodyBytes = Number(length ?? 0);
-  if (!isCounted || bodyBytes > LARGE_VALUE_BYTES) return null;
+  if (!isCounted || bodyBytes > BODY_BYTES_MAX) return null;
   const target = head.slice(method.length + 1, targetEnd);
   return { method, target, headers, head, headBytes: end + 4, bodyBytes };
 }

@@ -1,7 +1,6 @@
 /** Encodes responses for a single write, with the same fields as node:http would send. */
 import { Buffer } from "node:buffer";
 import { STATUS_CODES } from "node:http";
-import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
 import { takeBytes } from "../../system/send-slab.ts";
 
 export interface ResponseParts {
@@ -13,8 +12,8 @@ export interface ResponseParts {
 
 /** A longer body is written beside its head, without a copy. */
 const COPIED_BYTES_MAX = 32_768;
-/** As much as a stream holds for a slow client. */
-const BODY_BYTES_MAX = 2 * PIECE_BYTES;
+/** Two pieces of a large value: as much as a stream holds for a slow client. */
+const BODY_BYTES_MAX = 524_288;
 const NOT_PLAIN = /[^ -~]/;
 
 /**
