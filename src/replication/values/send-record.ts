@@ -33,7 +33,7 @@ export function sendRecord(
   const endMs = r.env.clock.monotonicMs() + timeoutMs;
   const message = isBackground ? [...fields, true] : [...fields];
   r.underWay.keep(record, endMs, message);
-  const sendWhole = ([whole]: readonly CausalRecord[]): Promise<WireFields> => {
+  const sendWhole = ([whole]: readonly (CausalRecord | null)[]): Promise<WireFields> => {
     const leftMs = Math.max(1, endMs - r.env.clock.monotonicMs());
     const changed = fields.with(BODY_AT, encodeBody(whole ?? record));
     return r.channel.send(node, kind, changed, { timeoutMs: leftMs, lane: "batch", isHeavy: true });
