@@ -213,6 +213,7 @@ test("a wait for a value that another transfer is fetching ends at its own deadl
     withOwnValues(
       gateway.replication,
       { key: world.key("k"), record, diesMs: startMs + ms },
+      "replica",
       () => "merged",
     ).catch((error: unknown) => [(error as PeerError).code, world.clock.monotonicMs() - startMs]);
   void fetchWithin(30_000);
