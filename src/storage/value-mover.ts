@@ -2,7 +2,7 @@ import { utf8Decode } from "../core/base/bytes.ts";
 import type { Hasher } from "../core/base/hasher.ts";
 import { parseNamespaceId } from "../core/base/ids.ts";
 import { type Key, makeKey, RING_POSITIONS } from "../core/base/key.ts";
-import { LARGE_VALUE_BYTES, PIECE_BYTES } from "../core/base/limits.ts";
+import { LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import { decodeHead } from "../core/records/record-codec.ts";
 import type { CausalRecord, Sibling } from "../core/records/version.ts";
 import { DiskFullError, type PositionCursor } from "../env/disk.ts";
@@ -108,12 +108,9 @@ export class ValueMover implements Worker {
   }
 
   async #take(key: Key, value: Uint8Array) {
-    const writer = this.#store.values.begin(key);
+    const writer = this.#store.values.begin(key, "value-files");
     try {
-      for (let at = 0; at < value.length; at += PIECE_BYTES) {
-        const piece = value.subarray(at, at + PIECE_BYTES);
-        await this.#scheduler.run("value-files", () => writer.write(piece));
-      }
+      await writer.write(value);
       return await writer.end();
     } catch (error) {
       writer.abandon();

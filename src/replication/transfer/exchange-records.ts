@@ -101,6 +101,7 @@ async function pullSome(
     if (now.state === "record" && equalRecords(now.record, theirs)) settled.add(key.id);
     return sequence;
   };
+  const askedAgain = new Set<Key>();
   while (left.length > 0) {
     const diesMs = r.env.clock.monotonicMs() + r.lifeMs;
     const records = await pullFirst(r, peer, left);
@@ -115,8 +116,14 @@ async function pullSome(
       if (r.env.clock.monotonicMs() > diesMs) return;
       await r.store.whenAllDurable(slice.map(({ key, record }) => merge(key, record)));
     });
-    for (const incoming of foreign) await pullLarge(parts, incoming, merge);
     left = left.slice(records.length);
+    for (const incoming of foreign) {
+      await pullLarge(parts, incoming, merge);
+      if (r.env.clock.monotonicMs() <= diesMs || askedAgain.has(incoming.key)) continue;
+      // The record has expired while its values queued. A new one finds them here.
+      askedAgain.add(incoming.key);
+      left = [incoming.key, ...left];
+    }
   }
   figures.rowsReceived += pulled;
   return pulled;

@@ -19,7 +19,7 @@ export async function scrubValues(
   try {
     for (const { value, valueBytes } of held) {
       for (let at = 0; at < valueBytes; at += PIECE_BYTES) {
-        await store.values.read(value, at, PIECE_BYTES);
+        await store.values.read(value, at, PIECE_BYTES, "scrub");
       }
     }
   } catch (error) {

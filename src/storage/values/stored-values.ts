@@ -8,6 +8,7 @@ import type { Clock } from "../../env/clock.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Logger } from "../../env/logger.ts";
 import type { Random } from "../../env/random.ts";
+import type { Scheduler } from "../../env/scheduler.ts";
 import type { ValueFiles } from "../../env/value-files.ts";
 import {
   DamagedValueError,
@@ -43,6 +44,7 @@ export class StoredValues implements LargeValues {
   /** `onReleased`: a new file is no longer held, and may be unreferenced. `onDamaged`: its cached rows are invalid. */
   constructor(parts: {
     readonly clock: Clock;
+    readonly scheduler: Scheduler;
     readonly valueFiles: ValueFiles;
     readonly hasher: Hasher;
     readonly random: Random;
@@ -50,7 +52,7 @@ export class StoredValues implements LargeValues {
     readonly onReleased: (name: string, key: Key) => void;
     readonly onDamaged: (name: string) => void;
   }) {
-    this.#queue = new PieceQueue();
+    this.#queue = new PieceQueue(parts.scheduler);
     this.#clock = parts.clock;
     this.#files = parts.valueFiles;
     this.#hasher = parts.hasher;

@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { estimateWireBytes } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { PIECE_BYTES } from "../../../src/core/base/limits.ts";
+import { sleep } from "../../../src/env/worker.ts";
 import { recoveryWorker } from "../../../src/replication/recovery/recovery.ts";
 import { PieceBudget } from "../../../src/replication/replica/piece-window.ts";
 import type { LargeValues } from "../../../src/storage/contract/large-values.ts";
@@ -204,3 +205,27 @@ test("background transfers leave half of the budget to clients, and can always r
   expect([background.hold(33), background.hold(32)]).toEqual([false, true]);
   expect([budget.lease().hold(32), background.hold(31)]).toEqual([true, true]);
 });
+
+test.each(["handoff", "pull"])(
+  "a %s whose pieces queue for longer than a record lives fetches its value once",
+  async (way) => {
+    const world = new LargeCluster(["eu", "us", "ap", "sa"]);
+    world.separateRegions(20);
+    const [, has, away] = world.positions("k").owners as [FakeNode, FakeNode, FakeNode];
+    world.leave(away);
+    done(await world.putLarge(has, "k", VALUE));
+    await world.clock.run(world.clock.monotonicMs() + 1_000);
+    world.comeBack(away);
+    const { values } = away.store;
+    const begin = values.begin.bind(values);
+    let begun = 0;
+    values.begin = () => {
+      begun++;
+      const writer = begin();
+      const queued = () => sleep(world.clock, 0.4 * away.replication.lifeMs);
+      return { ...writer, write: (bytes) => queued().then(() => writer.write(bytes)) };
+    };
+    await (way === "handoff" ? world.handOffFor(200_000) : round(world, away, has));
+    expect([same(world.ownFile(away, "k"), VALUE), begun]).toEqual([true, 1]);
+  },
+);
